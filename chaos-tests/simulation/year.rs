@@ -14,7 +14,7 @@ use hydrascale_proto::state::v1::{DeletePreAuthKey, Tick};
 use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::json;
 
-use self::churn::{Done, Tailnet};
+use self::churn::{Churn, Done};
 use crate::series::write_results;
 
 const DAYS: u32 = 365;
@@ -59,7 +59,7 @@ struct Year {
 
 /// Runs a year with a round of churn after each `pause`, and at most one sample per day.
 fn run(pause: Duration, has_retention: bool) -> Year {
-    let (mut tailnet, mut samples) = (Tailnet::default(), Vec::new());
+    let (mut tailnet, mut samples) = (Churn::default(), Vec::new());
     let rounds = (DAY * DAYS).as_secs() / pause.as_secs();
     let rounds_per_sample = (DAY.as_secs() / pause.as_secs()).max(1);
     let result = tailnet.set_up().and_then(|()| {
@@ -88,7 +88,7 @@ fn run(pause: Duration, has_retention: bool) -> Year {
 }
 
 /// Lets time pass, with a tick at each deadline.
-fn pass(tailnet: &mut Tailnet, time: Duration) -> Done<()> {
+fn pass(tailnet: &mut Churn, time: Duration) -> Done<()> {
     let end = tailnet.now.saturating_add(time);
     while let Some(at) = tailnet.state().next_deadline().filter(|at| *at <= end) {
         tailnet.now = tailnet.now.max(at);
@@ -98,7 +98,7 @@ fn pass(tailnet: &mut Tailnet, time: Duration) -> Done<()> {
     Ok(())
 }
 
-fn delete_old_rows(tailnet: &mut Tailnet) -> Done<()> {
+fn delete_old_rows(tailnet: &mut Churn) -> Done<()> {
     let now = tailnet.now;
     let [revoked, expired] =
         [REVOKED_RETENTION, EXPIRED_RETENTION].map(|it| Some(now.saturating_sub(it)));
@@ -117,7 +117,7 @@ fn delete_old_rows(tailnet: &mut Tailnet) -> Done<()> {
 }
 
 /// Checks that nothing is older than its retention allows.
-fn check_retention(tailnet: &Tailnet) -> Done<()> {
+fn check_retention(tailnet: &Churn) -> Done<()> {
     let (state, now) = (tailnet.state(), tailnet.now);
     let exceeds = |at: Option<Timestamp>, max| at.is_some_and(|at| now.saturating_since(at) > max);
     let old_key = state.pre_auth_keys().find(|key| {

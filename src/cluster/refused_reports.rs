@@ -123,45 +123,45 @@ mod tests {
         }
     }
 
-    fn open(world: &mut Tailnet, node: NodeId, replica_id: u64) -> MapStreamNo {
-        world.ok(op::open_stream(node.0, replica_id, 1));
-        world.state.map_stream(node).unwrap().no
+    fn open(net: &mut Tailnet, node: NodeId, replica_id: u64) -> MapStreamNo {
+        net.ok(op::open_stream(node.0, replica_id, 1));
+        net.state.map_stream(node).unwrap().no
     }
 
     /// Returns a node with a recorded map stream on replica 1 and an unrecorded one on replica 2.
     fn with_refused_report() -> (Tailnet, NodeId, MapStreamNo, RefusedReports) {
-        let mut world = Tailnet::builder().user("alice").nodes(1).build();
+        let mut net = Tailnet::builder().user("alice").nodes(1).build();
         for replica in 1..=3 {
-            world.start_replica(replica);
+            net.start_replica(replica);
         }
         let node = NodeId(1);
-        let elsewhere = open(&mut world, node, 1);
+        let elsewhere = open(&mut net, node, 1);
         let mut refused = RefusedReports::default();
         refused.begin_stream(node.0);
         assert!(refused.keep(report(node, 901), elsewhere));
-        (world, node, elsewhere, refused)
+        (net, node, elsewhere, refused)
     }
 
     #[test]
     fn a_report_is_sent_again_when_the_node_turns_out_to_be_here() {
-        let (mut world, node, _, mut refused) = with_refused_report();
-        assert_eq!(refused.take_resolved(&world.state, HERE), []);
-        world.disconnect(node);
-        assert_eq!(refused.take_resolved(&world.state, HERE), []);
-        let here = open(&mut world, node, HERE.0);
+        let (mut net, node, _, mut refused) = with_refused_report();
+        assert_eq!(refused.take_resolved(&net.state, HERE), []);
+        net.disconnect(node);
+        assert_eq!(refused.take_resolved(&net.state, HERE), []);
+        let here = open(&mut net, node, HERE.0);
         let again = pb::UpdateNode {
             known_stream: Some(here.into()),
             ..report(node, 901)
         };
-        assert_eq!(refused.take_resolved(&world.state, HERE), [again]);
+        assert_eq!(refused.take_resolved(&net.state, HERE), [again]);
         assert!(refused.is_empty());
     }
 
     #[test]
     fn a_report_of_a_node_that_moved_on_or_left_is_forgotten() {
-        let (mut world, node, _, mut refused) = with_refused_report();
-        open(&mut world, node, 3);
-        assert_eq!(refused.take_resolved(&world.state, HERE), []);
+        let (mut net, node, _, mut refused) = with_refused_report();
+        open(&mut net, node, 3);
+        assert_eq!(refused.take_resolved(&net.state, HERE), []);
         assert!(refused.is_empty());
         let refused_for = MapStreamNo::default();
         assert!(refused.keep(report(node, 901), refused_for));

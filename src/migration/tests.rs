@@ -2,5 +2,5 @@
 
 mod copies;
 mod databases;
+mod importer;
 mod repeats;
-mod world;

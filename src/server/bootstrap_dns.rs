@@ -88,10 +88,10 @@ mod tests {
 
     #[test]
     fn the_names_are_those_of_the_control_plane_and_of_all_relays() {
-        let mut world = Tailnet::new();
-        world.start_replica(1);
-        world.start_replica(2);
-        let found = names(&world.state, "Hydra.Example.");
+        let mut net = Tailnet::new();
+        net.start_replica(1);
+        net.start_replica(2);
+        let found = names(&net.state, "Hydra.Example.");
         let expected: Names = [
             ("hydra.example".to_owned(), source(&[], true)),
             ("r1.example.com".to_owned(), source(&["192.0.2.1"], false)),
@@ -103,9 +103,9 @@ mod tests {
 
     #[test]
     fn a_relay_under_the_control_planes_name_does_not_hide_the_control_plane() {
-        let mut world = Tailnet::new();
-        world.start_replica(1);
-        let found = names(&world.state, "r1.example.com");
+        let mut net = Tailnet::new();
+        net.start_replica(1);
+        let found = names(&net.state, "r1.example.com");
         let expected: Names = [("r1.example.com".to_owned(), source(&["192.0.2.1"], true))].into();
         assert_eq!(found, expected);
     }
@@ -118,10 +118,10 @@ mod tests {
             name: "https://maps.example".to_owned(),
             regions_json: format!(r#"{{"1":{{"Nodes":[{relays}]}}}}"#),
         }];
-        let mut world = Tailnet::new();
-        world.ok(SetDerpSources { sources });
+        let mut net = Tailnet::new();
+        net.ok(SetDerpSources { sources });
         let expected: Names = [("hydra.example".to_owned(), source(&[], true))].into();
-        assert_eq!(names(&world.state, "hydra.example"), expected);
+        assert_eq!(names(&net.state, "hydra.example"), expected);
     }
 
     fn source(given: &[&str], resolve: bool) -> NameSource {

@@ -274,19 +274,19 @@ mod tests {
     }
 
     /// Replica with its data folder, which also contains the file.
-    struct Site {
+    struct TestFollower {
         folder: TempDir,
         follower: Follower,
     }
 
-    impl Site {
+    impl TestFollower {
         async fn with(address: &str) -> Self {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path().join("records.json");
             let follower = Follower::open(path, folder.path()).await;
-            let site = Self { folder, follower };
-            site.write(address);
-            site
+            let replica = Self { folder, follower };
+            replica.write(address);
+            replica
         }
 
         fn write(&self, address: &str) {
@@ -315,21 +315,21 @@ mod tests {
     #[tokio::test]
     async fn a_changed_file_of_dns_records_takes_effect_without_a_restart() {
         let cluster = cluster().await;
-        let mut site = Site::with("100.64.0.9").await;
-        assert_eq!(site.follow(&cluster).await, "100.64.0.9");
-        site.write("100.64.0.10");
-        assert_eq!(site.follow(&cluster).await, "100.64.0.10");
+        let mut replica = TestFollower::with("100.64.0.9").await;
+        assert_eq!(replica.follow(&cluster).await, "100.64.0.9");
+        replica.write("100.64.0.10");
+        assert_eq!(replica.follow(&cluster).await, "100.64.0.10");
         // The file is edited while the replica is stopped.
-        site.restart().await;
-        site.write("100.64.0.9");
-        assert_eq!(site.follow(&cluster).await, "100.64.0.9");
+        replica.restart().await;
+        replica.write("100.64.0.9");
+        assert_eq!(replica.follow(&cluster).await, "100.64.0.9");
     }
 
     #[tokio::test]
     async fn of_different_files_the_last_change_wins_and_a_restart_restores_none() {
         let cluster = cluster().await;
-        let mut one = Site::with("100.64.0.1").await;
-        let mut two = Site::with("100.64.0.2").await;
+        let mut one = TestFollower::with("100.64.0.1").await;
+        let mut two = TestFollower::with("100.64.0.2").await;
         assert_eq!(one.follow(&cluster).await, "100.64.0.1");
         assert_eq!(two.follow(&cluster).await, "100.64.0.1");
         two.write("100.64.0.3");
@@ -341,49 +341,52 @@ mod tests {
     #[tokio::test]
     async fn names_still_resolve_while_the_file_is_missing_or_half_written() {
         let cluster = cluster().await;
-        let mut site = Site::with("100.64.0.9").await;
-        site.follow(&cluster).await;
-        let path = site.follower.path.clone();
+        let mut replica = TestFollower::with("100.64.0.9").await;
+        replica.follow(&cluster).await;
+        let path = replica.follower.path.clone();
         for text in ["", "[", r#"[{"name":"wiki"#, "[{}]"] {
             std::fs::write(&path, text).unwrap();
-            let failure = site.follower.follow(&cluster).await.unwrap_err();
+            let failure = replica.follower.follow(&cluster).await.unwrap_err();
             assert!(matches!(failure, NotApplied::File(_)), "{failure:?}");
         }
         std::fs::remove_file(&path).unwrap();
-        assert!(site.follower.follow(&cluster).await.is_err());
+        assert!(replica.follower.follow(&cluster).await.is_err());
         assert_eq!(address(&cluster), "100.64.0.9");
         std::fs::write(&path, "[]").unwrap();
-        site.follower.follow(&cluster).await.unwrap();
+        replica.follower.follow(&cluster).await.unwrap();
         assert_eq!(cluster.state().extra_records().unwrap().records, []);
     }
 
     #[tokio::test]
     async fn a_file_that_appears_later_or_on_the_only_replica_is_not_ignored() {
         let cluster = cluster().await;
-        Site::with("100.64.0.1").await.follow(&cluster).await;
-        let mut late = Site::with("").await;
+        TestFollower::with("100.64.0.1")
+            .await
+            .follow(&cluster)
+            .await;
+        let mut late = TestFollower::with("").await;
         assert!(late.follower.follow(&cluster).await.is_err());
         late.write("100.64.0.2");
         assert_eq!(late.follow(&cluster).await, "100.64.0.2");
 
         let removal = MemberChange::Remove(ReplicaId(2));
         cluster.change_member(removal, None).await.unwrap();
-        let mut restored = Site::with("100.64.0.3").await;
+        let mut restored = TestFollower::with("100.64.0.3").await;
         assert_eq!(restored.follow(&cluster).await, "100.64.0.3");
     }
 
     #[tokio::test]
     async fn a_file_that_stays_broken_is_an_alarm_until_it_is_repaired_or_its_replica_removed() {
         let cluster = cluster().await;
-        let mut site = Site::with("no address").await;
+        let mut replica = TestFollower::with("no address").await;
         for alarms in [0, 1, 1] {
-            site.follower.step(&cluster).await;
+            replica.follower.step(&cluster).await;
             assert_eq!(cluster.state().alarms().count(), alarms);
         }
         cluster.raise_alarm(&format!("{ALARM}2"), "member").await;
         cluster.raise_alarm(&format!("{ALARM}7"), "removed").await;
-        site.write("100.64.0.9");
-        site.follower.step(&cluster).await;
+        replica.write("100.64.0.9");
+        replica.follower.step(&cluster).await;
         assert!(
             cluster
                 .state()

@@ -376,11 +376,11 @@ mod tests {
 
     #[test]
     fn a_node_of_a_suspended_user_loses_its_relay() {
-        let mut world = Tailnet::builder().user("alice").nodes(1).build();
+        let mut net = Tailnet::builder().user("alice").nodes(1).build();
         let node = NodeId(1);
-        let key = world.state.node(node).unwrap().node_key;
-        world.suspend(1, true);
-        let verdict = verdict_for(&world.state, &key, world.now);
+        let key = net.state.node(node).unwrap().node_key;
+        net.suspend(1, true);
+        let verdict = verdict_for(&net.state, &key, net.now);
         assert_eq!(verdict, Verdict::Deny(DenyReason::Unauthorized));
     }
 
@@ -418,25 +418,25 @@ mod tests {
 
     #[test]
     fn a_node_whose_expiry_was_announced_loses_its_relay_on_a_clock_that_is_behind() {
-        let mut world = Tailnet::builder().user("alice").nodes(1).build();
+        let mut net = Tailnet::builder().user("alice").nodes(1).build();
         let node = NodeId(1);
-        let key = world.state.node(node).unwrap().node_key;
-        world.expire(node, Some(1000));
-        world.tick_after(1000);
-        let behind = world.now.saturating_sub(Duration::from_millis(50));
-        let verdict = verdict_for(&world.state, &key, behind);
+        let key = net.state.node(node).unwrap().node_key;
+        net.expire(node, Some(1000));
+        net.tick_after(1000);
+        let behind = net.now.saturating_sub(Duration::from_millis(50));
+        let verdict = verdict_for(&net.state, &key, behind);
         assert_eq!(verdict, Verdict::Deny(DenyReason::Expired));
     }
 
     #[test]
     fn a_node_whose_expiry_was_not_announced_loses_its_relay_by_the_local_clock() {
-        let mut world = Tailnet::builder().user("alice").nodes(1).build();
+        let mut net = Tailnet::builder().user("alice").nodes(1).build();
         let node = NodeId(1);
-        let key = world.state.node(node).unwrap().node_key;
-        world.expire(node, Some(1000));
-        let later = world.now.saturating_add(Duration::from_millis(1000));
-        assert_eq!(verdict_for(&world.state, &key, world.now), Verdict::Allow);
-        let verdict = verdict_for(&world.state, &key, later);
+        let key = net.state.node(node).unwrap().node_key;
+        net.expire(node, Some(1000));
+        let later = net.now.saturating_add(Duration::from_millis(1000));
+        assert_eq!(verdict_for(&net.state, &key, net.now), Verdict::Allow);
+        let verdict = verdict_for(&net.state, &key, later);
         assert_eq!(verdict, Verdict::Deny(DenyReason::Expired));
     }
 }

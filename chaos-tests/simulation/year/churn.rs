@@ -26,7 +26,7 @@ const OAUTH_CLIENT: &str = "00000000c11e";
 
 /// Tailnet under churn.
 #[derive(Default)]
-pub(super) struct Tailnet {
+pub(super) struct Churn {
     pub(super) run: Run,
     pub(super) now: Timestamp,
     pub(super) commands: u64,
@@ -42,7 +42,7 @@ fn hostinfo(name: &str) -> Bytes {
     format!(r#"{{"OS":"linux","Hostname":"{name}"}}"#).into()
 }
 
-impl Tailnet {
+impl Churn {
     pub(super) const fn state(&self) -> &State {
         self.run.state()
     }

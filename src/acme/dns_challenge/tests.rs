@@ -32,22 +32,22 @@ const RECORD: TxtRecord<'_> = TxtRecord {
 
 #[tokio::test]
 async fn a_lagging_replica_answers_with_both_values_in_the_case_of_the_query() {
-    let site = Site::new().await;
+    let dns = TestDns::new().await;
     let mixed = "_aCmE-challenge.WEB.tN.example";
     for (count, value) in [(1, "one"), (2, "two")] {
-        site.publish(value).await.unwrap();
-        let response = site.ask(&query(mixed, RecordType::TXT)).await;
+        dns.publish(value).await.unwrap();
+        let response = dns.ask(&query(mixed, RecordType::TXT)).await;
         assert_eq!(response.answers.len(), count);
         assert!(response.authoritative && response.queries[0].name.eq_case(&name(mixed)));
     }
-    site.control.set_available(false);
-    let response = site.ask(&query(NAME, RecordType::TXT)).await;
+    dns.control.set_available(false);
+    let response = dns.ask(&query(NAME, RecordType::TXT)).await;
     assert_eq!(response.response_code, ResponseCode::ServFail);
 }
 
 #[tokio::test]
 async fn names_of_nodes_and_unknown_names_get_the_same_negative_answer() {
-    let site = Site::new().await;
+    let dns = TestDns::new().await;
     for host in ["web", "none", "_acme-challenge.web", "_acme-challenge.none"] {
         for kind in [
             RecordType::A,
@@ -55,21 +55,21 @@ async fn names_of_nodes_and_unknown_names_get_the_same_negative_answer() {
             RecordType::TXT,
             RecordType::NS,
         ] {
-            let response = site.ask(&query(&format!("{host}.tn.example"), kind)).await;
+            let response = dns.ask(&query(&format!("{host}.tn.example"), kind)).await;
             assert_eq!(response.response_code, ResponseCode::NoError);
             assert!(response.authoritative && response.answers.is_empty());
             assert_eq!(response.authorities[0].record_type(), RecordType::SOA);
         }
     }
     for kind in [RecordType::SOA, RecordType::NS] {
-        let response = site.ask(&query("TN.example", kind)).await;
+        let response = dns.ask(&query("TN.example", kind)).await;
         assert_eq!(response.answers[0].record_type(), kind);
     }
 }
 
 #[tokio::test]
 async fn other_zones_transfers_updates_and_malformed_queries_get_errors() {
-    let site = Site::new().await;
+    let dns = TestDns::new().await;
     let mut update = query("tn.example", RecordType::SOA);
     update.metadata.op_code = OpCode::Update;
     let mut newer = query(NAME, RecordType::TXT);
@@ -81,13 +81,13 @@ async fn other_zones_transfers_updates_and_malformed_queries_get_errors() {
         (newer, ResponseCode::BADVERS),
         (Message::query(), ResponseCode::FormErr),
     ] {
-        let response = site.ask(&request).await;
+        let response = dns.ask(&request).await;
         assert_eq!(u16::from(response.response_code), u16::from(code));
         let echo = response.to_vec().unwrap();
-        assert_eq!(site.zone.respond(&echo, Transport::Udp).await, None);
+        assert_eq!(dns.zone.respond(&echo, Transport::Udp).await, None);
         let bytes = request.to_vec().unwrap();
         for length in 0..bytes.len() {
-            let response = site.zone.respond(&bytes[..length], Transport::Udp).await;
+            let response = dns.zone.respond(&bytes[..length], Transport::Udp).await;
             assert!(response.is_none_or(|response| response.len() <= length));
         }
     }
@@ -95,66 +95,66 @@ async fn other_zones_transfers_updates_and_malformed_queries_get_errors() {
 
 #[tokio::test]
 async fn a_response_that_exceeds_the_datagram_is_truncated() {
-    let site = Site::new().await;
+    let dns = TestDns::new().await;
     for value in ["a", "b", "c"] {
-        site.publish(&value.repeat(200)).await.unwrap();
+        dns.publish(&value.repeat(200)).await.unwrap();
     }
     let mut request = query(NAME, RecordType::TXT);
-    assert!(site.ask(&request).await.truncation);
+    assert!(dns.ask(&request).await.truncation);
     request.edns.insert(Edns::new()).set_max_payload(4096);
-    assert_eq!(site.ask(&request).await.answers.len(), 3);
+    assert_eq!(dns.ask(&request).await.answers.len(), 3);
 }
 
 #[tokio::test]
 async fn records_are_deleted_after_their_life_a_rename_or_the_deletion_of_the_node() {
-    let site = Site::new().await;
-    site.publish("one").await.unwrap();
-    let index = site.cluster.applied_index();
-    assert_eq!(site.clean_up_after(9).await, (1, 1));
-    assert_eq!(site.cluster.applied_index(), index);
-    assert_eq!(site.clean_up_after(11).await, (0, 0));
+    let dns = TestDns::new().await;
+    dns.publish("one").await.unwrap();
+    let index = dns.cluster.applied_index();
+    assert_eq!(dns.clean_up_after(9).await, (1, 1));
+    assert_eq!(dns.cluster.applied_index(), index);
+    assert_eq!(dns.clean_up_after(11).await, (0, 0));
     let rename = op::rename_node(1, "shop");
     for op in [rename, op::delete_node(1)] {
-        site.publish("one").await.unwrap();
-        site.cluster.ok(op).await;
+        dns.publish("one").await.unwrap();
+        dns.cluster.ok(op).await;
         for name in [NAME, "_acme-challenge.shop.tn.example"] {
-            assert_eq!(site.ask(&query(name, RecordType::TXT)).await.answers, []);
+            assert_eq!(dns.ask(&query(name, RecordType::TXT)).await.answers, []);
         }
-        assert_eq!(site.clean_up_after(0).await, (0, 0));
+        assert_eq!(dns.clean_up_after(0).await, (0, 0));
     }
 }
 
 #[tokio::test]
 async fn a_failing_provider_is_an_alarm_and_is_retried_for_a_day() {
-    let site = Site::new().await;
-    let warnings = || site.cluster.report().warnings.join("\n");
-    site.publish("one").await.unwrap();
-    site.provider.lock().is_down = true;
+    let dns = TestDns::new().await;
+    let warnings = || dns.cluster.report().warnings.join("\n");
+    dns.publish("one").await.unwrap();
+    dns.provider.lock().is_down = true;
     assert!(matches!(
-        site.publish("two").await,
+        dns.publish("two").await,
         Err(PublishError::Provider)
     ));
     assert!(warnings().contains("DNS provider: on replica 1: down"));
-    assert_eq!(site.publisher.metrics().provider_failures.get(), 1);
-    assert_eq!(site.clean_up_after(11).await, (2, 1));
-    assert_eq!(site.clean_up_after(25 * 60).await, (0, 1));
-    site.provider.lock().is_down = false;
-    site.publish("two").await.unwrap();
+    assert_eq!(dns.publisher.metrics().provider_failures.get(), 1);
+    assert_eq!(dns.clean_up_after(11).await, (2, 1));
+    assert_eq!(dns.clean_up_after(25 * 60).await, (0, 1));
+    dns.provider.lock().is_down = false;
+    dns.publish("two").await.unwrap();
     assert!(!warnings().contains("DNS"));
 }
 
 #[tokio::test]
 async fn a_record_that_cannot_be_deleted_keeps_its_alarm_but_no_other_record() {
-    let site = Site::new().await;
-    let alarms = || site.cluster.state().alarms().count();
+    let dns = TestDns::new().await;
+    let alarms = || dns.cluster.state().alarms().count();
     for value in ["refused", "other"] {
-        site.publish(value).await.unwrap();
+        dns.publish(value).await.unwrap();
     }
     // This provider fails to delete a record that it lacks.
-    site.provider.lock().values.remove("refused");
-    assert_eq!((site.clean_up_after(11).await, alarms()), ((1, 0), 1));
-    site.provider.lock().values.insert("refused".into());
-    assert_eq!((site.clean_up_after(12).await, alarms()), ((0, 0), 0));
+    dns.provider.lock().values.remove("refused");
+    assert_eq!((dns.clean_up_after(11).await, alarms()), ((1, 0), 1));
+    dns.provider.lock().values.insert("refused".into());
+    assert_eq!((dns.clean_up_after(12).await, alarms()), ((0, 0), 0));
 }
 
 #[tokio::test]
@@ -172,12 +172,12 @@ async fn an_unsigned_confirmation_of_an_update_is_a_failure() {
 
 #[tokio::test]
 async fn a_record_is_visible_over_tcp_beside_idle_connections_but_not_in_another_zone() {
-    let site = Site::new().await;
-    site.publish("one").await.unwrap();
+    let dns = TestDns::new().await;
+    dns.publish("one").await.unwrap();
     let (listener, client) = rfc2136().await;
     let address = listener.local_addr().unwrap();
     let mut tasks = JoinSet::new();
-    tasks.spawn(serve_tcp(listener, Arc::new(site.zone)));
+    tasks.spawn(serve_tcp(listener, Arc::new(dns.zone)));
     let mut idle = Vec::new();
     for _ in 0..130 {
         idle.push(TcpStream::connect(address).await.unwrap());
@@ -189,7 +189,7 @@ async fn a_record_is_visible_over_tcp_beside_idle_connections_but_not_in_another
 }
 
 /// Tailnet with the node `web`, a publisher, and the zone on a lagging replica.
-struct Site {
+struct TestDns {
     cluster: Cluster,
     control: LocalControl,
     provider: Arc<Mutex<Records>>,
@@ -197,7 +197,7 @@ struct Site {
     zone: Zone,
 }
 
-impl Site {
+impl TestDns {
     async fn new() -> Self {
         let web = op::report_hostinfo(1, r#"{"Hostname": "web"}"#);
         let tailnet = Tailnet::builder().user("ann").nodes(1).with(web);

@@ -24,105 +24,105 @@ use super::transport::{Post, Transport, TransportError};
 
 #[tokio::test(start_paused = true)]
 async fn an_endpoint_that_was_down_for_an_hour_gets_every_event_over_two_leader_changes() {
-    let world = World::start().await;
-    world.webhook("a", WebhookProvider::Generic).await;
-    world.answer(|_| Some(503));
+    let senders = Senders::start().await;
+    senders.webhook("a", WebhookProvider::Generic).await;
+    senders.answer(|_| Some(503));
     let mut expected = Vec::new();
     for minute in 0..60 {
         if minute == 30 {
-            world.replace_leader(1).await;
+            senders.replace_leader(1).await;
         }
         for name in (0..5).map(|number| format!("u{minute}-{number}")) {
-            let user_id = world.user(&name).await;
-            world
+            let user_id = senders.user(&name).await;
+            senders
                 .propose(Op::DestroyUser(pb::DestroyUser { user_id }))
                 .await;
             expected.extend(["created", "deleted"].map(|verb| format!("User {name} {verb}")));
         }
-        world.pass(60).await;
+        senders.pass(60).await;
     }
-    assert_eq!(world.alarms(), ["webhook 1"]);
-    let refused = world.take("a").remove(0);
+    assert_eq!(senders.alarms(), ["webhook 1"]);
+    let refused = senders.take("a").remove(0);
 
     // The endpoint gets a request, but the leader dies before the answer.
-    world.answer(|_| None);
-    while world.endpoints.requests.lock().is_empty() {
-        world.pass(1).await;
+    senders.answer(|_| None);
+    while senders.endpoints.requests.lock().is_empty() {
+        senders.pass(1).await;
     }
-    let unconfirmed = world.take("a");
-    world.replace_leader(2).await;
-    world.answer(|_| Some(200));
-    world.pass(1).await;
+    let unconfirmed = senders.take("a");
+    senders.replace_leader(2).await;
+    senders.answer(|_| Some(200));
+    senders.pass(1).await;
 
-    let is_fresh = |it: &Post| it.signature == sign("secret", world.control.now(), &it.body);
-    assert!(world.endpoints.requests.lock().iter().all(is_fresh));
-    let bodies = world.take("a");
+    let is_fresh = |it: &Post| it.signature == sign("secret", senders.control.now(), &it.body);
+    assert!(senders.endpoints.requests.lock().iter().all(is_fresh));
+    let bodies = senders.take("a");
     assert!(bodies.len() > 1, "the size of a request is limited");
     assert_eq!(bodies[0], unconfirmed[0]);
     assert_eq!(bodies[0][0], refused[0]);
     let events = bodies.iter().flat_map(|body| body.as_array().unwrap());
     let messages: Vec<_> = events.map(|it| it["message"].as_str().unwrap()).collect();
     assert_eq!(messages, expected);
-    let index = world.cluster.applied_index();
-    world.pass(120).await;
-    assert!(world.alarms().is_empty() && world.take("a").is_empty());
-    assert_eq!(world.cluster.applied_index(), index);
+    let index = senders.cluster.applied_index();
+    senders.pass(120).await;
+    assert!(senders.alarms().is_empty() && senders.take("a").is_empty());
+    assert_eq!(senders.cluster.applied_index(), index);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_endpoint_that_hangs_does_not_delay_the_chat_services() {
-    let world = World::start().await;
-    world.webhook("slow", WebhookProvider::Generic).await;
-    world.webhook("slack", WebhookProvider::Slack).await;
-    world.webhook("discord", WebhookProvider::Discord).await;
-    world.answer(|post| (*post.url != "slow").then_some(204));
-    world.user("ann").await;
-    world.pass(1).await;
+    let senders = Senders::start().await;
+    senders.webhook("slow", WebhookProvider::Generic).await;
+    senders.webhook("slack", WebhookProvider::Slack).await;
+    senders.webhook("discord", WebhookProvider::Discord).await;
+    senders.answer(|post| (*post.url != "slow").then_some(204));
+    senders.user("ann").await;
+    senders.pass(1).await;
     let text = "User `ann` created (by `hydrascale` at 1970-01-01T00:00:00Z, event 0-1)";
-    assert_eq!(world.take("slack"), [json!({ "text": text })]);
-    assert_eq!(world.take("discord")[0]["content"], text);
+    assert_eq!(senders.take("slack"), [json!({ "text": text })]);
+    assert_eq!(senders.take("discord")[0]["content"], text);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_endpoint_causes_few_writes_and_loses_old_events_with_an_alarm() {
-    let world = World::start().await;
-    let id = world.webhook("a", WebhookProvider::Generic).await;
-    world.answer(|post| post.signature.bytes().last().map(|it| 500 + u16::from(it)));
-    world.user("ann").await;
-    let index = world.cluster.applied_index();
-    world.pass(1200).await;
-    assert!(world.metrics.failures.get() > 20);
-    assert!(world.cluster.applied_index() <= index + 3);
+    let senders = Senders::start().await;
+    let id = senders.webhook("a", WebhookProvider::Generic).await;
+    senders.answer(|post| post.signature.bytes().last().map(|it| 500 + u16::from(it)));
+    senders.user("ann").await;
+    let index = senders.cluster.applied_index();
+    senders.pass(1200).await;
+    assert!(senders.metrics.failures.get() > 20);
+    assert!(senders.cluster.applied_index() <= index + 3);
 
-    world.control.advance(EVENT_AGE_MAX);
-    world.user("bob").await;
-    world.pass(80).await;
-    assert_eq!(world.metrics.dropped.get(), 1);
-    assert_eq!(world.alarms(), ["webhook 1", "webhooks"]);
-    world
+    senders.control.advance(EVENT_AGE_MAX);
+    senders.user("bob").await;
+    senders.pass(80).await;
+    assert_eq!(senders.metrics.dropped.get(), 1);
+    assert_eq!(senders.alarms(), ["webhook 1", "webhooks"]);
+    senders
         .propose(Op::DeleteWebhook(pb::DeleteWebhook { id }))
         .await;
-    world.pass(20).await;
-    assert!(world.alarms().is_empty());
+    senders.pass(20).await;
+    assert!(senders.alarms().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_policy_that_is_too_large_for_the_endpoint_is_reported_without_its_text() {
-    let world = World::start().await;
-    world.webhook("a", WebhookProvider::Generic).await;
-    world.answer(|post| Some(if post.body.len() > 1000 { 413 } else { 200 }));
+    let senders = Senders::start().await;
+    senders.webhook("a", WebhookProvider::Generic).await;
+    senders.answer(|post| Some(if post.body.len() > 1000 { 413 } else { 200 }));
     for text in ["{}".to_owned(), " ".repeat(1000)] {
         let author = "ann".to_owned();
-        world
+        senders
             .propose(Op::SetPolicy(pb::SetPolicy {
                 text,
                 author,
                 ..Default::default()
             }))
             .await;
-        world.pass(3).await;
+        senders.pass(3).await;
     }
-    let bodies = world.take("a");
+    let bodies = senders.take("a");
     assert_eq!(bodies[0][0]["data"]["newPolicy"], "{}");
     assert_eq!(bodies[1][0]["data"]["oldPolicy"], "{}");
     let event = json!({
@@ -153,7 +153,7 @@ impl Transport for Endpoints {
     }
 }
 
-struct World {
+struct Senders {
     cluster: Cluster,
     control: LocalControl,
     endpoints: Arc<Endpoints>,
@@ -161,7 +161,7 @@ struct World {
     replicas: Vec<JoinHandle<()>>,
 }
 
-impl World {
+impl Senders {
     async fn start() -> Self {
         let (cluster, control) = Tailnet::builder().start().await;
         let (endpoints, metrics) = (Arc::<Endpoints>::default(), WebhookMetrics::default());

@@ -14,14 +14,14 @@ const POLICY: &str = r#"{
     },
 }"#;
 
-struct World {
+struct Approver {
     cluster: Cluster,
     log: LocalControl,
     changes: broadcast::Receiver<std::sync::Arc<Applied>>,
     tasks: JoinSet<()>,
 }
 
-impl World {
+impl Approver {
     /// Creates the user `alice` and a pre-auth key of hers, and starts the route approval task.
     async fn new() -> Self {
         let (cluster, log) = Tailnet::builder().user("alice").start().await;
@@ -76,77 +76,82 @@ fn hostinfo(routes: &str) -> String {
 
 #[tokio::test]
 async fn routes_are_approved_at_registration_when_advertised_later_and_for_new_tags() {
-    let mut world = World::new().await;
-    world.policy(POLICY).await;
-    let node = world.router(1, r#"["10.1.0.0/16","192.168.1.0/24"]"#).await;
-    world.wait_for(node, &["10.1.0.0/16"]).await;
+    let mut approver = Approver::new().await;
+    approver.policy(POLICY).await;
+    let node = approver
+        .router(1, r#"["10.1.0.0/16","192.168.1.0/24"]"#)
+        .await;
+    approver.wait_for(node, &["10.1.0.0/16"]).await;
     let update = op::report_hostinfo(node, &hostinfo(r#"["192.168.1.0/24","0.0.0.0/0","::/0"]"#));
-    world.cluster.ok(update).await;
+    approver.cluster.ok(update).await;
     let more = ["0.0.0.0/0", "10.1.0.0/16", "::/0"];
-    world.wait_for(node, &more).await;
-    world.cluster.ok(op::set_tags(node, &["tag:router"])).await;
+    approver.wait_for(node, &more).await;
+    approver
+        .cluster
+        .ok(op::set_tags(node, &["tag:router"]))
+        .await;
     let all = ["0.0.0.0/0", "10.1.0.0/16", "192.168.1.0/24", "::/0"];
-    world.wait_for(node, &all).await;
-    world.tasks.abort_all();
+    approver.wait_for(node, &all).await;
+    approver.tasks.abort_all();
 }
 
 #[tokio::test]
 async fn a_new_policy_or_user_approves_what_was_advertised_before() {
-    let mut world = World::new().await;
+    let mut approver = Approver::new().await;
     let many: Vec<u64> = {
         let mut nodes = Vec::new();
         for device in 1..=3 {
-            nodes.push(world.router(device, r#"["10.1.0.0/16"]"#).await);
+            nodes.push(approver.router(device, r#"["10.1.0.0/16"]"#).await);
         }
         nodes
     };
-    world.policy(&POLICY.replace("alice", "carol")).await;
-    world.cluster.ok(op::rename_user(1, "carol")).await;
+    approver.policy(&POLICY.replace("alice", "carol")).await;
+    approver.cluster.ok(op::rename_user(1, "carol")).await;
     for node in &many {
-        world.wait_for(*node, &["10.1.0.0/16"]).await;
+        approver.wait_for(*node, &["10.1.0.0/16"]).await;
     }
-    world.policy("{}").await;
-    world.set_routes(many[0], &["172.16.0.0/12"]).await;
-    world.policy(&POLICY.replace("alice", "carol")).await;
-    world
+    approver.policy("{}").await;
+    approver.set_routes(many[0], &["172.16.0.0/12"]).await;
+    approver.policy(&POLICY.replace("alice", "carol")).await;
+    approver
         .wait_for(many[0], &["10.1.0.0/16", "172.16.0.0/12"])
         .await;
 }
 
 #[tokio::test]
 async fn what_an_administrator_took_away_stays_away_also_under_the_next_leader() {
-    let mut world = World::new().await;
-    world.policy(POLICY).await;
-    let first = world.router(1, r#"["10.1.0.0/16"]"#).await;
-    world.wait_for(first, &["10.1.0.0/16"]).await;
-    world.set_routes(first, &[]).await;
+    let mut approver = Approver::new().await;
+    approver.policy(POLICY).await;
+    let first = approver.router(1, r#"["10.1.0.0/16"]"#).await;
+    approver.wait_for(first, &["10.1.0.0/16"]).await;
+    approver.set_routes(first, &[]).await;
     // The next leader checks all nodes, in id order.
-    world.tasks.abort_all();
-    spawn_route_approval(world.cluster.clone(), &mut world.tasks);
-    let second = world.router(2, r#"["10.2.0.0/16"]"#).await;
-    world.wait_for(second, &["10.2.0.0/16"]).await;
-    assert!(world.approved(first).is_empty());
+    approver.tasks.abort_all();
+    spawn_route_approval(approver.cluster.clone(), &mut approver.tasks);
+    let second = approver.router(2, r#"["10.2.0.0/16"]"#).await;
+    approver.wait_for(second, &["10.2.0.0/16"]).await;
+    assert!(approver.approved(first).is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_approves_routes_left_by_the_last_one() {
-    let mut world = World::new().await;
-    world.tasks.abort_all();
-    world.policy(POLICY).await;
-    let node = world.router(1, r#"["10.1.0.0/16"]"#).await;
-    world.log.set_available(false);
-    spawn_route_approval(world.cluster.clone(), &mut world.tasks);
+    let mut approver = Approver::new().await;
+    approver.tasks.abort_all();
+    approver.policy(POLICY).await;
+    let node = approver.router(1, r#"["10.1.0.0/16"]"#).await;
+    approver.log.set_available(false);
+    spawn_route_approval(approver.cluster.clone(), &mut approver.tasks);
     tokio::time::sleep(3 * CHECK_INTERVAL).await;
-    assert!(world.approved(node).is_empty());
-    world.log.set_available(true);
-    world.wait_for(node, &["10.1.0.0/16"]).await;
+    assert!(approver.approved(node).is_empty());
+    approver.log.set_available(true);
+    approver.wait_for(node, &["10.1.0.0/16"]).await;
 }
 
 #[tokio::test]
 async fn a_policy_that_is_not_understood_approves_nothing_and_ends_nothing() {
-    let mut world = World::new().await;
-    let node = world.router(1, r#"["10.1.0.0/16"]"#).await;
-    world.policy("{ fromTheFuture").await;
-    world.policy(POLICY).await;
-    world.wait_for(node, &["10.1.0.0/16"]).await;
+    let mut approver = Approver::new().await;
+    let node = approver.router(1, r#"["10.1.0.0/16"]"#).await;
+    approver.policy("{ fromTheFuture").await;
+    approver.policy(POLICY).await;
+    approver.wait_for(node, &["10.1.0.0/16"]).await;
 }

@@ -23,7 +23,7 @@ use super::map::{join, server_with_key, stored};
 const SUBNET: &str = "10.1.0.0/16";
 
 /// The leader, and a second replica with the map streams of two routers.
-struct Tailnet {
+struct Probes {
     leader: TestServer,
     second: TestServer,
     links: JoinSet<()>,
@@ -36,7 +36,7 @@ struct Router {
     frames: TestFrames,
 }
 
-impl Tailnet {
+impl Probes {
     async fn start() -> (Self, [Router; 2]) {
         let (leader, key) = server_with_key().await;
         let second = leader.sibling().await;
@@ -140,10 +140,10 @@ async fn post(session: &TestSession, path: &str, body: impl Into<Bytes>) -> u16 
 
 #[tokio::test]
 async fn an_answer_is_accepted_once_at_any_replica_and_only_from_the_asked_machine() {
-    let (tailnet, [mut asked, other]) = Tailnet::start().await;
-    let third = tailnet.leader.lagging_sibling().await;
+    let (probes, [mut asked, other]) = Probes::start().await;
+    let third = probes.leader.lagging_sibling().await;
     let state = third.cluster.linearizable().await.unwrap();
-    let _links = connect(&tailnet.leader, &third);
+    let _links = connect(&probes.leader, &third);
     let session = asked.client.dial(&third).await;
     let answering = async {
         let path = asked.request().await;
@@ -157,7 +157,7 @@ async fn an_answer_is_accepted_once_at_any_replica_and_only_from_the_asked_machi
         assert_eq!(post(&session, &path, "real").await, 204);
         assert_eq!(post(&session, &path, "again").await, 404);
     };
-    let asking = tailnet
+    let asking = probes
         .prober
         .c2n
         .ask(state.node(NodeId(1)).unwrap(), ECHO, WAIT_TIMEOUT);
@@ -166,8 +166,8 @@ async fn an_answer_is_accepted_once_at_any_replica_and_only_from_the_asked_machi
 
 #[tokio::test]
 async fn a_machine_has_few_answers_on_their_way() {
-    let (tailnet, [router, _]) = Tailnet::start().await;
-    let (c2n, machine) = (c2n(&tailnet.second), router.client.machine.public());
+    let (probes, [router, _]) = Probes::start().await;
+    let (c2n, machine) = (c2n(&probes.second), router.client.machine.public());
     let answer = |token| c2n.answer((ReplicaId(1), token), machine, Bytes::new());
     let results = futures::future::join_all((0..9).map(answer)).await;
     assert_eq!(results[8], Err(AnswerError::TooMany));
@@ -176,41 +176,41 @@ async fn a_machine_has_few_answers_on_their_way() {
 
 #[tokio::test]
 async fn a_silent_router_is_replaced_and_reported_and_only_changes_are_written() {
-    let (tailnet, [mut first, mut second]) = Tailnet::start().await;
-    let cluster = &tailnet.leader.cluster;
-    tokio::join!(tailnet.prober.round(), second.answer());
-    assert_eq!(tailnet.primary_and_failing(), (2, vec![1]));
+    let (probes, [mut first, mut second]) = Probes::start().await;
+    let cluster = &probes.leader.cluster;
+    tokio::join!(probes.prober.round(), second.answer());
+    assert_eq!(probes.primary_and_failing(), (2, vec![1]));
     assert!(cluster.report().warnings.concat().contains("device (1)"));
-    tokio::join!(tailnet.prober.round(), first.answer(), second.answer());
-    assert_eq!(tailnet.primary_and_failing(), (2, vec![]));
+    tokio::join!(probes.prober.round(), first.answer(), second.answer());
+    assert_eq!(probes.primary_and_failing(), (2, vec![]));
 
     let index = cluster.applied_index();
     let first_answer_lost = async {
         second.request().await;
         second.answer().await;
     };
-    tokio::join!(tailnet.prober.round(), first.answer(), first_answer_lost);
+    tokio::join!(probes.prober.round(), first.answer(), first_answer_lost);
     assert_eq!(cluster.applied_index(), index);
 }
 
 #[tokio::test]
 async fn the_primary_stays_if_all_fail_and_failures_end_with_the_probes() {
-    let (mut tailnet, _routers) = Tailnet::start().await;
-    tailnet.prober.round().await;
-    assert_eq!(tailnet.primary_and_failing(), (1, vec![1, 2]));
-    tailnet.prober.config.enabled = false;
-    tailnet.prober.round().await;
-    assert_eq!(tailnet.primary_and_failing(), (1, vec![]));
+    let (mut probes, _routers) = Probes::start().await;
+    probes.prober.round().await;
+    assert_eq!(probes.primary_and_failing(), (1, vec![1, 2]));
+    probes.prober.config.enabled = false;
+    probes.prober.round().await;
+    assert_eq!(probes.primary_and_failing(), (1, vec![]));
 }
 
 #[tokio::test]
 async fn a_replica_that_fails_during_a_probe_is_no_failure_of_its_routers() {
-    let (mut tailnet, _routers) = Tailnet::start().await;
-    let links = &mut tailnet.links;
+    let (mut probes, _routers) = Probes::start().await;
+    let links = &mut probes.links;
     let failure = async {
         tokio::time::sleep(Duration::from_secs(4)).await;
         links.abort_all();
     };
-    tokio::join!(tailnet.prober.round(), failure);
-    assert_eq!(tailnet.primary_and_failing(), (1, vec![]));
+    tokio::join!(probes.prober.round(), failure);
+    assert_eq!(probes.primary_and_failing(), (1, vec![]));
 }

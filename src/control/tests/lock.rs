@@ -12,7 +12,7 @@ use hydrascale_state::testing::op;
 use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
-use self::tailnet::{Device, Tailnet, hash, next_with, signed, submission, text};
+use self::tailnet::{Device, LockDevices, hash, next_with, signed, submission, text};
 use crate::limits::BODY_BYTES_MAX;
 use crate::testing::TestClient;
 
@@ -22,7 +22,7 @@ fn policy(policy: &Value) -> Op {
 
 #[tokio::test]
 async fn a_lock_is_started_only_with_a_role_or_the_attribute() {
-    let tailnet = Tailnet::start().await;
+    let tailnet = LockDevices::start().await;
     let begin = || json!({ "GenesisAUM": text(genesis(&[2], [7; 32]).bytes()) });
     assert_eq!(tailnet.member.ask("init/begin", begin()).await.0, 403);
     tailnet
@@ -42,7 +42,7 @@ async fn a_lock_is_started_only_with_a_role_or_the_attribute() {
 
 #[tokio::test]
 async fn a_node_without_a_stored_lock_key_reports_it_once_when_it_returns() {
-    let tailnet = Tailnet::start().await;
+    let tailnet = LockDevices::start().await;
     let before = tailnet.server.cluster.applied_index();
     for _ in 0..2 {
         tailnet.member.register(json!({})).await;
@@ -56,7 +56,7 @@ async fn a_node_without_a_stored_lock_key_reports_it_once_when_it_returns() {
 
 #[tokio::test]
 async fn a_stream_has_the_head_and_only_valid_signatures() {
-    let tailnet = Tailnet::start().await;
+    let tailnet = LockDevices::start().await;
     let admin = &tailnet.admin;
     let mut frames = tailnet.member.map(None).await;
     assert_eq!(frames.next().await.unwrap()["TKAInfo"], Value::Null);
@@ -87,7 +87,7 @@ async fn a_stream_has_the_head_and_only_valid_signatures() {
 
 #[tokio::test]
 async fn bad_requests_get_typed_answers_and_write_nothing() {
-    let (tailnet, first) = Tailnet::locked().await;
+    let (tailnet, first) = LockDevices::locked().await;
     tailnet
         .server
         .cluster
@@ -133,7 +133,7 @@ async fn bad_requests_get_typed_answers_and_write_nothing() {
 
 #[tokio::test]
 async fn a_node_that_is_locked_out_gets_no_certificate() {
-    let (tailnet, _) = Tailnet::locked().await;
+    let (tailnet, _) = LockDevices::locked().await;
     let unsigned = Device::dial(&tailnet.server, 3).await;
     unsigned.register(json!({ "Auth": tailnet.auth_key })).await;
     for (device, is_locked_out) in [(&unsigned, true), (&tailnet.member, false)] {
@@ -145,7 +145,7 @@ async fn a_node_that_is_locked_out_gets_no_certificate() {
 
 #[tokio::test]
 async fn a_new_node_is_locked_out_unless_a_trusted_key_signed_its_auth_key() {
-    let (tailnet, _) = Tailnet::locked().await;
+    let (tailnet, _) = LockDevices::locked().await;
     for (seed, signer, of_seed, locked_out) in [(3, 5, 3, false), (4, 6, 4, true), (5, 5, 9, true)]
     {
         let device = Device::dial(&tailnet.server, seed).await;
@@ -158,7 +158,7 @@ async fn a_new_node_is_locked_out_unless_a_trusted_key_signed_its_auth_key() {
 
 #[tokio::test]
 async fn a_node_that_is_locked_out_gets_no_identity_token_and_no_sign_in() {
-    let (tailnet, _) = Tailnet::locked().await;
+    let (tailnet, _) = LockDevices::locked().await;
     let unsigned = Device::dial(&tailnet.server, 3).await;
     unsigned.register(json!({ "Auth": tailnet.auth_key })).await;
     for (device, path, expected) in [
@@ -176,7 +176,7 @@ async fn a_node_that_is_locked_out_gets_no_identity_token_and_no_sign_in() {
 #[tokio::test]
 async fn a_node_signs_its_next_key_with_its_own_lock_key() {
     for (by_web, signer) in [(false, 2), (true, 2), (false, 3), (true, 3)] {
-        let (mut tailnet, _) = Tailnet::locked().await;
+        let (mut tailnet, _) = LockDevices::locked().await;
         let (old, new) = (TestClient::node_key(2), TestClient::node_key(20));
         tailnet.member.client.node_key = new;
         let mut request = json!({ "OldNodeKey": old });
@@ -199,7 +199,7 @@ async fn a_node_signs_its_next_key_with_its_own_lock_key() {
 
 #[tokio::test]
 async fn a_replica_without_a_leader_serves_no_client_whose_lock_is_newer() {
-    let tailnet = Tailnet::start().await;
+    let tailnet = LockDevices::start().await;
     let without_lock = tailnet.server.lagging_sibling().await;
     without_lock.cluster.linearizable().await.unwrap();
     let first = tailnet.lock([7; 32]).await;
@@ -217,7 +217,7 @@ async fn a_replica_without_a_leader_serves_no_client_whose_lock_is_newer() {
 
 #[tokio::test]
 async fn the_secret_disables_the_lock_also_at_a_client_that_returns_under_the_next_one() {
-    let tailnet = Tailnet::start().await;
+    let tailnet = LockDevices::start().await;
     let (admin, member) = (&tailnet.admin, &tailnet.member);
     let first = tailnet.lock(disablement_value(b"right").unwrap()).await;
     let with = |secret: &[u8]| json!({ "DisablementSecret": text(secret) });
@@ -238,7 +238,7 @@ async fn the_secret_disables_the_lock_also_at_a_client_that_returns_under_the_ne
 
 #[tokio::test]
 async fn a_client_that_returns_without_a_leader_does_not_stay_unlocked() {
-    let (tailnet, first) = Tailnet::locked().await;
+    let (tailnet, first) = LockDevices::locked().await;
     let (member, removed) = (&tailnet.member, remove(&first, 5, &[1]));
     tailnet.admin.ok("sync/send", submission(&removed)).await;
     tailnet.server.log.set_available(false);
@@ -252,7 +252,7 @@ async fn a_client_that_returns_without_a_leader_does_not_stay_unlocked() {
 
 #[tokio::test]
 async fn a_peer_cannot_bring_back_the_signature_of_a_key_that_is_being_removed() {
-    let (tailnet, first) = Tailnet::locked().await;
+    let (tailnet, first) = LockDevices::locked().await;
     let (admin, member) = (&tailnet.admin, &tailnet.member);
     let by = |signer, seed| json!({ "Signature": signed(signer, seed) });
     admin.ok("sign", by(5, 1)).await;
@@ -266,7 +266,7 @@ async fn a_peer_cannot_bring_back_the_signature_of_a_key_that_is_being_removed()
 
 #[tokio::test]
 async fn no_node_locks_out_another_by_using_its_node_keys() {
-    let (mut tailnet, _) = Tailnet::locked().await;
+    let (mut tailnet, _) = LockDevices::locked().await;
     let node_key = TestClient::node_key;
     let second = rotated(&direct(1, node_key(2), 2), 2, node_key(20));
     assert!(tailnet.rotate(&second).await);
@@ -281,7 +281,7 @@ async fn no_node_locks_out_another_by_using_its_node_keys() {
 
 #[tokio::test]
 async fn a_rotation_that_clients_refuse_is_not_stored() {
-    let (mut tailnet, _) = Tailnet::locked().await;
+    let (mut tailnet, _) = LockDevices::locked().await;
     let (old, new) = (TestClient::node_key(2), TestClient::node_key(20));
     let signature = loosely_rotated(&direct(1, old, 2), 2, new);
     assert_eq!(signature.verify(), Ok(()));
@@ -290,7 +290,7 @@ async fn a_rotation_that_clients_refuse_is_not_stored() {
 
 #[tokio::test]
 async fn only_an_administrator_sends_signatures_without_a_rate_limit() {
-    let (tailnet, _) = Tailnet::locked().await;
+    let (tailnet, _) = LockDevices::locked().await;
     let limiter = tailnet.server.control.lock_limiter();
     let request = || json!({ "Signature": signed(1, 2) });
     while limiter.take_request(NodeId(1)).is_ok() {}

@@ -66,19 +66,19 @@ mod tests {
 
     #[test]
     fn clients_stop_dialling_other_replicas_when_one_is_left() {
-        let mut world = Netmaps::new();
-        world.start_replica(1);
-        world.config.replicas_serve_server_url = true;
+        let mut net = Netmaps::new();
+        net.start_replica(1);
+        net.config.replicas_serve_server_url = true;
         // An absent plan would leave the earlier one in effect.
-        let plan = dial_plan(&world.state, &world.config).unwrap();
+        let plan = dial_plan(&net.state, &net.config).unwrap();
         assert_eq!(plan.candidates, []);
     }
 
     #[test]
     fn a_client_with_only_ipv6_can_dial_the_replicas() {
-        let mut world = Netmaps::new();
-        world.start_replica(1);
-        let replica = world.state.replicas().next().unwrap();
+        let mut net = Netmaps::new();
+        net.start_replica(1);
+        let replica = net.state.replicas().next().unwrap();
         let mut relay = replica.relay.clone().unwrap();
         relay.ipv6 = "2001:db8::7".to_owned();
         let expected = ["192.0.2.1", "2001:db8::7"].map(|ip| ip.parse::<IpAddr>().unwrap());

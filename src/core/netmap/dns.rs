@@ -255,16 +255,16 @@ mod tests {
 
     #[test]
     fn a_record_that_is_both_in_the_file_and_added_is_sent_once() {
-        let (mut world, name) = (Netmaps::new(), "wiki.example.org");
-        world.set_extra_record(name, "100.64.0.2");
+        let (mut net, name) = (Netmaps::new(), "wiki.example.org");
+        net.set_extra_record(name, "100.64.0.2");
         for value in ["100.64.0.1", "100.64.0.2"] {
-            world.ok(AddDnsRecord {
+            net.ok(AddDnsRecord {
                 name: name.into(),
                 kind: "A".into(),
                 value: value.into(),
             });
         }
-        assert_eq!(extra_records(&world.config.dns, &world.state).len(), 2);
+        assert_eq!(extra_records(&net.config.dns, &net.state).len(), 2);
     }
 
     #[test]

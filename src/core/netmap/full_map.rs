@@ -219,25 +219,25 @@ mod tests {
 
     /// Creates a state with some nodes, split into small pages.
     fn builder(nodes: u8) -> (Netmaps, FullMapBuilder) {
-        let mut world = Netmaps::new();
+        let mut net = Netmaps::new();
         for device in 1..=nodes {
-            world.join(device, device, "alice").unwrap();
+            net.join(device, device, "alice").unwrap();
         }
-        world.take_delta();
-        let builder = FullMapBuilder::new(world.basis(), world.now).with_page_ids(4);
-        (world, builder)
+        net.take_delta();
+        let builder = FullMapBuilder::new(net.basis(), net.now).with_page_ids(4);
+        (net, builder)
     }
 
     fn full_map(
-        world: &Netmaps,
+        net: &Netmaps,
         builder: &FullMapBuilder,
         viewer: u64,
         encoding: Encoding,
     ) -> MapResponse {
         let viewer = builder.basis.state.node(NodeId(viewer)).unwrap();
-        let (message, peers) = builder.message(&world.config, viewer);
+        let (message, peers) = builder.message(&net.config, viewer);
         let pages = builder.pages(viewer, &peers, encoding).into_iter();
-        let pages = pages.map(|(page, _)| builder.page(&world.config, viewer.id, &page));
+        let pages = pages.map(|(page, _)| builder.page(&net.config, viewer.id, &page));
         let frame = FullMapBuilder::frame(&message, pages.collect(), encoding);
         let (len, payload) = frame.split_at(4);
         assert_eq!(
@@ -253,20 +253,20 @@ mod tests {
 
     #[test]
     fn every_viewer_gets_all_other_nodes_in_order_for_any_page_boundary() {
-        let (world, builder) = builder(10);
+        let (net, builder) = builder(10);
         for viewer in 1..=10 {
-            let raw = full_map(&world, &builder, viewer, Encoding::Raw);
+            let raw = full_map(&net, &builder, viewer, Encoding::Raw);
             let ids: Vec<u64> = raw.peers.iter().map(|peer| peer.id.0).collect();
             let others: Vec<u64> = (1..=10).filter(|id| *id != viewer).collect();
             assert_eq!(ids, others);
             assert_eq!(raw.node.as_ref().unwrap().id, NodeId(viewer));
-            assert_eq!(full_map(&world, &builder, viewer, Encoding::Zstd), raw);
+            assert_eq!(full_map(&net, &builder, viewer, Encoding::Zstd), raw);
         }
     }
 
     #[test]
     fn a_lone_node_is_told_of_no_peers() {
-        let (world, builder) = builder(1);
-        assert_eq!(full_map(&world, &builder, 1, Encoding::Zstd).peers, []);
+        let (net, builder) = builder(1);
+        assert_eq!(full_map(&net, &builder, 1, Encoding::Zstd).peers, []);
     }
 }

@@ -42,17 +42,12 @@ pub fn full_map(
 }
 
 /// Returns the frames that a viewer gets for a change.
-pub fn frames_for(
-    world: &Netmaps,
-    delta: &Delta,
-    viewer: NodeId,
-    encoding: Encoding,
-) -> DeltaFrames {
+pub fn frames_for(net: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> DeltaFrames {
     let viewer = delta.basis().state.node(viewer).unwrap();
     let outline = delta.outline(viewer.id);
-    let shared = |part: &Outline| delta.frame(&world.config, part, encoding);
+    let shared = |part: &Outline| delta.frame(&net.config, part, encoding);
     delta
-        .frames_for(&world.config, viewer, &outline, encoding, shared)
+        .frames_for(&net.config, viewer, &outline, encoding, shared)
         .0
 }
 

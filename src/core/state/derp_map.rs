@@ -174,20 +174,20 @@ mod tests {
     use super::*;
     use crate::testing::{Tailnet, op};
 
-    fn json(world: &Tailnet) -> String {
-        serde_json::to_string(&world.state.derp_map()).unwrap()
+    fn json(net: &Tailnet) -> String {
+        serde_json::to_string(&net.state.derp_map()).unwrap()
     }
 
     #[test]
     fn a_replica_with_a_relay_is_a_region_with_a_score() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         assert_eq!(
-            json(&world),
+            json(&net),
             r#"{"HomeParams":{"RegionScore":{}},"Regions":{},"omitDefaultRegions":true}"#
         );
-        world.replica_up(1, 1);
+        net.replica_up(1, 1);
         assert_eq!(
-            json(&world),
+            json(&net),
             concat!(
                 r#"{"HomeParams":{"RegionScore":{"900":1.0}},"Regions":{"900":{"RegionID":900,"#,
                 r#""RegionCode":"alpha","RegionName":"alpha","Nodes":[{"Name":"900a","#,
@@ -199,68 +199,68 @@ mod tests {
 
     #[test]
     fn a_dead_replica_repels_until_it_is_back() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        assert!(world.replica_down(1, 1).change.derp_map);
-        assert!(json(&world).contains(r#"{"900":10000.0}"#));
-        assert!(json(&world).contains(" (down)"));
-        assert!(world.replica_up(1, 2).change.derp_map);
-        assert!(!json(&world).contains(" (down)"));
-        assert!(json(&world).contains(r#"{"900":1.0}"#));
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        assert!(net.replica_down(1, 1).change.derp_map);
+        assert!(json(&net).contains(r#"{"900":10000.0}"#));
+        assert!(json(&net).contains(" (down)"));
+        assert!(net.replica_up(1, 2).change.derp_map);
+        assert!(!json(&net).contains(" (down)"));
+        assert!(json(&net).contains(r#"{"900":1.0}"#));
     }
 
     #[test]
     fn a_drained_replica_repels_until_it_is_undrained() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
         let drain = |drained| hydrascale_proto::state::v1::DrainReplica {
             replica_id: 1,
             drained,
         };
-        assert!(world.ok(drain(true)).change.derp_map);
-        assert!(json(&world).contains(r#"{"900":10000.0}"#));
-        assert!(world.ok(drain(false)).change.derp_map);
-        assert!(json(&world).contains(r#"{"900":1.0}"#));
+        assert!(net.ok(drain(true)).change.derp_map);
+        assert!(json(&net).contains(r#"{"900":10000.0}"#));
+        assert!(net.ok(drain(false)).change.derp_map);
+        assert!(json(&net).contains(r#"{"900":1.0}"#));
     }
 
     #[test]
     fn a_replica_that_is_about_to_stop_repels_until_it_starts_again() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
         let stopping = |incarnation| hydrascale_proto::state::v1::ReplicaStopping {
             replica_id: 1,
             incarnation,
         };
-        assert!(world.ok(stopping(1)).change.derp_map);
-        assert!(json(&world).contains(r#"{"900":10000.0}"#));
-        assert!(!world.ok(stopping(1)).change.derp_map, "once");
-        assert!(world.replica_up(1, 2).change.derp_map);
-        assert!(json(&world).contains(r#"{"900":1.0}"#));
-        assert!(!world.ok(stopping(1)).change.derp_map, "too late");
-        assert!(json(&world).contains(r#"{"900":1.0}"#));
+        assert!(net.ok(stopping(1)).change.derp_map);
+        assert!(json(&net).contains(r#"{"900":10000.0}"#));
+        assert!(!net.ok(stopping(1)).change.derp_map, "once");
+        assert!(net.replica_up(1, 2).change.derp_map);
+        assert!(json(&net).contains(r#"{"900":1.0}"#));
+        assert!(!net.ok(stopping(1)).change.derp_map, "too late");
+        assert!(json(&net).contains(r#"{"900":1.0}"#));
     }
 
     #[test]
     fn the_region_of_a_removed_replica_stays_while_a_node_calls_it_home() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let node = world.add_node(1);
-        world.ok(op::report_home(node.0, 900));
-        assert!(world.remove_replica(1).change.derp_map);
-        let map = world.state.derp_map();
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let node = net.add_node(1);
+        net.ok(op::report_home(node.0, 900));
+        assert!(net.remove_replica(1).change.derp_map);
+        let map = net.state.derp_map();
         assert!(map.regions.as_ref().unwrap()[&RegionId(900)].no_measure_no_home);
-        assert!(world.ok(op::report_home(node.0, 901)).change.derp_map);
-        assert_eq!(world.state.derp_map().regions.unwrap().len(), 0);
-        assert!(world.state.replica(ReplicaId(1)).is_none());
+        assert!(net.ok(op::report_home(node.0, 901)).change.derp_map);
+        assert_eq!(net.state.derp_map().regions.unwrap().len(), 0);
+        assert!(net.state.replica(ReplicaId(1)).is_none());
     }
 
     #[test]
     fn deleting_the_last_node_at_home_removes_a_retired_region() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let node = world.add_node(1);
-        world.ok(op::report_home(node.0, 900));
-        world.remove_replica(1);
-        assert!(world.ok(op::delete_node(node.0)).change.derp_map);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let node = net.add_node(1);
+        net.ok(op::report_home(node.0, 900));
+        net.remove_replica(1);
+        assert!(net.ok(op::delete_node(node.0)).change.derp_map);
     }
 }

@@ -92,16 +92,16 @@ mod tests {
 
     /// Opens a stream for each process, on two replicas in turn.
     fn world_after(processes: &[u64]) -> (Tailnet, NodeId) {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        world.replica_up(2, 1);
-        let node = world.add_node(1);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        net.replica_up(2, 1);
+        let node = net.add_node(1);
         for (process, replica_id) in processes.iter().copied().zip([1, 2].into_iter().cycle()) {
             if process == CLOSE {
-                world.close(node, world.state.map_stream(node).unwrap().no);
+                net.close(node, net.state.map_stream(node).unwrap().no);
                 continue;
             }
-            world.ok(OpenMapStream {
+            net.ok(OpenMapStream {
                 node_id: node.0,
                 replica_id,
                 incarnation: 1,
@@ -109,17 +109,17 @@ mod tests {
                 process,
             });
         }
-        (world, node)
+        (net, node)
     }
 
     #[test]
     fn clients_that_take_turns_are_duplicates_until_they_stop() {
         for processes in [&[1, 2, 1, 2][..], &[1, 2, 3, 1, 2]] {
-            let (mut world, node) = world_after(processes);
-            assert!(world.tick_after(29_999).change.is_empty());
-            assert!(world.state.is_duplicated(node), "{processes:?}");
-            assert!(world.tick_after(1).change.duplicates);
-            assert!(world.state.is_online(node) && !world.state.is_duplicated(node));
+            let (mut net, node) = world_after(processes);
+            assert!(net.tick_after(29_999).change.is_empty());
+            assert!(net.state.is_duplicated(node), "{processes:?}");
+            assert!(net.tick_after(1).change.duplicates);
+            assert!(net.state.is_online(node) && !net.state.is_duplicated(node));
         }
     }
 
@@ -131,8 +131,8 @@ mod tests {
             &[1, 2, CLOSE, 1, 2, CLOSE, 1, 2],
             &[0, 1, 0, 1, 0, 1],
         ] {
-            let (world, node) = world_after(processes);
-            assert!(!world.state.is_duplicated(node), "{processes:?}");
+            let (net, node) = world_after(processes);
+            assert!(!net.state.is_duplicated(node), "{processes:?}");
         }
     }
 }

@@ -129,10 +129,10 @@ fn the_scenarios_still_are_the_recorded_ones() {
 }
 
 /// Returns the log of a scenario.
-fn record(world: &Tailnet) -> String {
+fn record(net: &Tailnet) -> String {
     let mut state = State::default();
     let mut log = String::new();
-    for (ctx, command) in world.log() {
+    for (ctx, command) in net.log() {
         state.apply(ctx, command).unwrap();
         log.write_str(&line(ctx, &state.digest(), command)).unwrap();
     }
@@ -141,31 +141,31 @@ fn record(world: &Tailnet) -> String {
 
 /// Applies every operation, with accepted and refused commands.
 fn scenario() -> Tailnet {
-    let mut world = Tailnet::empty();
-    world.apply(op::create_user("early"));
-    world.ok(init());
-    world.apply(v1::InitTailnet::default());
+    let mut net = Tailnet::empty();
+    net.apply(op::create_user("early"));
+    net.ok(init());
+    net.apply(v1::InitTailnet::default());
     for id in 1..=3 {
-        world.replica_up(id, 1);
+        net.replica_up(id, 1);
     }
-    users_and_keys(&mut world);
-    nodes(&mut world);
-    presence(&mut world);
-    endings(&mut world);
-    policies_and_roles(&mut world);
-    silence(&mut world);
-    tags_and_routes(&mut world);
-    ssh_checks(&mut world);
-    drained(&mut world);
-    stopping(&mut world);
-    world
+    users_and_keys(&mut net);
+    nodes(&mut net);
+    presence(&mut net);
+    endings(&mut net);
+    policies_and_roles(&mut net);
+    silence(&mut net);
+    tags_and_routes(&mut net);
+    ssh_checks(&mut net);
+    drained(&mut net);
+    stopping(&mut net);
+    net
 }
 
-fn users_and_keys(world: &mut Tailnet) {
+fn users_and_keys(net: &mut Tailnet) {
     for name in ["alice", "bob", "alice", "x"] {
-        world.apply(op::create_user(name));
+        net.apply(op::create_user(name));
     }
-    world.ok(v1::CreateUser {
+    net.ok(v1::CreateUser {
         name: "alice".into(),
         display_name: "Alice A.".into(),
         email: "alice@example.com".into(),
@@ -173,38 +173,38 @@ fn users_and_keys(world: &mut Tailnet) {
         provider_id: "https://idp/1".into(),
         ..Default::default()
     });
-    world.ok(op::rename_user(2, "robert"));
-    world.apply(op::rename_user(3, "carol"));
+    net.ok(op::rename_user(2, "robert"));
+    net.apply(op::rename_user(3, "carol"));
     for prefix in ["0123456789ab", "ba9876543210", "0123456789ab"] {
-        world.apply(v1::CreateApiKey {
+        net.apply(v1::CreateApiKey {
             prefix: prefix.into(),
             secret_hash: vec![4; 32].into(),
             ..Default::default()
         });
     }
-    world.ok(v1::ExpireApiKey { key_id: 1 });
-    world.ok(v1::DeleteApiKey { key_id: 2 });
+    net.ok(v1::ExpireApiKey { key_id: 1 });
+    net.ok(v1::DeleteApiKey { key_id: 2 });
 }
 
-fn nodes(world: &mut Tailnet) {
-    let [reusable, one_time, tagged] = pre_auth_keys(world);
-    registrations(world, [&reusable, &one_time, &tagged]);
-    changes_of_nodes(world);
-    world.ok(v1::ExpirePreAuthKey {
+fn nodes(net: &mut Tailnet) {
+    let [reusable, one_time, tagged] = pre_auth_keys(net);
+    registrations(net, [&reusable, &one_time, &tagged]);
+    changes_of_nodes(net);
+    net.ok(v1::ExpirePreAuthKey {
         key_id: reusable.id,
         revoke: false,
     });
-    world.ok(v1::ExpirePreAuthKey {
+    net.ok(v1::ExpirePreAuthKey {
         key_id: tagged.id,
         revoke: true,
     });
-    world.ok(v1::DeletePreAuthKey {
+    net.ok(v1::DeletePreAuthKey {
         key_id: one_time.id,
     });
-    addresses(world);
+    addresses(net);
 }
 
-fn pre_auth_keys(world: &mut Tailnet) -> [Key; 3] {
+fn pre_auth_keys(net: &mut Tailnet) -> [Key; 3] {
     let forever = Some(i64::MAX);
     let reusable = v1::CreatePreAuthKey {
         user_id: Some(1),
@@ -221,32 +221,32 @@ fn pre_auth_keys(world: &mut Tailnet) -> [Key; 3] {
         tags: vec!["tag:web".into(), "tag:db".into()],
         ..reusable.clone()
     };
-    [reusable, one_time, tagged].map(|command| world.create_key(command))
+    [reusable, one_time, tagged].map(|command| net.create_key(command))
 }
 
-fn registrations(world: &mut Tailnet, [reusable, one_time, tagged]: [&Key; 3]) {
+fn registrations(net: &mut Tailnet, [reusable, one_time, tagged]: [&Key; 3]) {
     for (device, key) in [(1, reusable), (2, one_time), (3, tagged), (4, one_time)] {
-        world.apply(registration(device, device, key));
-        world.pass(1_500);
+        net.apply(registration(device, device, key));
+        net.pass(1_500);
     }
-    world.ok(registration(1, 21, reusable));
-    world.apply(v1::RegisterNode {
+    net.ok(registration(1, 21, reusable));
+    net.apply(v1::RegisterNode {
         node_key: vec![21; 32].into(),
         ..registration(5, 5, tagged)
     });
-    world.ok(v1::RegisterNode {
+    net.ok(v1::RegisterNode {
         ephemeral: true,
         ..registration(6, 6, reusable)
     });
-    let auth_id = world.start_login(7, 7);
-    let approve = world.approve(&auth_id, hydrascale_types::UserId(2));
-    world.ok(approve);
-    let rejected = world.start_login(8, 8);
-    world.ok(v1::RejectLogin { auth_id: rejected });
+    let auth_id = net.start_login(7, 7);
+    let approve = net.approve(&auth_id, hydrascale_types::UserId(2));
+    net.ok(approve);
+    let rejected = net.start_login(8, 8);
+    net.ok(v1::RejectLogin { auth_id: rejected });
 }
 
-fn changes_of_nodes(world: &mut Tailnet) {
-    world.ok(v1::UpdateNode {
+fn changes_of_nodes(net: &mut Tailnet) {
+    net.ok(v1::UpdateNode {
         node_id: 1,
         disco_key: vec![8; 32].into(),
         endpoints: Some(v1::Endpoints {
@@ -261,53 +261,53 @@ fn changes_of_nodes(world: &mut Tailnet) {
         ..Default::default()
     });
     let json = br#"{"Hostname":"Bob's Mac","OS":"macOS"}"#.to_vec().into();
-    world.ok(v1::UpdateNode {
+    net.ok(v1::UpdateNode {
         node_id: 1,
         hostinfo_json: json,
         ..Default::default()
     });
-    world.ok(op::rename_node(2, "Gateway"));
-    world.ok(op::set_routes(2, &["0.0.0.0/0", "10.1.2.3/8"]));
-    world.ok(op::set_tags(2, &["tag:gw"]));
-    let soon = Some(world.now.unix_ms() + 20_000);
-    world.ok(op::set_expiry(1, soon));
+    net.ok(op::rename_node(2, "Gateway"));
+    net.ok(op::set_routes(2, &["0.0.0.0/0", "10.1.2.3/8"]));
+    net.ok(op::set_tags(2, &["tag:gw"]));
+    let soon = Some(net.now.unix_ms() + 20_000);
+    net.ok(op::set_expiry(1, soon));
 }
 
-fn addresses(world: &mut Tailnet) {
+fn addresses(net: &mut Tailnet) {
     let random = v1::Settings {
         random_allocation: true,
         ..settings()
     };
-    world.ok(v1::UpdateSettings {
+    net.ok(v1::UpdateSettings {
         settings: Some(random),
     });
-    let auth_id = world.start_login(9, 9);
-    let approve = world.approve(&auth_id, hydrascale_types::UserId(1));
-    world.ok(approve);
+    let auth_id = net.start_login(9, 9);
+    let approve = net.approve(&auth_id, hydrascale_types::UserId(1));
+    net.ok(approve);
     let only_v4 = v1::Settings {
         ipv6_prefix: String::new(),
         ..settings()
     };
-    world.ok(v1::UpdateSettings {
+    net.ok(v1::UpdateSettings {
         settings: Some(only_v4),
     });
-    world.ok(v1::BackfillAddresses {
+    net.ok(v1::BackfillAddresses {
         entropy: 5,
         pools: Vec::new(),
     });
-    world.ok(v1::UpdateSettings {
+    net.ok(v1::UpdateSettings {
         settings: Some(settings()),
     });
-    world.ok(v1::BackfillAddresses {
+    net.ok(v1::BackfillAddresses {
         entropy: 6,
         pools: Vec::new(),
     });
 }
 
-fn presence(world: &mut Tailnet) {
-    let no = world.open(NodeId(1), 1, 1);
-    world.open(NodeId(2), 2, 1);
-    world.open(NodeId(3), 3, 1);
+fn presence(net: &mut Tailnet) {
+    let no = net.open(NodeId(1), 1, 1);
+    net.open(NodeId(2), 2, 1);
+    net.open(NodeId(3), 3, 1);
     let open = v1::OpenMapStream {
         node_id: 1,
         replica_id: 2,
@@ -318,56 +318,56 @@ fn presence(world: &mut Tailnet) {
     let open = Command {
         op: Some(v1::command::Op::OpenMapStream(open)),
     };
-    world.ok(v1::Batch {
+    net.ok(v1::Batch {
         commands: vec![open.clone(), open],
     });
-    world.close(NodeId(1), no);
-    let no = world.state.map_stream(NodeId(1)).unwrap().no;
-    world.close(NodeId(1), no);
-    world.tick_after(10_000);
-    let heard = Some(world.now.unix_ms() - 5_000);
-    world.ok(v1::ReplicaDown {
+    net.close(NodeId(1), no);
+    let no = net.state.map_stream(NodeId(1)).unwrap().no;
+    net.close(NodeId(1), no);
+    net.tick_after(10_000);
+    let heard = Some(net.now.unix_ms() - 5_000);
+    net.ok(v1::ReplicaDown {
         replica_id: 2,
         incarnation: 1,
         last_heard_ms: heard,
         silence_ms: None,
     });
-    world.replica_up(3, 2);
-    world.tick_after(20_000);
-    world.tick_after(5_000);
-    world.ok(op::report_home(3, 902));
-    world.remove_replica(3);
-    world.tick_after(120_000);
+    net.replica_up(3, 2);
+    net.tick_after(20_000);
+    net.tick_after(5_000);
+    net.ok(op::report_home(3, 902));
+    net.remove_replica(3);
+    net.tick_after(120_000);
 }
 
-fn endings(world: &mut Tailnet) {
-    world.ok(v1::LogoutNode {
+fn endings(net: &mut Tailnet) {
+    net.ok(v1::LogoutNode {
         machine_key: vec![7; 32].into(),
         node_key: vec![7; 32].into(),
     });
-    world.apply(v1::DestroyUser { user_id: 1 });
-    world.ok(v1::DestroyUser { user_id: 3 });
-    world.ok(op::delete_node(2));
-    world.tick_after(900_000);
+    net.apply(v1::DestroyUser { user_id: 1 });
+    net.ok(v1::DestroyUser { user_id: 3 });
+    net.ok(op::delete_node(2));
+    net.tick_after(900_000);
 }
 
-fn policies_and_roles(world: &mut Tailnet) {
+fn policies_and_roles(net: &mut Tailnet) {
     let policy = |text: &str, replaces| v1::SetPolicy {
         text: text.into(),
         author: "alice".into(),
         replaces,
         ..Default::default()
     };
-    world.ok(policy("{}", None));
-    world.apply(policy("{ }", Some(0)));
-    world.ok(policy("{ }", Some(1)));
+    net.ok(policy("{}", None));
+    net.apply(policy("{ }", Some(0)));
+    net.ok(policy("{ }", Some(1)));
     for (user_id, role) in [(2, v1::UserRole::Admin), (77, v1::UserRole::Owner)] {
-        world.apply(op::set_role(user_id, role));
+        net.apply(op::set_role(user_id, role));
     }
 }
 
-fn silence(world: &mut Tailnet) {
-    world.ok(v1::ReplicaDown {
+fn silence(net: &mut Tailnet) {
+    net.ok(v1::ReplicaDown {
         replica_id: 1,
         incarnation: 1,
         last_heard_ms: Some(0),
@@ -375,41 +375,41 @@ fn silence(world: &mut Tailnet) {
     });
 }
 
-fn drained(world: &mut Tailnet) {
+fn drained(net: &mut Tailnet) {
     for (replica_id, drained) in [(1, true), (1, true), (77, true), (1, false), (2, true)] {
-        world.apply(v1::DrainReplica {
+        net.apply(v1::DrainReplica {
             replica_id,
             drained,
         });
     }
-    world.replica_up(2, 2);
+    net.replica_up(2, 2);
 }
 
-fn stopping(world: &mut Tailnet) {
+fn stopping(net: &mut Tailnet) {
     for (replica_id, incarnation) in [(2, 2), (2, 2), (1, 1), (2, 1), (77, 1)] {
-        world.apply(v1::ReplicaStopping {
+        net.apply(v1::ReplicaStopping {
             replica_id,
             incarnation,
         });
     }
-    world.replica_up(2, 3);
+    net.replica_up(2, 3);
 }
 
-fn tags_and_routes(world: &mut Tailnet) {
+fn tags_and_routes(net: &mut Tailnet) {
     let key = v1::CreatePreAuthKey {
         user_id: Some(2),
         reusable: true,
         expires_at_ms: Some(i64::MAX),
         ..Default::default()
     };
-    let key = world.create_key(key);
-    let policy_version = world.state.current_policy_version();
+    let key = net.create_key(key);
+    let policy_version = net.state.current_policy_version();
     let json = br#"{"Hostname":"gw","RequestTags":["tag:gw"],"RoutableIPs":["10.0.0.0/8","::/0"]}"#;
     let registration = v1::RegisterNode {
         hostinfo_json: json.to_vec().into(),
         ..registration(10, 10, &key)
     };
-    world.apply(registration.clone());
+    net.apply(registration.clone());
     let grant = v1::TagGrant {
         tags: vec!["tag:gw".into()],
         policy_version,
@@ -418,7 +418,7 @@ fn tags_and_routes(world: &mut Tailnet) {
         tag_grant: Some(grant.clone()),
         ..registration
     };
-    let node_id = super::testing::done_id(&world.ok(granted));
+    let node_id = super::testing::done_id(&net.ok(granted));
     let approve = v1::ApproveRoutes {
         node_id,
         routes: vec!["::/0".into(), "10.0.0.0/8".into(), "10.1.0.0/16".into()],
@@ -426,46 +426,46 @@ fn tags_and_routes(world: &mut Tailnet) {
         user_id: None,
         tags: grant.tags.clone(),
     };
-    world.ok(approve.clone());
-    world.ok(op::set_routes(node_id, &[]));
-    world.apply(approve.clone());
-    world.ok(op::set_policy("{  }"));
-    world.apply(approve.clone());
-    world.ok(v1::ApproveRoutes {
+    net.ok(approve.clone());
+    net.ok(op::set_routes(node_id, &[]));
+    net.apply(approve.clone());
+    net.ok(op::set_policy("{  }"));
+    net.apply(approve.clone());
+    net.ok(v1::ApproveRoutes {
         policy_version: policy_version + 1,
         ..approve
     });
-    let auth_id = world.start_login(10, 11);
+    let auth_id = net.start_login(10, 11);
     let outdated = v1::ApproveLogin {
         tag_grant: Some(grant),
-        ..world.approve(&auth_id, hydrascale_types::UserId(2))
+        ..net.approve(&auth_id, hydrascale_types::UserId(2))
     };
-    world.ok(outdated);
+    net.ok(outdated);
 }
 
-fn ssh_checks(world: &mut Tailnet) {
-    let src = world.state.nodes().next().unwrap().id;
-    let dst = world.state.nodes().last().unwrap().id;
-    let approved = world.start_ssh_check(src, dst);
-    let rejected = world.start_ssh_check(src, dst);
-    world.apply(v1::StartSshCheck {
+fn ssh_checks(net: &mut Tailnet) {
+    let src = net.state.nodes().next().unwrap().id;
+    let dst = net.state.nodes().last().unwrap().id;
+    let approved = net.start_ssh_check(src, dst);
+    let rejected = net.start_ssh_check(src, dst);
+    net.apply(v1::StartSshCheck {
         auth_id: approved.clone(),
         src_node_id: src.0,
         dst_node_id: dst.0,
         local_user: "root".into(),
     });
     for (auth_id, is_approved) in [(&approved, true), (&rejected, false)] {
-        world.decide_ssh_check(auth_id, is_approved);
-        world.apply(v1::DecideSshCheck {
+        net.decide_ssh_check(auth_id, is_approved);
+        net.apply(v1::DecideSshCheck {
             auth_id: auth_id.clone(),
             approved: !is_approved,
         });
     }
-    let expired = world.start_ssh_check(src, dst);
-    world.tick_after(900_000);
-    world.apply(v1::DecideSshCheck {
+    let expired = net.start_ssh_check(src, dst);
+    net.tick_after(900_000);
+    net.apply(v1::DecideSshCheck {
         auth_id: expired,
         approved: true,
     });
-    world.tick_after(604_800_000);
+    net.tick_after(604_800_000);
 }

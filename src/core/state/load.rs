@@ -427,8 +427,8 @@ mod tests {
 
     #[test]
     fn damaged_rows_name_table_and_key() {
-        let world = Tailnet::populated();
-        for row in world.rows() {
+        let net = Tailnet::populated();
+        for row in net.rows() {
             let mut damaged = row.clone();
             damaged.value = Bytes::from_static(&[0xff]);
             let name = Table::from_tag(row.key[0]).unwrap().name();
@@ -439,8 +439,8 @@ mod tests {
 
     #[test]
     fn a_row_under_the_wrong_key_is_refused() {
-        let world = Tailnet::populated();
-        let mut rows = world.rows();
+        let net = Tailnet::populated();
+        let mut rows = net.rows();
         let last = rows
             .iter_mut()
             .find(|row| row.key[0] == Table::Nodes as u8)
@@ -454,9 +454,9 @@ mod tests {
 
     #[test]
     fn a_row_whose_referent_is_missing_is_refused() {
-        let world = Tailnet::populated();
+        let net = Tailnet::populated();
         for table in [Table::Users, Table::Nodes, Table::Replicas] {
-            let rows = world
+            let rows = net
                 .rows()
                 .into_iter()
                 .filter(|row| row.key[0] != table as u8);

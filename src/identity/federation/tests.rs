@@ -16,13 +16,13 @@ use super::*;
 const NOW: i64 = 1_750_000_000;
 const NEVER: Duration = Duration::from_secs(1000);
 
-struct World {
+struct Verifier {
     issuer: Arc<TestIssuer>,
     issuers: Issuers,
     trust: Trust,
 }
 
-impl World {
+impl Verifier {
     fn new() -> Self {
         let issuer = TestIssuer::new();
         let rule = |(name, pattern): (&str, &str)| ClaimRule {
@@ -65,7 +65,7 @@ fn claims() -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn each_wrong_claim_is_named() {
-    let world = World::new();
+    let verifier = Verifier::new();
     for (name, value, expected) in [
         ("aud", json!(["other", "tailnet"]), "accepted"),
         ("protected", json!(true), "accepted"),
@@ -96,17 +96,17 @@ async fn each_wrong_claim_is_named() {
             .as_object_mut()
             .unwrap()
             .retain(|_, it| !it.is_null());
-        let result = world.verify(&world.issuer.sign(&claims)).await;
+        let result = verifier.verify(&verifier.issuer.sign(&claims)).await;
         let text = result.map_or_else(|it| it.to_string(), |_| "accepted".into());
         assert!(text.starts_with(expected), "{claims}: {text}");
     }
-    assert_eq!(world.fetches(), 1);
+    assert_eq!(verifier.fetches(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_issuers_public_keys_verify_a_token() {
-    let world = World::new();
-    let valid = world.token();
+    let verifier = Verifier::new();
+    let valid = verifier.token();
     let parts: Vec<_> = valid.split('.').collect();
     let with_header = |header: &str, signature: &str| {
         let header = BASE64URL_NOPAD.encode(header.as_bytes());
@@ -129,64 +129,64 @@ async fn only_the_issuers_public_keys_verify_a_token() {
         ),
         (TestIssuer::new().sign(&claims()), Refusal::Signature),
     ] {
-        assert_eq!(world.verify(&token).await, Err(refusal), "{token}");
+        assert_eq!(verifier.verify(&token).await, Err(refusal), "{token}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_key_works_after_the_pause_and_a_withdrawn_one_ends() {
-    let world = World::new();
-    world.verify(&world.token()).await.unwrap();
-    world.issuer.rotate();
-    let second = world.token();
-    assert_eq!(world.verify(&second).await, Err(Refusal::Signature));
+    let verifier = Verifier::new();
+    verifier.verify(&verifier.token()).await.unwrap();
+    verifier.issuer.rotate();
+    let second = verifier.token();
+    assert_eq!(verifier.verify(&second).await, Err(Refusal::Signature));
     sleep(FETCH_PAUSE).await;
-    world.verify(&second).await.unwrap();
-    world.issuer.rotate();
+    verifier.verify(&second).await.unwrap();
+    verifier.issuer.rotate();
     sleep(FRESH_FOR).await;
-    assert_eq!(world.verify(&second).await, Err(Refusal::Signature));
+    assert_eq!(verifier.verify(&second).await, Err(Refusal::Signature));
 }
 
 #[tokio::test(start_paused = true)]
 async fn forged_tokens_and_disconnects_cause_one_fetch_per_pause() {
-    let world = World::new();
-    *world.issuer.delay.lock() = Duration::from_millis(100);
+    let verifier = Verifier::new();
+    *verifier.issuer.delay.lock() = Duration::from_millis(100);
     let forged = TestIssuer::new().sign(&claims());
     for _ in 0..3 * FETCH_PAUSE.as_secs() {
-        assert!(world.verify(&forged).now_or_never() != Some(Err(Refusal::Malformed)));
+        assert!(verifier.verify(&forged).now_or_never() != Some(Err(Refusal::Malformed)));
         sleep(Duration::from_secs(1)).await;
     }
-    assert_eq!(world.fetches(), 3);
+    assert_eq!(verifier.fetches(), 3);
     sleep(FETCH_PAUSE).await;
-    join_all((0..50).map(|_| world.verify(&forged))).await;
-    assert_eq!(world.fetches(), 4);
+    join_all((0..50).map(|_| verifier.verify(&forged))).await;
+    assert_eq!(verifier.fetches(), 4);
 }
 
 #[tokio::test(start_paused = true)]
 async fn known_keys_outlast_a_silent_issuer_for_a_limited_time() {
-    let world = World::new();
-    let token = world.token();
-    world.verify(&token).await.unwrap();
-    *world.issuer.delay.lock() = NEVER;
+    let verifier = Verifier::new();
+    let token = verifier.token();
+    verifier.verify(&token).await.unwrap();
+    *verifier.issuer.delay.lock() = NEVER;
     sleep(FETCH_PAUSE).await;
     let forged = TestIssuer::new().sign(&claims());
-    assert!(world.verify(&forged).now_or_never().is_none());
+    assert!(verifier.verify(&forged).now_or_never().is_none());
     let start = Instant::now();
-    world.verify(&token).await.unwrap();
+    verifier.verify(&token).await.unwrap();
     assert_eq!(start.elapsed(), Duration::ZERO, "waited for another caller");
     sleep(FRESH_FOR).await;
-    world.verify(&token).await.unwrap();
+    verifier.verify(&token).await.unwrap();
     sleep(USABLE_FOR).await;
     let refusal = Refusal::Keys(FetchError::Timeout);
-    assert_eq!(world.verify(&token).await, Err(refusal));
+    assert_eq!(verifier.verify(&token).await, Err(refusal));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_discovery_document_of_another_issuer_is_refused() {
-    let mut world = World::new();
-    world.trust.issuer.push('/');
+    let mut verifier = Verifier::new();
+    verifier.trust.issuer.push('/');
     let mut claims = claims();
-    claims["iss"] = json!(world.trust.issuer);
-    let result = world.verify(&world.issuer.sign(&claims)).await;
+    claims["iss"] = json!(verifier.trust.issuer);
+    let result = verifier.verify(&verifier.issuer.sign(&claims)).await;
     assert_eq!(result, Err(Refusal::Keys(FetchError::Discovery)));
 }

@@ -5,7 +5,7 @@ mod bad_input;
 mod diagnosis;
 mod logins;
 mod offline;
+mod portal;
 mod provider;
 mod refresh;
 mod refusals;
-mod world;

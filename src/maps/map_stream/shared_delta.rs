@@ -133,28 +133,28 @@ mod tests {
         {"action": "accept", "src": ["autogroup:member"], "dst": ["autogroup:self:*"]},
     ]}"#;
 
-    fn world() -> Netmaps {
-        let mut world = Netmaps::new();
+    fn tailnet() -> Netmaps {
+        let mut net = Netmaps::new();
         for (device, user) in [(1, "alice"), (2, "alice"), (3, "bob"), (4, "bob")] {
-            world.join(device, device + 10, user).unwrap();
+            net.join(device, device + 10, user).unwrap();
         }
-        world.set_policy(OWN);
-        world.take_delta();
-        world
+        net.set_policy(OWN);
+        net.take_delta();
+        net
     }
 
-    fn moved(world: &mut Netmaps) -> SharedDelta {
+    fn moved(net: &mut Netmaps) -> SharedDelta {
         let update = pb::UpdateNode {
             endpoints: Some(endpoints(&["192.0.2.1:1"])),
             ..Default::default()
         };
-        world.update(NodeId(2), update);
-        SharedDelta::new(world.take_delta())
+        net.update(NodeId(2), update);
+        SharedDelta::new(net.take_delta())
     }
 
-    fn frame(world: &Netmaps, delta: &SharedDelta, viewer: u64, encoding: Encoding) -> Bytes {
+    fn frame(net: &Netmaps, delta: &SharedDelta, viewer: u64, encoding: Encoding) -> Bytes {
         let viewer = delta.basis().state.node(NodeId(viewer)).unwrap();
-        match delta.frames_for(&world.config, viewer, encoding).0 {
+        match delta.frames_for(&net.config, viewer, encoding).0 {
             DeltaFrames::Frames(frame) => frame,
             other @ (DeltaFrames::Empty | DeltaFrames::Pieces(_) | DeltaFrames::FullMap(_)) => {
                 panic!("expected a frame, got {other:?}")
@@ -164,20 +164,20 @@ mod tests {
 
     #[test]
     fn a_patch_is_encoded_once_for_all_but_the_node_that_it_is_about() {
-        let mut world = world();
-        let delta = moved(&mut world);
+        let mut net = tailnet();
+        let delta = moved(&mut net);
         let own = delta.basis().state.node(NodeId(2)).unwrap();
         assert_eq!(
-            delta.frames_for(&world.config, own, Encoding::Zstd).0,
+            delta.frames_for(&net.config, own, Encoding::Zstd).0,
             DeltaFrames::Empty
         );
-        let frames = [1, 3, 4].map(|id| frame(&world, &delta, id, Encoding::Zstd));
+        let frames = [1, 3, 4].map(|id| frame(&net, &delta, id, Encoding::Zstd));
         assert!(
             frames
                 .iter()
                 .all(|frame| frame.as_ptr() == frames[0].as_ptr())
         );
-        let raw = frame(&world, &delta, 1, Encoding::Raw);
+        let raw = frame(&net, &delta, 1, Encoding::Raw);
         assert_eq!(
             &raw[4..],
             br#"{"PeersChangedPatch":[{"NodeID":2,"Endpoints":["192.0.2.1:1"]}]}"#
@@ -186,29 +186,29 @@ mod tests {
 
     #[test]
     fn owners_who_are_told_the_same_share_one_encoding() {
-        let mut world = world();
-        let delta = moved(&mut world);
+        let mut net = tailnet();
+        let delta = moved(&mut net);
         for viewer in [1, 3, 4] {
-            frame(&world, &delta, viewer, Encoding::Raw);
+            frame(&net, &delta, viewer, Encoding::Raw);
         }
         assert_eq!((delta.groups.len(), delta.commons.len()), (1, 1));
     }
 
     #[test]
     fn only_what_the_policy_changes_is_heavy_and_only_until_it_is_made() {
-        let mut world = world();
+        let mut net = tailnet();
         for device in 100..170 {
-            world.join(device, device, "alice").unwrap();
+            net.join(device, device, "alice").unwrap();
         }
-        world.take_delta();
-        let light = moved(&mut world);
+        net.take_delta();
+        let light = moved(&mut net);
         assert!(!light.is_heavy_for(NodeId(1), Encoding::Raw));
         // Another node of bob: all nodes see it, and bob's nodes admit it.
-        world.join(5, 15, "bob").unwrap();
-        let heavy = SharedDelta::new(world.take_delta());
+        net.join(5, 15, "bob").unwrap();
+        let heavy = SharedDelta::new(net.take_delta());
         assert!(heavy.is_heavy_for(NodeId(1), Encoding::Raw));
         let viewer = heavy.basis().state.node(NodeId(1)).unwrap();
-        heavy.frames_for(&world.config, viewer, Encoding::Raw);
+        heavy.frames_for(&net.config, viewer, Encoding::Raw);
         let own = heavy.delta.may_change_own_results_of(NodeId(2));
         assert_eq!(heavy.is_heavy_for(NodeId(2), Encoding::Raw), own);
         assert!(
@@ -219,9 +219,9 @@ mod tests {
 
     #[test]
     fn viewers_with_few_peers_do_not_queue_for_a_revocation() {
-        let mut world = world();
-        world.delete(NodeId(4));
-        let delta = SharedDelta::new(world.take_delta());
+        let mut net = tailnet();
+        net.delete(NodeId(4));
+        let delta = SharedDelta::new(net.take_delta());
         assert!(!delta.is_heavy_for(NodeId(1), Encoding::Raw));
     }
 }

@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 
 use hydrascale_config::{Config, Environment, HeadscaleDatabase};
 
-use super::world::{V22, V30, World};
+use super::importer::{Importer, V22, V30};
 use crate::{Source, preflight};
 
 /// Bytes of a frame in the write-ahead log.
 const FRAME: usize = 24 + 4096;
 
 /// Copies the files with these suffixes of a database that is open.
-fn copy(world: &World, suffixes: &[&str]) -> (Source, PathBuf) {
-    let from = world.source.database.path().unwrap().display();
-    let folder = tempfile::tempdir_in(world.folder.path()).unwrap().keep();
+fn copy(importer: &Importer, suffixes: &[&str]) -> (Source, PathBuf) {
+    let from = importer.source.database.path().unwrap().display();
+    let folder = tempfile::tempdir_in(importer.folder.path()).unwrap().keep();
     for suffix in suffixes {
         let to = folder.join(format!("db.sqlite{suffix}"));
         fs::copy(format!("{from}{suffix}"), to).unwrap();
@@ -22,7 +22,7 @@ fn copy(world: &World, suffixes: &[&str]) -> (Source, PathBuf) {
     let path = folder.join("db.sqlite");
     let source = Source {
         database: HeadscaleDatabase::File(path.clone()),
-        ..world.source.clone()
+        ..importer.source.clone()
     };
     (source, path)
 }
@@ -39,21 +39,21 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 /// Returns a database with all tables in its file, and later changes in its log.
-fn with_recent_changes() -> World {
-    let world = World::new(V30);
-    world.sql("PRAGMA wal_checkpoint(RESTART)");
+fn with_recent_changes() -> Importer {
+    let importer = Importer::new(V30);
+    importer.sql("PRAGMA wal_checkpoint(RESTART)");
     for name in ["a", "b", "c"] {
-        world.sql(&format!(
+        importer.sql(&format!(
             "UPDATE nodes SET given_name = '{name}' WHERE id = 1"
         ));
     }
-    world
+    importer
 }
 
 #[test]
 fn a_database_without_its_log_is_refused_and_the_missing_file_is_named() {
-    let world = World::new(V30);
-    let (mut source, path) = copy(&world, &[""]);
+    let importer = Importer::new(V30);
+    let (mut source, path) = copy(&importer, &[""]);
     assert_eq!(fs::metadata(&path).unwrap().len(), 4096);
     let log = format!("{}-wal", path.display());
     assert!(refusal(&source).contains(&log), "{}", refusal(&source));
@@ -65,19 +65,19 @@ fn a_database_without_its_log_is_refused_and_the_missing_file_is_named() {
 
 #[test]
 fn a_whole_copy_of_an_open_database_has_its_latest_changes() {
-    let world = with_recent_changes();
+    let importer = with_recent_changes();
     for suffixes in [&["", "-wal"][..], &["", "-wal", "-shm"]] {
-        let (document, _) = copy(&world, suffixes).0.load().unwrap().unwrap();
+        let (document, _) = copy(&importer, suffixes).0.load().unwrap().unwrap();
         assert_eq!(document.nodes[0].name, "c");
     }
-    world.sql("PRAGMA wal_checkpoint(FULL)");
-    assert!(copy(&world, &["", "-shm"]).0.load().unwrap().is_some());
+    importer.sql("PRAGMA wal_checkpoint(FULL)");
+    assert!(copy(&importer, &["", "-shm"]).0.load().unwrap().is_some());
 }
 
 #[test]
 fn changes_that_are_lost_with_the_log_are_noticed() {
-    let world = with_recent_changes();
-    let (source, _) = copy(&world, &["", "-shm"]);
+    let importer = with_recent_changes();
+    let (source, _) = copy(&importer, &["", "-shm"]);
     assert!(refusal(&source).contains("db.sqlite-wal, which is missing"));
     type Damage = fn(&mut Vec<u8>);
     let damages: [(&[&str], Damage); 5] = [
@@ -88,7 +88,7 @@ fn changes_that_are_lost_with_the_log_are_noticed() {
         (&["", "-wal"], |log| log.fill(0)),
     ];
     for (suffixes, damage) in damages {
-        let (source, path) = copy(&world, suffixes);
+        let (source, path) = copy(&importer, suffixes);
         edit(&path.with_extension("sqlite-wal"), damage);
         assert!(refusal(&source).contains("db.sqlite-wal, which is truncated or damaged"));
     }
@@ -96,11 +96,11 @@ fn changes_that_are_lost_with_the_log_are_noticed() {
 
 #[test]
 fn a_truncated_database_is_refused() {
-    let world = World::new(V30);
-    world.sql("PRAGMA wal_checkpoint(TRUNCATE)");
-    let whole = fs::read(copy(&world, &[""]).1).unwrap().len();
+    let importer = Importer::new(V30);
+    importer.sql("PRAGMA wal_checkpoint(TRUNCATE)");
+    let whole = fs::read(copy(&importer, &[""]).1).unwrap().len();
     for length in [7, 16, 100, 4096, whole - 4096, whole - 1] {
-        let (source, path) = copy(&world, &[""]);
+        let (source, path) = copy(&importer, &[""]);
         edit(&path, |content| content.truncate(length));
         assert!(refusal(&source).contains("is truncated"), "{length}");
     }
@@ -108,10 +108,10 @@ fn a_truncated_database_is_refused() {
 
 #[test]
 fn an_empty_or_missing_database_is_refused_only_beside_other_files_of_headscale() {
-    let world = World::new(V30);
+    let importer = Importer::new(V30);
     for is_missing in [true, false] {
         let prepare = |suffixes| {
-            let (source, path) = copy(&world, suffixes);
+            let (source, path) = copy(&importer, suffixes);
             if !is_missing {
                 fs::write(path, "").unwrap();
             }
@@ -130,17 +130,17 @@ fn an_empty_or_missing_database_is_refused_only_beside_other_files_of_headscale(
 
 #[test]
 fn what_users_would_notice_is_said_before_the_move() {
-    let warnings = |world: &World, lines: &str| {
+    let warnings = |importer: &Importer, lines: &str| {
         let text = format!(
             "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\
              dns: {{base_domain: t.test, override_local_dns: false}}\n{lines}"
         );
         let config = Config::from_text(&Environment::default(), Path::new("/c"), &text).unwrap();
-        let (document, report) = world.source.load().unwrap().unwrap();
-        let warnings = preflight((&document, &report), &config, world.now).unwrap();
+        let (document, report) = importer.source.load().unwrap().unwrap();
+        let warnings = preflight((&document, &report), &config, importer.now).unwrap();
         warnings.join("\n")
     };
-    let mut old = World::new(V22);
+    let mut old = Importer::new(V22);
     old.sql(r#"UPDATE machines SET host_info = '{"IPNVersion": "1.44.0-t1"}' WHERE id = 1"#);
     old.sql(r#"UPDATE machines SET host_info = '{"IPNVersion": "1.102.1"}' WHERE id = 12"#);
     let said = warnings(&old, "tls_letsencrypt_hostname: hs.example.org");
@@ -154,7 +154,7 @@ fn what_users_would_notice_is_said_before_the_move() {
         assert!(said.contains(part), "{part}: {said}");
     }
     assert!(old.import().contains("version 1.44"));
-    let said = warnings(&World::new(V30), "policy: {mode: database}");
+    let said = warnings(&Importer::new(V30), "policy: {mode: database}");
     assert!(
         said.starts_with("the import skips") && !said.contains('\n'),
         "{said}"

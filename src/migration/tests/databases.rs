@@ -9,30 +9,30 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_types::{NodeId, UserId};
 
-use super::world::{NOISE_KEY, V22, V25, V30, World};
+use super::importer::{Importer, NOISE_KEY, V22, V25, V30};
 use crate::{export, write_headscale};
 
 #[test]
 fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
     for (name, fixture) in [("0.22", V22), ("0.25", V25), ("0.30", V30)] {
-        let mut world = World::new(fixture);
-        let report = world.import();
+        let mut importer = Importer::new(fixture);
+        let report = importer.import();
         let path = format!("{}/testdata/{name}.report", env!("CARGO_MANIFEST_DIR"));
         if std::env::var_os("UPDATE_GOLDENS").is_some() {
             fs::write(&path, &report).unwrap();
         }
         assert_eq!(report, fs::read_to_string(path).unwrap());
 
-        let state = &world.state;
-        assert_eq!(world.node_ids(), [1, 12, 13, 14, 15, 16, 20, 21]);
-        assert_eq!(world.node(12).ipv4, "100.64.0.12".parse().ok());
+        let state = &importer.state;
+        assert_eq!(importer.node_ids(), [1, 12, 13, 14, 15, 16, 20, 21]);
+        assert_eq!(importer.node(12).ipv4, "100.64.0.12".parse().ok());
         assert_eq!(
-            world.node(12).approved_routes,
+            importer.node(12).approved_routes,
             ["10.1.0.0/16".parse::<ipnet::IpNet>().unwrap()]
         );
-        assert_eq!(world.node(13).user_id, Some(UserId(3)));
-        assert_eq!(world.node(15).tags, ["tag:web"]);
-        assert!(world.node(20).ephemeral && world.node(1).expires_at.is_none());
+        assert_eq!(importer.node(13).user_id, Some(UserId(3)));
+        assert_eq!(importer.node(15).tags, ["tag:web"]);
+        assert!(importer.node(20).ephemeral && importer.node(1).expires_at.is_none());
         assert_eq!(
             state
                 .imported_user("https://idp/17", "bob@example.org")
@@ -47,7 +47,10 @@ fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
         let secret = SecretText::parse(SecretKind::PreAuthKey, &text).unwrap();
         let key = state.pre_auth_key_by_prefix(secret.prefix()).unwrap();
         assert_eq!(key.secret_hash, secret.hash(state.secret_pepper().unwrap()));
-        assert!(!key.is_expired(world.now) && state.pre_auth_key(2).unwrap().is_expired(world.now));
+        assert!(
+            !key.is_expired(importer.now)
+                && state.pre_auth_key(2).unwrap().is_expired(importer.now)
+        );
         assert_eq!(state.pre_auth_key(6).unwrap().tags, ["tag:web"]);
         assert!(!String::from_utf8_lossy(&key.encrypted_key).contains(&text));
     }
@@ -55,12 +58,12 @@ fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
 
 #[test]
 fn a_closed_database_is_read_without_new_files() {
-    let World {
+    let Importer {
         database,
         folder,
         source,
         ..
-    } = World::new(V30);
+    } = Importer::new(V30);
     drop(database);
     assert!(source.load().unwrap().is_some());
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
@@ -68,9 +71,9 @@ fn a_closed_database_is_read_without_new_files() {
 
 #[test]
 fn columns_that_no_migration_has_filled_do_not_hide_routes_and_tags() {
-    let mut world = World::new(V25);
-    world.sql("ALTER TABLE nodes ADD approved_routes text; ALTER TABLE nodes ADD tags text");
-    assert_eq!(world.import(), World::new(V25).import());
+    let mut importer = Importer::new(V25);
+    importer.sql("ALTER TABLE nodes ADD approved_routes text; ALTER TABLE nodes ADD tags text");
+    assert_eq!(importer.import(), Importer::new(V25).import());
 }
 
 #[test]
@@ -81,9 +84,9 @@ fn unknown_versions_are_refused() {
         (V30, "ALTER TABLE nodes DROP COLUMN expiry"),
         (V22, "ALTER TABLE users RENAME TO namespaces"),
     ] {
-        let world = World::new(fixture);
-        world.sql(change);
-        assert!(world.refusal().contains("0.22.3 to 0.30"), "{change}");
+        let importer = Importer::new(fixture);
+        importer.sql(change);
+        assert!(importer.refusal().contains("0.22.3 to 0.30"), "{change}");
     }
 }
 
@@ -94,12 +97,12 @@ fn a_damaged_value_costs_at_most_its_node() {
     for column in columns.split(' ') {
         let copy = format!("(SELECT {column} FROM nodes WHERE id = 21)");
         for value in ["NULL", "x'ff001b'", "-1", "'[\"x\"]'", &copy] {
-            let mut world = World::new(V30);
-            world.sql(&format!(
+            let mut importer = Importer::new(V30);
+            importer.sql(&format!(
                 "UPDATE nodes SET {column} = {value} WHERE id = 16"
             ));
-            let report = world.import();
-            let mut ids = world.node_ids();
+            let report = importer.import();
+            let mut ids = importer.node_ids();
             assert!(
                 ids.contains(&16) || report.contains("node 16"),
                 "{column} {value}"
@@ -115,22 +118,23 @@ fn a_damaged_value_costs_at_most_its_node() {
 
 #[test]
 fn an_old_policy_is_translated_or_refused_but_never_opened() {
-    let mut world = World::new(V22);
-    let sees = |world: &World, peer| Engine::of(&world.state).sees(NodeId(12), NodeId(peer));
-    world.set_policy_file(r#"{"groups": {"group:a": ["bob"]}}"#);
-    assert!(world.import().contains("it has no acls") && !sees(&world, 1));
+    let mut importer = Importer::new(V22);
+    let sees =
+        |importer: &Importer, peer| Engine::of(&importer.state).sees(NodeId(12), NodeId(peer));
+    importer.set_policy_file(r#"{"groups": {"group:a": ["bob"]}}"#);
+    assert!(importer.import().contains("it has no acls") && !sees(&importer, 1));
 
-    world.sql(r#"UPDATE machines SET forced_tags = '["tag:db"]' WHERE id = 21"#);
-    world.set_policy_file(
+    importer.sql(r#"UPDATE machines SET forced_tags = '["tag:db"]' WHERE id = 21"#);
+    importer.set_policy_file(
         r#"{"groups": {"group:a": ["Bob@example.org"]},
             "acls": [{"action": "accept", "src": ["group:a"], "dst": ["tag:db:5432"]}]}"#,
     );
-    assert!(world.import().contains("translated") && sees(&world, 21) && !sees(&world, 1));
+    assert!(importer.import().contains("translated") && sees(&importer, 21) && !sees(&importer, 1));
 
     for text in ["{", "[]", "words", r#"{"acls": [{"action": "drop"}]}"#, ""] {
-        world.set_policy_file(text);
+        importer.set_policy_file(text);
         assert!(
-            world.refusal().contains("the policy cannot be imported"),
+            importer.refusal().contains("the policy cannot be imported"),
             "{text}"
         );
     }
@@ -138,17 +142,17 @@ fn an_old_policy_is_translated_or_refused_but_never_opened() {
 
 #[test]
 fn an_exported_database_contains_the_same_tailnet() {
-    let mut world = World::new(V22);
-    world.import();
+    let mut importer = Importer::new(V22);
+    importer.import();
     let suspend = v1::SetUserSuspended {
         user_id: 3,
         by: 3,
         suspended: true,
     };
-    assert!(world.apply(Op::SetUserSuspended(suspend)));
-    let first = export(&world.state, &NOISE_KEY, world.now);
+    assert!(importer.apply(Op::SetUserSuspended(suspend)));
+    let first = export(&importer.state, &NOISE_KEY, importer.now);
     assert!(first.omitted.concat().contains("exported as expired (2)"));
-    let folder = world.folder.path().join("export");
+    let folder = importer.folder.path().join("export");
     assert!(
         write_headscale(&first, &folder)
             .unwrap()
@@ -157,7 +161,7 @@ fn an_exported_database_contains_the_same_tailnet() {
     );
     assert!(write_headscale(&first, &folder).is_err());
 
-    let mut other = World::new("");
+    let mut other = Importer::new("");
     other.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
     other.source.noise_key = Some(folder.join("noise_private.key"));
     other.import();
@@ -170,52 +174,52 @@ fn an_exported_database_contains_the_same_tailnet() {
 
 #[test]
 fn a_section_that_headscale_ignored_grants_nothing() {
-    let mut world = World::new(V25);
-    world.set_policy_file(r#"{"grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"]}]}"#);
-    assert!(world.import().contains("that version ignored grants"));
-    assert!(!Engine::of(&world.state).sees(NodeId(12), NodeId(1)));
+    let mut importer = Importer::new(V25);
+    importer.set_policy_file(r#"{"grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"]}]}"#);
+    assert!(importer.import().contains("that version ignored grants"));
+    assert!(!Engine::of(&importer.state).sees(NodeId(12), NodeId(1)));
 }
 
 #[test]
 fn a_node_of_0_26_keeps_the_tags_of_its_key() {
-    let mut world = World::new(V25);
-    world.sql(
+    let mut importer = Importer::new(V25);
+    importer.sql(
         r#"INSERT INTO migrations VALUES ('202505141324'); ALTER TABLE nodes ADD approved_routes text;
            UPDATE pre_auth_keys SET tags = '["tag:web"]' WHERE id = 6;
            UPDATE nodes SET auth_key_id = 6 WHERE id = 1"#,
     );
-    world.import();
-    assert_eq!(world.node(1).tags, ["tag:web"]);
+    importer.import();
+    assert_eq!(importer.node(1).tags, ["tag:web"]);
 }
 
 #[test]
 fn imported_keys_do_not_bypass_device_approval() {
-    let mut world = World::new(V30);
-    world.import();
-    assert!(world.state.pre_auth_keys().count() > 0);
-    assert!(world.state.pre_auth_keys().all(|key| !key.preapproved));
+    let mut importer = Importer::new(V30);
+    importer.import();
+    assert!(importer.state.pre_auth_keys().count() > 0);
+    assert!(importer.state.pre_auth_keys().all(|key| !key.preapproved));
 }
 
 #[test]
 fn a_used_ephemeral_key_of_0_22_still_works() {
-    let mut world = World::new(V22);
-    world.sql("UPDATE pre_auth_keys SET ephemeral = true, used = true WHERE id = 6");
-    world.import();
-    assert!(world.state.pre_auth_key(6).unwrap().reusable);
+    let mut importer = Importer::new(V22);
+    importer.sql("UPDATE pre_auth_keys SET ephemeral = true, used = true WHERE id = 6");
+    importer.import();
+    assert!(importer.state.pre_auth_key(6).unwrap().reusable);
 }
 
 #[test]
 fn a_permanent_node_is_not_exported_as_ephemeral() {
-    let mut world = World::new(V30);
-    world.import();
-    let mut document = export(&world.state, &NOISE_KEY, world.now);
+    let mut importer = Importer::new(V30);
+    importer.import();
+    let mut document = export(&importer.state, &NOISE_KEY, importer.now);
     document
         .nodes
         .iter_mut()
         .for_each(|it| it.ephemeral = false);
-    let folder = world.folder.path().join("export");
+    let folder = importer.folder.path().join("export");
     write_headscale(&document, &folder).unwrap();
-    let mut other = World::new("");
+    let mut other = Importer::new("");
     other.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
     other.import();
     assert!(!other.node(20).ephemeral);

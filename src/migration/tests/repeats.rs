@@ -10,13 +10,13 @@ use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::testing::op;
 use hydrascale_types::{NodeId, UserId};
 
-use super::world::{NOISE_KEY, V30, World};
+use super::importer::{Importer, NOISE_KEY, V30};
 use crate::{export, write_headscale};
 
 #[test]
 fn changes_and_deletions_of_both_sides_survive_a_repetition() {
-    let mut world = World::new(V30);
-    world.import();
+    let mut importer = Importer::new(V30);
+    importer.import();
     for op in [
         op::delete_node(14),
         op::delete_node(20),
@@ -29,118 +29,124 @@ fn changes_and_deletions_of_both_sides_survive_a_repetition() {
         Op::DeleteApiKey(v1::DeleteApiKey { key_id: 1 }),
         op::set_policy("acls: []"),
     ] {
-        assert!(world.apply(op));
+        assert!(importer.apply(op));
     }
-    world.sql(
+    importer.sql(
         "DELETE FROM nodes WHERE id = 13; DELETE FROM pre_auth_keys WHERE id = 6;
          DELETE FROM users WHERE id = 3; UPDATE oauth_clients SET revoked = '2024-01-01 00:00:00';
          UPDATE nodes SET approved_routes = NULL, user_id = 1 WHERE id = 12;
          UPDATE nodes SET given_name = iif(id = 1, 'web', 'laptop') WHERE id IN (1, 15)",
     );
-    assert_eq!(world.plan().unwrap().report.deletions(), 4);
-    world.import();
-    let (state, router) = (&world.state, world.node(12));
-    assert_eq!(world.node_ids(), [1, 12, 15, 16, 21]);
+    assert_eq!(importer.plan().unwrap().report.deletions(), 4);
+    importer.import();
+    let (state, router) = (&importer.state, importer.node(12));
+    assert_eq!(importer.node_ids(), [1, 12, 15, 16, 21]);
     assert_eq!(
-        [1, 12, 15].map(|id| world.node(id).given_name.as_str()),
+        [1, 12, 15].map(|id| importer.node(id).given_name.as_str()),
         ["web", "gate", "laptop"]
     );
-    assert!(router.approved_routes.is_empty() && router.is_expired(world.now));
-    assert_eq!(state.pre_auth_key(1).unwrap().expires_at, Some(world.now));
+    assert!(router.approved_routes.is_empty() && router.is_expired(importer.now));
+    assert_eq!(
+        state.pre_auth_key(1).unwrap().expires_at,
+        Some(importer.now)
+    );
     assert_eq!(state.api_keys().count() + state.oauth_tokens().count(), 0);
     assert_eq!(state.policy().unwrap().text, "acls: []");
 }
 
 #[test]
 fn a_node_whose_row_is_damaged_later_is_not_deleted() {
-    let mut world = World::new(V30);
-    world.import();
-    world.sql("UPDATE nodes SET expiry = 'garbage' WHERE id = 1");
-    assert!(world.import().contains("its row is damaged"));
-    assert!(world.node_ids().contains(&1));
+    let mut importer = Importer::new(V30);
+    importer.import();
+    importer.sql("UPDATE nodes SET expiry = 'garbage' WHERE id = 1");
+    assert!(importer.import().contains("its row is damaged"));
+    assert!(importer.node_ids().contains(&1));
 }
 
 #[test]
 fn an_ephemeral_node_that_timed_out_in_a_rehearsal_returns() {
-    let mut world = World::new(V30);
-    world.import();
-    world.now = world.now.saturating_add(Duration::from_secs(3600));
-    assert!(world.import().contains("has the id 22 here"));
-    assert_eq!(world.node(22).ipv4, "100.64.0.20".parse().ok());
-    world.sql("UPDATE nodes SET expiry = 'garbage' WHERE id = 20");
-    assert!(world.import().contains("its row is damaged"));
+    let mut importer = Importer::new(V30);
+    importer.import();
+    importer.now = importer.now.saturating_add(Duration::from_secs(3600));
+    assert!(importer.import().contains("has the id 22 here"));
+    assert_eq!(importer.node(22).ipv4, "100.64.0.20".parse().ok());
+    importer.sql("UPDATE nodes SET expiry = 'garbage' WHERE id = 20");
+    assert!(importer.import().contains("its row is damaged"));
 }
 
 #[test]
 fn objects_that_were_created_here_keep_their_ids_and_addresses() {
-    let mut world = World::new(V30);
+    let mut importer = Importer::new(V30);
     for name in ["admin", "alice"] {
-        assert!(world.apply(op::create_user(name)));
+        assert!(importer.apply(op::create_user(name)));
     }
-    world.import();
+    importer.import();
     assert_eq!(
-        [1, 12].map(|id| world.node(id).user_id),
+        [1, 12].map(|id| importer.node(id).user_id),
         [2, 3].map(|id| Some(UserId(id)))
     );
-    register(&mut world);
-    world.sql("UPDATE nodes SET user_id = 1, ipv4 = '100.64.0.21' WHERE id = 22");
-    assert!(world.refusal().contains("nodes delete -i 22"));
-    world.sql(
+    register(&mut importer);
+    importer.sql("UPDATE nodes SET user_id = 1, ipv4 = '100.64.0.21' WHERE id = 22");
+    assert!(importer.refusal().contains("nodes delete -i 22"));
+    importer.sql(
         "UPDATE nodes SET ipv4 = '100.64.0.99', ipv6 = NULL, given_name = 'node' WHERE id = 22",
     );
-    world.import();
-    assert_eq!(world.node(23).given_name, "node-1");
+    importer.import();
+    assert_eq!(importer.node(23).given_name, "node-1");
 
     // After the way back, headscale has the IDs of this tailnet.
-    let (folder, ids) = (world.folder.path().join("export"), world.node_ids());
+    let (folder, ids) = (importer.folder.path().join("export"), importer.node_ids());
     std::fs::write(
-        world.folder.path().join("key"),
+        importer.folder.path().join("key"),
         format!("privkey:{}", "1".repeat(64)),
     )
     .unwrap();
-    assert!(world.refusal().contains("Noise key cannot be replaced"));
-    write_headscale(&export(&world.state, &NOISE_KEY, world.now), &folder).unwrap();
-    world.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
-    world.source.noise_key = None;
-    world.import();
-    assert_eq!((world.node_ids(), world.state.users().count()), (ids, 4));
+    assert!(importer.refusal().contains("Noise key cannot be replaced"));
+    write_headscale(&export(&importer.state, &NOISE_KEY, importer.now), &folder).unwrap();
+    importer.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
+    importer.source.noise_key = None;
+    importer.import();
+    assert_eq!(
+        (importer.node_ids(), importer.state.users().count()),
+        (ids, 4)
+    );
 }
 
 #[test]
 fn a_plan_does_not_undo_a_concurrent_change() {
-    let mut world = World::new(V30);
-    world.import();
-    world.sql("UPDATE nodes SET given_name = 'other' WHERE id = 1");
-    let command = world.plan().unwrap().commands.remove(0);
-    world.apply(op::set_expiry(1, Some(5)));
-    assert!(!world.apply(Op::ImportRows(command)));
+    let mut importer = Importer::new(V30);
+    importer.import();
+    importer.sql("UPDATE nodes SET given_name = 'other' WHERE id = 1");
+    let command = importer.plan().unwrap().commands.remove(0);
+    importer.apply(op::set_expiry(1, Some(5)));
+    assert!(!importer.apply(Op::ImportRows(command)));
 }
 
 #[test]
 fn an_interrupted_import_allows_no_more_than_the_policy_and_is_continued() {
-    let mut world = World::new(V30);
-    world.sql(&include_str!("../testdata/many.sql").replace("$COUNT", "400"));
+    let mut importer = Importer::new(V30);
+    importer.sql(&include_str!("../testdata/many.sql").replace("$COUNT", "400"));
     // The second policy allows bob everything, after his nodes have gone to another user.
     let handover = "UPDATE nodes SET user_id = 5 WHERE user_id = 3;
                     UPDATE policies SET data = replace(data, 'alice', 'bob')";
     for change in ["", handover] {
-        world.sql(change);
-        let (commands, mut results) = (world.plan().unwrap().commands, Vec::new());
+        importer.sql(change);
+        let (commands, mut results) = (importer.plan().unwrap().commands, Vec::new());
         assert!(commands.len() > 1);
         for command in commands {
-            assert!(world.apply(Op::ImportRows(command)));
-            let last = world.state.nodes().next_back().unwrap().id;
-            assert!(!Engine::of(&world.state).sees(last, NodeId(15)));
-            let interrupted = world.state.clone();
-            world.import();
-            results.push(std::mem::replace(&mut world.state, interrupted).digest());
+            assert!(importer.apply(Op::ImportRows(command)));
+            let last = importer.state.nodes().next_back().unwrap().id;
+            assert!(!Engine::of(&importer.state).sees(last, NodeId(15)));
+            let interrupted = importer.state.clone();
+            importer.import();
+            results.push(std::mem::replace(&mut importer.state, interrupted).digest());
         }
-        assert!(results.iter().all(|it| *it == world.state.digest()));
+        assert!(results.iter().all(|it| *it == importer.state.digest()));
     }
 }
 
 /// Registers a node with an imported key.
-fn register(world: &mut World) {
+fn register(importer: &mut Importer) {
     let key = SecretText::parse(SecretKind::PreAuthKey, &"a".repeat(48)).unwrap();
     let op = v1::RegisterNode {
         machine_key: vec![1; 32].into(),
@@ -148,11 +154,11 @@ fn register(world: &mut World) {
         auth_key: Some(v1::PreAuthKeyProof {
             prefix: key.prefix().to_owned(),
             secret_hash: key
-                .hash(world.state.secret_pepper().unwrap())
+                .hash(importer.state.secret_pepper().unwrap())
                 .to_vec()
                 .into(),
         }),
         ..Default::default()
     };
-    assert!(world.apply(Op::RegisterNode(op)));
+    assert!(importer.apply(Op::RegisterNode(op)));
 }

@@ -18,9 +18,9 @@ const HOUR: Duration = Duration::from_hours(1);
 
 #[tokio::test]
 async fn a_failing_source_keeps_its_regions_under_a_new_leader_while_others_change() {
-    let mut site = Site::new().await;
-    assert_eq!(site.step(HOUR).await, ["a", "b", "file"]);
-    site.write("changed");
+    let mut leader = Leader::new().await;
+    assert_eq!(leader.step(HOUR).await, ["a", "b", "file"]);
+    leader.write("changed");
     for (status, body, reason) in [
         (StatusCode::BAD_GATEWAY, map(1, &["x"]), "502"),
         (StatusCode::OK, "{}".to_owned(), "not a DERP map"),
@@ -30,81 +30,84 @@ async fn a_failing_source_keeps_its_regions_under_a_new_leader_while_others_chan
             "longer than",
         ),
     ] {
-        *site.answer.lock() = (status, body);
-        site.elect();
-        assert_eq!(site.step(HOUR).await, ["a", "b", "changed"]);
-        assert!(site.warnings().contains(reason), "{}", site.warnings());
+        *leader.answer.lock() = (status, body);
+        leader.elect();
+        assert_eq!(leader.step(HOUR).await, ["a", "b", "changed"]);
+        assert!(leader.warnings().contains(reason), "{}", leader.warnings());
     }
-    *site.answer.lock() = (StatusCode::OK, map(1, &["c"]));
-    assert_eq!(site.step(RETRY_DELAY_MIN).await, ["c", "changed"]);
-    assert_eq!(site.warnings(), "");
+    *leader.answer.lock() = (StatusCode::OK, map(1, &["c"]));
+    assert_eq!(leader.step(RETRY_DELAY_MIN).await, ["c", "changed"]);
+    assert_eq!(leader.warnings(), "");
 }
 
 #[tokio::test]
 async fn a_region_at_server_url_is_omitted_only_if_it_has_no_certificate() {
-    let mut site = Site::new().await;
+    let mut leader = Leader::new().await;
     let other_port = json!({"HostName": "hs.example.org", "DERPPort": 444});
-    site.answer.lock().1 = json!({"Regions": {"1": {"Nodes": [other_port]}}}).to_string();
-    site.write("HS.example.org");
-    assert_eq!(site.step(HOUR).await, ["hs.example.org", "HS.example.org"]);
+    leader.answer.lock().1 = json!({"Regions": {"1": {"Nodes": [other_port]}}}).to_string();
+    leader.write("HS.example.org");
+    assert_eq!(
+        leader.step(HOUR).await,
+        ["hs.example.org", "HS.example.org"]
+    );
     let plain = ServerUrl::parse("http://hs.example.org:443");
-    site.config.derp_sources.server_url = plain.unwrap();
-    site.elect();
-    assert_eq!(site.step(HOUR).await, ["hs.example.org"]);
+    leader.config.derp_sources.server_url = plain.unwrap();
+    leader.elect();
+    assert_eq!(leader.step(HOUR).await, ["hs.example.org"]);
 }
 
 #[tokio::test]
 async fn unchanged_and_shuffled_maps_write_nothing() {
-    let mut site = Site::new().await;
-    site.step(HOUR).await;
-    let index = site.cluster.applied_index();
-    site.answer.lock().1 = map(1, &["b", "a"]);
-    site.step(HOUR / 2).await;
-    assert_eq!(site.updater.metrics.reads.get(), 2);
-    site.step(HOUR / 2).await;
-    assert_eq!(site.updater.metrics.reads.get(), 4);
-    assert_eq!(site.cluster.applied_index(), index);
+    let mut leader = Leader::new().await;
+    leader.step(HOUR).await;
+    let index = leader.cluster.applied_index();
+    leader.answer.lock().1 = map(1, &["b", "a"]);
+    leader.step(HOUR / 2).await;
+    assert_eq!(leader.updater.metrics.reads.get(), 2);
+    leader.step(HOUR / 2).await;
+    assert_eq!(leader.updater.metrics.reads.get(), 4);
+    assert_eq!(leader.cluster.applied_index(), index);
 }
 
 #[tokio::test]
 async fn retries_slow_down_and_end_with_the_configuration_of_the_source() {
-    let mut site = Site::new().await;
-    site.step(HOUR).await;
-    site.write("");
-    site.elect();
+    let mut leader = Leader::new().await;
+    leader.step(HOUR).await;
+    leader.write("");
+    leader.elect();
     for _ in 0..180 {
-        site.step(RETRY_DELAY_MIN).await;
+        leader.step(RETRY_DELAY_MIN).await;
     }
     // After 0, 5, 15, 35, 75, 155, 315 and 615 seconds.
-    assert_eq!(site.updater.metrics.failures.get(), 8);
-    site.config.derp_sources.sources.clear();
-    site.elect();
-    assert!(site.step(HOUR).await.is_empty());
-    assert_eq!(site.warnings(), "");
-    assert!(site.cluster.state().has_removed_derp_regions());
-    site.step(REMEASURE_DELAY).await;
-    assert!(!site.cluster.state().has_removed_derp_regions());
+    assert_eq!(leader.updater.metrics.failures.get(), 8);
+    leader.config.derp_sources.sources.clear();
+    leader.elect();
+    assert!(leader.step(HOUR).await.is_empty());
+    assert_eq!(leader.warnings(), "");
+    assert!(leader.cluster.state().has_removed_derp_regions());
+    leader.step(REMEASURE_DELAY).await;
+    assert!(!leader.cluster.state().has_removed_derp_regions());
 }
 
 #[tokio::test]
 async fn credentials_of_a_url_reach_neither_logs_nor_the_state() {
     let lines = LogLines::collect();
-    let mut site = Site::new().await;
-    site.step(HOUR).await;
-    site.server.shutdown().await;
-    site.step(HOUR).await;
-    assert!(site.warnings().starts_with("DERP map http://127.0.0.1:"));
+    let mut leader = Leader::new().await;
+    leader.step(HOUR).await;
+    leader.server.shutdown().await;
+    leader.step(HOUR).await;
+    assert!(leader.warnings().starts_with("DERP map http://127.0.0.1:"));
     let all = format!(
         "{} {:?} {:?}",
         lines.text(),
-        site.cluster.state(),
-        site.config
+        leader.cluster.state(),
+        leader.config
     );
     assert!(!all.contains("hush"), "{all}");
 }
 
 /// Leader with a URL for region 1 and a file for region 2.
-struct Site {
+struct Leader {
     cluster: Cluster,
     config: Config,
     updater: Updater,
@@ -114,7 +117,7 @@ struct Site {
     folder: TempDir,
 }
 
-impl Site {
+impl Leader {
     async fn new() -> Self {
         let (cluster, _) = Tailnet::builder().start().await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -135,7 +138,7 @@ impl Site {
         let mut server = JoinSet::new();
         server.spawn(axum::serve(listener, router).into_future());
         let updater = Updater::new(&config.derp_sources, DerpSourceMetrics::default());
-        let site = Self {
+        let leader = Self {
             cluster,
             config,
             updater,
@@ -144,8 +147,8 @@ impl Site {
             server,
             folder,
         };
-        site.write("file");
-        site
+        leader.write("file");
+        leader
     }
 
     fn write(&self, host: &str) {

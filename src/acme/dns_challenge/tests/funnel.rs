@@ -34,15 +34,15 @@ fn withdrawals() -> [Op; 5] {
     ]
 }
 
-impl Site {
+impl TestDns {
     async fn with_funnel() -> Self {
-        let mut site = Self::new().await;
+        let mut dns = Self::new().await;
         for op in [policy("funnel"), report(true)] {
-            site.cluster.ok(op).await;
+            dns.cluster.ok(op).await;
         }
-        site.zone.cluster = site.cluster.clone();
-        site.zone.funnel = funnel_names(&site.cluster, &ADDRESSES);
-        site
+        dns.zone.cluster = dns.cluster.clone();
+        dns.zone.funnel = funnel_names(&dns.cluster, &ADDRESSES);
+        dns
     }
 
     /// Returns the publisher of a new leader.
@@ -67,81 +67,81 @@ impl Site {
 #[tokio::test]
 async fn the_name_server_answers_for_a_name_only_while_it_has_funnel_on() {
     for withdrawal in withdrawals() {
-        let site = Site::with_funnel().await;
+        let dns = TestDns::with_funnel().await;
         for (kind, address) in [RecordType::A, RecordType::AAAA].into_iter().zip(ADDRESSES) {
-            assert_eq!(site.answers("wEb.tn.example", kind).await, [address]);
+            assert_eq!(dns.answers("wEb.tn.example", kind).await, [address]);
             for other in [
                 "tn.example",
                 "db.tn.example",
                 "a.web.tn.example",
                 "web.a.tn.example",
             ] {
-                assert_eq!(site.answers(other, kind).await, [""; 0]);
+                assert_eq!(dns.answers(other, kind).await, [""; 0]);
             }
         }
-        site.cluster.ok(withdrawal).await;
-        assert_eq!(site.answers("web.tn.example", RecordType::A).await, [""; 0]);
+        dns.cluster.ok(withdrawal).await;
+        assert_eq!(dns.answers("web.tn.example", RecordType::A).await, [""; 0]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_name_server_answers_without_a_leader_until_its_state_is_too_old() {
-    let site = Site::with_funnel().await;
-    site.cluster.linearizable().await.unwrap();
-    site.control.set_available(false);
-    assert_eq!(site.answers("web.tn.example", RecordType::A).await.len(), 1);
+    let dns = TestDns::with_funnel().await;
+    dns.cluster.linearizable().await.unwrap();
+    dns.control.set_available(false);
+    assert_eq!(dns.answers("web.tn.example", RecordType::A).await.len(), 1);
     tokio::time::sleep(Duration::from_mins(16)).await;
-    let response = site.ask(&query("web.tn.example", RecordType::A)).await;
+    let response = dns.ask(&query("web.tn.example", RecordType::A)).await;
     assert_eq!(response.response_code, ResponseCode::ServFail);
 }
 
 #[tokio::test]
 async fn the_next_leader_deletes_the_records_of_a_withdrawn_name() {
     for withdrawal in withdrawals() {
-        let site = Site::with_funnel().await;
-        site.leader(&ADDRESSES).sync().await.unwrap();
-        assert_eq!(site.records(), WEB);
+        let dns = TestDns::with_funnel().await;
+        dns.leader(&ADDRESSES).sync().await.unwrap();
+        assert_eq!(dns.records(), WEB);
         let left = if withdrawal == op::rename_node(1, "shop") {
             2
         } else {
             0
         };
-        site.cluster.ok(withdrawal).await;
-        site.leader(&ADDRESSES).sync().await.unwrap();
-        assert!(site.records().iter().all(|it| it.starts_with("shop.")));
-        assert_eq!(site.records().len(), left);
-        assert_eq!(site.cluster.state().funnel_record_names().count(), left / 2);
+        dns.cluster.ok(withdrawal).await;
+        dns.leader(&ADDRESSES).sync().await.unwrap();
+        assert!(dns.records().iter().all(|it| it.starts_with("shop.")));
+        assert_eq!(dns.records().len(), left);
+        assert_eq!(dns.cluster.state().funnel_record_names().count(), left / 2);
     }
 }
 
 #[tokio::test]
 async fn other_addresses_replace_only_the_records_of_the_cluster() {
-    let site = Site::with_funnel().await;
+    let dns = TestDns::with_funnel().await;
     let foreign = "web.tn.example 203.0.113.9";
-    site.provider.lock().values.insert(foreign.into());
-    site.leader(&ADDRESSES).sync().await.unwrap();
-    site.leader(&["192.0.2.2"]).sync().await.unwrap();
-    assert_eq!(site.records(), ["web.tn.example 192.0.2.2", foreign]);
-    site.leader(&[]).sync().await.unwrap();
-    assert_eq!(site.records(), [foreign]);
+    dns.provider.lock().values.insert(foreign.into());
+    dns.leader(&ADDRESSES).sync().await.unwrap();
+    dns.leader(&["192.0.2.2"]).sync().await.unwrap();
+    assert_eq!(dns.records(), ["web.tn.example 192.0.2.2", foreign]);
+    dns.leader(&[]).sync().await.unwrap();
+    assert_eq!(dns.records(), [foreign]);
 }
 
 #[tokio::test]
 async fn a_failed_update_is_an_alarm_until_it_is_repeated_and_then_nothing_is_sent() {
-    let site = Site::with_funnel().await;
-    let warnings = || site.cluster.report().warnings.join("\n");
-    let mut leader = site.leader(&ADDRESSES);
-    site.provider.lock().is_down = true;
+    let dns = TestDns::with_funnel().await;
+    let warnings = || dns.cluster.report().warnings.join("\n");
+    let mut leader = dns.leader(&ADDRESSES);
+    dns.provider.lock().is_down = true;
     leader.sync().await.unwrap_err();
     assert!(warnings().contains("Funnel records: on replica 1: down"));
-    site.provider.lock().is_down = false;
+    dns.provider.lock().is_down = false;
     leader.sync().await.unwrap();
     assert_eq!(
-        (site.records(), warnings()),
+        (dns.records(), warnings()),
         (WEB.map(String::from).into(), String::new())
     );
-    let index = site.cluster.applied_index();
-    site.provider.lock().is_down = true;
+    let index = dns.cluster.applied_index();
+    dns.provider.lock().is_down = true;
     leader.sync().await.unwrap();
-    assert_eq!(site.cluster.applied_index(), index);
+    assert_eq!(dns.cluster.applied_index(), index);
 }

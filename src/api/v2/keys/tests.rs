@@ -17,7 +17,7 @@ use crate::testing::TestTailnet;
 const KEYS: &str = "/api/v2/tailnet/-/keys";
 
 /// Tailnet in which `tag:own` owns `tag:owned`, with a client that has `tag:own`.
-struct World {
+struct OauthCaller {
     tailnet: TestTailnet,
     router: Router,
     /// Path of the client.
@@ -26,7 +26,7 @@ struct World {
     token: String,
 }
 
-impl World {
+impl OauthCaller {
     async fn new(scopes: &[&str]) -> Self {
         let tailnet = TestTailnet::new().await;
         let policy = r#"{"tagOwners": {"tag:own": [], "tag:owned": ["tag:own"], "tag:other": []}}"#;
@@ -34,15 +34,15 @@ impl World {
             .ok("PUT", "/policy", json!({"policy": policy}))
             .await;
         let made = tailnet.ok("POST", KEYS, client(scopes, "tag:own")).await;
-        let mut world = Self {
+        let mut oauth = Self {
             router: tailnet.router(Access::ApiKey),
             tailnet,
             path: path_of(&made),
             secret: made["key"].as_str().unwrap().to_owned(),
             token: String::new(),
         };
-        assert_eq!(world.request_token("").await, "200");
-        world
+        assert_eq!(oauth.request_token("").await, "200");
+        oauth
     }
 
     /// Replaces the token; returns the status and the error code.
@@ -94,8 +94,8 @@ fn path_of(key: &Value) -> String {
 
 #[tokio::test]
 async fn a_token_uses_only_its_tags_and_those_that_they_own() {
-    let mut world = World::new(&["auth_keys", "oauth_keys", "devices:core"]).await;
-    world.tailnet.node("ann", "runner", &["tag:own"]).await;
+    let mut oauth = OauthCaller::new(&["auth_keys", "oauth_keys", "devices:core"]).await;
+    oauth.tailnet.node("ann", "runner", &["tag:own"]).await;
     for (tag, status) in [
         ("tag:own", 200),
         ("tag:owned", 200),
@@ -107,31 +107,31 @@ async fn a_token_uses_only_its_tags_and_those_that_they_own() {
             (KEYS, client(&["auth_keys"], tag)),
             ("/api/v2/device/1/tags", json!({"tags": [tag]})),
         ] {
-            world.expect(status, "POST", path, body).await;
+            oauth.expect(status, "POST", path, body).await;
         }
     }
-    world.expect(403, "POST", KEYS, auth_key(&[])).await;
-    world
+    oauth.expect(403, "POST", KEYS, auth_key(&[])).await;
+    oauth
         .expect(401, "POST", "/preauthkey", json!({"user": 1}))
         .await;
 }
 
 #[tokio::test]
 async fn a_token_cannot_gain_rights_through_a_client() {
-    let world = World::new(&["oauth_keys"]).await;
+    let oauth = OauthCaller::new(&["oauth_keys"]).await;
     for body in [
         client(&["all"], "tag:own"),
         client(&["oauth_keys"], "tag:other"),
     ] {
-        world.expect(403, "POST", KEYS, body.clone()).await;
-        world.expect(403, "PUT", &world.path, body).await;
+        oauth.expect(403, "POST", KEYS, body.clone()).await;
+        oauth.expect(403, "PUT", &oauth.path, body).await;
     }
-    let stronger = world
+    let stronger = oauth
         .tailnet
         .ok("POST", KEYS, client(&["dns"], "tag:own"))
         .await;
     for method in ["PUT", "DELETE"] {
-        world
+        oauth
             .expect(
                 403,
                 method,
@@ -144,12 +144,12 @@ async fn a_token_cannot_gain_rights_through_a_client() {
 
 #[tokio::test]
 async fn a_token_cannot_take_over_or_delete_a_client_with_other_tags() {
-    let world = World::new(&["oauth_keys", "auth_keys"]).await;
+    let oauth = OauthCaller::new(&["oauth_keys", "auth_keys"]).await;
     let other = client(&["auth_keys"], "tag:other");
-    let path = path_of(&world.tailnet.ok("POST", KEYS, other).await);
+    let path = path_of(&oauth.tailnet.ok("POST", KEYS, other).await);
     let own = client(&["auth_keys"], "tag:own");
-    world.expect(403, "PUT", &path, own).await;
-    world.expect(403, "DELETE", &path, json!({})).await;
+    oauth.expect(403, "PUT", &path, own).await;
+    oauth.expect(403, "DELETE", &path, json!({})).await;
 }
 
 #[tokio::test]
@@ -158,15 +158,15 @@ async fn the_scope_of_one_kind_of_key_gives_no_access_to_the_other() {
         ("auth_keys", client(&["auth_keys"], "tag:own")),
         ("oauth_keys", auth_key(&["tag:own"])),
     ] {
-        let mut world = World::new(&[scope, "all:read"]).await;
-        world.expect(403, "POST", KEYS, other.clone()).await;
-        let other = world.tailnet.ok("POST", KEYS, other).await;
-        world
+        let mut oauth = OauthCaller::new(&[scope, "all:read"]).await;
+        oauth.expect(403, "POST", KEYS, other.clone()).await;
+        let other = oauth.tailnet.ok("POST", KEYS, other).await;
+        oauth
             .expect(403, "DELETE", &path_of(&other), json!({}))
             .await;
-        world.request_token(&format!("scope={scope}")).await;
-        world.expect(404, "GET", &path_of(&other), json!({})).await;
-        let listed = world.expect(200, "GET", KEYS, json!({})).await;
+        oauth.request_token(&format!("scope={scope}")).await;
+        oauth.expect(404, "GET", &path_of(&other), json!({})).await;
+        let listed = oauth.expect(200, "GET", KEYS, json!({})).await;
         let keys = listed["keys"].as_array().unwrap();
         assert!(keys.iter().all(|key| key["keyType"] != other["keyType"]));
     }
@@ -174,30 +174,30 @@ async fn the_scope_of_one_kind_of_key_gives_no_access_to_the_other() {
 
 #[tokio::test]
 async fn a_token_loses_what_its_client_loses_and_ends_after_an_hour() {
-    let mut world = World::new(&["auth_keys"]).await;
+    let mut oauth = OauthCaller::new(&["auth_keys"]).await;
     for changed in [
         client(&["auth_keys"], "tag:other"),
         client(&["auth_keys:read"], "tag:own"),
     ] {
-        world.tailnet.ok("PUT", &world.path, changed).await;
-        world
+        oauth.tailnet.ok("PUT", &oauth.path, changed).await;
+        oauth
             .expect(403, "POST", KEYS, auth_key(&["tag:own"]))
             .await;
     }
-    world.tailnet.control.advance(Duration::from_secs(3600));
-    world.expect(401, "GET", KEYS, json!({})).await;
-    world.request_token("").await;
-    world.expect(200, "GET", KEYS, json!({})).await;
-    world.tailnet.ok("DELETE", &world.path, json!({})).await;
-    world.expect(401, "GET", KEYS, json!({})).await;
-    assert_eq!(world.request_token("").await, "401 invalid_client");
+    oauth.tailnet.control.advance(Duration::from_secs(3600));
+    oauth.expect(401, "GET", KEYS, json!({})).await;
+    oauth.request_token("").await;
+    oauth.expect(200, "GET", KEYS, json!({})).await;
+    oauth.tailnet.ok("DELETE", &oauth.path, json!({})).await;
+    oauth.expect(401, "GET", KEYS, json!({})).await;
+    assert_eq!(oauth.request_token("").await, "401 invalid_client");
 }
 
 #[tokio::test]
 async fn token_requests_get_the_errors_of_oauth() {
-    let mut world = World::new(&["auth_keys"]).await;
-    let with_options = format!("client_secret=t{}?ephemeral=false", &world.secret[1..]);
-    let forged = format!("client_secret={:.26}{}", world.secret, "0".repeat(64));
+    let mut oauth = OauthCaller::new(&["auth_keys"]).await;
+    let with_options = format!("client_secret=t{}?ephemeral=false", &oauth.secret[1..]);
+    let forged = format!("client_secret={:.26}{}", oauth.secret, "0".repeat(64));
     for (form, result) in [
         (with_options.as_str(), "200"),
         ("scope=auth_keys:read&tags=tag:own", "200"),
@@ -207,10 +207,10 @@ async fn token_requests_get_the_errors_of_oauth() {
         ("tags=tag:other", "400 invalid_target"),
         (&"a".repeat(17_000), "400 invalid_request"),
     ] {
-        assert_eq!(world.request_token(form).await, result, "{form}");
+        assert_eq!(oauth.request_token(form).await, result, "{form}");
     }
     for _ in 0..1000 {
-        if world.request_token("").await == "429 temporarily_unavailable" {
+        if oauth.request_token("").await == "429 temporarily_unavailable" {
             return;
         }
     }
@@ -219,13 +219,13 @@ async fn token_requests_get_the_errors_of_oauth() {
 
 #[tokio::test]
 async fn a_revoked_key_stays_readable_without_its_secret() {
-    let world = World::new(&["all"]).await;
-    let mut key = world
+    let oauth = OauthCaller::new(&["all"]).await;
+    let mut key = oauth
         .expect(200, "POST", KEYS, auth_key(&["tag:other"]))
         .await;
     assert_eq!(key["expirySeconds"], 7_776_000);
     for status in [200, 404] {
-        world
+        oauth
             .expect(status, "DELETE", &path_of(&key), json!({}))
             .await;
     }
@@ -233,14 +233,14 @@ async fn a_revoked_key_stays_readable_without_its_secret() {
     key["invalid"] = json!(true);
     key["revoked"] = key["created"].clone();
     assert_eq!(
-        world.expect(200, "GET", &path_of(&key), json!({})).await,
+        oauth.expect(200, "GET", &path_of(&key), json!({})).await,
         key
     );
 }
 
 #[tokio::test]
 async fn invalid_keys_are_refused_with_their_field() {
-    let world = World::new(&["all"]).await;
+    let oauth = OauthCaller::new(&["all"]).await;
     for (body, status, text) in [
         (auth_key(&[]), 400, "create.tags"),
         (client(&[], "tag:own"), 400, "body.scopes"),
@@ -249,7 +249,7 @@ async fn invalid_keys_are_refused_with_their_field() {
         (json!({"keyType": "api"}), 400, "body.keyType"),
         (json!({"keyType": "federated"}), 400, "body.issuer"),
     ] {
-        let answer = world.expect(status, "POST", KEYS, body).await;
+        let answer = oauth.expect(status, "POST", KEYS, body).await;
         assert!(
             answer["message"].as_str().unwrap().contains(text),
             "{answer}"

@@ -14,16 +14,16 @@ const DST_MACHINE: MachineKey = MachineKey::from_bytes([2; 32]);
 /// Alice's nodes 1 and 2, and a policy that checks her once an hour as `deploy`, for each login as
 /// `root`, and never as `guest`.
 struct Checks {
-    world: Tailnet,
+    net: Tailnet,
     src: NodeId,
     dst: NodeId,
 }
 
 impl Checks {
     fn new() -> Self {
-        let world = Tailnet::builder().user("alice").nodes(2).build();
+        let net = Tailnet::builder().user("alice").nodes(2).build();
         let (src, dst) = (NodeId(1), NodeId(2));
-        let mut checks = Self { world, src, dst };
+        let mut checks = Self { net, src, dst };
         checks.set_policy(
             r#"{"ssh": [
                 {"action": "check", "src": ["alice@"], "dst": ["autogroup:self"],
@@ -38,7 +38,7 @@ impl Checks {
     }
 
     fn set_policy(&mut self, text: &str) {
-        self.world.ok(op::set_policy(text));
+        self.net.ok(op::set_policy(text));
     }
 
     /// Starts a check of alice as this user.
@@ -50,14 +50,14 @@ impl Checks {
             dst_node_id: self.dst.0,
             local_user: local_user.to_owned(),
         };
-        self.world.ok(op);
+        self.net.ok(op);
         auth_id
     }
 
     fn conclude(&mut self, auth_id: &AuthId, approved: bool) {
         let auth_id = auth_id.to_string();
         let op = DecideSshCheck { auth_id, approved };
-        self.world.ok(op);
+        self.net.ok(op);
     }
 
     fn request(&self, local_user: &str, auth_id: Option<&AuthId>) -> LoginRequest {
@@ -74,10 +74,10 @@ impl Checks {
     }
 
     fn decide_by(&self, is_fresh: bool, request: &LoginRequest, has_waited: bool) -> Step {
-        let state = Arc::new(self.world.state.clone());
-        let basis = Arc::new(Basis::of(self.world.index, state));
+        let state = Arc::new(self.net.state.clone());
+        let basis = Arc::new(Basis::of(self.net.index, state));
         let local = LocalState { basis, is_fresh };
-        decide(&local, DST_MACHINE, request, has_waited, self.world.now)
+        decide(&local, DST_MACHINE, request, has_waited, self.net.now)
     }
 
     /// Returns the next step for a login as this user, with a check if one is given.
@@ -112,12 +112,12 @@ fn an_approval_lets_in_later_logins_until_the_period_is_over() {
     let auth_id = checks.begin(1, "deploy");
     checks.conclude(&auth_id, true);
     let hour = Duration::from_secs(3600);
-    checks.world.now = checks
-        .world
+    checks.net.now = checks
+        .net
         .now
         .saturating_add(hour - Duration::from_millis(1));
     assert!(is_accepted(&checks.step("deploy", None)));
-    checks.world.now = checks.world.now.saturating_add(Duration::from_millis(1));
+    checks.net.now = checks.net.now.saturating_add(Duration::from_millis(1));
     assert_eq!(checks.step("deploy", None), Step::Begin);
 }
 
@@ -128,8 +128,8 @@ fn always_means_that_no_approval_lasts_whatever_the_clock_says() {
     checks.conclude(&auth_id, true);
     assert!(is_accepted(&checks.step("root", Some(&auth_id))));
     assert_eq!(checks.step("root", None), Step::Begin);
-    let behind = checks.world.now.saturating_sub(Duration::from_secs(5));
-    checks.world.now = behind;
+    let behind = checks.net.now.saturating_sub(Duration::from_secs(5));
+    checks.net.now = behind;
     assert_eq!(checks.step("root", None), Step::Begin);
 }
 
@@ -196,7 +196,7 @@ fn an_approval_in_one_window_lets_in_the_other_as_the_same_user_only() {
 #[test]
 fn a_check_of_another_login_cannot_be_used() {
     let mut checks = Checks::new();
-    let third = checks.world.join(3, 103, "alice").unwrap();
+    let third = checks.net.join(3, 103, "alice").unwrap();
     let auth_id = checks.begin(1, "deploy");
     checks.conclude(&auth_id, true);
     let other = LoginRequest {
@@ -243,7 +243,7 @@ fn only_the_destination_asks_and_only_about_nodes_that_are_there() {
 fn an_expired_node_gets_no_decision_of_the_policy() {
     for (node, message) in [(1, NO_SOURCE), (2, EXPIRED)] {
         let mut checks = Checks::new();
-        checks.world.expire(NodeId(node), Some(0));
+        checks.net.expire(NodeId(node), Some(0));
         assert_eq!(checks.step("guest", None), reject(message));
     }
 }

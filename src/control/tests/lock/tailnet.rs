@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::testing::{TestClient, TestFrames, TestServer, TestSession};
 
-pub(super) struct Tailnet {
+pub(super) struct LockDevices {
     pub(super) server: TestServer,
     /// Node 1, of an administrator.
     pub(super) admin: Device,
@@ -27,7 +27,7 @@ pub(super) struct Device {
     seed: u8,
 }
 
-impl Tailnet {
+impl LockDevices {
     /// Registers two nodes that report no lock keys, like imported ones.
     pub(super) async fn start() -> Self {
         let server = TestServer::start().await;

@@ -37,9 +37,9 @@ fn a_posture_attribute_does_not_count_for_another_node_with_the_same_hostinfo() 
     pair.set(Assigned, &json!({"admin:ok": true}));
     let policy = r#"{"postures": {"posture:ok": ["admin:ok == true"]},
         "grants": [{"src": ["*"], "dst": ["*"], "ip": ["22"], "srcPosture": ["posture:ok"]}]}"#;
-    pair.world.set_policy(policy);
+    pair.net.set_policy(policy);
     pair.flush();
-    let filter = pair.world.basis().engine.filter(BOB);
+    let filter = pair.net.basis().engine.filter(BOB);
     assert_eq!(filter[0].src_ips, ["100.64.0.1", "fd7a:115c:a1e0::1"]);
 }
 
@@ -70,7 +70,7 @@ fn both_ends_agree_on_hybrid_handshakes() {
     let mut pair = Pair::new(&json!({}));
     for (target, is_disabled) in [("*", true), ("alice@", false)] {
         let policy = json!({"nodeAttrs": [{"target": [target], "attr": [name]}]});
-        pair.world.set_policy(&policy.to_string());
+        pair.net.set_policy(&policy.to_string());
         pair.flush();
         for peer in [&pair.bob.peers[&ALICE], &pair.alice.peers[&BOB]] {
             assert_eq!(peer.cap_map.contains_key(name), is_disabled);
@@ -92,33 +92,33 @@ fn the_id_of_the_tailnet_survives_sealing_and_another_domain() {
     let mut pair = Pair::new(&json!({}));
     let id = own(&pair.alice).stable_tailnet_id.clone().unwrap();
     assert_eq!(pair.alice.peers[&BOB].stable_tailnet_id, None);
-    let digest = blake3::hash(pair.world.basis().state.noise_private_key().unwrap());
+    let digest = blake3::hash(pair.net.basis().state.noise_private_key().unwrap());
     let reseal = pb::ResealNoiseKey {
         noise_private_key: vec![9; 84].into(),
         replaces_digest: digest.as_bytes().to_vec().into(),
     };
-    pair.world.ok(reseal);
+    pair.net.ok(reseal);
     pair.flush();
-    pair.world.config.dns.base_domain = "renamed.example".into();
-    assert_eq!(own(&connect(&pair.world, BOB)).stable_tailnet_id, Some(id));
+    pair.net.config.dns.base_domain = "renamed.example".into();
+    assert_eq!(own(&connect(&pair.net, BOB)).stable_tailnet_id, Some(id));
 }
 
 /// Tailnet of two nodes with their clients.
 struct Pair {
-    world: Netmaps,
+    net: Netmaps,
     alice: Client,
     bob: Client,
 }
 
 impl Pair {
     fn new(policy: &Value) -> Self {
-        let mut world = Netmaps::new();
-        world.join(1, 11, "alice").unwrap();
-        world.join(2, 12, "bob").unwrap();
-        world.set_policy(&policy.to_string());
-        world.take_delta();
-        let (alice, bob) = (connect(&world, ALICE), connect(&world, BOB));
-        Self { world, alice, bob }
+        let mut net = Netmaps::new();
+        net.join(1, 11, "alice").unwrap();
+        net.join(2, 12, "bob").unwrap();
+        net.set_policy(&policy.to_string());
+        net.take_delta();
+        let (alice, bob) = (connect(&net, ALICE), connect(&net, BOB));
+        Self { net, alice, bob }
     }
 
     /// Sets attributes of alice's node and sends the delta.
@@ -127,19 +127,18 @@ impl Pair {
             node_id: ALICE.0,
             updates: attribute_updates(kind, values.as_object().unwrap()).unwrap(),
         };
-        self.world.ok(op);
+        self.net.ok(op);
         self.flush();
     }
 
     /// Sends the delta and compares the result with a full map.
     fn flush(&mut self) {
-        let delta = self.world.take_delta();
+        let delta = self.net.take_delta();
         for (id, client) in [(ALICE, &mut self.alice), (BOB, &mut self.bob)] {
-            if let DeltaFrames::Frames(frames) = frames_for(&self.world, &delta, id, Encoding::Raw)
-            {
+            if let DeltaFrames::Frames(frames) = frames_for(&self.net, &delta, id, Encoding::Raw) {
                 client.take_frames(&frames);
             }
-            let mut fresh = connect(&self.world, id);
+            let mut fresh = connect(&self.net, id);
             // Clients never remove profiles.
             fresh.profiles.clone_from(&client.profiles);
             assert_eq!(*client, fresh);
@@ -147,9 +146,9 @@ impl Pair {
     }
 }
 
-fn connect(world: &Netmaps, id: NodeId) -> Client {
+fn connect(net: &Netmaps, id: NodeId) -> Client {
     let mut client = Client::default();
-    let map = full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
+    let map = full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw);
     client.take(map);
     client
 }

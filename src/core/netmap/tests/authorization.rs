@@ -7,17 +7,17 @@ use crate::testing::{Netmaps, full_map};
 
 #[test]
 fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {
-    let mut world = Netmaps::new();
+    let mut net = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "bob")] {
-        let node = world.join(device, device, user).unwrap();
-        world.report(node, r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
-        world.set_routes(node, &["10.1.0.0/16"]);
+        let node = net.join(device, device, user).unwrap();
+        net.report(node, r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
+        net.set_routes(node, &["10.1.0.0/16"]);
     }
-    world.take_delta();
+    net.take_delta();
     for suspended in [true, false] {
-        world.suspend(1, suspended);
-        let delta = world.take_delta();
-        let map = |id| full_map(delta.basis(), &world.config, id, world.now, Encoding::Raw);
+        net.suspend(1, suspended);
+        let delta = net.take_delta();
+        let map = |id| full_map(delta.basis(), &net.config, id, net.now, Encoding::Raw);
         let [own, other] = [NodeId(1), NodeId(2)].map(map);
         let results = [
             own.peers.is_empty(),
@@ -33,20 +33,14 @@ fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {
 
 #[test]
 fn peers_see_an_expired_node_as_offline_although_it_has_a_map_stream() {
-    let mut world = Netmaps::new();
-    world.start_replica(1);
-    let [viewer, peer] = [1, 2].map(|device| world.join(device, device, "alice").unwrap());
-    world.connect(peer, 1);
+    let mut net = Netmaps::new();
+    net.start_replica(1);
+    let [viewer, peer] = [1, 2].map(|device| net.join(device, device, "alice").unwrap());
+    net.connect(peer, 1);
     for (expiry, online) in [(None, true), (Some(0), false)] {
-        world.expire(peer, expiry);
-        let delta = world.take_delta();
-        let map = full_map(
-            delta.basis(),
-            &world.config,
-            viewer,
-            world.now,
-            Encoding::Raw,
-        );
+        net.expire(peer, expiry);
+        let delta = net.take_delta();
+        let map = full_map(delta.basis(), &net.config, viewer, net.now, Encoding::Raw);
         assert_eq!(map.peers[0].online, Some(online));
     }
 }

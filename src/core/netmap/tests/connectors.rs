@@ -15,21 +15,21 @@ pub(super) const HOSTINFO: &str = r#"{"AppConnector":true,
 
 #[test]
 fn only_permitted_nodes_send_queries_and_only_to_connectors_that_the_policy_names() {
-    let mut world = Netmaps::new();
+    let mut net = Netmaps::new();
     let [alice, bob, connector] = [(1, "alice"), (2, "bob"), (3, "bob")]
-        .map(|(device, user)| world.join(device, device + 10, user).unwrap());
-    world.set_policy(POLICY);
-    world.tag(connector, &["tag:web"]);
-    world.take_delta();
+        .map(|(device, user)| net.join(device, device + 10, user).unwrap());
+    net.set_policy(POLICY);
+    net.tag(connector, &["tag:web"]);
+    net.take_delta();
     for id in [bob, connector] {
-        world.report(id, HOSTINFO);
+        net.report(id, HOSTINFO);
     }
-    let delta = world.take_delta();
-    let map = |id| full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
+    let delta = net.take_delta();
+    let map = |id| full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw);
     let change = |id| {
-        let viewer = world.state.node(id).unwrap();
+        let viewer = net.state.node(id).unwrap();
         delta
-            .message(&world.config, viewer, &delta.outline(id))
+            .message(&net.config, viewer, &delta.outline(id))
             .unwrap()
     };
 

@@ -141,7 +141,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 struct Viewers {
-    world: Netmaps,
+    net: Netmaps,
     devices: BTreeMap<u8, NodeId>,
     streams: BTreeMap<NodeId, Client>,
 }
@@ -149,12 +149,12 @@ struct Viewers {
 impl Viewers {
     fn new() -> Self {
         let mut viewers = Self {
-            world: Netmaps::new(),
+            net: Netmaps::new(),
             devices: BTreeMap::new(),
             streams: BTreeMap::new(),
         };
-        viewers.world.config.dns.certificates = true;
-        viewers.world.start_replica(1);
+        viewers.net.config.dns.certificates = true;
+        viewers.net.start_replica(1);
         // Two nodes that offer the same subnet, because random events rarely produce this case.
         for device in [1, 2] {
             let events = [
@@ -182,26 +182,26 @@ impl Viewers {
                 by_bob,
             } => {
                 let user = if by_bob { "bob" } else { "alice" };
-                let node = self.world.join(device, device * 10 + node_key, user);
+                let node = self.net.join(device, device * 10 + node_key, user);
                 self.devices.extend(node.map(|id| (device, id)));
             }
-            Event::Suspend { user, suspended } => self.world.suspend(user, suspended),
+            Event::Suspend { user, suspended } => self.net.suspend(user, suspended),
             Event::Flush => self.flush(),
-            Event::Pass { ms } => drop(self.world.tick_after(ms)),
-            Event::ReplicaUp { id } => self.world.start_replica(id),
-            Event::ReplicaDown { id } => self.world.stop_replica(id),
+            Event::Pass { ms } => drop(self.net.tick_after(ms)),
+            Event::ReplicaUp { id } => self.net.start_replica(id),
+            Event::ReplicaDown { id } => self.net.stop_replica(id),
             Event::RenameUser { variant } => {
                 let op = op::rename_user(1, &format!("alice{variant}"));
-                self.world.apply(op);
+                self.net.apply(op);
             }
-            Event::Policy { variant } => self.world.set_policy(POLICIES.get(variant).unwrap()),
+            Event::Policy { variant } => self.net.set_policy(POLICIES.get(variant).unwrap()),
             Event::ExtraRecord { variant } => {
                 let address = format!("100.64.0.{variant}");
-                self.world.set_extra_record("wiki.example.org", &address);
+                self.net.set_extra_record("wiki.example.org", &address);
             }
             Event::Role { by_bob, variant } => {
                 let op = op::set_role(1 + u64::from(by_bob), variant);
-                self.world.apply(op);
+                self.net.apply(op);
             }
             Event::Hostinfo { device, .. }
             | Event::Endpoints { device, .. }
@@ -225,24 +225,24 @@ impl Viewers {
     }
 
     fn handle_node(&mut self, id: NodeId, event: &Event) {
-        let world = &mut self.world;
+        let net = &mut self.net;
         match *event {
-            Event::Open { replica, .. } => world.connect(id, replica),
-            Event::Close { .. } => world.disconnect(id),
-            Event::Delete { .. } => world.delete(id),
-            Event::Rename { variant, .. } => world.rename(id, &format!("name{variant}")),
-            Event::Expire { in_ms, .. } => world.expire(id, in_ms),
-            Event::Tags { tagged, .. } => world.tag(id, if tagged { &["tag:web"] } else { &[] }),
+            Event::Open { replica, .. } => net.connect(id, replica),
+            Event::Close { .. } => net.disconnect(id),
+            Event::Delete { .. } => net.delete(id),
+            Event::Rename { variant, .. } => net.rename(id, &format!("name{variant}")),
+            Event::Expire { in_ms, .. } => net.expire(id, in_ms),
+            Event::Tags { tagged, .. } => net.tag(id, if tagged { &["tag:web"] } else { &[] }),
             Event::Approve { variant, .. } => {
-                world.set_routes(id, ROUTES.get(..variant.into()).unwrap());
+                net.set_routes(id, ROUTES.get(..variant.into()).unwrap());
             }
-            Event::Service { variant, .. } => change_service(world, id, variant),
+            Event::Service { variant, .. } => change_service(net, id, variant),
             Event::Stream { .. } => self.stream(id),
             Event::Hostinfo { .. }
             | Event::Endpoints { .. }
             | Event::Disco { .. }
             | Event::Home { .. }
-            | Event::Capver { .. } => world.update(id, report(event)),
+            | Event::Capver { .. } => net.update(id, report(event)),
             Event::Register { .. }
             | Event::Policy { .. }
             | Event::ExtraRecord { .. }
@@ -257,16 +257,10 @@ impl Viewers {
     }
 
     fn fresh(&self, id: NodeId) -> Option<MapResponse> {
-        let world = &self.world;
-        let basis = world.basis();
+        let net = &self.net;
+        let basis = net.basis();
         basis.state.node(id)?;
-        Some(full_map(
-            &basis,
-            &world.config,
-            id,
-            world.now,
-            Encoding::Raw,
-        ))
+        Some(full_map(&basis, &net.config, id, net.now, Encoding::Raw))
     }
 
     /// Opens a map stream whose first message is made from the basis of the last delta.
@@ -288,20 +282,20 @@ impl Viewers {
                 .or_insert_with(|| outline.clone());
             assert_eq!(*of_group, outline, "outline of node {id}");
             if delta.is_shared_with(id) {
-                let shared = delta.frame(&self.world.config, &outline, Encoding::Raw);
-                let own = frames_for(&self.world, delta, id, Encoding::Raw);
+                let shared = delta.frame(&self.net.config, &outline, Encoding::Raw);
+                let own = frames_for(&self.net, delta, id, Encoding::Raw);
                 assert_eq!(DeltaFrames::of(shared), own, "frames of node {id}");
             }
         }
     }
 
     fn flush(&mut self) {
-        let delta = self.world.take_delta();
+        let delta = self.net.take_delta();
         let state = &delta.basis().state;
         self.streams.retain(|id, _| state.node(*id).is_some());
         self.assert_sharing_is_exact(&delta);
         for (id, client) in &mut self.streams {
-            match frames_for(&self.world, &delta, *id, Encoding::Raw) {
+            match frames_for(&self.net, &delta, *id, Encoding::Raw) {
                 DeltaFrames::Empty => {}
                 DeltaFrames::Frames(frames) => client.take_frames(&frames),
                 DeltaFrames::Pieces(pieces) => client.take_frames(&pieces.concat()),
@@ -325,23 +319,23 @@ impl Viewers {
     }
 }
 
-fn change_service(world: &mut Netmaps, id: NodeId, variant: u8) {
+fn change_service(net: &mut Netmaps, id: NodeId, variant: u8) {
     match variant {
         0 => {
             let name = "svc:web".to_owned();
-            world.apply(pb::DeleteService { name });
+            net.apply(pb::DeleteService { name });
         }
-        1 => world.put_service(&["tag:site"]),
-        2 => world.advertise(id, "tcp:80", false),
-        3 => world.decide_host(id, Some(false)),
-        4 => world.decide_host(id, None),
-        5 => world.probe(id, false),
+        1 => net.put_service(&["tag:site"]),
+        2 => net.advertise(id, "tcp:80", false),
+        3 => net.decide_host(id, Some(false)),
+        4 => net.decide_host(id, None),
+        5 => net.probe(id, false),
         _ => {
-            world.put_service(&[]);
-            world.tag(id, &["tag:web"]);
-            world.decide_host(id, Some(true));
-            world.advertise(id, "tcp:80", true);
-            world.probe(id, true);
+            net.put_service(&[]);
+            net.tag(id, &["tag:web"]);
+            net.decide_host(id, Some(true));
+            net.advertise(id, "tcp:80", true);
+            net.probe(id, true);
         }
     }
 }

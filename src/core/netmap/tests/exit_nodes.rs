@@ -12,29 +12,29 @@ const EXIT: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
 /// Returns a viewer's client, and a world in which nodes 2 (bob) and 3 (alice) offer exit routes.
 fn start() -> (Netmaps, Client) {
-    let mut world = Netmaps::new();
+    let mut net = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "bob"), (3, "alice")] {
-        world.join(device, device + 10, user).unwrap();
+        net.join(device, device + 10, user).unwrap();
     }
     for id in [2, 3] {
-        world.report(NodeId(id), &json!({"RoutableIPs": EXIT}).to_string());
+        net.report(NodeId(id), &json!({"RoutableIPs": EXIT}).to_string());
     }
-    world.take_delta();
-    let (mut client, basis) = (Client::default(), world.basis());
+    net.take_delta();
+    let (mut client, basis) = (Client::default(), net.basis());
     client.take(full_map(
         &basis,
-        &world.config,
+        &net.config,
         VIEWER,
-        world.now,
+        net.now,
         Encoding::Raw,
     ));
-    (world, client)
+    (net, client)
 }
 
 /// Applies the delta. Returns the suggested peers, and true if the client shows suggestions.
-fn suggestions(world: &mut Netmaps, client: &mut Client) -> (Vec<u64>, bool) {
-    let delta = world.take_delta();
-    if let DeltaFrames::Frames(frames) = frames_for(world, &delta, VIEWER, Encoding::Raw) {
+fn suggestions(net: &mut Netmaps, client: &mut Client) -> (Vec<u64>, bool) {
+    let delta = net.take_delta();
+    if let DeltaFrames::Frames(frames) = frames_for(net, &delta, VIEWER, Encoding::Raw) {
         client.take_frames(&frames);
     }
     let peers = client.peers.values();
@@ -46,19 +46,19 @@ fn suggestions(world: &mut Netmaps, client: &mut Client) -> (Vec<u64>, bool) {
 
 #[test]
 fn without_a_policy_an_exit_node_is_suggested_while_it_is_approved() {
-    let (mut world, mut client) = start();
-    assert_eq!(suggestions(&mut world, &mut client), (vec![], true));
-    world.set_routes(NodeId(2), &EXIT);
-    assert_eq!(suggestions(&mut world, &mut client), (vec![2], true));
-    world.set_routes(NodeId(2), &[]);
-    assert_eq!(suggestions(&mut world, &mut client), (vec![], true));
+    let (mut net, mut client) = start();
+    assert_eq!(suggestions(&mut net, &mut client), (vec![], true));
+    net.set_routes(NodeId(2), &EXIT);
+    assert_eq!(suggestions(&mut net, &mut client), (vec![2], true));
+    net.set_routes(NodeId(2), &[]);
+    assert_eq!(suggestions(&mut net, &mut client), (vec![], true));
 }
 
 #[test]
 fn a_policy_can_choose_the_suggested_exit_nodes_or_turn_suggestions_off() {
-    let (mut world, mut client) = start();
-    world.set_routes(NodeId(2), &EXIT);
-    world.set_routes(NodeId(3), &EXIT);
+    let (mut net, mut client) = start();
+    net.set_routes(NodeId(2), &EXIT);
+    net.set_routes(NodeId(3), &EXIT);
     let attr = |target, name| json!({"nodeAttrs": [{"target": [target], "attr": [name]}]});
     let no_internet = json!({"tagOwners": {"tag:other": []}, "grants": [
         {"src": ["*"], "dst": ["autogroup:member"], "ip": ["*"]},
@@ -75,9 +75,9 @@ fn a_policy_can_choose_the_suggested_exit_nodes_or_turn_suggestions_off() {
         (no_internet, vec![], true),
         (json!({}), vec![2, 3], true),
     ] {
-        world.set_policy(&policy.to_string());
+        net.set_policy(&policy.to_string());
         assert_eq!(
-            suggestions(&mut world, &mut client),
+            suggestions(&mut net, &mut client),
             (peers, is_shown),
             "{policy}"
         );

@@ -10,51 +10,51 @@ use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 /// Creates the nodes 1 of alice and 2 of bob.
-fn world() -> Netmaps {
-    let mut world = Netmaps::new();
+fn tailnet() -> Netmaps {
+    let mut net = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "bob")] {
-        world.join(device, device + 10, user).unwrap();
+        net.join(device, device + 10, user).unwrap();
     }
-    world
+    net
 }
 
 /// Returns the netmap of node 1 after the delta of a command, and after a new full map.
-fn followed_and_fresh(world: &mut Netmaps, op: Op) -> (Client, Client) {
+fn followed_and_fresh(net: &mut Netmaps, op: Op) -> (Client, Client) {
     let (id, encoding) = (NodeId(1), Encoding::Raw);
-    let fresh = |world: &Netmaps| {
+    let fresh = |net: &Netmaps| {
         let mut client = Client::default();
-        let map = full_map(&world.basis(), &world.config, id, world.now, encoding);
+        let map = full_map(&net.basis(), &net.config, id, net.now, encoding);
         client.take(map);
         client
     };
-    world.take_delta();
-    let mut followed = fresh(world);
-    world.ok(op);
-    let delta = world.take_delta();
-    if let DeltaFrames::Frames(frames) = frames_for(world, &delta, id, encoding) {
+    net.take_delta();
+    let mut followed = fresh(net);
+    net.ok(op);
+    let delta = net.take_delta();
+    if let DeltaFrames::Frames(frames) = frames_for(net, &delta, id, encoding) {
         followed.take_frames(&frames);
     }
-    (followed, fresh(world))
+    (followed, fresh(net))
 }
 
 #[test]
 fn a_suspended_node_learns_that_its_approval_was_revoked_or_given() {
-    let mut world = world();
-    world.suspend(1, true);
+    let mut net = tailnet();
+    net.suspend(1, true);
     let revoke = Op::RevokeNodeApproval(pb::RevokeNodeApproval { node_id: 1 });
     let approve = Op::ApproveNode(pb::ApproveNode { node_id: 1 });
     for (op, is_authorized) in [(revoke, false), (approve, true)] {
-        let (followed, _) = followed_and_fresh(&mut world, op);
+        let (followed, _) = followed_and_fresh(&mut net, op);
         assert_eq!(followed.node.unwrap().machine_authorized, is_authorized);
     }
 }
 
 #[test]
 fn peers_get_a_creation_time_that_a_reset_of_the_time_has_moved() {
-    let mut world = world();
-    let time_ms = world.now.unix_ms() - 2_000;
+    let mut net = tailnet();
+    let time_ms = net.now.unix_ms() - 2_000;
     let reset = Op::ResetTime(pb::ResetTime { time_ms });
-    let (followed, fresh) = followed_and_fresh(&mut world, reset);
+    let (followed, fresh) = followed_and_fresh(&mut net, reset);
     let created = followed.peers[&NodeId(2)].created;
     let created: Timestamp = serde_json::from_value(serde_json::json!(created)).unwrap();
     assert_eq!(created.unix_ms(), time_ms);
@@ -63,14 +63,14 @@ fn peers_get_a_creation_time_that_a_reset_of_the_time_has_moved() {
 
 #[test]
 fn a_report_without_a_home_region_leaves_all_peers_with_the_same_one() {
-    let mut world = world();
+    let mut net = tailnet();
     let report = |home| pb::UpdateNode {
         node_id: 2,
         home_derp: Some(home),
         ..Default::default()
     };
-    world.update(NodeId(2), report(900));
-    let (followed, fresh) = followed_and_fresh(&mut world, Op::UpdateNode(report(0)));
+    net.update(NodeId(2), report(900));
+    let (followed, fresh) = followed_and_fresh(&mut net, Op::UpdateNode(report(0)));
     assert_eq!(followed.peers, fresh.peers);
 }
 
@@ -80,10 +80,10 @@ fn a_filter_gets_the_new_range_of_a_host_that_still_contains_its_node() {
         let rule = r#"{"action": "accept", "src": ["bob@"], "dst": ["lab:22"]}"#;
         format!(r#"{{"hosts": {{"lab": "{range}"}}, "acls": [{rule}]}}"#)
     };
-    let mut world = world();
-    world.set_policy(&policy("100.64.0.0/24"));
+    let mut net = tailnet();
+    net.set_policy(&policy("100.64.0.0/24"));
     let narrow = op::set_policy(&policy("100.64.0.0/28"));
-    let (followed, fresh) = followed_and_fresh(&mut world, narrow);
+    let (followed, fresh) = followed_and_fresh(&mut net, narrow);
     assert_eq!(fresh.filters["base"].len(), 1);
     assert_eq!(followed.filters, fresh.filters);
 }

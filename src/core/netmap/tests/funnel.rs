@@ -24,30 +24,30 @@ const INGRESS: NodeId = NodeId(4);
 
 /// Creates a tailnet in which all nodes but one have Funnel on and are routers and exit nodes.
 fn tailnet(policy: &str) -> Netmaps {
-    let mut world = Netmaps::new();
+    let mut net = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "alice"), (3, "bob"), (4, "bob")] {
-        world.join(device, device + 10, user).unwrap();
+        net.join(device, device + 10, user).unwrap();
     }
-    world.set_policy(policy);
-    world.tag(INGRESS, &["tag:web"]);
+    net.set_policy(policy);
+    net.tag(INGRESS, &["tag:web"]);
     for id in [PUBLISHED, FORBIDDEN, INGRESS] {
-        world.report(id, HOSTINFO);
-        world.set_routes(id, &["10.1.0.0/16", "0.0.0.0/0"]);
+        net.report(id, HOSTINFO);
+        net.set_routes(id, &["10.1.0.0/16", "0.0.0.0/0"]);
     }
-    world.take_delta();
-    world
+    net.take_delta();
+    net
 }
 
-fn map(world: &Netmaps, id: NodeId) -> MapResponse {
-    full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw)
+fn map(net: &Netmaps, id: NodeId) -> MapResponse {
+    full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw)
 }
 
-fn peers(world: &Netmaps, id: NodeId) -> Vec<NodeId> {
-    map(world, id).peers.iter().map(|peer| peer.id).collect()
+fn peers(net: &Netmaps, id: NodeId) -> Vec<NodeId> {
+    map(net, id).peers.iter().map(|peer| peer.id).collect()
 }
 
-fn published(world: &Netmaps) -> Vec<NodeId> {
-    world.basis().funnel_nodes().map(|node| node.id).collect()
+fn published(net: &Netmaps) -> Vec<NodeId> {
+    net.basis().funnel_nodes().map(|node| node.id).collect()
 }
 
 #[test]
@@ -56,14 +56,14 @@ fn an_ingress_and_the_funnel_nodes_see_only_each_other_whatever_the_rules_allow(
         {"target": ["tag:web"], "attr": ["funnel-ingress", "funnel"]},
         {"target": ["alice@"], "attr": ["funnel"]}]}"#;
     for policy in [POLICY, without_rules] {
-        let world = tailnet(policy);
-        assert_eq!(published(&world), [PUBLISHED]);
-        assert_eq!(peers(&world, INGRESS), [PUBLISHED]);
-        assert_eq!(peers(&world, PUBLISHED), [IDLE, FORBIDDEN, INGRESS]);
-        assert_eq!(peers(&world, IDLE), [PUBLISHED, FORBIDDEN]);
-        assert_eq!(peers(&world, FORBIDDEN), [PUBLISHED, IDLE]);
+        let net = tailnet(policy);
+        assert_eq!(published(&net), [PUBLISHED]);
+        assert_eq!(peers(&net, INGRESS), [PUBLISHED]);
+        assert_eq!(peers(&net, PUBLISHED), [IDLE, FORBIDDEN, INGRESS]);
+        assert_eq!(peers(&net, IDLE), [PUBLISHED, FORBIDDEN]);
+        assert_eq!(peers(&net, FORBIDDEN), [PUBLISHED, IDLE]);
 
-        let of_ingress = map(&world, INGRESS);
+        let of_ingress = map(&net, INGRESS);
         assert_eq!(of_ingress.packet_filters["base"], Some(Vec::new()));
         assert_eq!(of_ingress.ssh_policy.unwrap().rules, []);
         let node = &of_ingress.peers[0];
@@ -74,8 +74,8 @@ fn an_ingress_and_the_funnel_nodes_see_only_each_other_whatever_the_rules_allow(
 
 #[test]
 fn a_funnel_node_gives_the_ingress_its_capability_and_nothing_else() {
-    let world = tailnet(POLICY);
-    let map = map(&world, PUBLISHED);
+    let net = tailnet(POLICY);
+    let map = map(&net, PUBLISHED);
     let own = map.node.unwrap().cap_map;
     assert!(
         ["funnel", "https", PORTS]
@@ -116,10 +116,10 @@ fn a_funnel_node_gives_the_ingress_its_capability_and_nothing_else() {
 #[test]
 fn the_ingress_gets_the_ports_of_the_policy_and_the_client_also_443() {
     let ports = "https://tailscale.com/cap/funnel-ports?ports=";
-    let world = tailnet(&POLICY.replace(r#""funnel"]"#, &format!(r#""funnel", "{ports}8443"]"#)));
-    let enforced = &map(&world, INGRESS).peers[0].cap_map;
+    let net = tailnet(&POLICY.replace(r#""funnel"]"#, &format!(r#""funnel", "{ports}8443"]"#)));
+    let enforced = &map(&net, INGRESS).peers[0].cap_map;
     assert!(enforced.keys().eq([&format!("{ports}8443")]));
-    let own = map(&world, PUBLISHED).node.unwrap().cap_map;
+    let own = map(&net, PUBLISHED).node.unwrap().cap_map;
     let lists = own.keys().filter(|name| name.starts_with(ports));
     assert!(lists.eq([&format!("{ports}443,8443")]));
 }
@@ -127,22 +127,22 @@ fn the_ingress_gets_the_ports_of_the_policy_and_the_client_also_443() {
 #[test]
 fn a_node_is_withdrawn_with_its_attribute_its_authorization_or_its_key() {
     let changes: [fn(&mut Netmaps); 3] = [
-        |world| world.set_policy(&POLICY.replace(r#""funnel"]"#, r#""other"]"#)),
-        |world| world.suspend(1, true),
-        |world| world.expire(PUBLISHED, Some(-1)),
+        |net| net.set_policy(&POLICY.replace(r#""funnel"]"#, r#""other"]"#)),
+        |net| net.suspend(1, true),
+        |net| net.expire(PUBLISHED, Some(-1)),
     ];
     for change in changes {
-        let mut world = tailnet(POLICY);
-        change(&mut world);
-        world.take_delta();
-        assert_eq!(published(&world), []);
-        assert!(map(&world, INGRESS).peers.iter().all(|peer| peer.expired));
+        let mut net = tailnet(POLICY);
+        change(&mut net);
+        net.take_delta();
+        assert_eq!(published(&net), []);
+        assert!(map(&net, INGRESS).peers.iter().all(|peer| peer.expired));
     }
 }
 
 #[test]
 fn without_an_ingress_tag_clients_do_not_get_the_attribute() {
-    let world = tailnet(&POLICY.replace("funnel-ingress", "other"));
-    let own = map(&world, PUBLISHED).node.unwrap().cap_map;
+    let net = tailnet(&POLICY.replace("funnel-ingress", "other"));
+    let own = map(&net, PUBLISHED).node.unwrap().cap_map;
     assert!(!own.keys().any(|name| name.contains("funnel")));
 }

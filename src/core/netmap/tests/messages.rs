@@ -15,24 +15,24 @@ const FIRST: NodeId = NodeId(1);
 const SECOND: NodeId = NodeId(2);
 
 /// Creates a replica and some online nodes of alice.
-fn world(nodes: u8) -> Netmaps {
-    let mut world = Netmaps::new();
-    world.start_replica(1);
+fn tailnet(nodes: u8) -> Netmaps {
+    let mut net = Netmaps::new();
+    net.start_replica(1);
     for device in 1..=nodes {
-        let id = world.join(device, device + 10, "alice").unwrap();
-        world.connect(id, 1);
+        let id = net.join(device, device + 10, "alice").unwrap();
+        net.connect(id, 1);
     }
-    world.take_delta();
-    world
+    net.take_delta();
+    net
 }
 
-fn message_for(world: &Netmaps, delta: &Delta, viewer: NodeId) -> Option<MapResponse> {
+fn message_for(net: &Netmaps, delta: &Delta, viewer: NodeId) -> Option<MapResponse> {
     let viewer = delta.basis().state.node(viewer)?;
-    delta.message(&world.config, viewer, &delta.outline(viewer.id))
+    delta.message(&net.config, viewer, &delta.outline(viewer.id))
 }
 
-fn frame(world: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> bytes::Bytes {
-    match frames_for(world, delta, viewer, encoding) {
+fn frame(net: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> bytes::Bytes {
+    match frames_for(net, delta, viewer, encoding) {
         DeltaFrames::Frames(frame) => frame,
         other @ (DeltaFrames::Empty | DeltaFrames::Pieces(_) | DeltaFrames::FullMap(_)) => {
             panic!("expected a frame, got {other:?}")
@@ -40,24 +40,18 @@ fn frame(world: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> 
     }
 }
 
-fn full(world: &Netmaps, viewer: NodeId) -> MapResponse {
-    full_map(
-        &world.basis(),
-        &world.config,
-        viewer,
-        world.now,
-        Encoding::Raw,
-    )
+fn full(net: &Netmaps, viewer: NodeId) -> MapResponse {
+    full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw)
 }
 
 #[test]
 fn a_node_is_never_among_its_own_peers() {
-    let mut world = world(2);
-    world.rename(SECOND, "renamed");
-    let delta = world.take_delta();
+    let mut net = tailnet(2);
+    net.rename(SECOND, "renamed");
+    let delta = net.take_delta();
     let mut client = Client::default();
-    client.take(full(&world, SECOND));
-    client.take_frames(&frame(&world, &delta, SECOND, Encoding::Raw));
+    client.take(full(&net, SECOND));
+    client.take_frames(&frame(&net, &delta, SECOND, Encoding::Raw));
     assert_eq!(client.peers.keys().collect::<Vec<_>>(), [&FIRST]);
     assert_eq!(client.node.unwrap().name, "renamed.net.example.com.");
 }
@@ -67,20 +61,20 @@ fn a_node_is_never_among_its_own_peers() {
 #[test]
 fn of_many_nodes_that_move_each_is_told_of_all_but_itself() {
     let nodes = 70;
-    let mut world = world(nodes);
+    let mut net = tailnet(nodes);
     let viewer = NodeId(40);
     let mut client = Client::default();
-    client.take(full(&world, viewer));
+    client.take(full(&net, viewer));
     for id in 1..=u64::from(nodes) {
         let update = pb::UpdateNode {
             endpoints: Some(endpoints(&["192.0.2.1:1"])),
             home_derp: Some(901),
             ..Default::default()
         };
-        world.update(NodeId(id), update);
+        net.update(NodeId(id), update);
     }
-    let delta = world.take_delta();
-    client.take_frames(&frame(&world, &delta, viewer, Encoding::Raw));
+    let delta = net.take_delta();
+    client.take_frames(&frame(&net, &delta, viewer, Encoding::Raw));
     assert_eq!(client.peers.len(), 69);
     for peer in client.peers.values() {
         let at = peer.endpoints.as_deref().unwrap_or_default();
@@ -95,56 +89,56 @@ fn of_many_nodes_that_move_each_is_told_of_all_but_itself() {
 
 #[test]
 fn a_disco_key_that_comes_with_going_offline_is_not_lost() {
-    let mut world = world(2);
-    world.disconnect(SECOND);
-    world.tick_after(10_000);
+    let mut net = tailnet(2);
+    net.disconnect(SECOND);
+    net.tick_after(10_000);
     // This map already contains the time at which the node went offline.
     let mut client = Client::default();
-    client.take(full(&world, FIRST));
-    world.update(
+    client.take(full(&net, FIRST));
+    net.update(
         SECOND,
         pb::UpdateNode {
             disco_key: key(7),
             ..Default::default()
         },
     );
-    let delta = world.take_delta();
-    client.take_frames(&frame(&world, &delta, FIRST, Encoding::Raw));
+    let delta = net.take_delta();
+    client.take_frames(&frame(&net, &delta, FIRST, Encoding::Raw));
     assert!(client.peers[&SECOND].disco_key.is_some());
 }
 
 #[test]
 fn the_time_offline_is_told_beside_a_node_that_changed_as_a_whole() {
-    let mut world = world(2);
+    let mut net = tailnet(2);
     let mut client = Client::default();
-    client.take(full(&world, FIRST));
-    world.report(SECOND, r#"{"OS":"windows"}"#);
-    world.disconnect(SECOND);
-    world.tick_after(10_000);
-    let delta = world.take_delta();
-    client.take_frames(&frame(&world, &delta, FIRST, Encoding::Raw));
+    client.take(full(&net, FIRST));
+    net.report(SECOND, r#"{"OS":"windows"}"#);
+    net.disconnect(SECOND);
+    net.tick_after(10_000);
+    let delta = net.take_delta();
+    client.take_frames(&frame(&net, &delta, FIRST, Encoding::Raw));
     let peer = &client.peers[&SECOND];
     assert_eq!((peer.online, peer.last_seen.is_some()), (Some(false), true));
 }
 
 #[test]
 fn every_key_expiry_of_one_moment_is_announced() {
-    let mut world = world(3);
+    let mut net = tailnet(3);
     for (id, in_ms) in [(SECOND, 10_000), (NodeId(3), 1)] {
-        world.expire(id, Some(in_ms));
+        net.expire(id, Some(in_ms));
     }
-    world.disconnect(SECOND);
-    world.take_delta();
-    world.tick_after(10_000);
-    let delta = world.take_delta();
-    let expired: Vec<_> = message_for(&world, &delta, FIRST).unwrap().peers_changed;
+    net.disconnect(SECOND);
+    net.take_delta();
+    net.tick_after(10_000);
+    let delta = net.take_delta();
+    let expired: Vec<_> = message_for(&net, &delta, FIRST).unwrap().peers_changed;
     assert!(expired.len() == 2 && expired.iter().all(|peer| peer.expired));
 }
 
 #[test]
 fn an_expired_key_that_is_renewed_brings_back_what_hung_on_it() {
-    let mut world = world(2);
-    world.update(
+    let mut net = tailnet(2);
+    net.update(
         SECOND,
         pb::UpdateNode {
             endpoints: Some(endpoints(&["192.0.2.1:1"])),
@@ -152,15 +146,15 @@ fn an_expired_key_that_is_renewed_brings_back_what_hung_on_it() {
             ..Default::default()
         },
     );
-    world.expire(SECOND, Some(1));
-    world.tick_after(2);
+    net.expire(SECOND, Some(1));
+    net.tick_after(2);
     let mut client = Client::default();
-    client.take(full(&world, FIRST));
+    client.take(full(&net, FIRST));
     assert_eq!(client.peers[&SECOND].endpoints, Some(vec![]));
-    world.take_delta();
-    world.expire(SECOND, Some(60_000));
-    let delta = world.take_delta();
-    client.take_frames(&frame(&world, &delta, FIRST, Encoding::Raw));
+    net.take_delta();
+    net.expire(SECOND, Some(60_000));
+    let delta = net.take_delta();
+    client.take_frames(&frame(&net, &delta, FIRST, Encoding::Raw));
     let peer = &client.peers[&SECOND];
     assert!(!peer.expired && peer.home_derp.0 == 900);
     assert_eq!(peer.endpoints.as_ref().map(Vec::len), Some(1));
@@ -168,41 +162,41 @@ fn an_expired_key_that_is_renewed_brings_back_what_hung_on_it() {
 
 #[test]
 fn a_route_follows_who_is_online() {
-    let mut world = world(3);
+    let mut net = tailnet(3);
     for id in [SECOND, NodeId(3)] {
-        world.report(id, r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
-        world.set_routes(id, &["10.1.0.0/16"]);
+        net.report(id, r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
+        net.set_routes(id, &["10.1.0.0/16"]);
     }
-    world.take_delta();
+    net.take_delta();
     let mut client = Client::default();
-    client.take(full(&world, FIRST));
+    client.take(full(&net, FIRST));
     assert_eq!(client.peers[&SECOND].primary_routes.len(), 1);
-    world.disconnect(SECOND);
-    world.tick_after(10_000);
-    let delta = world.take_delta();
-    client.take_frames(&frame(&world, &delta, FIRST, Encoding::Raw));
+    net.disconnect(SECOND);
+    net.tick_after(10_000);
+    let delta = net.take_delta();
+    client.take_frames(&frame(&net, &delta, FIRST, Encoding::Raw));
     assert_eq!(client.peers[&SECOND].primary_routes, []);
     assert_eq!(client.peers[&NodeId(3)].primary_routes.len(), 1);
 }
 
 #[test]
 fn no_text_of_a_node_or_user_needs_an_escape() {
-    let mut world = world(2);
+    let mut net = tailnet(2);
     let hostile = "a\"b\\c\u{1}\n";
     let hostinfo = serde_json::json!({
         "OS": hostile, "Hostname": hostile, "sshHostKeys": [hostile],
         "Services": [{"Proto": "peerapi4", "Port": 1, "Description": hostile}],
         "Location": {"Country": hostile, "City": hostile},
     });
-    world.report(SECOND, &hostinfo.to_string());
-    let json = encode(&full(&world, FIRST), Encoding::Raw);
+    net.report(SECOND, &hostinfo.to_string());
+    let json = encode(&full(&net, FIRST), Encoding::Raw);
     assert!(!json.contains(&b'\\'));
 }
 
 #[test]
 fn a_compressed_frame_is_one_zstd_frame_with_size_and_without_checksum() {
-    let world = world(30);
-    let message = full(&world, FIRST);
+    let net = tailnet(30);
+    let message = full(&net, FIRST);
     let raw = encode(&message, Encoding::Raw);
     let compressed = encode(&message, Encoding::Zstd);
     let payload = compressed.get(4..).unwrap();
@@ -217,16 +211,16 @@ fn a_compressed_frame_is_one_zstd_frame_with_size_and_without_checksum() {
 
 #[test]
 fn a_dial_plan_lists_the_replicas_that_are_up_once_there_are_two() {
-    let mut world = world(1);
-    assert_eq!(full(&world, FIRST).control_dial_plan, None);
-    world.config.replicas_serve_server_url = true;
-    world.start_replica(2);
-    let delta = world.take_delta();
-    let plan = message_for(&world, &delta, FIRST)
+    let mut net = tailnet(1);
+    assert_eq!(full(&net, FIRST).control_dial_plan, None);
+    net.config.replicas_serve_server_url = true;
+    net.start_replica(2);
+    let delta = net.take_delta();
+    let plan = message_for(&net, &delta, FIRST)
         .unwrap()
         .control_dial_plan
         .unwrap();
-    assert_eq!(plan, full(&world, FIRST).control_dial_plan.unwrap());
+    assert_eq!(plan, full(&net, FIRST).control_dial_plan.unwrap());
     let addresses: Vec<_> = plan
         .candidates
         .iter()
@@ -242,38 +236,38 @@ fn a_dial_plan_lists_the_replicas_that_are_up_once_there_are_two() {
 
 #[test]
 fn profiles_fall_back_from_display_name_to_name() {
-    let world = world(1);
-    let alice = user_profile(&world.state, UserId(1)).unwrap();
+    let net = tailnet(1);
+    let alice = user_profile(&net.state, UserId(1)).unwrap();
     assert_eq!(
         (&*alice.login_name, &*alice.display_name),
         ("alice", "alice")
     );
-    assert_eq!(user_profile(&world.state, UserId(99)), None);
+    assert_eq!(user_profile(&net.state, UserId(99)), None);
 }
 
 #[test]
 fn a_change_without_news_for_clients_has_no_message() {
-    let mut world = world(1);
-    world.report(
+    let mut net = tailnet(1);
+    net.report(
         FIRST,
         r#"{"OS":"linux","Hostname":"host1","NetInfo":{"WorkingUDP":true}}"#,
     );
-    let delta = world.take_delta();
-    assert_eq!(message_for(&world, &delta, FIRST), None);
+    let delta = net.take_delta();
+    assert_eq!(message_for(&net, &delta, FIRST), None);
 }
 
 #[test]
 fn an_announced_expiry_is_told_by_a_replica_whose_clock_is_behind() {
-    let mut world = world(2);
-    world.expire(SECOND, Some(1000));
-    world.take_delta();
-    world.tick_after(1000);
-    world.now = world.now.saturating_sub(Duration::from_millis(50));
-    let delta = world.take_delta();
-    let message = message_for(&world, &delta, FIRST).unwrap();
+    let mut net = tailnet(2);
+    net.expire(SECOND, Some(1000));
+    net.take_delta();
+    net.tick_after(1000);
+    net.now = net.now.saturating_sub(Duration::from_millis(50));
+    let delta = net.take_delta();
+    let message = message_for(&net, &delta, FIRST).unwrap();
     assert!(
         message.peers_changed.iter().any(|peer| peer.expired),
         "{message:?}"
     );
-    assert!(full(&world, FIRST).peers[0].expired);
+    assert!(full(&net, FIRST).peers[0].expired);
 }

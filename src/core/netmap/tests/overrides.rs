@@ -8,22 +8,22 @@ use crate::{DeltaFrames, Encoding};
 
 #[test]
 fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
-    let mut world = Netmaps::new();
-    world.config.dns.search_domains = vec!["file.test".to_owned()];
-    world.config.dns.global = vec!["192.0.2.1".to_owned()];
-    let id = world.join(1, 11, "alice").unwrap();
-    world.take_delta();
+    let mut net = Netmaps::new();
+    net.config.dns.search_domains = vec!["file.test".to_owned()];
+    net.config.dns.global = vec!["192.0.2.1".to_owned()];
+    let id = net.join(1, 11, "alice").unwrap();
+    net.take_delta();
     let domains = vec!["API.test.".to_owned()];
     let set = pb::DnsOverrides {
         search: Some(pb::SearchDomains { domains }),
         ..Default::default()
     };
     for (set, expected) in [(Some(set), "api.test"), (None, "file.test")] {
-        world.ok(pb::OverrideDns { set });
-        let delta = world.take_delta();
+        net.ok(pb::OverrideDns { set });
+        let delta = net.take_delta();
         assert!(delta.concerns_clients());
-        let viewer = world.state.node(id).unwrap();
-        let message = delta.message(&world.config, viewer, &delta.outline(id));
+        let viewer = net.state.node(id).unwrap();
+        let message = delta.message(&net.config, viewer, &delta.outline(id));
         let dns = message.unwrap().dns_config.unwrap();
         assert_eq!(dns.domains, ["net.example.com", expected]);
         assert_eq!(dns.fallback_resolvers[0].addr, "192.0.2.1");
@@ -32,8 +32,8 @@ fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
 
 #[test]
 fn all_spellings_of_a_split_domain_are_one_route() {
-    let mut world = Netmaps::new();
-    let id = world.join(1, 11, "alice").unwrap();
+    let mut net = Netmaps::new();
+    let id = net.join(1, 11, "alice").unwrap();
     for (domain, address) in [("a.test", "192.0.2.1"), ("A.Test.", "192.0.2.2")] {
         let server = pb::Nameserver {
             address: address.to_owned(),
@@ -44,14 +44,14 @@ fn all_spellings_of_a_split_domain_are_one_route() {
             servers: vec![server],
         }];
         let configured = Vec::new();
-        world.take_delta();
-        world.ok(pb::PatchSplitDns {
+        net.take_delta();
+        net.ok(pb::PatchSplitDns {
             updates,
             configured,
         });
-        let delta = world.take_delta();
-        let viewer = world.state.node(id).unwrap();
-        let message = delta.message(&world.config, viewer, &delta.outline(id));
+        let delta = net.take_delta();
+        let viewer = net.state.node(id).unwrap();
+        let message = delta.message(&net.config, viewer, &delta.outline(id));
         let routes = message.unwrap().dns_config.unwrap().routes.unwrap();
         assert_eq!((routes.len(), &*routes["a.test"][0].addr), (1, address));
     }
@@ -59,16 +59,16 @@ fn all_spellings_of_a_split_domain_are_one_route() {
 
 #[test]
 fn nextdns_gets_the_new_system_name_and_address_of_a_device() {
-    let mut world = Netmaps::new();
-    world.config.dns.global = vec!["https://dns.nextdns.io/abc".to_owned()];
-    let id = world.join(1, 11, "alice").unwrap();
-    world.take_delta();
-    let first = full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw);
+    let mut net = Netmaps::new();
+    net.config.dns.global = vec!["https://dns.nextdns.io/abc".to_owned()];
+    let id = net.join(1, 11, "alice").unwrap();
+    net.take_delta();
+    let first = full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw);
     let mut client = Client::default();
     client.take(first);
-    let mut assert_sent = |world: &mut Netmaps, parameter: &str| {
-        let delta = world.take_delta();
-        if let DeltaFrames::Frames(frames) = frames_for(world, &delta, id, Encoding::Raw) {
+    let mut assert_sent = |net: &mut Netmaps, parameter: &str| {
+        let delta = net.take_delta();
+        if let DeltaFrames::Frames(frames) = frames_for(net, &delta, id, Encoding::Raw) {
             client.take_frames(&frames);
         }
         let url = &client.dns.as_ref().unwrap().fallback_resolvers[0].addr;
@@ -78,12 +78,12 @@ fn nextdns_gets_the_new_system_name_and_address_of_a_device() {
         (r#"{"OS":"macOS","Hostname":"host1"}"#, "device_model=macOS"),
         (r#"{"OS":"macOS","Hostname":"other"}"#, "device_name=other"),
     ] {
-        world.report(id, hostinfo);
-        assert_sent(&mut world, parameter);
+        net.report(id, hostinfo);
+        assert_sent(&mut net, parameter);
     }
-    world.ok(pb::SetNodeIpv4 {
+    net.ok(pb::SetNodeIpv4 {
         node_id: id.0,
         address: u32::from_be_bytes([100, 64, 0, 14]),
     });
-    assert_sent(&mut world, "device_ip=100.64.0.14");
+    assert_sent(&mut net, "device_ip=100.64.0.14");
 }

@@ -20,18 +20,18 @@ const ALICE_AND_BOB: &str = r#"{"acls": [
 ]}"#;
 
 /// Creates two nodes of alice and two of bob under a policy.
-fn world(policy: &str) -> Netmaps {
-    let mut world = Netmaps::new();
+fn tailnet(policy: &str) -> Netmaps {
+    let mut net = Netmaps::new();
     for (device, user) in [(1, "alice"), (2, "alice"), (3, "bob"), (4, "bob")] {
-        world.join(device, device + 10, user).unwrap();
+        net.join(device, device + 10, user).unwrap();
     }
-    world.set_policy(policy);
-    world.take_delta();
-    world
+    net.set_policy(policy);
+    net.take_delta();
+    net
 }
 
-fn frames_for(world: &Netmaps, delta: &Delta, viewer: NodeId) -> DeltaFrames {
-    testing::frames_for(world, delta, viewer, Encoding::Raw)
+fn frames_for(net: &Netmaps, delta: &Delta, viewer: NodeId) -> DeltaFrames {
+    testing::frames_for(net, delta, viewer, Encoding::Raw)
 }
 
 fn messages(told: DeltaFrames) -> Vec<MapResponse> {
@@ -50,11 +50,11 @@ fn messages(told: DeltaFrames) -> Vec<MapResponse> {
 
 #[test]
 fn a_new_rule_tells_nothing_to_those_whom_it_does_not_concern() {
-    let mut world = world(ALICE_ONLY);
-    world.set_policy(ALICE_AND_BOB);
-    let delta = world.take_delta();
-    assert_eq!(frames_for(&world, &delta, ALICE), DeltaFrames::Empty);
-    let told = messages(frames_for(&world, &delta, BOB));
+    let mut net = tailnet(ALICE_ONLY);
+    net.set_policy(ALICE_AND_BOB);
+    let delta = net.take_delta();
+    assert_eq!(frames_for(&net, &delta, ALICE), DeltaFrames::Empty);
+    let told = messages(frames_for(&net, &delta, BOB));
     assert!(told.iter().any(|message| message.peers_changed.len() == 1));
     assert!(
         told.iter()
@@ -64,10 +64,10 @@ fn a_new_rule_tells_nothing_to_those_whom_it_does_not_concern() {
 
 #[test]
 fn a_rule_that_is_gone_hides_peers_and_closes_ports() {
-    let mut world = world(ALICE_AND_BOB);
-    world.set_policy(ALICE_ONLY);
-    let delta = world.take_delta();
-    let told = messages(frames_for(&world, &delta, BOB));
+    let mut net = tailnet(ALICE_AND_BOB);
+    net.set_policy(ALICE_ONLY);
+    let delta = net.take_delta();
+    let told = messages(frames_for(&net, &delta, BOB));
     let removed: Vec<_> = told
         .iter()
         .flat_map(|message| &message.peers_removed)
@@ -77,29 +77,26 @@ fn a_rule_that_is_gone_hides_peers_and_closes_ports() {
         .iter()
         .filter_map(|message| message.packet_filters.get("base"));
     assert_eq!(filters.next(), Some(&Some(vec![])));
-    assert_eq!(frames_for(&world, &delta, ALICES_OTHER), DeltaFrames::Empty);
+    assert_eq!(frames_for(&net, &delta, ALICES_OTHER), DeltaFrames::Empty);
 }
 
 #[test]
 fn a_comment_in_the_policy_causes_no_message() {
-    let mut world = world(ALICE_ONLY);
-    world.set_policy(&format!("// access to nodes of alice\n{ALICE_ONLY}"));
-    let delta = world.take_delta();
+    let mut net = tailnet(ALICE_ONLY);
+    net.set_policy(&format!("// access to nodes of alice\n{ALICE_ONLY}"));
+    let delta = net.take_delta();
     for viewer in 1..=4 {
-        assert_eq!(
-            frames_for(&world, &delta, NodeId(viewer)),
-            DeltaFrames::Empty
-        );
+        assert_eq!(frames_for(&net, &delta, NodeId(viewer)), DeltaFrames::Empty);
     }
 }
 
 #[test]
 fn without_ipv4_addresses_go_and_come_back() {
-    let mut world = world(ALICE_ONLY);
-    let with = |world: &mut Netmaps, rest: &str| {
-        world.set_policy(&ALICE_ONLY.replacen('{', &format!("{{{rest}"), 1));
-        let delta = world.take_delta();
-        let told = messages(frames_for(world, &delta, ALICE));
+    let mut net = tailnet(ALICE_ONLY);
+    let with = |net: &mut Netmaps, rest: &str| {
+        net.set_policy(&ALICE_ONLY.replacen('{', &format!("{{{rest}"), 1));
+        let delta = net.take_delta();
+        let told = messages(frames_for(net, &delta, ALICE));
         let own = told.iter().find_map(|message| message.node.clone());
         let mut peers = told.iter().flat_map(|message| &message.peers_changed);
         let shown = |addresses: &[ipnet::IpNet]| -> Vec<bool> {
@@ -110,32 +107,32 @@ fn without_ipv4_addresses_go_and_come_back() {
         assert_eq!(peer.allowed_ips.as_ref(), Some(&peer.addresses));
         (shown(&own.unwrap().addresses), shown(&peer.addresses))
     };
-    let hidden = with(&mut world, r#""disableIPv4": true,"#);
+    let hidden = with(&mut net, r#""disableIPv4": true,"#);
     assert_eq!(hidden, (vec![false], vec![false]));
-    let shown = with(&mut world, "");
+    let shown = with(&mut net, "");
     assert_eq!(shown, (vec![true, false], vec![true, false]));
     let attribute = r#""nodeAttrs": [{"target": ["*"], "attr": ["disable-ipv4"]}],"#;
-    let hidden = with(&mut world, attribute);
+    let hidden = with(&mut net, attribute);
     assert_eq!(hidden, (vec![false], vec![false]));
 }
 
 #[test]
 fn a_device_that_ceases_to_conform_ceases_to_be_let_in() {
-    let mut world = world(
+    let mut net = tailnet(
         r#"{"postures": {"posture:old": ["node:tsVersion < '1.50'"]},
             "acls": [{"action": "accept", "src": ["bob@"], "dst": ["alice@:22"],
                 "srcPosture": ["posture:old"]}]}"#,
     );
-    let report = |world: &mut Netmaps, version: &str| {
+    let report = |net: &mut Netmaps, version: &str| {
         let hostinfo = format!(r#"{{"OS":"linux","IPNVersion":"{version}"}}"#);
-        world.report(BOB, &hostinfo);
-        world.take_delta()
+        net.report(BOB, &hostinfo);
+        net.take_delta()
     };
-    let delta = report(&mut world, "1.40.0-t1-g2");
+    let delta = report(&mut net, "1.40.0-t1-g2");
     assert_eq!(delta.basis().engine.filter(ALICE).len(), 1);
-    let delta = report(&mut world, "1.50.0-t1-g2");
+    let delta = report(&mut net, "1.50.0-t1-g2");
     assert_eq!(delta.basis().engine.filter(ALICE), []);
-    let told = messages(frames_for(&world, &delta, ALICE));
+    let told = messages(frames_for(&net, &delta, ALICE));
     assert!(
         told.iter()
             .any(|message| !message.packet_filters.is_empty())
@@ -144,13 +141,13 @@ fn a_device_that_ceases_to_conform_ceases_to_be_let_in() {
 
 #[test]
 fn the_policys_relays_join_the_map_of_relays() {
-    let mut world = world(ALICE_ONLY);
-    world.start_replica(1);
-    world.take_delta();
-    let regions = |world: &mut Netmaps, policy: &str| -> Vec<u16> {
-        world.set_policy(policy);
-        let delta = world.take_delta();
-        let told = messages(frames_for(world, &delta, ALICE));
+    let mut net = tailnet(ALICE_ONLY);
+    net.start_replica(1);
+    net.take_delta();
+    let regions = |net: &mut Netmaps, policy: &str| -> Vec<u16> {
+        net.set_policy(policy);
+        let delta = net.take_delta();
+        let told = messages(frames_for(net, &delta, ALICE));
         let map = told.into_iter().find_map(|message| message.derp_map);
         map.unwrap()
             .regions
@@ -161,39 +158,39 @@ fn the_policys_relays_join_the_map_of_relays() {
     };
     let own = r#"{"derpMap": {"Regions": {"7": {"Nodes": [{"Name": "a", "HostName": "b"}]}}},"#;
     let with = ALICE_ONLY.replacen('{', own, 1);
-    assert_eq!(regions(&mut world, &with), [7, 900]);
+    assert_eq!(regions(&mut net, &with), [7, 900]);
     let alone = with.replacen(
         "\"Regions\"",
         "\"OmitDefaultRegions\": true, \"Regions\"",
         1,
     );
-    assert_eq!(regions(&mut world, &alone), [7]);
-    assert_eq!(regions(&mut world, ALICE_ONLY), [900]);
+    assert_eq!(regions(&mut net, &alone), [7]);
+    assert_eq!(regions(&mut net, ALICE_ONLY), [900]);
 }
 
 #[test]
 fn a_storm_of_joins_sends_only_the_new_nodes() {
-    let mut world = world("");
+    let mut net = tailnet("");
     for device in 20..120 {
-        world.join(device, device + 100, "alice").unwrap();
+        net.join(device, device + 100, "alice").unwrap();
     }
-    let delta = world.take_delta();
-    let told = messages(frames_for(&world, &delta, BOB));
+    let delta = net.take_delta();
+    let told = messages(frames_for(&net, &delta, BOB));
     let peers: Vec<_> = told.iter().map(|it| it.peers_changed.len()).collect();
     assert_eq!(peers, [100]);
 }
 
 #[test]
 fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
-    let mut world = world(ALICE_ONLY);
+    let mut net = tailnet(ALICE_ONLY);
     for device in 20..120 {
-        world.join(device, device + 100, "alice").unwrap();
+        net.join(device, device + 100, "alice").unwrap();
     }
-    let delta = world.take_delta();
+    let delta = net.take_delta();
     let viewer = delta.basis().state.node(ALICE).unwrap();
     let outline = delta.outline(ALICE);
-    let shared = delta.frame(&world.config, &outline, Encoding::Raw).unwrap();
-    let (told, _) = delta.frames_for(&world.config, viewer, &outline, Encoding::Raw, |_| {
+    let shared = delta.frame(&net.config, &outline, Encoding::Raw).unwrap();
+    let (told, _) = delta.frames_for(&net.config, viewer, &outline, Encoding::Raw, |_| {
         Some(shared.clone())
     });
     let DeltaFrames::Pieces(pieces) = told else {
@@ -204,22 +201,22 @@ fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
 
 #[test]
 fn a_new_node_causes_no_comparison_of_filters_that_admit_all_sources() {
-    let mut world = world("");
-    world.join(5, 15, "alice").unwrap();
-    assert!(!world.take_delta().may_change_own_results_of(BOB));
+    let mut net = tailnet("");
+    net.join(5, 15, "alice").unwrap();
+    assert!(!net.take_delta().may_change_own_results_of(BOB));
 }
 
 #[test]
 fn many_peers_that_become_visible_at_once_are_sent_as_a_full_map() {
-    let mut world = Netmaps::new();
+    let mut net = Netmaps::new();
     for device in 1..=100 {
-        world.join(device, device + 100, "alice").unwrap();
+        net.join(device, device + 100, "alice").unwrap();
     }
-    world.set_policy(r#"{"acls": []}"#);
-    world.take_delta();
-    world.set_policy("");
-    let delta = world.take_delta();
-    let told = frames_for(&world, &delta, ALICE);
+    net.set_policy(r#"{"acls": []}"#);
+    net.take_delta();
+    net.set_policy("");
+    let delta = net.take_delta();
+    let told = frames_for(&net, &delta, ALICE);
     let DeltaFrames::FullMap(Some(first)) = told else {
         panic!("expected a full map, got {told:?}");
     };
@@ -240,10 +237,10 @@ fn stores_netmap(own: Option<Node>) -> bool {
 #[test]
 fn a_client_that_restarts_while_no_replica_is_reachable_keeps_its_tailnet() {
     for policy in ["", ALICE_ONLY] {
-        let world = world(policy);
+        let net = tailnet(policy);
         for viewer in [ALICE, BOB] {
-            let basis = world.basis();
-            let map = testing::full_map(&basis, &world.config, viewer, world.now, Encoding::Raw);
+            let basis = net.basis();
+            let map = testing::full_map(&basis, &net.config, viewer, net.now, Encoding::Raw);
             assert!(stores_netmap(map.node), "{policy}: {viewer}");
         }
     }
@@ -252,16 +249,16 @@ fn a_client_that_restarts_while_no_replica_is_reachable_keeps_its_tailnet() {
 /// Clients obey only the absence of the first attribute, not the presence of the second.
 #[test]
 fn a_policy_can_forbid_clients_to_store_their_netmap() {
-    let mut world = world("");
-    world.set_policy(
+    let mut net = tailnet("");
+    net.set_policy(
         r#"{"nodeAttrs": [
             {"target": ["*"], "attr": ["cache-network-maps"]},
             {"target": ["bob@"], "attr": ["disable-cache-network-maps"]},
         ]}"#,
     );
-    let delta = world.take_delta();
+    let delta = net.take_delta();
     for (viewer, expected) in [(ALICE, true), (BOB, false)] {
-        let told = messages(frames_for(&world, &delta, viewer));
+        let told = messages(frames_for(&net, &delta, viewer));
         let own = told.into_iter().find_map(|message| message.node);
         assert_eq!(stores_netmap(own), expected, "{viewer}");
     }
@@ -269,17 +266,17 @@ fn a_policy_can_forbid_clients_to_store_their_netmap() {
 
 #[test]
 fn the_client_of_a_deleted_node_deletes_its_stored_netmap() {
-    let world = world(ALICE_ONLY);
-    let node = world.state.node(ALICE).unwrap();
-    let last = logout_message(&world.config, &world.state, node, world.now);
+    let net = tailnet(ALICE_ONLY);
+    let node = net.state.node(ALICE).unwrap();
+    let last = logout_message(&net.config, &net.state, node, net.now);
     assert!(last.node.unwrap().cap_map.is_empty());
 }
 
 #[test]
 fn an_invalid_policy_blocks_all_traffic() {
-    let mut world = world(ALICE_ONLY);
-    world.set_policy("{");
-    let delta = world.take_delta();
+    let mut net = tailnet(ALICE_ONLY);
+    net.set_policy("{");
+    let delta = net.take_delta();
     assert!(delta.basis().engine.parse_errors().is_some());
     assert_eq!(delta.basis().engine.peers(ALICE).count(), 0);
     assert_eq!(delta.basis().engine.filter(ALICE), []);
@@ -287,26 +284,26 @@ fn an_invalid_policy_blocks_all_traffic() {
 
 #[test]
 fn hiding_the_addresses_of_many_nodes_causes_a_full_map() {
-    let mut world = Netmaps::new();
+    let mut net = Netmaps::new();
     for device in 1..=100 {
-        world.join(device, device + 100, "alice").unwrap();
+        net.join(device, device + 100, "alice").unwrap();
     }
-    world.take_delta();
-    world.set_policy(r#"{"disableIPv4": true}"#);
-    let delta = world.take_delta();
+    net.take_delta();
+    net.set_policy(r#"{"disableIPv4": true}"#);
+    let delta = net.take_delta();
     assert!(matches!(
-        frames_for(&world, &delta, ALICE),
+        frames_for(&net, &delta, ALICE),
         DeltaFrames::FullMap(_)
     ));
 }
 
 #[test]
 fn a_renamed_user_is_told_to_those_alone_who_see_nodes_of_theirs() {
-    let mut world = world(ALICE_AND_BOB);
-    world.ok(op::rename_user(1, "alina"));
-    let delta = world.take_delta();
-    assert_eq!(frames_for(&world, &delta, BOB), DeltaFrames::Empty);
-    let told = messages(frames_for(&world, &delta, ALICE));
+    let mut net = tailnet(ALICE_AND_BOB);
+    net.ok(op::rename_user(1, "alina"));
+    let delta = net.take_delta();
+    assert_eq!(frames_for(&net, &delta, BOB), DeltaFrames::Empty);
+    let told = messages(frames_for(&net, &delta, ALICE));
     let names = told.iter().flat_map(|message| &message.user_profiles);
     let names: Vec<&str> = names.map(|profile| &*profile.login_name).collect();
     assert!(names.contains(&"alina"), "{names:?}");

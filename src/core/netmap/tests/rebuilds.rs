@@ -17,26 +17,26 @@ const POLICY: &str = r#"{
 
 #[test]
 fn a_join_restart_upgrade_or_new_key_of_a_peer_causes_no_rebuild() {
-    let mut world = world(2);
-    world.join(3, 13, "alice").unwrap();
-    assert!(!rebuilds(&mut world), "join");
+    let mut net = tailnet(2);
+    net.join(3, 13, "alice").unwrap();
+    assert!(!rebuilds(&mut net), "join");
     for start in 1..=3 {
-        world.update(PEER, restart(start));
-        assert!(!rebuilds(&mut world), "restart");
+        net.update(PEER, restart(start));
+        assert!(!rebuilds(&mut net), "restart");
     }
     let upgrade = pb::UpdateNode {
         capver: Some(150),
         ..Default::default()
     };
-    world.update(PEER, upgrade);
-    assert!(!rebuilds(&mut world), "upgrade");
-    assert_eq!(world.join(2, 99, "alice"), Some(PEER));
-    assert!(!rebuilds(&mut world), "node key");
+    net.update(PEER, upgrade);
+    assert!(!rebuilds(&mut net), "upgrade");
+    assert_eq!(net.join(2, 99, "alice"), Some(PEER));
+    assert!(!rebuilds(&mut net), "node key");
 }
 
 #[test]
 fn only_an_expiry_before_all_known_ones_causes_a_rebuild() {
-    let mut world = world(3);
+    let mut net = tailnet(3);
     for (node, in_ms, is_first) in [
         (PEER, Some(5000), true),
         (NodeId(3), Some(6000), false),
@@ -44,58 +44,58 @@ fn only_an_expiry_before_all_known_ones_causes_a_rebuild() {
         (PEER, Some(4000), true),
         (PEER, None, false),
     ] {
-        world.expire(node, in_ms);
-        assert_eq!(rebuilds(&mut world), is_first, "{node} in {in_ms:?}");
+        net.expire(node, in_ms);
+        assert_eq!(rebuilds(&mut net), is_first, "{node} in {in_ms:?}");
     }
 }
 
 #[test]
 fn a_node_has_ssh_rules_only_while_it_runs_an_ssh_server() {
-    let mut world = world(2);
-    let mut client = client(&world, VIEWER);
+    let mut net = tailnet(2);
+    let mut client = client(&net, VIEWER);
     let has_rules = |client: &Client| client.ssh.as_ref().unwrap().rules[0].action.is_some();
     assert!(!has_rules(&client));
     for (hostinfo, runs) in [(r#"{"sshHostKeys":["key"]}"#, true), ("{}", false)] {
-        world.report(VIEWER, hostinfo);
-        let delta = world.take_delta();
-        client.take_frames(&bytes(frames_for(&world, &delta, VIEWER, Encoding::Raw)));
+        net.report(VIEWER, hostinfo);
+        let delta = net.take_delta();
+        client.take_frames(&bytes(frames_for(&net, &delta, VIEWER, Encoding::Raw)));
         assert_eq!(has_rules(&client), runs);
     }
 }
 
 #[test]
 fn a_client_that_starts_its_ssh_server_warns_only_if_no_rule_names_it() {
-    let mut world = world(1);
-    let other = world.join(2, 12, "bob").unwrap();
-    world.take_delta();
-    let warns = |id| client(&world, id).ssh.unwrap().rules.is_empty();
+    let mut net = tailnet(1);
+    let other = net.join(2, 12, "bob").unwrap();
+    net.take_delta();
+    let warns = |id| client(&net, id).ssh.unwrap().rules.is_empty();
     assert_eq!((warns(VIEWER), warns(other)), (false, true));
 }
 
 #[test]
 fn of_many_nodes_that_restart_each_gets_all_others_and_the_removed_ones() {
-    let mut world = world(41);
+    let mut net = tailnet(41);
     let ids = || (1..=40).map(NodeId);
-    let clients: Vec<Client> = ids().map(|id| client(&world, id)).collect();
-    ids().for_each(|id| world.update(id, restart(7)));
-    world.delete(NodeId(41));
-    let delta = world.take_delta();
+    let clients: Vec<Client> = ids().map(|id| client(&net, id)).collect();
+    ids().for_each(|id| net.update(id, restart(7)));
+    net.delete(NodeId(41));
+    let delta = net.take_delta();
     for (id, mut followed) in ids().zip(clients) {
-        followed.take_frames(&bytes(frames_for(&world, &delta, id, Encoding::Raw)));
-        let fresh = client(&world, id);
+        followed.take_frames(&bytes(frames_for(&net, &delta, id, Encoding::Raw)));
+        let fresh = client(&net, id);
         assert_eq!(followed.peers, fresh.peers);
         assert_eq!(followed.filters, fresh.filters);
     }
 }
 
-fn world(nodes: u8) -> Netmaps {
-    let mut world = Netmaps::new();
+fn tailnet(nodes: u8) -> Netmaps {
+    let mut net = Netmaps::new();
     for device in 1..=nodes {
-        world.join(device, device + 10, "alice").unwrap();
+        net.join(device, device + 10, "alice").unwrap();
     }
-    world.set_policy(POLICY);
-    world.take_delta();
-    world
+    net.set_policy(POLICY);
+    net.take_delta();
+    net
 }
 
 fn restart(disco_key: u8) -> pb::UpdateNode {
@@ -106,23 +106,23 @@ fn restart(disco_key: u8) -> pb::UpdateNode {
 }
 
 /// Returns a client with the netmap of the last delta.
-fn client(world: &Netmaps, viewer: NodeId) -> Client {
-    let (mut client, basis) = (Client::default(), world.basis());
+fn client(net: &Netmaps, viewer: NodeId) -> Client {
+    let (mut client, basis) = (Client::default(), net.basis());
     client.take(full_map(
         &basis,
-        &world.config,
+        &net.config,
         viewer,
-        world.now,
+        net.now,
         Encoding::Raw,
     ));
     client
 }
 
-fn rebuilds(world: &mut Netmaps) -> bool {
-    let client = client(world, VIEWER);
-    let delta = world.take_delta();
+fn rebuilds(net: &mut Netmaps) -> bool {
+    let client = client(net, VIEWER);
+    let delta = net.take_delta();
     let viewer = delta.basis().state.node(VIEWER).unwrap();
-    let message = delta.message(&world.config, viewer, &delta.outline(VIEWER));
+    let message = delta.message(&net.config, viewer, &delta.outline(VIEWER));
     client.rebuilds_for(&message.unwrap())
 }
 

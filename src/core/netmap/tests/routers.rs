@@ -13,56 +13,56 @@ const VIA: &str = r#"{"tagOwners": {"tag:router": []},
 
 #[test]
 fn a_route_leaves_a_failing_router_and_does_not_return_with_or_without_via() {
-    route_moves_once(|world, id, works| {
+    route_moves_once(|net, id, works| {
         let (healthy, failing) = [id.0].into_iter().partition(|_| works);
-        world.ok(pb::SetRouterHealth { failing, healthy });
+        net.ok(pb::SetRouterHealth { failing, healthy });
     });
 }
 
 #[test]
 fn an_expired_router_with_an_open_stream_does_not_keep_its_route() {
-    route_moves_once(|world, id, works| world.expire(id, (!works).then_some(0)));
+    route_moves_once(|net, id, works| net.expire(id, (!works).then_some(0)));
 }
 
 #[test]
 fn a_router_whose_route_is_approved_again_takes_nothing_back() {
-    route_moves_once(|world, id, works| world.set_routes(id, works.then_some(SUBNET).as_slice()));
+    route_moves_once(|net, id, works| net.set_routes(id, works.then_some(SUBNET).as_slice()));
 }
 
 /// Checks that a route moves to the second router when the first stops working, and stays there.
 fn route_moves_once(set_working: fn(&mut Netmaps, NodeId, bool)) {
     for policy in ["", VIA] {
-        let mut world = Netmaps::new();
-        world.start_replica(1);
-        world.set_policy(policy);
-        let [viewer, first, second] = [1, 2, 3].map(|n| world.join(n, n + 10, "alice").unwrap());
+        let mut net = Netmaps::new();
+        net.start_replica(1);
+        net.set_policy(policy);
+        let [viewer, first, second] = [1, 2, 3].map(|n| net.join(n, n + 10, "alice").unwrap());
         for id in [first, second] {
             let hostinfo_json = format!(r#"{{"RoutableIPs":["{SUBNET}"]}}"#).into();
-            world.update(
+            net.update(
                 id,
                 pb::UpdateNode {
                     hostinfo_json,
                     ..Default::default()
                 },
             );
-            world.connect(id, 1);
-            world.tag(id, &["tag:router"]);
-            world.set_routes(id, &[SUBNET]);
+            net.connect(id, 1);
+            net.tag(id, &["tag:router"]);
+            net.set_routes(id, &[SUBNET]);
         }
-        world.take_delta();
+        net.take_delta();
         let mut client = Client::default();
         client.take(full_map(
-            &world.basis(),
-            &world.config,
+            &net.basis(),
+            &net.config,
             viewer,
-            world.now,
+            net.now,
             Encoding::Raw,
         ));
         for works in [false, true] {
-            world.tick_after(1000);
-            set_working(&mut world, first, works);
-            let delta = world.take_delta();
-            if let DeltaFrames::Frames(frames) = frames_for(&world, &delta, viewer, Encoding::Raw) {
+            net.tick_after(1000);
+            set_working(&mut net, first, works);
+            let delta = net.take_delta();
+            if let DeltaFrames::Frames(frames) = frames_for(&net, &delta, viewer, Encoding::Raw) {
                 client.take_frames(&frames);
             }
             let has_route = |id| {
@@ -77,27 +77,27 @@ fn route_moves_once(set_working: fn(&mut Netmaps, NodeId, bool)) {
 
 #[test]
 fn no_outage_takes_the_default_routes_from_an_exit_node_of_a_via_grant() {
-    let mut world = Netmaps::new();
-    world.start_replica(1);
-    world.set_policy(&VIA.replace(SUBNET, "autogroup:internet"));
-    let [viewer, first, second] = [1, 2, 3].map(|n| world.join(n, n + 10, "alice").unwrap());
+    let mut net = Netmaps::new();
+    net.start_replica(1);
+    net.set_policy(&VIA.replace(SUBNET, "autogroup:internet"));
+    let [viewer, first, second] = [1, 2, 3].map(|n| net.join(n, n + 10, "alice").unwrap());
     for id in [first, second] {
-        world.report(id, r#"{"RoutableIPs":["0.0.0.0/0","::/0"]}"#);
-        world.connect(id, 1);
-        world.tag(id, &["tag:router"]);
-        world.set_routes(id, &["0.0.0.0/0", "::/0"]);
+        net.report(id, r#"{"RoutableIPs":["0.0.0.0/0","::/0"]}"#);
+        net.connect(id, 1);
+        net.tag(id, &["tag:router"]);
+        net.set_routes(id, &["0.0.0.0/0", "::/0"]);
     }
     let outages: [&dyn Fn(&mut Netmaps); 4] = [
-        &|world| world.disconnect(first),
-        &|world| world.connect(first, 1),
-        &|world| world.expire(second, Some(0)),
-        &|world| world.stop_replica(1),
+        &|net| net.disconnect(first),
+        &|net| net.connect(first, 1),
+        &|net| net.expire(second, Some(0)),
+        &|net| net.stop_replica(1),
     ];
     for outage in outages {
-        outage(&mut world);
-        world.tick_after(60_000);
-        world.take_delta();
-        let routes = [first, second].map(|id| world.basis().routes(viewer, id).len());
+        outage(&mut net);
+        net.tick_after(60_000);
+        net.take_delta();
+        let routes = [first, second].map(|id| net.basis().routes(viewer, id).len());
         assert_eq!(routes, [2, 2]);
     }
 }

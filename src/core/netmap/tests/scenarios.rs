@@ -20,7 +20,7 @@ use crate::{Basis, Encoding};
 
 /// State of a running scenario. Nodes are named by their device number.
 struct Scenario {
-    world: Netmaps,
+    net: Netmaps,
     devices: BTreeMap<u8, NodeId>,
     printed: String,
 }
@@ -32,36 +32,36 @@ impl Scenario {
         let (_, rest) = command.trim().split_once(' ').unwrap_or_default();
         match verb {
             "register" => return self.register(&words.collect::<Vec<_>>()),
-            "policy" => return self.world.set_policy(rest),
+            "policy" => return self.net.set_policy(rest),
             "record" => {
                 let (name, address) = rest.split_once(' ').unwrap();
-                return self.world.set_extra_record(name, address);
+                return self.net.set_extra_record(name, address);
             }
-            "resolver" => return self.world.config.dns.global.push(rest.to_owned()),
+            "resolver" => return self.net.config.dns.global.push(rest.to_owned()),
             _ => {}
         }
         let number: u64 = words.next().unwrap().parse().unwrap();
         let args: Vec<_> = words.collect();
         let first = args.first().copied().unwrap_or_default();
         match verb {
-            "pass" => return drop(self.world.tick_after(i64::try_from(number).unwrap() * 1000)),
-            "replica-up" => return self.world.start_replica(number),
-            "replica-down" => return self.world.stop_replica(number),
-            "rename-user" => return drop(self.world.apply(op::rename_user(number, first))),
+            "pass" => return drop(self.net.tick_after(i64::try_from(number).unwrap() * 1000)),
+            "replica-up" => return self.net.start_replica(number),
+            "replica-down" => return self.net.stop_replica(number),
+            "rename-user" => return drop(self.net.apply(op::rename_user(number, first))),
             _ => {}
         }
         let id = self.devices[&u8::try_from(number).unwrap()];
-        let world = &mut self.world;
+        let net = &mut self.net;
         match verb {
-            "report" => world.update(id, report(&args)),
-            "open" => world.connect(id, first.parse().unwrap()),
-            "close" => world.disconnect(id),
-            "delete" => world.delete(id),
-            "rename" => world.rename(id, first),
-            "tag" => world.tag(id, &args),
-            "approve" => world.set_routes(id, &args),
-            "expire" if first == "never" => world.expire(id, None),
-            "expire" => world.expire(id, Some(first.parse::<i64>().unwrap() * 1000)),
+            "report" => net.update(id, report(&args)),
+            "open" => net.connect(id, first.parse().unwrap()),
+            "close" => net.disconnect(id),
+            "delete" => net.delete(id),
+            "rename" => net.rename(id, first),
+            "tag" => net.tag(id, &args),
+            "approve" => net.set_routes(id, &args),
+            "expire" if first == "never" => net.expire(id, None),
+            "expire" => net.expire(id, Some(first.parse::<i64>().unwrap() * 1000)),
             "map" => self.print_map(id),
             "delta" => self.print_delta(&[number.to_string().as_str()], &args),
             _ => panic!("unknown command {command:?}"),
@@ -74,29 +74,29 @@ impl Scenario {
         };
         let device = device.parse().unwrap();
         let id = self
-            .world
+            .net
             .join(device, node_key.parse().unwrap(), user)
             .unwrap();
         self.devices.insert(device, id);
     }
 
     fn print_map(&mut self, id: NodeId) {
-        let now = self.world.now;
-        let state = Arc::new(self.world.state.clone());
-        let basis = Arc::new(Basis::of(self.world.index, state));
-        let message = full_map(&basis, &self.world.config, id, now, Encoding::Raw);
+        let now = self.net.now;
+        let state = Arc::new(self.net.state.clone());
+        let basis = Arc::new(Basis::of(self.net.index, state));
+        let message = full_map(&basis, &self.net.config, id, now, Encoding::Raw);
         self.print(&message);
     }
 
     /// Prints the messages that some nodes get for all changes since the last delta.
     fn print_delta(&mut self, first: &[&str], rest: &[&str]) {
-        let delta = self.world.take_delta();
+        let delta = self.net.take_delta();
         for device in first.iter().chain(rest) {
             writeln!(self.printed, "to {device}:").unwrap();
             let id = self.devices[&device.parse().unwrap()];
             let viewer = delta.basis().state.node(id).unwrap();
             let outline = delta.outline(viewer.id);
-            match delta.message(&self.world.config, viewer, &outline) {
+            match delta.message(&self.net.config, viewer, &outline) {
                 Some(message) => self.print(&message),
                 None => self.printed.push_str("  nothing\n"),
             }
@@ -139,7 +139,7 @@ fn report(args: &[&str]) -> pb::UpdateNode {
 
 fn replay(script: &str) -> String {
     let mut scenario = Scenario {
-        world: Netmaps::new(),
+        net: Netmaps::new(),
         devices: BTreeMap::new(),
         printed: String::new(),
     };

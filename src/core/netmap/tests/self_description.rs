@@ -19,8 +19,8 @@ fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
         json!({"RoutableIPs": routes, "ShareeNode": true}),
         json!({"RoutableIPs": vec!["10.11.0.0/24"; 3_000]}),
     ] {
-        let mut world = Netmaps::new();
-        let [viewer, node] = [1, 2].map(|n| world.join(n, n + 10, "alice").unwrap());
+        let mut net = Netmaps::new();
+        let [viewer, node] = [1, 2].map(|n| net.join(n, n + 10, "alice").unwrap());
         let endpoints = pb::Endpoints {
             addresses: (1..=256).map(|port| format!("192.0.2.1:{port}")).collect(),
             types: (1..=256)
@@ -32,16 +32,10 @@ fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
             endpoints: Some(endpoints),
             ..Default::default()
         };
-        world.update(node, update);
-        world.set_routes(node, &["10.11.0.0/24"]);
-        world.take_delta();
-        let map = full_map(
-            &world.basis(),
-            &world.config,
-            viewer,
-            world.now,
-            Encoding::Raw,
-        );
+        net.update(node, update);
+        net.set_routes(node, &["10.11.0.0/24"]);
+        net.take_delta();
+        let map = full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw);
         let sent = serde_json::to_string(&map.peers[0]).unwrap();
         assert!(sent.len() < 2_000 && !sent.contains("ShareeNode"), "{sent}");
         assert!(

@@ -20,31 +20,31 @@ const VIEWER: NodeId = NodeId(4);
 const ADDRESS: &str = "100.64.0.12";
 
 /// Creates two hosts, a node of bob, eight nodes of alice, and the service.
-fn world() -> Netmaps {
-    let mut world = Netmaps::new();
-    world.config.dns.certificates = true;
-    world.start_replica(1);
+fn tailnet() -> Netmaps {
+    let mut net = Netmaps::new();
+    net.config.dns.certificates = true;
+    net.start_replica(1);
     for device in 1..=11 {
         let user = if device == 3 { "bob" } else { "alice" };
-        let id = world.join(device, device + 20, user).unwrap();
-        world.connect(id, 1);
+        let id = net.join(device, device + 20, user).unwrap();
+        net.connect(id, 1);
     }
-    world.set_policy(POLICY);
-    world.put_service(&[]);
+    net.set_policy(POLICY);
+    net.put_service(&[]);
     for host in HOSTS {
-        world.tag(host, &["tag:web"]);
-        world.advertise(host, "tcp:80", true);
+        net.tag(host, &["tag:web"]);
+        net.advertise(host, "tcp:80", true);
     }
-    world
+    net
 }
 
-fn map(world: &mut Netmaps, id: NodeId) -> MapResponse {
-    world.take_delta();
-    full_map(&world.basis(), &world.config, id, world.now, Encoding::Raw)
+fn map(net: &mut Netmaps, id: NodeId) -> MapResponse {
+    net.take_delta();
+    full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw)
 }
 
-fn host_of(world: &mut Netmaps, viewer: NodeId) -> Option<NodeId> {
-    let peers = map(world, viewer).peers.into_iter();
+fn host_of(net: &mut Netmaps, viewer: NodeId) -> Option<NodeId> {
+    let peers = map(net, viewer).peers.into_iter();
     let mut hosts = peers.filter(|peer| json!(peer.allowed_ips).to_string().contains(ADDRESS));
     let host = hosts.next().map(|peer| peer.id);
     assert_eq!(hosts.next(), None, "two peers have the address");
@@ -52,23 +52,23 @@ fn host_of(world: &mut Netmaps, viewer: NodeId) -> Option<NodeId> {
 }
 
 /// Returns the numbers of viewers of the two hosts.
-fn loads(world: &mut Netmaps) -> [usize; 2] {
-    let hosts = Vec::from_iter((4..=11).map(|id| host_of(world, NodeId(id))));
+fn loads(net: &mut Netmaps) -> [usize; 2] {
+    let hosts = Vec::from_iter((4..=11).map(|id| host_of(net, NodeId(id))));
     HOSTS.map(|host| hosts.iter().filter(|it| **it == Some(host)).count())
 }
 
-fn set_home(world: &mut Netmaps, node: NodeId, region: u32) {
+fn set_home(net: &mut Netmaps, node: NodeId, region: u32) {
     let update = pb::UpdateNode {
         home_derp: Some(region),
         ..Default::default()
     };
-    world.update(node, update);
+    net.update(node, update);
 }
 
 #[test]
 fn a_host_gets_the_addresses_a_filter_for_them_and_the_name_for_its_certificate() {
-    let mut world = world();
-    let map = map(&mut world, HOSTS[0]);
+    let mut net = tailnet();
+    let map = map(&mut net, HOSTS[0]);
     let attributes = map.node.unwrap().cap_map;
     assert_eq!(attributes["service-host"].len(), 1);
     assert_eq!(attributes["service-host"][0]["svc:web"][0], ADDRESS);
@@ -81,38 +81,38 @@ fn a_host_gets_the_addresses_a_filter_for_them_and_the_name_for_its_certificate(
 
 #[test]
 fn a_node_without_a_grant_learns_nothing_until_a_tag_of_the_service_gives_it_one() {
-    let mut world = world();
-    let text = json!(map(&mut world, STRANGER)).to_string();
+    let mut net = tailnet();
+    let text = json!(map(&mut net, STRANGER)).to_string();
     assert!(!text.contains(ADDRESS) && !text.contains("web"), "{text}");
-    world.put_service(&["tag:site"]);
-    assert!(host_of(&mut world, STRANGER).is_some());
-    let records = map(&mut world, STRANGER).dns_config.unwrap().extra_records;
+    net.put_service(&["tag:site"]);
+    assert!(host_of(&mut net, STRANGER).is_some());
+    let records = map(&mut net, STRANGER).dns_config.unwrap().extra_records;
     assert_eq!(records[0].value, ADDRESS);
 }
 
 #[test]
 fn viewers_are_spread_over_the_hosts_that_are_ready_healthy_and_approved() {
-    let mut world = world();
+    let mut net = tailnet();
     let [one, two] = HOSTS;
-    assert_eq!(loads(&mut world), [4, 4]);
+    assert_eq!(loads(&mut net), [4, 4]);
     let faults: [fn(&mut Netmaps, NodeId); 6] = [
-        |world, host| world.advertise(host, "tcp:80", false),
-        |world, host| world.advertise(host, "tcp:81", true),
-        |world, host| world.probe(host, false),
-        |world, host| world.decide_host(host, Some(false)),
-        |world, host| world.tag(host, &["tag:site"]),
-        |world, host| world.expire(host, Some(0)),
+        |net, host| net.advertise(host, "tcp:80", false),
+        |net, host| net.advertise(host, "tcp:81", true),
+        |net, host| net.probe(host, false),
+        |net, host| net.decide_host(host, Some(false)),
+        |net, host| net.tag(host, &["tag:site"]),
+        |net, host| net.expire(host, Some(0)),
     ];
     for (number, fault) in faults.into_iter().enumerate() {
-        let mut world = self::world();
-        world.take_delta();
-        fault(&mut world, one);
-        assert_eq!(loads(&mut world), [0, 8], "fault {number}");
+        let mut net = tailnet();
+        net.take_delta();
+        fault(&mut net, one);
+        assert_eq!(loads(&mut net), [0, 8], "fault {number}");
     }
-    world.probe(one, false);
-    world.advertise(two, "tcp:80", false);
+    net.probe(one, false);
+    net.advertise(two, "tcp:80", false);
     assert_eq!(
-        loads(&mut world),
+        loads(&mut net),
         [8, 0],
         "a failing host is better than none"
     );
@@ -121,25 +121,25 @@ fn viewers_are_spread_over_the_hosts_that_are_ready_healthy_and_approved() {
 #[test]
 fn a_viewer_prefers_its_region_and_stays_when_a_relay_fails() {
     for (near, far) in [(HOSTS[0], HOSTS[1]), (HOSTS[1], HOSTS[0])] {
-        let mut world = world();
+        let mut net = tailnet();
         for (node, region) in [(near, 900), (far, 901), (VIEWER, 900)] {
-            set_home(&mut world, node, region);
+            set_home(&mut net, node, region);
         }
-        assert_eq!(host_of(&mut world, VIEWER), Some(near));
-        set_home(&mut world, VIEWER, 901);
-        set_home(&mut world, near, 902);
-        assert_eq!(host_of(&mut world, VIEWER), Some(near));
+        assert_eq!(host_of(&mut net, VIEWER), Some(near));
+        set_home(&mut net, VIEWER, 901);
+        set_home(&mut net, near, 902);
+        assert_eq!(host_of(&mut net, VIEWER), Some(near));
     }
 }
 
 #[test]
 fn a_move_to_another_host_makes_no_viewer_rebuild_its_netmap() {
-    let mut world = world();
-    let host = host_of(&mut world, VIEWER).unwrap();
-    world.advertise(host, "tcp:80", false);
-    let delta = world.take_delta();
-    let viewer = world.state.node(VIEWER).unwrap();
-    let message = delta.message(&world.config, viewer, &delta.outline(VIEWER));
+    let mut net = tailnet();
+    let host = host_of(&mut net, VIEWER).unwrap();
+    net.advertise(host, "tcp:80", false);
+    let delta = net.take_delta();
+    let viewer = net.state.node(VIEWER).unwrap();
+    let message = delta.message(&net.config, viewer, &delta.outline(VIEWER));
     let message = message.unwrap();
     assert_eq!(message.peers_changed.len(), 2);
     assert!(message.node.is_none() && message.dns_config.is_none());
@@ -147,8 +147,8 @@ fn a_move_to_another_host_makes_no_viewer_rebuild_its_netmap() {
 
 #[test]
 fn tests_explanations_and_reviews_know_services() {
-    let mut world = world();
-    world.take_delta();
+    let mut net = tailnet();
+    net.take_delta();
     let with_test =
         |test: &serde_json::Value| POLICY.replacen('{', &format!("{{\"tests\": [{test}],"), 1);
     let by_address = format!("{ADDRESS}:80");
@@ -164,16 +164,16 @@ fn tests_explanations_and_reviews_know_services() {
         (json!({"src": "bob@", "accept": ["svc:web:80"]}), false),
         (json!({"src": "bob@", "deny": ["svc:typo:80"]}), false),
     ] {
-        let result = check(&with_test(&test), &world.state);
+        let result = check(&with_test(&test), &net.state);
         assert_eq!(result.is_ok(), passes, "{test}: {result:?}");
     }
     let early = with_test(&json!({"src": "alice@", "accept": ["svc:web:80"]}));
-    let warnings = check(&early.replace("svc:web", "svc:later"), &world.state);
+    let warnings = check(&early.replace("svc:web", "svc:later"), &net.state);
     assert!(warnings.unwrap().to_string().contains("does not exist"));
 
     let context = ExplainContext {
-        engine: &world.basis().engine,
-        state: &world.state,
+        engine: &net.basis().engine,
+        state: &net.state,
         primary: &|_| Vec::new(),
     };
     for (src, dst, allowed) in [
@@ -189,16 +189,16 @@ fn tests_explanations_and_reviews_know_services() {
             "{src} to {dst}"
         );
     }
-    let changes = access_changes(&POLICY.replace("alice@", "bob@"), &world.state).unwrap();
+    let changes = access_changes(&POLICY.replace("alice@", "bob@"), &net.state).unwrap();
     assert!(json!(changes.gained).to_string().contains(ADDRESS));
 }
 
 #[test]
 fn the_operator_finds_the_domain_of_services_in_the_login_name_of_its_proxy() {
-    let mut world = world();
-    world.report(HOSTS[0], r#"{"App":"k8s-operator-proxygroup-ingress"}"#);
+    let mut net = tailnet();
+    net.report(HOSTS[0], r#"{"App":"k8s-operator-proxygroup-ingress"}"#);
     let mut login_name = |viewer, node| {
-        let map = map(&mut world, viewer);
+        let map = map(&mut net, viewer);
         let mut nodes = map.node.iter().chain(&map.peers);
         let user = nodes.find(|it| it.id == node).unwrap().user;
         let profile = map.user_profiles.into_iter().find(|it| it.id == user);
@@ -211,38 +211,38 @@ fn the_operator_finds_the_domain_of_services_in_the_login_name_of_its_proxy() {
 
 #[test]
 fn an_ingress_of_funnel_neither_hosts_nor_uses_a_service() {
-    let mut world = world();
-    world.set_policy(
+    let mut net = tailnet();
+    net.set_policy(
         r#"{"tagOwners": {"tag:web": [], "tag:edge": []},
             "autoApprovers": {"services": {"svc:web": ["tag:web"]}},
             "nodeAttrs": [{"target": ["tag:edge"], "attr": ["funnel-ingress"]}],
             "grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"]}]}"#,
     );
-    world.tag(HOSTS[0], &["tag:edge", "tag:web"]);
-    assert_eq!(loads(&mut world), [0, 8]);
-    assert_eq!(host_of(&mut world, HOSTS[0]), None);
+    net.tag(HOSTS[0], &["tag:edge", "tag:web"]);
+    assert_eq!(loads(&mut net), [0, 8]);
+    assert_eq!(host_of(&mut net, HOSTS[0]), None);
 }
 
 #[test]
 fn a_host_cannot_send_from_the_address_of_its_service() {
-    let mut world = world();
+    let mut net = tailnet();
     let policy = |source| json!({"grants": [{"src": [source], "dst": ["*"], "ip": ["22"]}]});
     for (source, expected) in [
         (ADDRESS, json!(null)),
         ("100.64.0.12/31", json!(["100.64.0.13"])),
     ] {
-        world.set_policy(&policy(source).to_string());
-        let filter = json!(map(&mut world, VIEWER).packet_filters["base"]);
+        net.set_policy(&policy(source).to_string());
+        let filter = json!(map(&mut net, VIEWER).packet_filters["base"]);
         assert_eq!(filter[0]["SrcIPs"], expected, "{source}");
     }
 }
 
 #[test]
 fn a_drained_host_is_routed_to_another_one() {
-    let mut world = world();
-    world.set_policy(&POLICY.replace("alice@", "tag:web"));
-    assert_eq!(host_of(&mut world, HOSTS[0]), None);
-    world.advertise(HOSTS[0], "tcp:80", false);
-    assert_eq!(host_of(&mut world, HOSTS[0]), Some(HOSTS[1]));
-    assert_eq!(host_of(&mut world, HOSTS[1]), None);
+    let mut net = tailnet();
+    net.set_policy(&POLICY.replace("alice@", "tag:web"));
+    assert_eq!(host_of(&mut net, HOSTS[0]), None);
+    net.advertise(HOSTS[0], "tcp:80", false);
+    assert_eq!(host_of(&mut net, HOSTS[0]), Some(HOSTS[1]));
+    assert_eq!(host_of(&mut net, HOSTS[1]), None);
 }

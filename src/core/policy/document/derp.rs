@@ -268,10 +268,10 @@ mod tests {
 
     #[test]
     fn a_region_that_hides_a_replica_causes_a_warning() {
-        let mut world = hydrascale_state::testing::Tailnet::new();
-        world.start_replica(1);
+        let mut net = hydrascale_state::testing::Tailnet::new();
+        net.start_replica(1);
         let text = r#"{"derpMap":{"Regions":{"900":{"Nodes":[{"Name":"a","HostName":"b"}]}}}}"#;
-        let warnings = crate::check(text, &world.state).unwrap();
+        let warnings = crate::check(text, &net.state).unwrap();
         assert!(warnings.to_string().contains("relay of replica 1"));
     }
 

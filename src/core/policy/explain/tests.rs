@@ -10,7 +10,6 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::RouteTable;
 use hydrascale_state::testing::{Tailnet, op};
 use hydrascale_types::NodeId;
@@ -22,7 +21,7 @@ use crate::{Document, Engine, PolicyUsers};
 /// `db` are tagged, `router` has the subnet route 10.1.0.0/16 and `exit` is an exit node.
 fn tailnet() -> Tailnet {
     let users = Tailnet::builder().user("alice").user("bob");
-    let mut world = users.with(op::create_user("carol")).build();
+    let mut net = users.with(op::create_user("carol")).build();
     let nodes = [
         ("laptop", "alice", None, None),
         ("phone", "alice", None, None),
@@ -33,39 +32,39 @@ fn tailnet() -> Tailnet {
         ("exit", "bob", Some("tag:exit"), Some("0.0.0.0/0")),
     ];
     for (number, (name, user, tag, route)) in (1..).zip(nodes) {
-        let node = world.join(number, number + 100, user).unwrap();
-        world.rename(node, name);
+        let node = net.join(number, number + 100, user).unwrap();
+        net.rename(node, name);
         if let Some(tag) = tag {
-            world.tag(node, &[tag]);
+            net.tag(node, &[tag]);
         }
         if let Some(route) = route {
-            add_routes(&mut world, node, &[route]);
+            add_routes(&mut net, node, &[route]);
         }
     }
-    world
+    net
 }
 
 /// Advertises routes of a node and approves all of them.
-fn add_routes(world: &mut Tailnet, node: NodeId, routes: &[&str]) {
+fn add_routes(net: &mut Tailnet, node: NodeId, routes: &[&str]) {
     let hostinfo = serde_json::json!({ "OS": "linux", "RoutableIPs": routes });
-    world.report(node, &hostinfo.to_string());
-    world.set_routes(node, routes);
+    net.report(node, &hostinfo.to_string());
+    net.set_routes(node, routes);
 }
 
-fn engine(world: &Tailnet, policy: &str) -> Engine {
-    let document = Document::parse(policy, &PolicyUsers::of(&world.state)).unwrap();
-    Engine::new(Arc::new(document), &world.state)
+fn engine(net: &Tailnet, policy: &str) -> Engine {
+    let document = Document::parse(policy, &PolicyUsers::of(&net.state)).unwrap();
+    Engine::new(Arc::new(document), &net.state)
 }
 
 fn explain(
-    world: &Tailnet,
+    net: &Tailnet,
     engine: &Engine,
     (src, dst, proto): (&str, &str, &str),
 ) -> Result<Explanation, String> {
-    let table = RouteTable::of(&world.state);
+    let table = RouteTable::of(&net.state);
     let context = ExplainContext {
         engine,
-        state: &world.state,
+        state: &net.state,
         primary: &|id| table.primary(id).to_vec(),
     };
     let question = Question::parse(src, dst, Some(proto)).map_err(|error| error.to_string())?;
@@ -74,8 +73,8 @@ fn explain(
 }
 
 /// Returns the explanation for a question as text, or the error.
-fn answer(world: &Tailnet, policy: &str, question: (&str, &str, &str)) -> String {
-    let explained = explain(world, &engine(world, policy), question);
+fn answer(net: &Tailnet, policy: &str, question: (&str, &str, &str)) -> String {
+    let explained = explain(net, &engine(net, policy), question);
     explained.map_or_else(|error| error, |explained| summary(&explained))
 }
 
@@ -143,9 +142,9 @@ const POLICY: &str = r#"{
 
 /// Compares the explanation of each question with the expected text.
 fn claim(policy: &str, cases: &[((&str, &str, &str), &str)]) {
-    let world = tailnet();
+    let net = tailnet();
     for (question, wanted) in cases {
-        let found = answer(&world, policy, *question);
+        let found = answer(&net, policy, *question);
         let wanted: Vec<&str> = wanted.lines().map(str::trim).collect();
         assert_eq!(
             found.trim().lines().collect::<Vec<_>>(),

@@ -3,7 +3,7 @@
 use hydrascale_types::NodeId;
 use serde_json::json;
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 use crate::attributes::AUDIT_LOGS;
 use crate::check::warnings;
 use crate::{Document, Engine, PolicyUsers};
@@ -22,14 +22,14 @@ fn an_attribute_that_stops_clients_is_refused_with_the_reason() {
         ),
     ] {
         let policy = json!({"nodeAttrs": [entry]}).to_string();
-        let refused = Tailnet::of(&["u1"]).try_engine(&policy).map(drop);
+        let refused = TestNodes::of(&["u1"]).try_engine(&policy).map(drop);
         assert!(refused.unwrap_err().contains(reason), "{policy}");
     }
 }
 
 #[test]
 fn a_stored_policy_with_such_an_attribute_applies_without_it() {
-    let mut tailnet = Tailnet::of(&["u1"]);
+    let mut tailnet = TestNodes::of(&["u1"]);
     tailnet.node(1, "u1");
     let policy = json!({"nodeAttrs": [{"target": ["*"], "attr": [AUDIT_LOGS, "funnel"]}]});
     let users = PolicyUsers::default();
@@ -43,6 +43,6 @@ fn a_stored_policy_with_such_an_attribute_applies_without_it() {
 #[test]
 fn an_attribute_whose_effect_outlasts_the_policy_gets_a_warning() {
     let policy = json!({"nodeAttrs": [{"target": ["*"], "app": {"default-auto-update": [true]}}]});
-    let warnings = Tailnet::of(&["u1"]).warnings(&policy.to_string());
+    let warnings = TestNodes::of(&["u1"]).warnings(&policy.to_string());
     assert!(warnings.contains("ignore later ones"), "{warnings}");
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 use crate::{Document, PolicyUsers};
 
 fn refused(text: &str) -> String {
@@ -108,7 +108,7 @@ fn the_last_line_of_an_ipset_that_names_an_address_decides() {
 
 #[test]
 fn a_policy_with_too_many_tests_is_refused() {
-    let tailnet = Tailnet::of(&["u1"]);
+    let tailnet = TestNodes::of(&["u1"]);
     let ends = vec![r#""u1@:22""#; 1_001].join(",");
     let test = format!(r#"{{"src":"u1@","accept":[{ends}]}}"#);
     let tests = vec![test; 100].join(",");
@@ -125,7 +125,7 @@ fn a_policy_with_too_many_tests_is_refused() {
 fn warnings_beyond_the_limit_are_counted() {
     let users: Vec<String> = (0..103).map(|n| format!("\"gone{n}@\"")).collect();
     let text = format!(r#"{{"groups":{{"group:a":[{}]}}}}"#, users.join(","));
-    let warnings = Tailnet::of(&["u1"]).warnings(&text);
+    let warnings = TestNodes::of(&["u1"]).warnings(&text);
     assert_eq!(warnings.lines().count(), 101);
     assert!(warnings.ends_with("\nand 3 more warnings"), "{warnings}");
 }
@@ -140,7 +140,7 @@ fn over_large_ipset(list: &str, count: u32, rule: impl Fn(u32) -> Value) -> Valu
 }
 
 fn check_error(policy: &Value) -> String {
-    let checked = Tailnet::of(&["u1"]).try_engine(&policy.to_string());
+    let checked = TestNodes::of(&["u1"]).try_engine(&policy.to_string());
     checked.map(drop).unwrap_err()
 }
 
@@ -183,7 +183,7 @@ fn many_rules_over_a_large_ipset_are_refused_before_they_are_compiled() {
 #[test]
 fn rules_with_equal_sources_count_their_ipset_once() {
     let rule = |n| json!({"src": ["ipset:large"], "dst": [address(n)], "ip": ["22"]});
-    Tailnet::of(&["u1"]).engine(&over_large_ipset("grants", 2_000, rule).to_string());
+    TestNodes::of(&["u1"]).engine(&over_large_ipset("grants", 2_000, rule).to_string());
 }
 
 #[test]
@@ -225,5 +225,5 @@ fn a_generated_policy_of_two_megabytes_loads_and_runs_its_tests() {
     });
     let text = format!("{policy:#}");
     assert!(text.len() > 1_700_000, "{}", text.len());
-    assert_eq!(Tailnet::of(&["u1"]).warnings(&text), "");
+    assert_eq!(TestNodes::of(&["u1"]).warnings(&text), "");
 }

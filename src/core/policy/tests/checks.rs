@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use hydrascale_types::NodeId;
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 use crate::Engine;
 use crate::login::LoginDecision;
 use crate::login::permits;
 
 /// Returns a tailnet: nodes 1 and 2 belong to ada, 3 to bob, and 4 has `tag:web`.
-fn tailnet() -> Tailnet {
-    let mut tailnet = Tailnet::of(&["ada", "bob"]);
+fn tailnet() -> TestNodes {
+    let mut tailnet = TestNodes::of(&["ada", "bob"]);
     for user in &mut tailnet.users {
         let user = Arc::make_mut(user);
         user.email = format!("{}.x@example.com", user.name);

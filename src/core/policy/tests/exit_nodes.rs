@@ -3,12 +3,12 @@
 use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 use crate::Engine;
 
 /// Compiles grants for a member (1), two exit nodes with `tag:exit` (2, 3) and another one (4).
 fn engine(ipset: &[&str], grants: &Value) -> Engine {
-    let mut tailnet = Tailnet::of(&["u1"]);
+    let mut tailnet = TestNodes::of(&["u1"]);
     tailnet.node(1, "u1");
     for (id, tag) in [(2, "tag:exit"), (3, "tag:exit"), (4, "tag:other")] {
         tailnet.node(id, "").exits = ["0.0.0.0/0", "::/0"].map(|it| it.parse().unwrap()).into();
@@ -38,7 +38,7 @@ fn offered(engine: &Engine) -> Vec<u64> {
 
 fn forwards(engine: &Engine, address: &str) -> bool {
     let ends = ([100, 64, 0, 1].into(), address.parse().unwrap());
-    Tailnet::accepts(engine, 3, ends, 443)
+    TestNodes::accepts(engine, 3, ends, 443)
 }
 
 #[test]

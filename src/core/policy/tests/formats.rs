@@ -2,7 +2,7 @@
 
 use hydrascale_state::State;
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 use crate::{Translation, check, is_yaml, to_json};
 
 const HUJSON: &str = "{\n  // rules: none\n  \"acls\": [],\n}\n";
@@ -41,7 +41,7 @@ fn a_stray_line_before_hujson_is_reported_at_that_line() {
         ("acl = ", "line 1, column "),
     ] {
         let text = format!("{before}{HUJSON}");
-        let error = Tailnet::default().try_engine(&text).err().unwrap();
+        let error = TestNodes::default().try_engine(&text).err().unwrap();
         assert!(error.starts_with(expected), "{before:?}: {error}");
         assert_eq!(to_json(&text).unwrap_err().to_string(), error);
         assert_eq!(Translation::parse(&text).unwrap_err().to_string(), error);
@@ -69,7 +69,7 @@ fn broken_hujson_is_not_read_as_yaml() {
         ),
         ("[\n// a: b: c\n{}]", "expected object, got array"),
     ] {
-        let error = Tailnet::default().try_engine(text).err().unwrap();
+        let error = TestNodes::default().try_engine(text).err().unwrap();
         assert!(error.contains(expected), "{text:?}: {error}");
     }
 }
@@ -85,7 +85,7 @@ fn yaml_may_begin_with_comments_a_marker_or_a_quoted_key() {
         "  ACLs : []\r\n",
     ] {
         assert!(is_yaml(text), "{text}");
-        assert!(!Tailnet::default().engine(text).document().allows_all());
+        assert!(!TestNodes::default().engine(text).document().allows_all());
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use super::tailnet::{Tailnet, device};
+use super::tailnet::{TestNodes, device};
 use crate::engine::Engine;
 use crate::hujson::print;
 use crate::{hujson, yaml};
@@ -81,8 +81,8 @@ fn corpus() -> Vec<(String, String)> {
     files.into_iter().map(read).collect()
 }
 
-fn tailnet() -> Tailnet {
-    let mut tailnet = Tailnet::of(&["ada", "anna", "default", "guest"]);
+fn tailnet() -> TestNodes {
+    let mut tailnet = TestNodes::of(&["ada", "anna", "default", "guest"]);
     for (index, user) in tailnet.users.iter_mut().enumerate() {
         std::sync::Arc::make_mut(user).email = format!("{}@example.com", user.name);
         if index == 0 {
@@ -131,12 +131,12 @@ fn mutate(text: &str, other: &str, random: &mut RandomNumbers) -> String {
 }
 
 /// Compiles a policy and returns all its results as one text.
-fn answers(text: &str, tailnet: &Tailnet) -> Result<String, String> {
+fn answers(text: &str, tailnet: &TestNodes) -> Result<String, String> {
     let engine = tailnet.try_engine(text)?;
     Ok(answers_of(&engine, tailnet))
 }
 
-fn answers_of(engine: &Engine, tailnet: &Tailnet) -> String {
+fn answers_of(engine: &Engine, tailnet: &TestNodes) -> String {
     let mut all = String::new();
     for node in &tailnet.nodes {
         let id = node.id;

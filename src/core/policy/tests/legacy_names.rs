@@ -2,11 +2,11 @@
 
 use hydrascale_types::NodeId;
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 use crate::{Document, PolicyUsers};
 
-fn tailnet() -> Tailnet {
-    let mut tailnet = Tailnet::of(&["alice", "bob"]);
+fn tailnet() -> TestNodes {
+    let mut tailnet = TestNodes::of(&["alice", "bob"]);
     tailnet.node(1, "alice");
     tailnet.node(2, "bob");
     tailnet

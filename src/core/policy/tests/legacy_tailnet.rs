@@ -4,15 +4,15 @@
 use hydrascale_state::State;
 use hydrascale_types::NodeId;
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 use crate::ParsedPolicy;
 
 const DEFAULT: [u64; 4] = [2, 5, 9, 1];
 const GUEST_1: u64 = 10;
 const GUEST_2: u64 = 11;
 
-fn tailnet() -> Tailnet {
-    let mut tailnet = Tailnet::of(&["default", "guest"]);
+fn tailnet() -> TestNodes {
+    let mut tailnet = TestNodes::of(&["default", "guest"]);
     let nodes = DEFAULT.map(|id| (id, "default"));
     for (id, owner) in nodes
         .into_iter()
@@ -57,7 +57,7 @@ acls:
 "#;
 
 /// Returns the pairs that can connect at port 22, as `a>b` in the order of ids.
-fn pairs(tailnet: &Tailnet, policy: &str) -> Vec<String> {
+fn pairs(tailnet: &TestNodes, policy: &str) -> Vec<String> {
     let engine = tailnet.engine(policy);
     let ids = || tailnet.nodes.iter().map(|node| node.id.0);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
@@ -68,7 +68,7 @@ fn pairs(tailnet: &Tailnet, policy: &str) -> Vec<String> {
 }
 
 /// Returns all pairs from the administrator's nodes, which every policy here allows.
-fn everything_from_default(tailnet: &Tailnet) -> Vec<String> {
+fn everything_from_default(tailnet: &TestNodes) -> Vec<String> {
     let ids = || tailnet.nodes.iter().map(|node| node.id.0);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
     let pairs = pairs.filter(|(from, to)| from != to && DEFAULT.contains(from));
@@ -132,11 +132,11 @@ fn defines(state: &State, tag: &str) -> bool {
 
 #[test]
 fn an_administrator_may_set_any_tag() {
-    let mut world = hydrascale_state::testing::Tailnet::new();
-    world.set_policy(GUESTS_AMONG_THEMSELVES);
-    assert!(defines(&world.state, "tag:test"));
-    world.set_policy(r#"{"acls": []}"#);
-    assert!(!defines(&world.state, "tag:test"));
+    let mut net = hydrascale_state::testing::Tailnet::new();
+    net.set_policy(GUESTS_AMONG_THEMSELVES);
+    assert!(defines(&net.state, "tag:test"));
+    net.set_policy(r#"{"acls": []}"#);
+    assert!(!defines(&net.state, "tag:test"));
 }
 
 #[test]

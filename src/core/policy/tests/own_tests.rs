@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 
 /// Returns the error of a policy with these grants and this test; empty if it passes.
 fn failure(grants: &Value, test: &Value) -> String {
@@ -11,8 +11,8 @@ fn failure(grants: &Value, test: &Value) -> String {
 }
 
 /// Node 1 belongs to ada and 2 has `tag:web`; bob has no node, and carol has never logged in.
-fn tailnet_and_policy(grants: &Value, test: &Value) -> (Tailnet, String) {
-    let mut tailnet = Tailnet::of(&["ada", "bob"]);
+fn tailnet_and_policy(grants: &Value, test: &Value) -> (TestNodes, String) {
+    let mut tailnet = TestNodes::of(&["ada", "bob"]);
     tailnet.node(1, "ada");
     tailnet.node(2, "");
     tailnet.tag(2, &["tag:web"]);

@@ -2,11 +2,11 @@
 
 use hydrascale_types::NodeId;
 
-use super::tailnet::{Tailnet, device};
+use super::tailnet::{TestNodes, device};
 
 /// Returns a tailnet: two nodes of a user, one on macOS and one on Linux, and a tagged third.
-fn tailnet() -> Tailnet {
-    let mut tailnet = Tailnet::of(&["ada"]);
+fn tailnet() -> TestNodes {
+    let mut tailnet = TestNodes::of(&["ada"]);
     tailnet.node(1, "ada").device = device("macOS", "1.84.0-t1-g2");
     tailnet.node(2, "ada").device = device("linux", "1.85.1-t1-g2");
     tailnet.node(3, "");

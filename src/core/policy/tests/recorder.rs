@@ -3,10 +3,10 @@
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::SshAction;
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 
-fn tailnet(recorders: u64) -> Tailnet {
-    let mut tailnet = Tailnet::of(&["ada"]);
+fn tailnet(recorders: u64) -> TestNodes {
+    let mut tailnet = TestNodes::of(&["ada"]);
     tailnet.node(1, "ada");
     tailnet.node(2, "");
     tailnet.tag(2, &["tag:web"]);
@@ -28,7 +28,7 @@ fn policy(action: &str, dst: &str, rest: &str) -> String {
     )
 }
 
-fn action(tailnet: &Tailnet, policy: &str) -> SshAction {
+fn action(tailnet: &TestNodes, policy: &str) -> SshAction {
     let logins = tailnet.engine(policy).ssh_policy(NodeId(2));
     logins.rules[0].action.clone().unwrap()
 }

@@ -3,12 +3,12 @@
 use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
-use super::tailnet::{Tailnet, device};
+use super::tailnet::{TestNodes, device};
 use crate::{Document, Owner, Permissions, PolicyUsers};
 
 /// Returns a tailnet: node 1 belongs to ada, and 2 has `tag:web`.
-fn tailnet() -> Tailnet {
-    let mut tailnet = Tailnet::of(&["ada"]);
+fn tailnet() -> TestNodes {
+    let mut tailnet = TestNodes::of(&["ada"]);
     tailnet.node(1, "ada").device = device("macOS", "1.84.0");
     tailnet.node(2, "");
     tailnet.tag(2, &["tag:web"]);

@@ -17,12 +17,12 @@ use crate::posture::Device;
 
 /// Users and their nodes. The id of a node is also the last part of its addresses.
 #[derive(Clone, Default)]
-pub(super) struct Tailnet {
+pub(super) struct TestNodes {
     pub(super) users: Vec<Arc<User>>,
     pub(super) nodes: Vec<PolicyNode>,
 }
 
-impl Tailnet {
+impl TestNodes {
     /// Creates users with these names; ids count from 1.
     pub(super) fn of(users: &[&str]) -> Self {
         let users = users.iter().zip(1..).map(|(name, id)| {

@@ -2,11 +2,11 @@
 
 use hydrascale_types::NodeId;
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 
 #[test]
 fn a_via_grant_opens_only_addresses_inside_the_routes_of_the_router() {
-    let mut tailnet = Tailnet::of(&["u1"]);
+    let mut tailnet = TestNodes::of(&["u1"]);
     tailnet.node(1, "u1");
     tailnet.node(2, "u1");
     let router = tailnet.node(3, "u1");

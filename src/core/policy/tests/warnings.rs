@@ -1,10 +1,10 @@
 //! Warnings about valid policies.
 
-use super::tailnet::Tailnet;
+use super::tailnet::TestNodes;
 
 #[test]
 fn a_rule_with_a_check_causes_no_warning() {
-    let mut tailnet = Tailnet::of(&["ada"]);
+    let mut tailnet = TestNodes::of(&["ada"]);
     tailnet.node(1, "ada");
     let policy = r#"{"ssh": [{"action": "check", "src": ["ada@"], "dst": ["autogroup:self"],
         "users": ["root"]}]}"#;
@@ -13,7 +13,7 @@ fn a_rule_with_a_check_causes_no_warning() {
 
 #[test]
 fn a_derp_map_without_relays_causes_a_warning() {
-    let tailnet = Tailnet::of(&["ada"]);
+    let tailnet = TestNodes::of(&["ada"]);
     let none = r#"{"derpMap": {"OmitDefaultRegions": true, "Regions": {"900": null}}}"#;
     assert!(tailnet.warnings(none).contains("derpMap leaves no relay"));
     let own = r#"{"derpMap": {"OmitDefaultRegions": true,
@@ -60,17 +60,17 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
         ),
     ] {
         let place = format!("line 1, column {}: ", policy.find('@').unwrap() + 1);
-        let warnings = Tailnet::default().warnings(&policy.replace('@', &format!("{name:?}")));
+        let warnings = TestNodes::default().warnings(&policy.replace('@', &format!("{name:?}")));
         assert!(warnings.starts_with(&place), "{name}: {warnings}");
         assert!(warnings.contains(expected), "{name}: {warnings}");
     }
     let sound = r#"{"tagOwners": {"tag:k8s-operator": []}, "hosts": {"db_1.lan": "10.0.0.1"}}"#;
-    assert_eq!(Tailnet::default().warnings(sound), "");
+    assert_eq!(TestNodes::default().warnings(sound), "");
 }
 
 #[test]
 fn rules_that_are_null_and_therefore_allow_everything_cause_a_warning() {
-    let tailnet = Tailnet::of(&["ada"]);
+    let tailnet = TestNodes::of(&["ada"]);
     for policy in [r#"{"acls": null}"#, r#"{"Grants": null}"#, "acls:\n"] {
         let warnings = tailnet.warnings(policy);
         assert!(warnings.contains("allows everything"), "{policy}");
@@ -84,6 +84,6 @@ fn rules_that_are_null_and_therefore_allow_everything_cause_a_warning() {
 fn a_rule_with_the_old_and_the_new_name_of_a_field_causes_a_warning() {
     let policy = r#"{"acls": [{"action": "accept", "users": ["*"], "src": ["ada@"],
         "dst": ["*:22"]}]}"#;
-    let warnings = Tailnet::of(&["ada"]).warnings(policy);
+    let warnings = TestNodes::of(&["ada"]).warnings(policy);
     assert!(warnings.contains(r#""users" is the former name of "src""#));
 }

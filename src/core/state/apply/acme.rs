@@ -103,27 +103,27 @@ mod tests {
 
     #[test]
     fn a_new_tailnet_has_acme_on() {
-        let mut world = Tailnet::empty();
-        world.ok(enable(true));
-        world.ok(init());
-        assert_eq!(world.state.acme().mode(), AcmeMode::TlsOnly);
+        let mut net = Tailnet::empty();
+        net.ok(enable(true));
+        net.ok(init());
+        assert_eq!(net.state.acme().mode(), AcmeMode::TlsOnly);
     }
 
     #[test]
     fn an_existing_tailnet_needs_the_command() {
-        let mut world = Tailnet::new();
-        world.ok(configure(1, Some("a")));
-        assert!(world.ok(enable(true)).writes.is_empty());
+        let mut net = Tailnet::new();
+        net.ok(configure(1, Some("a")));
+        assert!(net.ok(enable(true)).writes.is_empty());
         let text = "ACME is off: set tls_letsencrypt_hostname, and run `certificate enable`";
-        assert_eq!(refusal(&world.apply(RenewAcmeCertificate {})).1, text);
-        world.ok(enable(false));
-        world.ok(RenewAcmeCertificate {});
+        assert_eq!(refusal(&net.apply(RenewAcmeCertificate {})).1, text);
+        net.ok(enable(false));
+        net.ok(RenewAcmeCertificate {});
     }
 
     #[test]
     fn the_most_common_settings_count_and_restarts_change_nothing() {
-        let mut world = Tailnet::new();
-        world.ok(enable(false));
+        let mut net = Tailnet::new();
+        net.ok(enable(false));
         for (replica, hostname, in_force) in [
             (1, Some("a"), Some("a")),
             (2, Some("b"), Some("a")),
@@ -133,30 +133,30 @@ mod tests {
             (1, None, Some("b")),
             (3, None, None),
         ] {
-            world.ok(configure(replica, hostname));
-            assert!(world.ok(configure(replica, hostname)).writes.is_empty());
-            let settings = world.state.acme_settings();
+            net.ok(configure(replica, hostname));
+            assert!(net.ok(configure(replica, hostname)).writes.is_empty());
+            let settings = net.state.acme_settings();
             assert_eq!(settings.map(|it| it.hostname.as_str()), in_force);
         }
     }
 
     #[test]
     fn connected_clients_get_and_lose_the_dial_plan_with_the_certificate() {
-        let mut world = Tailnet::new();
-        world.ok(enable(false));
+        let mut net = Tailnet::new();
+        net.ok(enable(false));
         let mut issued = SetAcmeProgress::default();
         issued.progress.insert(Box::default()).certificate = Some(Default::default());
-        assert!(world.ok(issued.clone()).change.derp_map);
+        assert!(net.ok(issued.clone()).change.derp_map);
         issued.replaces = 1;
-        assert!(!world.ok(issued).change.derp_map);
-        assert!(world.ok(SetAcmeMode::default()).change.derp_map);
+        assert!(!net.ok(issued).change.derp_map);
+        assert!(net.ok(SetAcmeMode::default()).change.derp_map);
     }
 
     #[test]
     fn a_deposed_leader_cannot_replace_newer_progress() {
-        let mut world = Tailnet::new();
-        world.ok(SetAcmeProgress::default());
+        let mut net = Tailnet::new();
+        net.ok(SetAcmeProgress::default());
         let text = "another replica has continued the order of the certificate";
-        assert_eq!(refusal(&world.apply(SetAcmeProgress::default())).1, text);
+        assert_eq!(refusal(&net.apply(SetAcmeProgress::default())).1, text);
     }
 }

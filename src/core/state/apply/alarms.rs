@@ -51,17 +51,17 @@ mod tests {
 
     #[test]
     fn an_alarm_above_the_maximum_is_refused_until_another_is_cleared() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         for subject in 0..ALARMS_MAX {
-            world.ok(alarm(subject, "no answer"));
+            net.ok(alarm(subject, "no answer"));
         }
-        assert!(world.ok(alarm(0, "no answer")).writes.is_empty());
-        let refused = world.apply(alarm(ALARMS_MAX, "no answer"));
+        assert!(net.ok(alarm(0, "no answer")).writes.is_empty());
+        let refused = net.apply(alarm(ALARMS_MAX, "no answer"));
         assert_eq!(
             refusal(&refused).1,
             "there can be at most 64 alarms of 4096 bytes"
         );
-        world.ok(alarm(0, ""));
-        world.ok(alarm(ALARMS_MAX, "no answer"));
+        net.ok(alarm(0, ""));
+        net.ok(alarm(ALARMS_MAX, "no answer"));
     }
 }

@@ -81,103 +81,103 @@ mod tests {
         }
     }
 
-    fn is_authorized(world: &Tailnet, id: NodeId) -> bool {
-        world.state.node(id).unwrap().is_authorized()
+    fn is_authorized(net: &Tailnet, id: NodeId) -> bool {
+        net.state.node(id).unwrap().is_authorized()
     }
 
     #[test]
     fn nodes_are_cut_off_while_any_source_suspends_their_user() {
-        let mut world = Tailnet::new();
-        let (own, other) = (world.add_node(1), world.add_node(2));
-        let check = world.start_ssh_check(own, other);
-        world.ok(suspension(SuspendedBy::Scim, true));
-        assert!(world.state.ssh_check(&check).is_none());
-        let again = world.ok(suspension(SuspendedBy::Scim, true));
+        let mut net = Tailnet::new();
+        let (own, other) = (net.add_node(1), net.add_node(2));
+        let check = net.start_ssh_check(own, other);
+        net.ok(suspension(SuspendedBy::Scim, true));
+        assert!(net.state.ssh_check(&check).is_none());
+        let again = net.ok(suspension(SuspendedBy::Scim, true));
         assert!(again.writes.is_empty());
-        world.ok(suspension(SuspendedBy::Admin, true));
-        world.ok(suspension(SuspendedBy::Scim, false));
-        assert!(!is_authorized(&world, own) && is_authorized(&world, other));
+        net.ok(suspension(SuspendedBy::Admin, true));
+        net.ok(suspension(SuspendedBy::Scim, false));
+        assert!(!is_authorized(&net, own) && is_authorized(&net, other));
         let (node_id, user_id) = (other.0, 1);
-        world.ok(MoveNode { node_id, user_id });
-        assert!(!is_authorized(&world, other));
-        world.ok(suspension(SuspendedBy::Admin, false));
-        assert!(is_authorized(&world, own) && is_authorized(&world, other));
+        net.ok(MoveNode { node_id, user_id });
+        assert!(!is_authorized(&net, other));
+        net.ok(suspension(SuspendedBy::Admin, false));
+        assert!(is_authorized(&net, own) && is_authorized(&net, other));
     }
 
     #[test]
     fn a_suspended_user_cannot_log_in_or_escape_to_a_tag() {
-        let mut world = Tailnet::new();
-        let user = world.create_user("alice");
-        let key = world.auth_key(user);
-        let tagged = world.create_key(CreatePreAuthKey {
+        let mut net = Tailnet::new();
+        let user = net.create_user("alice");
+        let key = net.auth_key(user);
+        let tagged = net.create_key(CreatePreAuthKey {
             user_id: Some(user.0),
             tags: vec!["tag:a".into()],
             expires_at_ms: Some(i64::MAX),
             ..Default::default()
         });
-        world.register(1, &key);
-        let login = world.start_login(3, 3);
-        world.ok(suspension(SuspendedBy::Admin, true));
+        net.register(1, &key);
+        let login = net.start_login(3, 3);
+        net.ok(suspension(SuspendedBy::Admin, true));
         for applied in [
-            world.apply(registration(2, 2, &key)),
-            world.apply(registration(1, 1, &tagged)),
-            world.apply(world.approve(&login, user)),
+            net.apply(registration(2, 2, &key)),
+            net.apply(registration(1, 1, &tagged)),
+            net.apply(net.approve(&login, user)),
         ] {
             let text = "the user is suspended: ask an administrator";
             assert_eq!(refusal(&applied).1, text);
         }
-        let restarted = world.register(1, &key);
-        assert!(!is_authorized(&world, restarted));
+        let restarted = net.register(1, &key);
+        assert!(!is_authorized(&net, restarted));
     }
 
     #[test]
     fn a_tagged_key_without_a_user_does_not_revive_a_suspended_node() {
-        let mut world = Tailnet::new();
-        world.add_node(1);
-        let key = world.create_key(CreatePreAuthKey {
+        let mut net = Tailnet::new();
+        net.add_node(1);
+        let key = net.create_key(CreatePreAuthKey {
             tags: vec!["tag:a".into()],
             expires_at_ms: Some(i64::MAX),
             ..Default::default()
         });
-        world.ok(suspension(SuspendedBy::Admin, true));
-        let applied = world.apply(registration(1, 1, &key));
+        net.ok(suspension(SuspendedBy::Admin, true));
+        let applied = net.apply(registration(1, 1, &key));
         assert!(refusal(&applied).1.contains("belongs to a suspended user"));
     }
 
     #[test]
     fn only_an_approval_ends_the_wait_of_a_new_node() {
-        let mut world = Tailnet::new();
-        let old = world.add_node(1);
-        world.ok(SetDeviceApproval { required: true });
-        let key = world.auth_key(UserId(1));
-        let new = world.register(2, &key);
-        world.ok(registration(1, 11, &key));
-        world.ok(SetDeviceApproval { required: false });
-        world.ok(registration(2, 12, &key));
-        assert!(is_authorized(&world, old) && !is_authorized(&world, new));
-        world.ok(ApproveNode { node_id: new.0 });
-        assert!(is_authorized(&world, new));
+        let mut net = Tailnet::new();
+        let old = net.add_node(1);
+        net.ok(SetDeviceApproval { required: true });
+        let key = net.auth_key(UserId(1));
+        let new = net.register(2, &key);
+        net.ok(registration(1, 11, &key));
+        net.ok(SetDeviceApproval { required: false });
+        net.ok(registration(2, 12, &key));
+        assert!(is_authorized(&net, old) && !is_authorized(&net, new));
+        net.ok(ApproveNode { node_id: new.0 });
+        assert!(is_authorized(&net, new));
     }
 
     #[test]
     fn preapproved_keys_and_registration_by_an_administrator_need_no_approval() {
-        let mut world = Tailnet::new();
-        world.ok(SetDeviceApproval { required: true });
-        let user = world.create_user("alice");
-        let key = world.create_key(CreatePreAuthKey {
+        let mut net = Tailnet::new();
+        net.ok(SetDeviceApproval { required: true });
+        let user = net.create_user("alice");
+        let key = net.create_key(CreatePreAuthKey {
             user_id: Some(user.0),
             preapproved: true,
             expires_at_ms: Some(i64::MAX),
             ..Default::default()
         });
-        let node = world.register(1, &key);
-        assert!(is_authorized(&world, node));
+        let node = net.register(1, &key);
+        assert!(is_authorized(&net, node));
         for (device, method) in [(2, RegisterMethod::Cli), (3, RegisterMethod::Oidc)] {
-            let login = world.start_login(device, device);
-            let mut op = world.approve(&login, user);
+            let login = net.start_login(device, device);
+            let mut op = net.approve(&login, user);
             op.set_method(method);
-            let node = NodeId(done_id(&world.ok(op)));
-            assert_eq!(is_authorized(&world, node), method == RegisterMethod::Cli);
+            let node = NodeId(done_id(&net.ok(op)));
+            assert_eq!(is_authorized(&net, node), method == RegisterMethod::Cli);
         }
     }
 }

@@ -86,26 +86,26 @@ mod tests {
 
     #[test]
     fn routers_that_come_online_in_one_batch_elect_the_primary_as_in_sequence() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
         let opens = [1, 2].map(|device| {
-            let node_id = world.add_node(device).0;
-            world.ok(op::report_hostinfo(
+            let node_id = net.add_node(device).0;
+            net.ok(op::report_hostinfo(
                 node_id,
                 r#"{"RoutableIPs":["10.0.0.0/8"]}"#,
             ));
             let routes = vec!["10.0.0.0/8".to_owned()];
-            world.ok(SetApprovedRoutes { node_id, routes });
+            net.ok(SetApprovedRoutes { node_id, routes });
             let op = op::open_stream(node_id, 1, 1);
             Command { op: Some(op) }
         });
         let ctx = ApplyContext {
-            index: world.index + 1,
-            now: world.now,
+            index: net.index + 1,
+            now: net.now,
             level: hydrascale_machine::FEATURE_LEVELS.max,
         };
         let [first, second] = opens;
-        world.state.assert_batch_is_sequence(&ctx, &[second, first]);
+        net.state.assert_batch_is_sequence(&ctx, &[second, first]);
     }
 
     fn batch(ops: impl IntoIterator<Item = Option<Op>>) -> Op {

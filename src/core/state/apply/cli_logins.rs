@@ -123,18 +123,18 @@ mod tests {
                 ..StartCliLogin::default()
             })
         };
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let commands = (0..LOGINS_MAX).map(|id| Command {
             op: Some(start(id, None)),
         });
-        world.apply(Batch {
+        net.apply(Batch {
             commands: commands.collect(),
         });
-        let refused = world.apply(start(LOGINS_MAX, None));
+        let refused = net.apply(start(LOGINS_MAX, None));
         assert_eq!(refusal(&refused).0, RefusalCode::Precondition);
-        world.ok(start(LOGINS_MAX, Some(1)));
-        world.pass(600_000);
-        world.ok(start(0, None));
-        assert_eq!(world.state.cli_logins.len(), 1);
+        net.ok(start(LOGINS_MAX, Some(1)));
+        net.pass(600_000);
+        net.ok(start(0, None));
+        assert_eq!(net.state.cli_logins.len(), 1);
     }
 }

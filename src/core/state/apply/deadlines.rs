@@ -102,31 +102,31 @@ mod tests {
 
     #[test]
     fn an_expiry_is_announced_once_when_its_time_comes() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let at = world.now.unix_ms() + 1_000;
-        world.ok(op::set_expiry(id.0, Some(at)));
-        assert!(world.tick_after(999).change.is_empty());
-        let applied = world.tick_after(1);
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let at = net.now.unix_ms() + 1_000;
+        net.ok(op::set_expiry(id.0, Some(at)));
+        assert!(net.tick_after(999).change.is_empty());
+        let applied = net.tick_after(1);
         assert!(applied.change.nodes[&id].expiry);
-        assert!(world.state.node(id).unwrap().is_expired(world.now));
-        assert_eq!(world.state.next_deadline(), None);
-        assert!(world.tick_after(1_000).change.is_empty());
+        assert!(net.state.node(id).unwrap().is_expired(net.now));
+        assert_eq!(net.state.next_deadline(), None);
+        assert!(net.tick_after(1_000).change.is_empty());
     }
 
     #[test]
     fn expiries_are_announced_even_if_more_happens_at_the_same_time() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let nodes: Vec<NodeId> = (1..=3).map(|device| world.add_node(device)).collect();
-        let no = world.open(nodes[2], 1, 1);
-        world.close(nodes[2], no);
-        let start = world.now.unix_ms();
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let nodes: Vec<NodeId> = (1..=3).map(|device| net.add_node(device)).collect();
+        let no = net.open(nodes[2], 1, 1);
+        net.close(nodes[2], no);
+        let start = net.now.unix_ms();
         for (node, ms) in nodes.iter().zip([5_000, 5_000, 20_000]) {
             let expires_at_ms = Some(start + ms);
-            world.ok(op::set_expiry(node.0, expires_at_ms));
+            net.ok(op::set_expiry(node.0, expires_at_ms));
         }
-        let applied = world.tick_after(30_000);
+        let applied = net.tick_after(30_000);
         for node in &nodes {
             assert!(applied.change.nodes[node].expiry);
         }
@@ -135,51 +135,51 @@ mod tests {
 
     #[test]
     fn an_ephemeral_node_goes_after_its_inactivity() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let user = world.create_user("alice");
-        let key = world.auth_key(user);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let user = net.create_user("alice");
+        let key = net.auth_key(user);
         let ephemeral = |device| RegisterNode {
             ephemeral: true,
             ..registration(device, device, &key)
         };
-        let never_seen = NodeId(done_id(&world.ok(ephemeral(1))));
-        let seen = NodeId(done_id(&world.ok(ephemeral(2))));
-        let no = world.open(seen, 1, 1);
-        world.pass(60_000);
-        world.close(seen, no);
-        assert!(world.tick_after(60_000).change.nodes[&never_seen].removed);
-        world.tick_after(59_999);
-        assert!(world.state.node(seen).is_some());
-        assert!(world.tick_after(1).change.nodes[&seen].removed);
-        assert_eq!(world.state.next_deadline(), None);
+        let never_seen = NodeId(done_id(&net.ok(ephemeral(1))));
+        let seen = NodeId(done_id(&net.ok(ephemeral(2))));
+        let no = net.open(seen, 1, 1);
+        net.pass(60_000);
+        net.close(seen, no);
+        assert!(net.tick_after(60_000).change.nodes[&never_seen].removed);
+        net.tick_after(59_999);
+        assert!(net.state.node(seen).is_some());
+        assert!(net.tick_after(1).change.nodes[&seen].removed);
+        assert_eq!(net.state.next_deadline(), None);
     }
 
     #[test]
     fn new_settings_move_the_deadlines() {
-        let mut world = Tailnet::new();
-        world.start_login(1, 1);
+        let mut net = Tailnet::new();
+        net.start_login(1, 1);
         let mut shorter = settings();
         shorter.login_ttl_ms = 1_000;
-        world.pass(2_000);
-        world.ok(UpdateSettings {
+        net.pass(2_000);
+        net.ok(UpdateSettings {
             settings: Some(shorter),
         });
-        assert_eq!(world.state.pending_logins().count(), 0);
+        assert_eq!(net.state.pending_logins().count(), 0);
     }
 
     #[test]
     fn a_tick_before_the_tailnet_exists_does_nothing() {
-        let mut world = Tailnet::empty();
-        assert!(world.ok(Tick {}).writes.is_empty());
+        let mut net = Tailnet::empty();
+        assert!(net.ok(Tick {}).writes.is_empty());
     }
 
     #[test]
     fn one_command_processes_a_limited_number_of_deadlines() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let users = MAX_DEADLINES + 10;
-        let user = world.create_user("alice");
-        let key = world.auth_key(user);
+        let user = net.create_user("alice");
+        let key = net.auth_key(user);
         let commands = (0..users as u64).map(|number| {
             let mut machine = [1; 32];
             machine[..8].copy_from_slice(&number.to_be_bytes());
@@ -194,14 +194,14 @@ mod tests {
                 )),
             }
         });
-        world.ok(hydrascale_proto::state::v1::Batch {
+        net.ok(hydrascale_proto::state::v1::Batch {
             commands: commands.collect(),
         });
-        assert_eq!(world.state.node_count(), users);
-        world.pass(120_000);
-        let applied = world.ok(Tick {});
+        assert_eq!(net.state.node_count(), users);
+        net.pass(120_000);
+        let applied = net.ok(Tick {});
         assert!(applied.change.nodes.len() >= MAX_DEADLINES);
-        world.ok(Tick {});
-        assert_eq!(world.state.node_count(), 0);
+        net.ok(Tick {});
+        assert_eq!(net.state.node_count(), 0);
     }
 }

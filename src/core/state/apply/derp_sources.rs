@@ -46,44 +46,44 @@ mod tests {
 
     #[test]
     fn a_later_source_replaces_and_removes_regions_but_not_those_of_replicas() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
         let first = [relay(1, "a"), relay(2, "b"), relay(3, "c")].join(",");
-        world.ok(sources(&[&first, &relay(2, "d"), r#""3":null,"900":null"#]));
-        assert_eq!(relays(&world), ["1 a", "2 d", "900 900a"]);
+        net.ok(sources(&[&first, &relay(2, "d"), r#""3":null,"900":null"#]));
+        assert_eq!(relays(&net), ["1 a", "2 d", "900 900a"]);
     }
 
     #[test]
     fn an_unchanged_map_is_not_sent_again() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let one = relay(1, "a");
-        assert!(world.ok(sources(&[&one])).change.derp_map);
-        assert!(world.ok(sources(&[&one])).writes.is_empty());
-        assert!(!world.ok(sources(&[&one, &one])).change.derp_map);
+        assert!(net.ok(sources(&[&one])).change.derp_map);
+        assert!(net.ok(sources(&[&one])).writes.is_empty());
+        assert!(!net.ok(sources(&[&one, &one])).change.derp_map);
     }
 
     #[test]
     fn a_region_with_the_id_of_a_replica_gets_another_id_and_keeps_it() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        world.ok(sources(&[
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        net.ok(sources(&[
             &relay(900, "900a"),
             &relay(901, "b"),
             &relay(10_900, "b"),
         ]));
         let expected = ["900 900a", "901 b", "10900 10900-1", "10901 10901-1"];
-        assert_eq!(relays(&world), expected);
-        assert_eq!(done_id(&world.replica_up(2, 1)), 902);
-        let ids = world.state.outside_region_ids();
-        world.remove_replica(1);
-        assert_eq!(world.state.outside_region_ids(), ids);
+        assert_eq!(relays(&net), expected);
+        assert_eq!(done_id(&net.replica_up(2, 1)), 902);
+        let ids = net.state.outside_region_ids();
+        net.remove_replica(1);
+        assert_eq!(net.state.outside_region_ids(), ids);
     }
 
     #[test]
     fn the_map_changes_a_second_time_after_a_region_was_removed() {
-        let mut world = Tailnet::new();
-        world.ok(sources(&[&relay(1, "a")]));
-        let changes = [(); 3].map(|()| world.ok(sources(&[])).change.derp_map);
+        let mut net = Tailnet::new();
+        net.ok(sources(&[&relay(1, "a")]));
+        let changes = [(); 3].map(|()| net.ok(sources(&[])).change.derp_map);
         assert_eq!(changes, [true, true, false]);
     }
 
@@ -113,8 +113,8 @@ mod tests {
         }
     }
 
-    fn relays(world: &Tailnet) -> Vec<String> {
-        let regions = world.state.derp_map().regions.unwrap().into_values();
+    fn relays(net: &Tailnet) -> Vec<String> {
+        let regions = net.state.derp_map().regions.unwrap().into_values();
         let relays = regions.flat_map(|region| region.nodes);
         relays
             .map(|relay| format!("{} {}", relay.region_id, relay.name))

@@ -75,31 +75,31 @@ mod tests {
 
     #[test]
     fn a_node_at_its_limit_can_repeat_a_challenge_and_hinders_no_other_node() {
-        let mut world = Tailnet::new();
-        let (one, two) = (world.add_node(1), world.add_node(2));
+        let mut net = Tailnet::new();
+        let (one, two) = (net.add_node(1), net.add_node(2));
         for value in 0..NODE_CHALLENGES_MAX {
-            world.ok(add(one, value));
+            net.ok(add(one, value));
         }
         let text = "too many DNS challenges are pending; try again in ten minutes";
-        assert_eq!(refusal(&world.apply(add(one, 99))).1, text);
-        world.ok(add(one, 0));
-        world.ok(add(two, 99));
+        assert_eq!(refusal(&net.apply(add(one, 99))).1, text);
+        net.ok(add(one, 0));
+        net.ok(add(two, 99));
     }
 
     #[test]
     fn a_challenge_that_was_extended_since_it_was_read_is_not_deleted() {
-        let mut world = Tailnet::new();
-        let node = world.add_node(1);
-        let delete = |world: &Tailnet| DeleteDnsChallenge {
+        let mut net = Tailnet::new();
+        let node = net.add_node(1);
+        let delete = |net: &Tailnet| DeleteDnsChallenge {
             node_id: node.0,
-            challenge: world.state.dns_challenges_of(node).first().cloned(),
+            challenge: net.state.dns_challenges_of(node).first().cloned(),
         };
-        world.ok(add(node, 0));
-        let outdated = delete(&world);
-        world.pass(1);
-        world.ok(add(node, 0));
-        assert!(world.ok(outdated).writes.is_empty());
-        world.ok(delete(&world));
-        assert_eq!(world.state.dns_challenges().count(), 0);
+        net.ok(add(node, 0));
+        let outdated = delete(&net);
+        net.pass(1);
+        net.ok(add(node, 0));
+        assert!(net.ok(outdated).writes.is_empty());
+        net.ok(delete(&net));
+        assert_eq!(net.state.dns_challenges().count(), 0);
     }
 }

@@ -121,59 +121,55 @@ mod tests {
 
     #[test]
     fn records_replace_the_version_that_was_read() {
-        let mut world = Tailnet::new();
-        let first = world.ok(set(&["100.64.0.9"], 0));
+        let mut net = Tailnet::new();
+        let first = net.ok(set(&["100.64.0.9"], 0));
         assert!(first.change.extra_records);
         assert_eq!(done_id(&first), 1);
         assert_eq!(
-            refusal(&world.apply(set(&[], 0))).0,
+            refusal(&net.apply(set(&[], 0))).0,
             RefusalCode::Precondition
         );
-        let same = world.ok(set(&["100.64.0.9"], 1));
+        let same = net.ok(set(&["100.64.0.9"], 1));
         assert!(same.change.is_empty() && same.writes.is_empty());
-        assert_eq!(done_id(&world.ok(set(&["100.64.0.10"], 1))), 2);
-        let value = |world: &Tailnet| {
-            world.state.extra_records().unwrap().records[0]
-                .value
-                .clone()
-        };
-        assert_eq!(value(&world), "100.64.0.10");
-        world.ok(set(&[], 2));
-        assert!(world.state.extra_records().unwrap().records.is_empty());
+        assert_eq!(done_id(&net.ok(set(&["100.64.0.10"], 1))), 2);
+        let value = |net: &Tailnet| net.state.extra_records().unwrap().records[0].value.clone();
+        assert_eq!(value(&net), "100.64.0.10");
+        net.ok(set(&[], 2));
+        assert!(net.state.extra_records().unwrap().records.is_empty());
     }
 
     #[test]
     fn more_records_than_the_maximum_are_refused() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let many = set(&["100.64.0.9"; EXTRA_RECORDS_MAX + 1], 0);
-        assert_eq!(refusal(&world.apply(many)).0, RefusalCode::Invalid);
-        world.ok(set(&["100.64.0.9"; EXTRA_RECORDS_MAX], 0));
+        assert_eq!(refusal(&net.apply(many)).0, RefusalCode::Invalid);
+        net.ok(set(&["100.64.0.9"; EXTRA_RECORDS_MAX], 0));
     }
 
     #[test]
     fn added_records_stand_beside_those_of_the_file_and_neither_deletes_the_other() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let counts = |state: &State| {
             let of_file = &state.extra_records().unwrap().records;
             (state.added_dns_records().len(), of_file.len())
         };
         let name = "wiki.tn.example.org";
         for value in ["100.64.0.1", "100.64.0.2"] {
-            world.ok(AddDnsRecord {
+            net.ok(AddDnsRecord {
                 name: name.into(),
                 kind: "A".into(),
                 value: value.into(),
             });
         }
-        world.ok(set(&["100.64.0.2", "100.64.0.3"], 0));
-        assert_eq!(counts(&world.state), (2, 2));
+        net.ok(set(&["100.64.0.2", "100.64.0.3"], 0));
+        assert_eq!(counts(&net.state), (2, 2));
         let delete = DeleteDnsRecords {
             name: name.into(),
             value: None,
         };
-        world.ok(delete.clone());
-        assert_eq!(counts(&world.state), (0, 2));
+        net.ok(delete.clone());
+        assert_eq!(counts(&net.state), (0, 2));
         let text = "no such DNS record was added; `dns list` shows the source of each record";
-        assert_eq!(refusal(&world.apply(delete)).1, text);
+        assert_eq!(refusal(&net.apply(delete)).1, text);
     }
 }

@@ -60,15 +60,15 @@ mod tests {
 
     #[test]
     fn addresses_are_validated_replaced_and_deleted() {
-        let mut world = Tailnet::new();
-        world.ok(set("web.example", &["2001:db8::1", "192.0.2.1"]));
+        let mut net = Tailnet::new();
+        net.ok(set("web.example", &["2001:db8::1", "192.0.2.1"]));
         let same = set("web.example", &["192.0.2.1", "2001:DB8::1", "192.0.2.1"]);
-        assert!(world.ok(same).writes.is_empty());
+        assert!(net.ok(same).writes.is_empty());
         for wrong in [set("web.example", &["web"]), set("", &["192.0.2.1"])] {
-            assert_eq!(refusal(&world.apply(wrong)).0, RefusalCode::Invalid);
+            assert_eq!(refusal(&net.apply(wrong)).0, RefusalCode::Invalid);
         }
-        assert_eq!(world.state.funnel_records("web.example").len(), 2);
-        world.ok(set("web.example", &[]));
-        assert_eq!(world.state.funnel_record_names().count(), 0);
+        assert_eq!(net.state.funnel_records("web.example").len(), 2);
+        net.ok(set("web.example", &[]));
+        assert_eq!(net.state.funnel_record_names().count(), 0);
     }
 }

@@ -58,56 +58,56 @@ mod tests {
 
     #[test]
     fn a_node_cannot_change_or_delete_a_value_of_an_administrator() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        assert!(world.ok(set(Reported, "a", "1")).change.nodes[&id].attributes);
-        assert!(world.ok(set(Reported, "a", "1")).writes.is_empty());
-        world.ok(set(Assigned, "a", "2"));
-        world.ok(set(Capability, "a", "[]"));
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        assert!(net.ok(set(Reported, "a", "1")).change.nodes[&id].attributes);
+        assert!(net.ok(set(Reported, "a", "1")).writes.is_empty());
+        net.ok(set(Assigned, "a", "2"));
+        net.ok(set(Capability, "a", "[]"));
         for json in ["3", ""] {
             assert_eq!(
-                refusal(&world.apply(set(Reported, "a", json))).1,
+                refusal(&net.apply(set(Reported, "a", json))).1,
                 "attribute \"a\" was set by an administrator: ask an administrator to change it"
             );
         }
-        let value = |world: &Tailnet| world.state.node(id).unwrap().attributes.posture("a");
-        assert_eq!(value(&world), Some(2.into()));
-        world.ok(set(Assigned, "a", ""));
-        assert_eq!(value(&world), None);
-        world.ok(set(Reported, "a", "3"));
+        let value = |net: &Tailnet| net.state.node(id).unwrap().attributes.posture("a");
+        assert_eq!(value(&net), Some(2.into()));
+        net.ok(set(Assigned, "a", ""));
+        assert_eq!(value(&net), None);
+        net.ok(set(Reported, "a", "3"));
     }
 
     #[test]
     fn a_node_at_its_limit_leaves_room_for_administrators() {
-        let mut world = Tailnet::new();
-        world.add_node(1);
+        let mut net = Tailnet::new();
+        net.add_node(1);
         for number in 0..64 {
-            world.ok(set(Reported, &number.to_string(), "1"));
+            net.ok(set(Reported, &number.to_string(), "1"));
         }
         for (name, json) in [("a", "1"), ("0", &"1".repeat(8192))] {
             assert_eq!(
-                refusal(&world.apply(set(Reported, name, json))).1,
+                refusal(&net.apply(set(Reported, name, json))).1,
                 "a node can have at most 64 such attributes of 8192 bytes in total: delete some"
             );
         }
-        world.ok(set(Assigned, "a", "1"));
+        net.ok(set(Assigned, "a", "1"));
     }
 
     #[test]
     fn the_first_token_key_stays_until_it_is_retired() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let init = |jwk: &str| InitTokenKey {
             key: Some(TokenKey {
                 public_jwk: jwk.into(),
                 ..TokenKey::default()
             }),
         };
-        world.ok(init("first"));
-        assert!(world.ok(init("late")).writes.is_empty());
-        world.ok(RetireTokenKey { revoke: false });
-        world.ok(RetireTokenKey { revoke: false });
-        world.ok(init("second"));
-        let keys = world.state.token_keys().unwrap();
+        net.ok(init("first"));
+        assert!(net.ok(init("late")).writes.is_empty());
+        net.ok(RetireTokenKey { revoke: false });
+        net.ok(RetireTokenKey { revoke: false });
+        net.ok(init("second"));
+        let keys = net.state.token_keys().unwrap();
         assert_eq!(keys.current, init("second").key);
         assert_eq!(keys.retired_jwk(), "first");
     }

@@ -209,8 +209,8 @@ mod tests {
 
     #[test]
     fn bad_pre_auth_keys_are_refused_and_named() {
-        let mut world = Tailnet::new();
-        world.ok(CreatePreAuthKey {
+        let mut net = Tailnet::new();
+        net.ok(CreatePreAuthKey {
             prefix: "ffffffffffff".into(),
             ..command()
         });
@@ -265,7 +265,7 @@ mod tests {
             ),
         ];
         for (command, code, text) in cases {
-            let (got, message) = refusal(&world.apply(command));
+            let (got, message) = refusal(&net.apply(command));
             assert_eq!(got, code, "{message}");
             assert!(message.contains(text), "{message}");
         }
@@ -273,69 +273,67 @@ mod tests {
 
     #[test]
     fn expiring_twice_keeps_the_first_time_and_writes_nothing() {
-        let mut world = Tailnet::new();
-        world.ok(CreatePreAuthKey {
+        let mut net = Tailnet::new();
+        net.ok(CreatePreAuthKey {
             expires_at_ms: Some(i64::MAX),
             ..command()
         });
-        world.ok(ExpirePreAuthKey {
+        net.ok(ExpirePreAuthKey {
             key_id: 1,
             revoke: false,
         });
-        let ended = world.state.pre_auth_key(1).unwrap().expires_at;
-        assert_eq!(ended, Some(world.now));
-        world.pass(1_000);
+        let ended = net.state.pre_auth_key(1).unwrap().expires_at;
+        assert_eq!(ended, Some(net.now));
+        net.pass(1_000);
         assert!(
-            world
-                .ok(ExpirePreAuthKey {
-                    key_id: 1,
-                    revoke: false
-                })
-                .writes
-                .is_empty()
+            net.ok(ExpirePreAuthKey {
+                key_id: 1,
+                revoke: false
+            })
+            .writes
+            .is_empty()
         );
-        assert_eq!(world.state.pre_auth_key(1).unwrap().expires_at, ended);
+        assert_eq!(net.state.pre_auth_key(1).unwrap().expires_at, ended);
     }
 
     #[test]
     fn a_revoked_key_is_marked_and_a_deleted_one_is_gone_for_good() {
-        let mut world = Tailnet::new();
-        world.ok(command());
-        world.ok(ExpirePreAuthKey {
+        let mut net = Tailnet::new();
+        net.ok(command());
+        net.ok(ExpirePreAuthKey {
             key_id: 1,
             revoke: true,
         });
-        assert!(world.state.pre_auth_key(1).unwrap().revoked);
-        world.ok(DeletePreAuthKey { key_id: 1 });
-        assert!(world.state.pre_auth_key_by_prefix("0123456789ab").is_none());
-        let again = world.apply(DeletePreAuthKey { key_id: 1 });
+        assert!(net.state.pre_auth_key(1).unwrap().revoked);
+        net.ok(DeletePreAuthKey { key_id: 1 });
+        assert!(net.state.pre_auth_key_by_prefix("0123456789ab").is_none());
+        let again = net.apply(DeletePreAuthKey { key_id: 1 });
         assert_eq!(refusal(&again).0, RefusalCode::NotFound);
-        world.ok(command());
-        assert_eq!(world.state.pre_auth_keys().next().unwrap().id, 2);
+        net.ok(command());
+        assert_eq!(net.state.pre_auth_keys().next().unwrap().id, 2);
     }
 
     #[test]
     fn api_keys_are_created_expired_and_deleted() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let create = CreateApiKey {
             prefix: "0123456789ab".into(),
             secret_hash: vec![1; 32].into(),
             ..Default::default()
         };
-        world.ok(create.clone());
+        net.ok(create.clone());
         assert!(
-            !world
-                .state
+            !net.state
                 .api_key_by_prefix("0123456789ab")
                 .unwrap()
-                .is_expired(world.now)
+                .is_expired(net.now)
         );
-        assert_eq!(refusal(&world.apply(create)).0, RefusalCode::AlreadyExists);
-        world.ok(ExpireApiKey { key_id: 1 });
-        assert!(world.state.api_key(1).unwrap().is_expired(world.now));
-        world.ok(DeleteApiKey { key_id: 1 });
+        assert_eq!(refusal(&net.apply(create)).0, RefusalCode::AlreadyExists);
+        net.ok(ExpireApiKey { key_id: 1 });
+        assert!(net.state.api_key(1).unwrap().is_expired(net.now));
+        net.ok(DeleteApiKey { key_id: 1 });
         assert_eq!(
-            refusal(&world.apply(ExpireApiKey { key_id: 1 })).0,
+            refusal(&net.apply(ExpireApiKey { key_id: 1 })).0,
             RefusalCode::NotFound
         );
     }

@@ -79,49 +79,43 @@ mod tests {
 
     const PHONE: &str = r#"{"Hostname":"localhost","OS":"android","DeviceModel":"Fairphone 5"}"#;
 
-    fn world() -> (Tailnet, Key) {
-        let mut world = Tailnet::new();
-        let user = world.create_user("ann");
-        let key = world.auth_key(user);
-        (world, key)
+    fn tailnet() -> (Tailnet, Key) {
+        let mut net = Tailnet::new();
+        let user = net.create_user("ann");
+        let key = net.auth_key(user);
+        (net, key)
     }
 
     /// Registers a device and returns its label.
-    fn register(
-        world: &mut Tailnet,
-        key: &Key,
-        device: u8,
-        node_key: u8,
-        hostinfo: &str,
-    ) -> String {
-        let applied = world.ok(RegisterNode {
+    fn register(net: &mut Tailnet, key: &Key, device: u8, node_key: u8, hostinfo: &str) -> String {
+        let applied = net.ok(RegisterNode {
             hostinfo_json: hostinfo.as_bytes().to_vec().into(),
             ..registration(device, node_key, key)
         });
-        label(world, done_id(&applied))
+        label(net, done_id(&applied))
     }
 
-    fn label(world: &Tailnet, id: u64) -> String {
-        world.state.node(NodeId(id)).unwrap().given_name.clone()
+    fn label(net: &Tailnet, id: u64) -> String {
+        net.state.node(NodeId(id)).unwrap().given_name.clone()
     }
 
     #[test]
     fn a_phone_named_localhost_gets_the_name_of_its_model() {
-        let (mut world, key) = world();
-        assert_eq!(register(&mut world, &key, 1, 1, PHONE), "fairphone-5");
-        assert_eq!(register(&mut world, &key, 2, 2, PHONE), "fairphone-5-1");
+        let (mut net, key) = tailnet();
+        assert_eq!(register(&mut net, &key, 1, 1, PHONE), "fairphone-5");
+        assert_eq!(register(&mut net, &key, 2, 2, PHONE), "fairphone-5-1");
         let named = PHONE.replace("localhost", "Ann's phone");
-        world.ok(UpdateNode {
+        net.ok(UpdateNode {
             node_id: 1,
             hostinfo_json: named.into_bytes().into(),
             ..Default::default()
         });
-        assert_eq!(label(&world, 1), "anns-phone");
+        assert_eq!(label(&net, 1), "anns-phone");
     }
 
     #[test]
     fn a_host_name_with_a_meaning_for_resolvers_gets_a_number() {
-        let (mut world, key) = world();
+        let (mut net, key) = tailnet();
         let names = [
             ("localhost", "localhost-1"),
             ("LOCALHOST.localdomain", "localhost-2"),
@@ -132,32 +126,32 @@ mod tests {
         ];
         for (device, (hostname, expected)) in (1..).zip(names) {
             let hostinfo = format!(r#"{{"Hostname":"{hostname}"}}"#);
-            let label = register(&mut world, &key, device, device, &hostinfo);
+            let label = register(&mut net, &key, device, device, &hostinfo);
             assert_eq!(label, expected);
         }
     }
 
     #[test]
     fn a_device_cannot_take_the_name_of_a_published_record() {
-        let (mut world, key) = world();
+        let (mut net, key) = tailnet();
         let labels = vec!["wiki".to_owned()];
-        world.ok(ReserveLabels { labels });
-        let label = register(&mut world, &key, 1, 1, r#"{"Hostname":"wiki"}"#);
+        net.ok(ReserveLabels { labels });
+        let label = register(&mut net, &key, 1, 1, r#"{"Hostname":"wiki"}"#);
         assert_eq!(label, "wiki-1");
     }
 
     #[test]
     fn an_administrator_cannot_choose_a_reserved_name() {
-        let mut world = Tailnet::new();
-        let node_id = world.add_node(1).0;
+        let mut net = Tailnet::new();
+        let node_id = net.add_node(1).0;
         let rename = |name: &str| RenameNode {
             node_id,
             given_name: name.to_owned(),
         };
         let labels = vec!["wiki".to_owned()];
-        world.ok(ReserveLabels { labels });
+        net.ok(ReserveLabels { labels });
         for name in ["localhost", "WPAD", "10", "wiki"] {
-            let (code, message) = refusal(&world.apply(rename(name)));
+            let (code, message) = refusal(&net.apply(rename(name)));
             assert_eq!(code, RefusalCode::Invalid);
             assert!(message.contains("is reserved"), "{message}");
         }
@@ -165,21 +159,21 @@ mod tests {
 
     #[test]
     fn a_phone_that_was_imported_as_localhost_is_renamed_by_its_first_report() {
-        let (mut world, key) = world();
-        register(&mut world, &key, 1, 1, PHONE);
+        let (mut net, key) = tailnet();
+        register(&mut net, &key, 1, 1, PHONE);
         let ctx = ApplyContext {
             index: 0,
-            now: world.now,
+            now: net.now,
             level: 0,
         };
-        let mut txn = Txn::new(world.state.clone(), &ctx);
+        let mut txn = Txn::new(net.state.clone(), &ctx);
         let node = txn.existing_node(NodeId(1)).unwrap();
         txn.put_node(Node {
             given_name: "localhost".to_owned(),
             ..node
         });
-        world.state = txn.finish().0;
-        world.ok(op::report_hostinfo(1, &PHONE.replace("android", "Android")));
-        assert_eq!(label(&world, 1), "fairphone-5");
+        net.state = txn.finish().0;
+        net.ok(op::report_hostinfo(1, &PHONE.replace("android", "Android")));
+        assert_eq!(label(&net, 1), "fairphone-5");
     }
 }

@@ -91,59 +91,59 @@ mod tests {
     use crate::testing::{Tailnet, op, refusal};
 
     /// Creates two replicas and one node.
-    fn world() -> (Tailnet, NodeId) {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        world.replica_up(2, 1);
-        let node = world.add_node(1);
-        (world, node)
+    fn tailnet() -> (Tailnet, NodeId) {
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        net.replica_up(2, 1);
+        let node = net.add_node(1);
+        (net, node)
     }
 
-    fn last_seen(world: &Tailnet, node: NodeId) -> Option<Timestamp> {
-        world.state.node(node)?.last_seen
+    fn last_seen(net: &Tailnet, node: NodeId) -> Option<Timestamp> {
+        net.state.node(node)?.last_seen
     }
 
     #[test]
     fn a_closed_stream_counts_as_online_for_its_grace_and_ends_once() {
-        let (mut world, node) = world();
-        assert!(world.ok(op::open_stream(node.0, 1, 1)).change.nodes[&node].online);
-        let no = world.state.map_stream(node).unwrap().no;
-        world.pass(60_000);
-        let closed = world.now;
-        assert!(world.close(node, no).change.is_empty());
-        assert!(world.tick_after(9_999).change.is_empty());
-        assert!(world.state.is_online(node));
-        let applied = world.tick_after(1);
+        let (mut net, node) = tailnet();
+        assert!(net.ok(op::open_stream(node.0, 1, 1)).change.nodes[&node].online);
+        let no = net.state.map_stream(node).unwrap().no;
+        net.pass(60_000);
+        let closed = net.now;
+        assert!(net.close(node, no).change.is_empty());
+        assert!(net.tick_after(9_999).change.is_empty());
+        assert!(net.state.is_online(node));
+        let applied = net.tick_after(1);
         assert!(applied.change.nodes[&node].online && applied.change.nodes[&node].last_seen);
-        assert!(!world.state.is_online(node));
-        assert_eq!(last_seen(&world, node), Some(closed));
-        assert!(world.tick_after(60_000).change.is_empty());
+        assert!(!net.state.is_online(node));
+        assert_eq!(last_seen(&net, node), Some(closed));
+        assert!(net.tick_after(60_000).change.is_empty());
     }
 
     #[test]
     fn any_command_makes_the_transition_that_is_due() {
-        let (mut world, node) = world();
-        let no = world.open(node, 1, 1);
-        world.close(node, no);
-        world.pass(10_000);
-        let refused = world.apply(op::open_stream(9, 1, 1));
+        let (mut net, node) = tailnet();
+        let no = net.open(node, 1, 1);
+        net.close(node, no);
+        net.pass(10_000);
+        let refused = net.apply(op::open_stream(9, 1, 1));
         refusal(&refused);
         assert!(refused.change.nodes[&node].online);
-        assert!(!world.state.is_online(node));
+        assert!(!net.state.is_online(node));
     }
 
     #[test]
     fn a_client_that_moves_does_not_flap_and_its_former_stream_is_ignored() {
-        let (mut world, node) = world();
-        let first = world.open(node, 1, 1);
-        world.pass(1_000);
-        world.close(node, first);
-        world.pass(5_000);
-        assert!(world.ok(op::open_stream(node.0, 2, 1)).change.is_empty());
-        assert!(world.close(node, first).writes.is_empty());
-        assert!(world.tick_after(3_600_000).change.is_empty());
-        assert!(world.state.is_online(node));
-        assert_eq!(world.state.next_deadline(), None);
+        let (mut net, node) = tailnet();
+        let first = net.open(node, 1, 1);
+        net.pass(1_000);
+        net.close(node, first);
+        net.pass(5_000);
+        assert!(net.ok(op::open_stream(node.0, 2, 1)).change.is_empty());
+        assert!(net.close(node, first).writes.is_empty());
+        assert!(net.tick_after(3_600_000).change.is_empty());
+        assert!(net.state.is_online(node));
+        assert_eq!(net.state.next_deadline(), None);
     }
 
     /// Returns a delayed command to open a stream on replica 1, which knew `known` as the node's
@@ -160,65 +160,65 @@ mod tests {
 
     #[test]
     fn a_late_opening_does_not_replace_the_stream_of_a_node_that_moved_on() {
-        let (mut world, node) = world();
-        let known = world.open(node, 1, 1);
-        let moved = world.open(node, 2, 1);
-        let (code, message) = refusal(&world.apply(late_open(node, known)));
+        let (mut net, node) = tailnet();
+        let known = net.open(node, 1, 1);
+        let moved = net.open(node, 2, 1);
+        let (code, message) = refusal(&net.apply(late_open(node, known)));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("newer map stream"), "{message}");
-        assert_eq!(world.state.map_stream(node).unwrap().no, moved);
-        world.ok(late_open(node, moved));
-        assert_eq!(world.state.map_stream(node).unwrap().replica, ReplicaId(1));
+        assert_eq!(net.state.map_stream(node).unwrap().no, moved);
+        net.ok(late_open(node, moved));
+        assert_eq!(net.state.map_stream(node).unwrap().replica, ReplicaId(1));
     }
 
     #[test]
     fn a_late_opening_replaces_a_stream_that_ended() {
-        let (mut world, node) = world();
-        let known = world.open(node, 1, 1);
-        let moved = world.open(node, 2, 1);
-        world.close(node, moved);
-        assert!(world.ok(late_open(node, known)).change.is_empty());
-        world.open(node, 2, 1);
-        world.ok(op::replica_down(2, 1));
-        world.ok(late_open(node, known));
-        assert_eq!(world.state.map_stream(node).unwrap().replica, ReplicaId(1));
+        let (mut net, node) = tailnet();
+        let known = net.open(node, 1, 1);
+        let moved = net.open(node, 2, 1);
+        net.close(node, moved);
+        assert!(net.ok(late_open(node, known)).change.is_empty());
+        net.open(node, 2, 1);
+        net.ok(op::replica_down(2, 1));
+        net.ok(late_open(node, known));
+        assert_eq!(net.state.map_stream(node).unwrap().replica, ReplicaId(1));
     }
 
     #[test]
     fn streams_of_one_batch_are_told_apart() {
-        let (mut world, node) = world();
+        let (mut net, node) = tailnet();
         let open = |replica_id| Command {
             op: Some(op::open_stream(node.0, replica_id, 1)),
         };
-        world.ok(Batch {
+        net.ok(Batch {
             commands: vec![open(1), open(2)],
         });
-        let stream = *world.state.map_stream(node).unwrap();
+        let stream = *net.state.map_stream(node).unwrap();
         assert_eq!((stream.replica, stream.no.position), (ReplicaId(2), 1));
-        assert_eq!(stream.no.index, world.index);
+        assert_eq!(stream.no.index, net.index);
         let first = MapStreamNo {
             position: 0,
             ..stream.no
         };
         assert!(first < stream.no);
-        assert!(world.close(node, first).writes.is_empty());
-        assert_eq!(world.close(node, stream.no).writes.len(), 1);
+        assert!(net.close(node, first).writes.is_empty());
+        assert_eq!(net.close(node, stream.no).writes.len(), 1);
     }
 
     #[test]
     fn a_second_close_does_not_lengthen_the_grace() {
-        let (mut world, node) = world();
-        let no = world.open(node, 1, 1);
-        world.close(node, no);
-        world.pass(9_000);
-        assert!(world.close(node, no).writes.is_empty());
-        world.tick_after(1_000);
-        assert!(!world.state.is_online(node));
+        let (mut net, node) = tailnet();
+        let no = net.open(node, 1, 1);
+        net.close(node, no);
+        net.pass(9_000);
+        assert!(net.close(node, no).writes.is_empty());
+        net.tick_after(1_000);
+        assert!(!net.state.is_online(node));
     }
 
     #[test]
     fn unknown_nodes_replicas_and_incarnations_are_refused() {
-        let (mut world, node) = world();
+        let (mut net, node) = tailnet();
         let open = |node_id, replica_id, incarnation| OpenMapStream {
             node_id,
             replica_id,
@@ -226,35 +226,32 @@ mod tests {
             known: None,
             process: 0,
         };
+        assert_eq!(refusal(&net.apply(open(9, 1, 1))).0, RefusalCode::NotFound);
         assert_eq!(
-            refusal(&world.apply(open(9, 1, 1))).0,
+            refusal(&net.apply(open(node.0, 9, 1))).0,
             RefusalCode::NotFound
         );
-        assert_eq!(
-            refusal(&world.apply(open(node.0, 9, 1))).0,
-            RefusalCode::NotFound
-        );
-        let (code, message) = refusal(&world.apply(open(node.0, 1, 2)));
+        let (code, message) = refusal(&net.apply(open(node.0, 1, 2)));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("announce it first"), "{message}");
     }
 
     #[test]
     fn last_seen_never_goes_back() {
-        let (mut world, node) = world();
-        let no = world.open(node, 1, 1);
-        world.close(node, no);
-        world.tick_after(10_000);
-        let seen = last_seen(&world, node).unwrap();
-        world.open(node, 2, 1);
-        world.ok(v1::ReplicaDown {
+        let (mut net, node) = tailnet();
+        let no = net.open(node, 1, 1);
+        net.close(node, no);
+        net.tick_after(10_000);
+        let seen = last_seen(&net, node).unwrap();
+        net.open(node, 2, 1);
+        net.ok(v1::ReplicaDown {
             replica_id: 2,
             incarnation: 1,
             last_heard_ms: Some(0),
             silence_ms: None,
         });
-        world.tick_after(25_000);
-        assert!(!world.state.is_online(node));
-        assert!(last_seen(&world, node).unwrap() >= seen);
+        net.tick_after(25_000);
+        assert!(!net.state.is_online(node));
+        assert!(last_seen(&net, node).unwrap() >= seen);
     }
 }

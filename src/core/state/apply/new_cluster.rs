@@ -65,14 +65,14 @@ mod tests {
 
     /// Returns the ID and the addresses of the second node, after a restore if time was `lost`.
     fn next_node(lost: Option<Duration>) -> (u64, IpAddr, IpAddr) {
-        let mut world = Tailnet::new();
-        world.add_node(1);
+        let mut net = Tailnet::new();
+        net.add_node(1);
         if let Some(lost) = lost {
-            world.write(&world.state.skip_ahead(lost));
-            world.state = State::load(world.rows()).unwrap();
+            net.write(&net.state.skip_ahead(lost));
+            net.state = State::load(net.rows()).unwrap();
         }
-        let id = world.add_node(2);
-        let node = world.state.node(id).unwrap();
+        let id = net.add_node(2);
+        let node = net.state.node(id).unwrap();
         (id.0, node.ipv4.unwrap().into(), node.ipv6.unwrap().into())
     }
 

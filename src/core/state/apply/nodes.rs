@@ -109,20 +109,20 @@ mod tests {
     use super::*;
     use crate::testing::{Tailnet, op, refusal, registration};
 
-    fn node(world: &Tailnet, id: NodeId) -> Node {
-        (**world.state.node(id).unwrap()).clone()
+    fn node(net: &Tailnet, id: NodeId) -> Node {
+        (**net.state.node(id).unwrap()).clone()
     }
 
     #[test]
     fn every_command_refuses_an_unknown_node() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         for applied in [
-            world.apply(op::delete_node(7)),
-            world.apply(op::rename_node(7, "a")),
-            world.apply(op::set_expiry(7, None)),
-            world.apply(op::set_tags(7, &["tag:a"])),
-            world.apply(op::set_routes(7, &[])),
-            world.apply(ApproveRoutes {
+            net.apply(op::delete_node(7)),
+            net.apply(op::rename_node(7, "a")),
+            net.apply(op::set_expiry(7, None)),
+            net.apply(op::set_tags(7, &["tag:a"])),
+            net.apply(op::set_routes(7, &[])),
+            net.apply(ApproveRoutes {
                 node_id: 7,
                 ..Default::default()
             }),
@@ -134,31 +134,31 @@ mod tests {
 
     #[test]
     fn a_deleted_node_leaves_no_trace() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let id = world.add_node(1);
-        let gone = node(&world, id);
-        world.open(id, 1, 1);
-        let applied = world.ok(op::delete_node(id.0));
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let id = net.add_node(1);
+        let gone = node(&net, id);
+        net.open(id, 1, 1);
+        let applied = net.ok(op::delete_node(id.0));
         assert!(applied.change.nodes[&id].removed);
         assert!(applied.change.retired_node_keys.contains(&gone.node_key));
-        assert!(world.state.map_stream(id).is_none());
-        assert!(world.state.node_by_given_name(&gone.given_name).is_none());
-        assert!(world.state.node_by_ip(gone.ipv4.unwrap().into()).is_none());
+        assert!(net.state.map_stream(id).is_none());
+        assert!(net.state.node_by_given_name(&gone.given_name).is_none());
+        assert!(net.state.node_by_ip(gone.ipv4.unwrap().into()).is_none());
     }
 
     #[test]
     fn rename_takes_a_free_label_in_lower_case() {
-        let mut world = Tailnet::new();
-        let (one, two) = (world.add_node(1), world.add_node(2));
-        assert!(world.ok(op::rename_node(one.0, "Web")).change.nodes[&one].full);
-        assert_eq!(world.state.node_by_given_name("web").unwrap().id, one);
-        let same = world.ok(op::rename_node(one.0, "web"));
+        let mut net = Tailnet::new();
+        let (one, two) = (net.add_node(1), net.add_node(2));
+        assert!(net.ok(op::rename_node(one.0, "Web")).change.nodes[&one].full);
+        assert_eq!(net.state.node_by_given_name("web").unwrap().id, one);
+        let same = net.ok(op::rename_node(one.0, "web"));
         assert!(same.writes.is_empty());
-        let taken = world.apply(op::rename_node(two.0, "WEB"));
+        let taken = net.apply(op::rename_node(two.0, "WEB"));
         assert_eq!(refusal(&taken).0, RefusalCode::Precondition);
         for name in ["", "a b", "-a", "a\"", "a\\b", "a\u{0}"] {
-            let bad = world.apply(op::rename_node(two.0, name));
+            let bad = net.apply(op::rename_node(two.0, name));
             let (code, message) = refusal(&bad);
             assert_eq!(code, RefusalCode::Invalid);
             assert!(message.contains("not a valid DNS label"), "{message}");
@@ -167,79 +167,76 @@ mod tests {
 
     #[test]
     fn expiry_is_set_clamped_to_now_and_lifted() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let set = |world: &mut Tailnet, at| world.ok(op::set_expiry(id.0, at));
-        let later = world.now.unix_ms() + 5_000;
-        set(&mut world, Some(later));
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let set = |net: &mut Tailnet, at| net.ok(op::set_expiry(id.0, at));
+        let later = net.now.unix_ms() + 5_000;
+        set(&mut net, Some(later));
         assert_eq!(
-            node(&world, id).expires_at,
+            node(&net, id).expires_at,
             Some(Timestamp::from_unix_ms(later))
         );
         assert_eq!(
-            world.state.next_deadline(),
+            net.state.next_deadline(),
             Some(Timestamp::from_unix_ms(later))
         );
-        set(&mut world, Some(123_000));
-        assert_eq!(node(&world, id).expires_at, Some(world.now));
-        world.pass(10);
+        set(&mut net, Some(123_000));
+        assert_eq!(node(&net, id).expires_at, Some(net.now));
+        net.pass(10);
         assert!(
-            set(&mut world, Some(123_000)).writes.is_empty(),
+            set(&mut net, Some(123_000)).writes.is_empty(),
             "expired already"
         );
-        set(&mut world, None);
-        assert_eq!(node(&world, id).expires_at, None);
+        set(&mut net, None);
+        assert_eq!(node(&net, id).expires_at, None);
     }
 
     #[test]
     fn tags_replace_the_owner_and_lift_the_expiry_of_a_valid_node() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let at = Some(world.now.unix_ms() + 5_000);
-        world.ok(op::set_expiry(id.0, at));
-        world.ok(op::set_tags(id.0, &["tag:b", "tag:a"]));
-        let tagged = node(&world, id);
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let at = Some(net.now.unix_ms() + 5_000);
+        net.ok(op::set_expiry(id.0, at));
+        net.ok(op::set_tags(id.0, &["tag:b", "tag:a"]));
+        let tagged = node(&net, id);
         assert_eq!((tagged.user_id, tagged.expires_at), (None, None));
         assert_eq!(tagged.tags, ["tag:a", "tag:b"]);
-        let none = world.apply(op::set_tags(id.0, &[]));
+        let none = net.apply(op::set_tags(id.0, &[]));
         assert!(refusal(&none).1.contains("cannot remove all tags"));
-        let bad = world.apply(op::set_tags(id.0, &["web"]));
+        let bad = net.apply(op::set_tags(id.0, &["web"]));
         assert_eq!(refusal(&bad).0, RefusalCode::Invalid);
     }
 
     #[test]
     fn tags_do_not_bring_an_expired_node_back() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let now = Some(world.now.unix_ms());
-        world.ok(op::set_expiry(id.0, now));
-        world.ok(op::set_tags(id.0, &["tag:a"]));
-        assert!(node(&world, id).is_expired(world.now));
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let now = Some(net.now.unix_ms());
+        net.ok(op::set_expiry(id.0, now));
+        net.ok(op::set_tags(id.0, &["tag:a"]));
+        assert!(node(&net, id).is_expired(net.now));
     }
 
     #[test]
     fn a_node_moves_unless_it_is_tagged_or_its_device_has_a_node_of_that_user() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let (bob, eve) = (world.create_user("bob"), world.create_user("eve"));
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let (bob, eve) = (net.create_user("bob"), net.create_user("eve"));
         let to = |user: UserId| MoveNode {
             node_id: id.0,
             user_id: user.0,
         };
-        assert!(world.ok(to(bob)).change.nodes[&id].full);
-        assert_eq!(node(&world, id).user_id, Some(bob));
-        assert!(world.ok(to(bob)).writes.is_empty());
-        assert_eq!(
-            refusal(&world.apply(to(UserId(9)))).0,
-            RefusalCode::NotFound
-        );
+        assert!(net.ok(to(bob)).change.nodes[&id].full);
+        assert_eq!(node(&net, id).user_id, Some(bob));
+        assert!(net.ok(to(bob)).writes.is_empty());
+        assert_eq!(refusal(&net.apply(to(UserId(9)))).0, RefusalCode::NotFound);
 
-        let key = world.auth_key(eve);
-        world.ok(registration(1, 2, &key));
+        let key = net.auth_key(eve);
+        net.ok(registration(1, 2, &key));
         let text = "that user already has node 2 on this device: delete it first";
-        assert_eq!(refusal(&world.apply(to(eve))).1, text);
-        world.ok(op::set_tags(id.0, &["tag:a"]));
+        assert_eq!(refusal(&net.apply(to(eve))).1, text);
+        net.ok(op::set_tags(id.0, &["tag:a"]));
         let text = "a tagged node has no user: log it in again as that user";
-        assert_eq!(refusal(&world.apply(to(bob))).1, text);
+        assert_eq!(refusal(&net.apply(to(bob))).1, text);
     }
 }

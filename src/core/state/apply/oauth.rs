@@ -222,10 +222,10 @@ mod tests {
 
     #[test]
     fn the_number_of_clients_is_limited() {
-        let mut world = Tailnet::new();
-        world.ok(batch((0..CLIENTS_MAX).map(client)));
+        let mut net = Tailnet::new();
+        net.ok(batch((0..CLIENTS_MAX).map(client)));
         assert_eq!(
-            refusal(&world.apply(client(CLIENTS_MAX))).0,
+            refusal(&net.apply(client(CLIENTS_MAX))).0,
             RefusalCode::Precondition
         );
     }
@@ -242,7 +242,7 @@ mod tests {
                 ..trust("job")
             }
         };
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         for (trust, text) in [
             (trust(""), "subject"),
             (trust(&"a".repeat(256)), "255"),
@@ -251,26 +251,23 @@ mod tests {
             (with_claims(&["a", "a"]), "invalid claim rule"),
             (with_claims(&["a"; CLAIM_RULES_MAX + 1]), "too many"),
         ] {
-            let applied = world.apply(identity(1, trust));
+            let applied = net.apply(identity(1, trust));
             assert!(refusal(&applied).1.contains(text), "{text}");
         }
-        world.ok(identity(1, with_claims(&["a", "b"])));
+        net.ok(identity(1, with_claims(&["a", "b"])));
     }
 
     #[test]
     fn a_token_above_the_limit_replaces_the_oldest_of_the_same_client() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         for op in [client(1), client(2), token(1, 9001), token(2, 9002)] {
-            world.ok(op);
+            net.ok(op);
         }
-        world.pass(1);
-        world.ok(batch(
+        net.pass(1);
+        net.ok(batch(
             (0..TOKENS_PER_CLIENT_MAX).map(|number| token(1, number)),
         ));
-        assert_eq!(
-            world.state.oauth_tokens().count(),
-            TOKENS_PER_CLIENT_MAX + 1
-        );
-        assert!(world.state.oauth_token(&prefix(9001)).is_none());
+        assert_eq!(net.state.oauth_tokens().count(), TOKENS_PER_CLIENT_MAX + 1);
+        assert!(net.state.oauth_token(&prefix(9001)).is_none());
     }
 }

@@ -86,57 +86,54 @@ mod tests {
         }
     }
 
-    fn versions(world: &Tailnet) -> Vec<u64> {
-        let versions = world.state.policy_versions();
+    fn versions(net: &Tailnet) -> Vec<u64> {
+        let versions = net.state.policy_versions();
         versions.map(|policy| policy.version).collect()
     }
 
     #[test]
     fn a_policy_is_replaced_only_by_who_has_seen_it() {
-        let mut world = Tailnet::new();
-        assert_eq!(done_id(&world.ok(policy("{}", Some(0)))), 1);
-        let late = world.apply(policy("{ }", Some(0)));
+        let mut net = Tailnet::new();
+        assert_eq!(done_id(&net.ok(policy("{}", Some(0)))), 1);
+        let late = net.apply(policy("{ }", Some(0)));
         let (code, message) = refusal(&late);
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("version 1 is in force"), "{message}");
-        let applied = world.ok(policy("{ }", Some(1)));
+        let applied = net.ok(policy("{ }", Some(1)));
         assert!(applied.change.policy);
-        assert_eq!(world.state.policy().unwrap().text, "{ }");
-        assert_eq!(world.state.policy_version(1).unwrap().text, "{}");
+        assert_eq!(net.state.policy().unwrap().text, "{ }");
+        assert_eq!(net.state.policy_version(1).unwrap().text, "{}");
     }
 
     #[test]
     fn the_same_text_again_is_no_new_version() {
-        let mut world = Tailnet::new();
-        world.ok(policy("{}", None));
-        let again = world.ok(policy("{}", None));
+        let mut net = Tailnet::new();
+        net.ok(policy("{}", None));
+        let again = net.ok(policy("{}", None));
         assert_eq!(done_id(&again), 1);
         assert!(again.change.is_empty());
-        assert_eq!(versions(&world), [1]);
+        assert_eq!(versions(&net), [1]);
     }
 
     #[test]
     fn old_versions_go_by_count_and_by_size() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         for number in 0..VERSIONS_KEPT + 5 {
-            world.ok(policy(&format!("// {number}"), None));
+            net.ok(policy(&format!("// {number}"), None));
         }
-        let kept = versions(&world);
+        let kept = versions(&net);
         assert_eq!((kept.len(), kept[0]), (VERSIONS_KEPT, 6));
         for number in 0..10 {
             let filler = "x".repeat(POLICY_BYTES_MAX - 10);
-            world.ok(policy(&format!("// {number} {filler}"), None));
+            net.ok(policy(&format!("// {number} {filler}"), None));
         }
-        assert_eq!(
-            versions(&world).len(),
-            VERSIONS_BYTES_MAX / POLICY_BYTES_MAX
-        );
+        assert_eq!(versions(&net).len(), VERSIONS_BYTES_MAX / POLICY_BYTES_MAX);
     }
 
     #[test]
     fn a_policy_that_is_too_large_is_refused() {
-        let mut world = Tailnet::new();
-        let applied = world.apply(policy(&"x".repeat(POLICY_BYTES_MAX + 1), None));
+        let mut net = Tailnet::new();
+        let applied = net.apply(policy(&"x".repeat(POLICY_BYTES_MAX + 1), None));
         assert_eq!(refusal(&applied).0, RefusalCode::Invalid);
     }
 }

@@ -125,31 +125,31 @@ mod tests {
         }
     }
 
-    fn sync(world: &mut Tailnet, op: SyncUser) -> User {
-        let id = UserId(done_id(&world.ok(op)));
-        (**world.state.user(id).unwrap()).clone()
+    fn sync(net: &mut Tailnet, op: SyncUser) -> User {
+        let id = UserId(done_id(&net.ok(op)));
+        (**net.state.user(id).unwrap()).clone()
     }
 
     #[test]
     fn the_profile_follows_the_provider_and_an_equal_one_writes_nothing() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let mut first = profile("1", "alice", "alice@a.org");
         first.set_role(UserRole::Admin);
-        let id = sync(&mut world, first).id;
+        let id = sync(&mut net, first).id;
         let renamed = profile("1", "al@a.org", "al@a.org");
-        let user = sync(&mut world, renamed.clone());
+        let user = sync(&mut net, renamed.clone());
         assert_eq!((user.id, user.role), (id, UserRole::Admin));
         assert_eq!([user.name, user.email], ["al@a.org"; 2]);
-        assert!(world.ok(renamed).writes.is_empty());
-        let refused = world.apply(profile("", "bob", ""));
+        assert!(net.ok(renamed).writes.is_empty());
+        let refused = net.apply(profile("", "bob", ""));
         assert_eq!(refusal(&refused).0, RefusalCode::Invalid);
     }
 
     #[test]
     fn a_user_cannot_take_a_name_by_which_a_policy_may_mean_another() {
-        let mut world = Tailnet::new();
-        world.create_user("bob");
-        sync(&mut world, profile("1", "alice", "alice@a.org"));
+        let mut net = Tailnet::new();
+        net.create_user("bob");
+        sync(&mut net, profile("1", "alice", "alice@a.org"));
         for (name, email) in [
             ("alice", "alice@a.org"),
             ("Bob", "alice@A.org"),
@@ -157,34 +157,34 @@ mod tests {
             ("future@a.org", "future"),
             ("1", "https://idp/future@a.org"),
         ] {
-            let user = sync(&mut world, profile("2", name, email));
+            let user = sync(&mut net, profile("2", name, email));
             assert_eq!([user.name, user.email], [""; 2]);
         }
     }
 
     #[test]
     fn an_imported_user_is_found_and_keeps_a_shared_name() {
-        let mut world = Tailnet::new();
-        world.create_user("al@a.org");
-        world.ok(CreateUser {
+        let mut net = Tailnet::new();
+        net.create_user("al@a.org");
+        net.ok(CreateUser {
             name: "al@a.org".into(),
             provider: "oidc".into(),
             provider_id: "https://idp/1".into(),
             ..CreateUser::default()
         });
-        let user = sync(&mut world, profile("1", "al@a.org", ""));
+        let user = sync(&mut net, profile("1", "al@a.org", ""));
         assert_eq!((user.id.0, user.name.as_str()), (2, "al@a.org"));
     }
 
     fn with_imported(provider_id: &str, email: &str) -> Tailnet {
-        let mut world = Tailnet::new();
-        world.ok(CreateUser {
+        let mut net = Tailnet::new();
+        net.ok(CreateUser {
             provider: "oidc".into(),
             provider_id: provider_id.into(),
             email: email.into(),
             ..CreateUser::default()
         });
-        world
+        net
     }
 
     #[test]
@@ -199,9 +199,9 @@ mod tests {
             ("50%", "https:/idp/50%", "al@a.org"),
             ("a%40b", "https://idp/a%40b", "al@a.org"),
         ] {
-            let mut world = with_imported(stored, email);
+            let mut net = with_imported(stored, email);
             for email in ["al@a.org", "new@a.org"] {
-                let user = sync(&mut world, profile(subject, "al", email));
+                let user = sync(&mut net, profile(subject, "al", email));
                 assert_eq!(user.id.0, 1, "{subject}");
             }
         }
@@ -211,12 +211,12 @@ mod tests {
     fn a_similar_subject_does_not_take_over_a_user() {
         for subject in ["al/", "/al", "%61l", "al "] {
             for (stored, claimed) in [("", ""), ("al@a.org", ""), ("al@a.org", "eve@a.org")] {
-                let mut world = with_imported("https://idp/al", stored);
-                assert_eq!(sync(&mut world, profile(subject, "al", claimed)).id.0, 2);
+                let mut net = with_imported("https://idp/al", stored);
+                assert_eq!(sync(&mut net, profile(subject, "al", claimed)).id.0, 2);
             }
-            let mut world = with_imported("https://idp/al", "al@a.org");
-            sync(&mut world, profile("al", "al", "al@a.org"));
-            assert_eq!(sync(&mut world, profile(subject, "al", "al@a.org")).id.0, 2);
+            let mut net = with_imported("https://idp/al", "al@a.org");
+            sync(&mut net, profile("al", "al", "al@a.org"));
+            assert_eq!(sync(&mut net, profile(subject, "al", "al@a.org")).id.0, 2);
         }
     }
 

@@ -70,53 +70,49 @@ mod tests {
         RecordRefusedClient { client }
     }
 
-    fn listed(world: &Tailnet) -> Vec<&str> {
-        let clients = world.state.refused_clients(world.now);
+    fn listed(net: &Tailnet) -> Vec<&str> {
+        let clients = net.state.refused_clients(net.now);
         clients.map(|it| it.name.as_str()).collect()
     }
 
     #[test]
     fn unknown_clients_do_not_replace_those_with_a_credential() {
-        let mut world = Tailnet::new();
-        world.ok(record(client(1, true)));
+        let mut net = Tailnet::new();
+        net.ok(record(client(1, true)));
         for device in 2..100 {
-            world.ok(record(client(device, false)));
+            net.ok(record(client(device, false)));
         }
-        assert_eq!(listed(&world).len(), CLIENTS_MAX);
-        assert_eq!(listed(&world)[..2], ["host1", "host69"]);
-        let lacks = |it| world.state.lacks_refused_client(&it, world.now);
+        assert_eq!(listed(&net).len(), CLIENTS_MAX);
+        assert_eq!(listed(&net)[..2], ["host1", "host69"]);
+        let lacks = |it| net.state.lacks_refused_client(&it, net.now);
         assert!(!lacks(client(100, false)) && lacks(client(100, true)));
         for device in 100..131 {
-            world.ok(record(client(device, true)));
+            net.ok(record(client(device, true)));
         }
-        world.ok(record(client(2, false)));
-        assert_eq!(listed(&world)[0], "host1");
-        assert!(!listed(&world).contains(&"host2"));
+        net.ok(record(client(2, false)));
+        assert_eq!(listed(&net)[0], "host1");
+        assert!(!listed(&net).contains(&"host2"));
     }
 
     #[test]
     fn an_entry_is_renewed_after_an_hour_and_ends_after_a_day_or_an_upgrade() {
-        let mut world = Tailnet::new();
-        let lacks = |world: &Tailnet| {
-            world
-                .state
-                .lacks_refused_client(&client(1, true), world.now)
-        };
-        world.ok(record(client(1, true)));
-        assert!(!lacks(&world));
-        world.pass(HOUR_MS);
-        assert!(lacks(&world));
-        world.ok(record(client(2, true)));
-        world.pass(23 * HOUR_MS);
-        assert_eq!(listed(&world), ["host2"]);
-        let user = world.create_user("ann");
-        let key = world.auth_key(user);
+        let mut net = Tailnet::new();
+        let lacks = |net: &Tailnet| net.state.lacks_refused_client(&client(1, true), net.now);
+        net.ok(record(client(1, true)));
+        assert!(!lacks(&net));
+        net.pass(HOUR_MS);
+        assert!(lacks(&net));
+        net.ok(record(client(2, true)));
+        net.pass(23 * HOUR_MS);
+        assert_eq!(listed(&net), ["host2"]);
+        let user = net.create_user("ann");
+        let key = net.auth_key(user);
         for (version, count) in [("1.78.1", 1), ("1.90.0", 0)] {
-            world.ok(RegisterNode {
+            net.ok(RegisterNode {
                 hostinfo_json: format!(r#"{{"IPNVersion":"{version}"}}"#).into(),
                 ..registration(2, 2, &key)
             });
-            assert_eq!(listed(&world).len(), count);
+            assert_eq!(listed(&net).len(), count);
         }
     }
 

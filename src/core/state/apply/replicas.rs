@@ -193,70 +193,66 @@ mod tests {
         up
     }
 
-    fn region(world: &Tailnet, id: u64) -> Option<u16> {
-        let replica = world.state.replica(ReplicaId(id))?;
+    fn region(net: &Tailnet, id: u64) -> Option<u16> {
+        let replica = net.state.replica(ReplicaId(id))?;
         replica.region_id.map(|region| region.0)
     }
 
     #[test]
     fn regions_are_the_lowest_free_or_the_wanted_ones() {
-        let mut world = Tailnet::new();
-        assert_eq!(done_id(&world.ok(replica_with_region(1, 0))), 900);
-        assert_eq!(done_id(&world.ok(replica_with_region(2, 999))), 999);
+        let mut net = Tailnet::new();
+        assert_eq!(done_id(&net.ok(replica_with_region(1, 0))), 900);
+        assert_eq!(done_id(&net.ok(replica_with_region(2, 999))), 999);
         assert_eq!(
-            done_id(&world.ok(replica_with_region(3, 999))),
+            done_id(&net.ok(replica_with_region(3, 999))),
             901,
             "the wanted one is taken"
         );
-        assert_eq!(done_id(&world.ok(replica_with_region(4, 77))), 77);
+        assert_eq!(done_id(&net.ok(replica_with_region(4, 77))), 77);
         assert_eq!(
-            refusal(&world.apply(replica_with_region(5, 65_536))).0,
+            refusal(&net.apply(replica_with_region(5, 65_536))).0,
             RefusalCode::Invalid
         );
     }
 
     #[test]
     fn a_region_is_kept_for_good() {
-        let mut world = Tailnet::new();
-        world.ok(replica_with_region(1, 0));
-        world.ok(ReplicaUp {
+        let mut net = Tailnet::new();
+        net.ok(replica_with_region(1, 0));
+        net.ok(ReplicaUp {
             incarnation: 2,
             ..replica_with_region(1, 950)
         });
-        assert_eq!(region(&world, 1), Some(900));
-        world.ok(ReplicaUp {
+        assert_eq!(region(&net, 1), Some(900));
+        net.ok(ReplicaUp {
             incarnation: 3,
             relay: None,
             ..replica(1, 3)
         });
-        assert_eq!(region(&world, 1), Some(900));
-        world.remove_replica(1);
-        assert_eq!(done_id(&world.ok(replica_with_region(2, 900))), 901);
+        assert_eq!(region(&net, 1), Some(900));
+        net.remove_replica(1);
+        assert_eq!(done_id(&net.ok(replica_with_region(2, 900))), 901);
     }
 
     #[test]
     fn a_removed_replica_stays_out_and_an_old_copy_is_refused() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 5);
-        let (code, message) = refusal(&world.apply(replica(1, 4)));
+        let mut net = Tailnet::new();
+        net.replica_up(1, 5);
+        let (code, message) = refusal(&net.apply(replica(1, 4)));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("incarnation 5"), "{message}");
-        world.remove_replica(1);
-        assert!(
-            refusal(&world.apply(replica(1, 6)))
-                .1
-                .contains("was removed")
-        );
-        assert_eq!(world.state.replicas().count(), 0);
+        net.remove_replica(1);
+        assert!(refusal(&net.apply(replica(1, 6))).1.contains("was removed"));
+        assert_eq!(net.state.replicas().count(), 0);
         assert_eq!(
-            refusal(&world.apply(RemoveReplica { replica_id: 1 })).0,
+            refusal(&net.apply(RemoveReplica { replica_id: 1 })).0,
             RefusalCode::NotFound
         );
     }
 
     #[test]
     fn malformed_relays_are_refused_and_named() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         for (field, text) in [
             ("host", "hostname"),
             ("key", "public_key"),
@@ -269,7 +265,7 @@ mod tests {
                 "key" => relay.public_key = vec![1; 3].into(),
                 _ => relay.derp_port = 65_536,
             }
-            let (code, message) = refusal(&world.apply(up));
+            let (code, message) = refusal(&net.apply(up));
             assert_eq!(code, RefusalCode::Invalid);
             assert!(message.contains(text), "{message}");
         }
@@ -277,111 +273,111 @@ mod tests {
             name: "a\"b".into(),
             ..replica(1, 1)
         };
-        assert_eq!(refusal(&world.apply(named)).0, RefusalCode::Invalid);
+        assert_eq!(refusal(&net.apply(named)).0, RefusalCode::Invalid);
     }
 
     #[test]
     fn one_entry_takes_all_nodes_of_a_dead_replica_offline_after_the_grace() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        world.replica_up(2, 1);
-        let nodes: Vec<NodeId> = (1..=3).map(|device| world.add_node(device)).collect();
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        net.replica_up(2, 1);
+        let nodes: Vec<NodeId> = (1..=3).map(|device| net.add_node(device)).collect();
         for node in &nodes {
-            world.open(*node, 1, 1);
+            net.open(*node, 1, 1);
         }
-        world.pass(60_000);
-        let died = world.now;
-        assert_eq!(world.replica_down(1, 1).writes.len(), 1);
-        world.pass(20_000);
-        world.open(nodes[0], 2, 1);
-        assert!(world.tick_after(4_999).change.is_empty());
-        let applied = world.tick_after(1);
+        net.pass(60_000);
+        let died = net.now;
+        assert_eq!(net.replica_down(1, 1).writes.len(), 1);
+        net.pass(20_000);
+        net.open(nodes[0], 2, 1);
+        assert!(net.tick_after(4_999).change.is_empty());
+        let applied = net.tick_after(1);
         let offline: Vec<NodeId> = applied.change.nodes.keys().copied().collect();
         assert_eq!(offline, nodes[1..]);
-        assert_eq!(world.state.node(nodes[1]).unwrap().last_seen, Some(died));
-        assert!(world.state.is_online(nodes[0]));
+        assert_eq!(net.state.node(nodes[1]).unwrap().last_seen, Some(died));
+        assert!(net.state.is_online(nodes[0]));
     }
 
     #[test]
     fn nodes_of_a_dead_replica_do_not_flap_when_the_leader_s_clock_is_off() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let node = world.add_node(1);
-        world.open(node, 1, 1);
-        world.pass(10_000);
-        world.ok(ReplicaDown {
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let node = net.add_node(1);
+        net.open(node, 1, 1);
+        net.pass(10_000);
+        net.ok(ReplicaDown {
             replica_id: 1,
             incarnation: 1,
             // Taken from a clock that is one minute behind the replicated time.
-            last_heard_ms: Some(world.now.unix_ms() - 70_000),
+            last_heard_ms: Some(net.now.unix_ms() - 70_000),
             silence_ms: Some(10_000),
         });
-        world.tick_after(14_999);
-        assert!(world.state.is_online(node));
-        world.tick_after(1);
-        assert!(!world.state.is_online(node));
+        net.tick_after(14_999);
+        assert!(net.state.is_online(node));
+        net.tick_after(1);
+        assert!(!net.state.is_online(node));
     }
 
     #[test]
     fn a_silence_longer_than_time_is_no_panic() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        world.ok(ReplicaDown {
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        net.ok(ReplicaDown {
             replica_id: 1,
             incarnation: 1,
             last_heard_ms: None,
             silence_ms: Some(u64::MAX),
         });
-        let replica = world.state.replica(ReplicaId(1)).unwrap();
-        assert!(replica.down_since.is_some_and(|since| since < world.now));
+        let replica = net.state.replica(ReplicaId(1)).unwrap();
+        assert!(replica.down_since.is_some_and(|since| since < net.now));
     }
 
     #[test]
     fn the_grace_counts_from_when_the_leader_last_heard() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let node = world.add_node(1);
-        world.open(node, 1, 1);
-        world.pass(10_000);
-        let heard = Some(world.now.unix_ms() - 10_000);
-        world.ok(ReplicaDown {
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let node = net.add_node(1);
+        net.open(node, 1, 1);
+        net.pass(10_000);
+        let heard = Some(net.now.unix_ms() - 10_000);
+        net.ok(ReplicaDown {
             replica_id: 1,
             incarnation: 1,
             last_heard_ms: heard,
             silence_ms: None,
         });
-        world.tick_after(14_999);
-        assert!(world.state.is_online(node));
-        world.tick_after(1);
-        assert!(!world.state.is_online(node));
+        net.tick_after(14_999);
+        assert!(net.state.is_online(node));
+        net.tick_after(1);
+        assert!(!net.state.is_online(node));
     }
 
     #[test]
     fn a_replica_that_was_only_cut_off_gets_its_streams_back() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let node = world.add_node(1);
-        world.open(node, 1, 1);
-        world.replica_down(1, 1);
-        world.pass(20_000);
-        world.replica_up(1, 1);
-        assert!(world.tick_after(3_600_000).change.is_empty());
-        assert!(world.state.is_online(node));
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let node = net.add_node(1);
+        net.open(node, 1, 1);
+        net.replica_down(1, 1);
+        net.pass(20_000);
+        net.replica_up(1, 1);
+        assert!(net.tick_after(3_600_000).change.is_empty());
+        assert!(net.state.is_online(node));
     }
 
     #[test]
     fn a_restart_ends_the_streams_of_before_and_the_news_of_its_death_is_late() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let (one, two) = (world.add_node(1), world.add_node(2));
-        world.open(one, 1, 1);
-        world.pass(1_000);
-        world.replica_up(1, 2);
-        world.open(two, 1, 2);
-        world.pass(10_000);
-        assert!(world.replica_down(1, 1).writes.is_empty());
-        world.replica_up(1, 3);
-        let ended = &world.state.replica(ReplicaId(1)).unwrap().ended;
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let (one, two) = (net.add_node(1), net.add_node(2));
+        net.open(one, 1, 1);
+        net.pass(1_000);
+        net.replica_up(1, 2);
+        net.open(two, 1, 2);
+        net.pass(10_000);
+        assert!(net.replica_down(1, 1).writes.is_empty());
+        net.replica_up(1, 3);
+        let ended = &net.state.replica(ReplicaId(1)).unwrap().ended;
         assert_eq!(
             ended
                 .iter()
@@ -389,53 +385,50 @@ mod tests {
                 .collect::<Vec<_>>(),
             [1, 2]
         );
-        world.tick_after(15_000);
-        assert!(!world.state.is_online(one) && world.state.is_online(two));
-        world.tick_after(10_000);
-        assert!(!world.state.is_online(two));
-        world.replica_up(1, 4);
-        assert_eq!(world.state.replica(ReplicaId(1)).unwrap().ended, []);
+        net.tick_after(15_000);
+        assert!(!net.state.is_online(one) && net.state.is_online(two));
+        net.tick_after(10_000);
+        assert!(!net.state.is_online(two));
+        net.replica_up(1, 4);
+        assert_eq!(net.state.replica(ReplicaId(1)).unwrap().ended, []);
     }
 
     #[test]
     fn a_replica_stays_drained_through_restarts_until_it_is_told_otherwise() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
         let drain = |drained| DrainReplica {
             replica_id: 1,
             drained,
         };
-        let drained = world.ok(drain(true));
+        let drained = net.ok(drain(true));
         assert!(drained.change.derp_map);
-        let since = world.state.replica(ReplicaId(1)).unwrap().drained_since;
-        assert_eq!(since, Some(world.now));
-        world.pass(1_000);
-        assert!(world.ok(drain(true)).writes.is_empty(), "repeated command");
-        world.replica_up(1, 2);
+        let since = net.state.replica(ReplicaId(1)).unwrap().drained_since;
+        assert_eq!(since, Some(net.now));
+        net.pass(1_000);
+        assert!(net.ok(drain(true)).writes.is_empty(), "repeated command");
+        net.replica_up(1, 2);
         assert_eq!(
-            world.state.replica(ReplicaId(1)).unwrap().drained_since,
+            net.state.replica(ReplicaId(1)).unwrap().drained_since,
             since
         );
-        assert!(world.ok(drain(false)).change.derp_map);
-        assert_eq!(
-            world.state.replica(ReplicaId(1)).unwrap().drained_since,
-            None
-        );
+        assert!(net.ok(drain(false)).change.derp_map);
+        assert_eq!(net.state.replica(ReplicaId(1)).unwrap().drained_since, None);
         let unknown = DrainReplica {
             replica_id: 7,
             drained: true,
         };
-        assert_eq!(refusal(&world.apply(unknown)).0, RefusalCode::NotFound);
+        assert_eq!(refusal(&net.apply(unknown)).0, RefusalCode::NotFound);
     }
 
     #[test]
     fn removal_ends_the_streams_too() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        let node = world.add_node(1);
-        world.open(node, 1, 1);
-        world.remove_replica(1);
-        world.tick_after(25_000);
-        assert!(!world.state.is_online(node));
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        let node = net.add_node(1);
+        net.open(node, 1, 1);
+        net.remove_replica(1);
+        net.tick_after(25_000);
+        assert!(!net.state.is_online(node));
     }
 }

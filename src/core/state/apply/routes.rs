@@ -106,159 +106,155 @@ mod tests {
 
     /// Creates a node that advertises two routes, under a policy.
     fn router() -> (Tailnet, NodeId) {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        advertise(&mut world, id, r#"["10.0.0.0/8","192.168.0.0/24"]"#);
-        set_policy(&mut world, "{}");
-        (world, id)
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        advertise(&mut net, id, r#"["10.0.0.0/8","192.168.0.0/24"]"#);
+        set_policy(&mut net, "{}");
+        (net, id)
     }
 
-    fn advertise(world: &mut Tailnet, id: NodeId, routes: &str) {
+    fn advertise(net: &mut Tailnet, id: NodeId, routes: &str) {
         let json = format!(r#"{{"Hostname":"host1","RoutableIPs":{routes}}}"#);
-        world.ok(UpdateNode {
+        net.ok(UpdateNode {
             node_id: id.0,
             hostinfo_json: json.into_bytes().into(),
             ..Default::default()
         });
     }
 
-    fn set_policy(world: &mut Tailnet, text: &str) {
-        world.ok(op::set_policy(text));
+    fn set_policy(net: &mut Tailnet, text: &str) {
+        net.ok(op::set_policy(text));
     }
 
-    fn set(world: &mut Tailnet, id: NodeId, routes: &[&str]) -> Applied {
+    fn set(net: &mut Tailnet, id: NodeId, routes: &[&str]) -> Applied {
         let routes = routes.iter().map(|route| (*route).to_owned()).collect();
-        world.apply(SetApprovedRoutes {
+        net.apply(SetApprovedRoutes {
             node_id: id.0,
             routes,
         })
     }
 
     /// Returns the command of a proposer that reads the current state.
-    fn by_policy(world: &Tailnet, id: NodeId, routes: &[&str]) -> ApproveRoutes {
-        let node = world.state.node(id).unwrap();
+    fn by_policy(net: &Tailnet, id: NodeId, routes: &[&str]) -> ApproveRoutes {
+        let node = net.state.node(id).unwrap();
         ApproveRoutes {
             node_id: id.0,
             routes: routes.iter().map(|route| (*route).to_owned()).collect(),
-            policy_version: world.state.current_policy_version(),
+            policy_version: net.state.current_policy_version(),
             user_id: node.user_id.map(|id| id.0),
             tags: node.tags.clone(),
         }
     }
 
-    fn approved(world: &Tailnet, id: NodeId) -> Vec<String> {
-        let routes = world.state.node(id).unwrap().approved_routes.iter();
+    fn approved(net: &Tailnet, id: NodeId) -> Vec<String> {
+        let routes = net.state.node(id).unwrap().approved_routes.iter();
         routes.map(ToString::to_string).collect()
     }
 
     #[test]
     fn routes_are_sorted_unique_and_exit_routes_come_together() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let first = set(
-            &mut world,
-            id,
-            &["10.1.0.7/16", "10.0.0.0/8", "10.1.0.0/16"],
-        );
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let first = set(&mut net, id, &["10.1.0.7/16", "10.0.0.0/8", "10.1.0.0/16"]);
         assert!(first.change.nodes[&id].routes);
-        let again = set(&mut world, id, &["10.1.0.0/16", "10.0.0.0/8"]);
+        let again = set(&mut net, id, &["10.1.0.0/16", "10.0.0.0/8"]);
         assert!(again.change.nodes.get(&id).is_none_or(|it| !it.routes));
-        set(&mut world, id, &["::/0", "10.0.0.0/8"]);
-        let (code, message) = refusal(&set(&mut world, id, &["10.0.0.0/33"]));
+        set(&mut net, id, &["::/0", "10.0.0.0/8"]);
+        let (code, message) = refusal(&set(&mut net, id, &["10.0.0.0/33"]));
         assert_eq!(code, RefusalCode::Invalid);
         assert!(message.contains("10.0.0.0/33"), "{message}");
-        assert_eq!(approved(&world, id), ["0.0.0.0/0", "10.0.0.0/8", "::/0"]);
+        assert_eq!(approved(&net, id), ["0.0.0.0/0", "10.0.0.0/8", "::/0"]);
     }
 
     #[test]
     fn routes_are_remembered_as_written_until_they_change_in_another_way() {
-        let (mut world, id) = router();
-        let written = |world: &Tailnet| world.state.node(id).unwrap().routes_as_written.clone();
+        let (mut net, id) = router();
+        let written = |net: &Tailnet| net.state.node(id).unwrap().routes_as_written.clone();
         for routes in [
             &["0.0.0.0/0"][..],
             &["::/0"],
             &["FD00::1/64", "10.9.0.0/16"],
         ] {
-            set(&mut world, id, routes);
-            assert_eq!(written(&world), routes);
+            set(&mut net, id, routes);
+            assert_eq!(written(&net), routes);
         }
-        set_policy(&mut world, "{ }");
-        let op = by_policy(&world, id, &["10.0.0.0/8"]);
-        world.ok(op);
-        assert!(written(&world).is_empty());
+        set_policy(&mut net, "{ }");
+        let op = by_policy(&net, id, &["10.0.0.0/8"]);
+        net.ok(op);
+        assert!(written(&net).is_empty());
     }
 
     #[test]
     fn a_policy_adds_advertised_routes_and_takes_none_away() {
-        let (mut world, id) = router();
-        let old = by_policy(&world, id, &["192.168.0.0/24"]);
-        set(&mut world, id, &["172.16.0.0/12"]);
-        set_policy(&mut world, "{ }");
-        assert!(refusal(&world.apply(old)).1.contains("policy was changed"));
-        let op = by_policy(&world, id, &["10.0.0.0/8", "10.9.0.0/16"]);
-        let applied = world.ok(op.clone());
+        let (mut net, id) = router();
+        let old = by_policy(&net, id, &["192.168.0.0/24"]);
+        set(&mut net, id, &["172.16.0.0/12"]);
+        set_policy(&mut net, "{ }");
+        assert!(refusal(&net.apply(old)).1.contains("policy was changed"));
+        let op = by_policy(&net, id, &["10.0.0.0/8", "10.9.0.0/16"]);
+        let applied = net.ok(op.clone());
         assert!(applied.change.nodes[&id].routes);
-        assert_eq!(approved(&world, id), ["10.0.0.0/8", "172.16.0.0/12"]);
-        assert!(world.ok(op).writes.is_empty());
+        assert_eq!(approved(&net, id), ["10.0.0.0/8", "172.16.0.0/12"]);
+        assert!(net.ok(op).writes.is_empty());
     }
 
     #[test]
     fn what_an_administrator_set_stands_until_policy_routes_or_owner_change() {
-        let (mut world, id) = router();
-        let op = by_policy(&world, id, &["10.0.0.0/8"]);
-        world.ok(op.clone());
-        set(&mut world, id, &[]);
-        let (code, message) = refusal(&world.apply(op));
+        let (mut net, id) = router();
+        let op = by_policy(&net, id, &["10.0.0.0/8"]);
+        net.ok(op.clone());
+        set(&mut net, id, &[]);
+        let (code, message) = refusal(&net.apply(op));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("administrator"), "{message}");
         for round in 0..3 {
             match round {
-                0 => advertise(&mut world, id, r#"["10.0.0.0/8"]"#),
-                1 => set_policy(&mut world, "{ }"),
+                0 => advertise(&mut net, id, r#"["10.0.0.0/8"]"#),
+                1 => set_policy(&mut net, "{ }"),
                 _ => {
                     let tags = vec!["tag:a".into()];
                     let node_id = id.0;
-                    assert_eq!(done_id(&world.ok(SetNodeTags { node_id, tags })), id.0);
+                    assert_eq!(done_id(&net.ok(SetNodeTags { node_id, tags })), id.0);
                 }
             }
-            let op = by_policy(&world, id, &["10.0.0.0/8"]);
-            world.ok(op);
-            assert_eq!(approved(&world, id), ["10.0.0.0/8"], "{round}");
-            set(&mut world, id, &[]);
+            let op = by_policy(&net, id, &["10.0.0.0/8"]);
+            net.ok(op);
+            assert_eq!(approved(&net, id), ["10.0.0.0/8"], "{round}");
+            set(&mut net, id, &[]);
         }
     }
 
     #[test]
     fn routes_are_not_approved_for_an_owner_that_the_proposer_has_not_seen() {
-        let (mut world, id) = router();
-        let op = by_policy(&world, id, &["10.0.0.0/8"]);
-        world.ok(op::set_tags(id.0, &["tag:a"]));
-        let (_, message) = refusal(&world.apply(op));
+        let (mut net, id) = router();
+        let op = by_policy(&net, id, &["10.0.0.0/8"]);
+        net.ok(op::set_tags(id.0, &["tag:a"]));
+        let (_, message) = refusal(&net.apply(op));
         assert!(message.contains("owner was changed"), "{message}");
-        assert!(approved(&world, id).is_empty());
+        assert!(approved(&net, id).is_empty());
     }
 
     #[test]
     fn withdrawn_routes_do_not_block_new_approvals_forever() {
-        let (mut world, id) = router();
+        let (mut net, id) = router();
         let withdrawn = (1..MAX_ROUTES).map(|host| format!("fd00::{host}/128"));
         let routes = withdrawn.chain(["192.168.0.0/24".to_owned()]).collect();
-        world.ok(SetApprovedRoutes {
+        net.ok(SetApprovedRoutes {
             node_id: id.0,
             routes,
         });
-        set_policy(&mut world, "{ }");
-        let op = by_policy(&world, id, &["10.0.0.0/8"]);
-        world.ok(op);
-        assert_eq!(approved(&world, id), ["10.0.0.0/8", "192.168.0.0/24"]);
+        set_policy(&mut net, "{ }");
+        let op = by_policy(&net, id, &["10.0.0.0/8"]);
+        net.ok(op);
+        assert_eq!(approved(&net, id), ["10.0.0.0/8", "192.168.0.0/24"]);
     }
 
     #[test]
     fn without_a_policy_nothing_is_approved_by_one() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        advertise(&mut world, id, r#"["10.0.0.0/8"]"#);
-        let op = by_policy(&world, id, &["10.0.0.0/8"]);
-        assert_eq!(refusal(&world.apply(op)).0, RefusalCode::Precondition);
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        advertise(&mut net, id, r#"["10.0.0.0/8"]"#);
+        let op = by_policy(&net, id, &["10.0.0.0/8"]);
+        assert_eq!(refusal(&net.apply(op)).0, RefusalCode::Precondition);
     }
 }

@@ -115,111 +115,108 @@ mod tests {
 
     #[test]
     fn the_first_command_is_needed_once() {
-        let mut world = Tailnet::empty();
-        let (code, message) = refusal(&world.apply(UpdateSettings {
+        let mut net = Tailnet::empty();
+        let (code, message) = refusal(&net.apply(UpdateSettings {
             settings: Some(settings()),
         }));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("cluster init"), "{message}");
-        world.ok(init());
-        assert_eq!(world.state.noise_private_key(), Some(&[0x11; 32][..]));
-        let again = world.apply(InitTailnet::default());
+        net.ok(init());
+        assert_eq!(net.state.noise_private_key(), Some(&[0x11; 32][..]));
+        let again = net.apply(InitTailnet::default());
         assert_eq!(refusal(&again).0, RefusalCode::AlreadyExists);
     }
 
     #[test]
     fn bad_keys_are_refused() {
-        let mut world = Tailnet::empty();
+        let mut net = Tailnet::empty();
         let short = InitTailnet {
             secret_pepper: vec![1; 5].into(),
             ..init()
         };
-        assert!(refusal(&world.apply(short)).1.contains("5 bytes"));
+        assert!(refusal(&net.apply(short)).1.contains("5 bytes"));
         let short = InitTailnet {
             noise_private_key: vec![1; 31].into(),
             ..init()
         };
-        assert!(refusal(&world.apply(short)).1.contains("noise_private_key"));
-        assert!(world.state.tailnet().is_none());
+        assert!(refusal(&net.apply(short)).1.contains("noise_private_key"));
+        assert!(net.state.tailnet().is_none());
     }
 
     #[test]
     fn the_noise_key_is_resealed_once_and_only_what_was_read() {
-        let mut world = Tailnet::new();
+        let mut net = Tailnet::new();
         let reseal = |from: &[u8], to: u8| ResealNoiseKey {
             noise_private_key: vec![to; 84].into(),
             replaces_digest: blake3::hash(from).as_bytes().to_vec().into(),
         };
-        let sealed = world.ok(reseal(&[0x11; 32], 1));
+        let sealed = net.ok(reseal(&[0x11; 32], 1));
         assert!(sealed.change.is_empty() && !sealed.writes.is_empty());
-        assert_eq!(world.state.noise_private_key(), Some(&[1; 84][..]));
+        assert_eq!(net.state.noise_private_key(), Some(&[1; 84][..]));
         // The same command again, and one by a proposer that read the previous key.
-        assert!(world.ok(reseal(&[0x11; 32], 1)).writes.is_empty());
-        let (code, message) = refusal(&world.apply(reseal(&[0x11; 32], 2)));
+        assert!(net.ok(reseal(&[0x11; 32], 1)).writes.is_empty());
+        let (code, message) = refusal(&net.apply(reseal(&[0x11; 32], 2)));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("meanwhile"), "{message}");
-        world.ok(reseal(&[1; 84], 2));
+        net.ok(reseal(&[1; 84], 2));
     }
 
     #[test]
     fn equal_settings_are_no_change_and_new_ones_take_effect() {
-        let mut world = Tailnet::new();
-        let same = world.ok(UpdateSettings {
+        let mut net = Tailnet::new();
+        let same = net.ok(UpdateSettings {
             settings: Some(settings()),
         });
         assert!(same.change.is_empty() && same.writes.is_empty());
         let mut longer = settings();
         longer.login_ttl_ms = 1;
         assert!(
-            world
-                .ok(UpdateSettings {
-                    settings: Some(longer)
-                })
-                .change
-                .settings
+            net.ok(UpdateSettings {
+                settings: Some(longer)
+            })
+            .change
+            .settings
         );
-        assert_eq!(world.state.settings().unwrap().login_ttl.as_millis(), 1);
+        assert_eq!(net.state.settings().unwrap().login_ttl.as_millis(), 1);
     }
 
     #[test]
     fn backfill_gives_and_takes_addresses_as_the_prefixes_say() {
-        let mut world = Tailnet::new();
-        let node = world.add_node(1);
-        let v4 = world.state.node(node).unwrap().ipv4;
+        let mut net = Tailnet::new();
+        let node = net.add_node(1);
+        let v4 = net.state.node(node).unwrap().ipv4;
         let mut only_v4 = settings();
         only_v4.ipv6_prefix = String::new();
-        world.ok(UpdateSettings {
+        net.ok(UpdateSettings {
             settings: Some(only_v4),
         });
-        assert!(world.state.node(node).unwrap().ipv6.is_some());
+        assert!(net.state.node(node).unwrap().ipv6.is_some());
         assert!(
-            world
-                .ok(BackfillAddresses {
-                    entropy: 1,
-                    pools: Vec::new()
-                })
-                .change
-                .nodes[&node]
+            net.ok(BackfillAddresses {
+                entropy: 1,
+                pools: Vec::new()
+            })
+            .change
+            .nodes[&node]
                 .full
         );
-        assert_eq!(world.state.node(node).unwrap().ipv6, None);
-        world.ok(UpdateSettings {
+        assert_eq!(net.state.node(node).unwrap().ipv6, None);
+        net.ok(UpdateSettings {
             settings: Some(settings()),
         });
-        world.ok(BackfillAddresses {
+        net.ok(BackfillAddresses {
             entropy: 1,
             pools: Vec::new(),
         });
-        assert!(world.state.node(node).unwrap().ipv6.is_some());
-        assert_eq!(world.state.node(node).unwrap().ipv4, v4);
+        assert!(net.state.node(node).unwrap().ipv6.is_some());
+        assert_eq!(net.state.node(node).unwrap().ipv4, v4);
         assert!(
-            world
-                .ok(BackfillAddresses {
-                    entropy: 1,
-                    pools: Vec::new()
-                })
-                .writes
-                .is_empty()
+            net.ok(BackfillAddresses {
+                entropy: 1,
+                pools: Vec::new()
+            })
+            .writes
+            .is_empty()
         );
     }
 }

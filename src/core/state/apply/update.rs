@@ -89,8 +89,8 @@ mod tests {
     use crate::testing::{Tailnet, op, refusal};
     use crate::{Applied, MapStreamNo, NodeChange};
 
-    fn update(world: &mut Tailnet, id: NodeId, change: UpdateNode) -> Applied {
-        world.apply(UpdateNode {
+    fn update(net: &mut Tailnet, id: NodeId, change: UpdateNode) -> Applied {
+        net.apply(UpdateNode {
             node_id: id.0,
             ..change
         })
@@ -120,19 +120,19 @@ mod tests {
         change
     }
 
-    fn check_flags(world: &mut Tailnet, id: NodeId, command: UpdateNode, expected: NodeChange) {
-        let applied = update(world, id, command.clone());
+    fn check_flags(net: &mut Tailnet, id: NodeId, command: UpdateNode, expected: NodeChange) {
+        let applied = update(net, id, command.clone());
         let change = applied.change.nodes.get(&id);
         assert_eq!(change, Some(&expected), "{command:?}");
-        let again = update(world, id, command);
+        let again = update(net, id, command);
         assert!(again.writes.is_empty() && again.change.is_empty());
     }
 
     #[test]
     fn each_part_sets_its_flag_and_an_equal_value_is_skipped() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let mut check = |command, set| check_flags(&mut world, id, command, flags(set));
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let mut check = |command, set| check_flags(&mut net, id, command, flags(set));
         let disco_key = UpdateNode {
             disco_key: vec![5; 32].into(),
             ..Default::default()
@@ -155,9 +155,9 @@ mod tests {
 
     #[test]
     fn each_part_of_hostinfo_sets_its_flag_and_an_equal_value_is_skipped() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        let mut check = |json, set| check_flags(&mut world, id, hostinfo(json), flags(set));
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        let mut check = |json, set| check_flags(&mut net, id, hostinfo(json), flags(set));
         check(r#"{"Hostname":"host1"}"#, |change| change.hostinfo = true);
         let json = r#"{"Hostname":"host1","RoutableIPs":["10.0.0.0/8"]}"#;
         check(json, |change| {
@@ -179,64 +179,64 @@ mod tests {
 
     #[test]
     fn a_report_that_waited_at_one_replica_does_not_undo_what_the_node_said_at_another() {
-        let mut world = Tailnet::new();
-        world.replica_up(1, 1);
-        world.replica_up(2, 1);
-        let id = world.add_node(1);
+        let mut net = Tailnet::new();
+        net.replica_up(1, 1);
+        net.replica_up(2, 1);
+        let id = net.add_node(1);
         let at = |address, replica_id, known: MapStreamNo| UpdateNode {
             replica_id,
             known_stream: Some(known.into()),
             ..endpoints(address)
         };
-        let first = world.open(id, 1, 1);
-        let moved = world.open(id, 2, 1);
-        update(&mut world, id, at("192.0.2.2:2", 2, first));
-        let late = update(&mut world, id, at("192.0.2.1:1", 1, first));
+        let first = net.open(id, 1, 1);
+        let moved = net.open(id, 2, 1);
+        update(&mut net, id, at("192.0.2.2:2", 2, first));
+        let late = update(&mut net, id, at("192.0.2.1:1", 1, first));
         assert_eq!(refusal(&late).0, RefusalCode::Precondition);
-        world.close(id, moved);
-        let later = update(&mut world, id, at("192.0.2.1:1", 1, first));
+        net.close(id, moved);
+        let later = update(&mut net, id, at("192.0.2.1:1", 1, first));
         assert_eq!(refusal(&later).0, RefusalCode::Precondition);
-        let kept = world.state.node(id).unwrap().endpoints[0].addr;
+        let kept = net.state.node(id).unwrap().endpoints[0].addr;
         assert_eq!(kept.to_string(), "192.0.2.2:2");
-        let back = update(&mut world, id, at("192.0.2.3:3", 1, moved));
+        let back = update(&mut net, id, at("192.0.2.3:3", 1, moved));
         assert!(back.change.nodes[&id].endpoints);
     }
 
     #[test]
     fn a_client_cannot_take_another_nodes_label() {
-        let mut world = Tailnet::new();
-        let (one, two) = (world.add_node(1), world.add_node(2));
-        update(&mut world, two, hostinfo(r#"{"Hostname":"host1"}"#));
-        assert_eq!(world.state.node_by_given_name("host1").unwrap().id, one);
-        assert_eq!(world.state.node(two).unwrap().given_name, "host1-1");
-        update(&mut world, two, hostinfo(r#"{"Hostname":"HOST1.local"}"#));
-        assert_eq!(world.state.node(two).unwrap().given_name, "host1-1");
-        update(&mut world, two, hostinfo(r#"{"Hostname":"host2"}"#));
-        assert_eq!(world.state.node(two).unwrap().given_name, "host2");
+        let mut net = Tailnet::new();
+        let (one, two) = (net.add_node(1), net.add_node(2));
+        update(&mut net, two, hostinfo(r#"{"Hostname":"host1"}"#));
+        assert_eq!(net.state.node_by_given_name("host1").unwrap().id, one);
+        assert_eq!(net.state.node(two).unwrap().given_name, "host1-1");
+        update(&mut net, two, hostinfo(r#"{"Hostname":"HOST1.local"}"#));
+        assert_eq!(net.state.node(two).unwrap().given_name, "host1-1");
+        update(&mut net, two, hostinfo(r#"{"Hostname":"host2"}"#));
+        assert_eq!(net.state.node(two).unwrap().given_name, "host2");
     }
 
     #[test]
     fn a_label_that_an_administrator_chose_stays() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        world.ok(op::rename_node(id.0, "mine"));
-        let applied = update(&mut world, id, hostinfo(r#"{"Hostname":"other"}"#));
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        net.ok(op::rename_node(id.0, "mine"));
+        let applied = update(&mut net, id, hostinfo(r#"{"Hostname":"other"}"#));
         assert!(!applied.change.nodes[&id].full);
-        assert_eq!(world.state.node(id).unwrap().given_name, "mine");
+        assert_eq!(net.state.node(id).unwrap().given_name, "mine");
     }
 
     #[test]
     fn an_empty_host_name_keeps_the_old_one() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
-        update(&mut world, id, hostinfo(r#"{"OS":"linux"}"#));
-        assert_eq!(world.state.node(id).unwrap().hostname, "host1");
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
+        update(&mut net, id, hostinfo(r#"{"OS":"linux"}"#));
+        assert_eq!(net.state.node(id).unwrap().hostname, "host1");
     }
 
     #[test]
     fn malformed_reports_are_refused_and_named() {
-        let mut world = Tailnet::new();
-        let id = world.add_node(1);
+        let mut net = Tailnet::new();
+        let id = net.add_node(1);
         let cases = [
             (
                 UpdateNode {
@@ -263,11 +263,11 @@ mod tests {
             ),
         ];
         for (command, text) in cases {
-            let (code, message) = refusal(&update(&mut world, id, command));
+            let (code, message) = refusal(&update(&mut net, id, command));
             assert_eq!(code, RefusalCode::Invalid);
             assert!(message.contains(text), "{message}");
         }
-        let gone = update(&mut world, NodeId(9), UpdateNode::default());
+        let gone = update(&mut net, NodeId(9), UpdateNode::default());
         assert_eq!(refusal(&gone).0, RefusalCode::NotFound);
     }
 }

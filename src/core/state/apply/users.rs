@@ -160,17 +160,17 @@ mod tests {
 
     #[test]
     fn users_get_growing_ids_that_are_never_reused() {
-        let mut world = Tailnet::new();
-        assert_eq!(world.create_user("alice"), UserId(1));
-        assert_eq!(world.create_user("bob"), UserId(2));
-        world.ok(DestroyUser { user_id: 2 });
-        assert_eq!(world.create_user("carol"), UserId(3));
+        let mut net = Tailnet::new();
+        assert_eq!(net.create_user("alice"), UserId(1));
+        assert_eq!(net.create_user("bob"), UserId(2));
+        net.ok(DestroyUser { user_id: 2 });
+        assert_eq!(net.create_user("carol"), UserId(3));
     }
 
     #[test]
     fn names_are_checked_and_unique() {
-        let mut world = Tailnet::new();
-        world.create_user("alice");
+        let mut net = Tailnet::new();
+        net.create_user("alice");
         let cases = [
             ("a", RefusalCode::Invalid, "at least 2 characters"),
             ("1ab", RefusalCode::Invalid, "start with a letter"),
@@ -181,7 +181,7 @@ mod tests {
             ("alice", RefusalCode::AlreadyExists, "user already exists"),
         ];
         for (name, code, text) in cases {
-            let (got, message) = refusal(&world.apply(op::create_user(name)));
+            let (got, message) = refusal(&net.apply(op::create_user(name)));
             assert_eq!(got, code, "{name}");
             assert!(message.contains(text), "{message}");
         }
@@ -189,22 +189,22 @@ mod tests {
 
     #[test]
     fn an_oidc_user_may_share_a_name_but_not_a_provider_id() {
-        let mut world = Tailnet::new();
-        world.create_user("alice");
+        let mut net = Tailnet::new();
+        net.create_user("alice");
         let oidc = |name: &str| CreateUser {
             name: name.into(),
             provider: "oidc".into(),
             provider_id: "https://idp/1".into(),
             ..Default::default()
         };
-        world.ok(oidc("alice"));
+        net.ok(oidc("alice"));
         assert_eq!(
-            refusal(&world.apply(oidc("other"))).0,
+            refusal(&net.apply(oidc("other"))).0,
             RefusalCode::AlreadyExists
         );
-        assert_eq!(world.state.user_by_name("alice").unwrap().id, UserId(1));
+        assert_eq!(net.state.user_by_name("alice").unwrap().id, UserId(1));
         assert!(
-            refusal(&world.apply(op::rename_user(2, "bob")))
+            refusal(&net.apply(op::rename_user(2, "bob")))
                 .1
                 .contains("cannot edit OIDC user")
         );
@@ -225,31 +225,31 @@ mod tests {
 
     #[test]
     fn rename_moves_the_name_and_the_same_name_is_no_change() {
-        let mut world = Tailnet::new();
-        world.create_user("alice");
-        world.ok(op::rename_user(1, "bob"));
-        assert!(world.state.user_by_name("alice").is_none());
-        let again = world.ok(op::rename_user(1, "bob"));
+        let mut net = Tailnet::new();
+        net.create_user("alice");
+        net.ok(op::rename_user(1, "bob"));
+        assert!(net.state.user_by_name("alice").is_none());
+        let again = net.ok(op::rename_user(1, "bob"));
         assert!(again.change.is_empty() && again.writes.is_empty());
     }
 
     #[test]
     fn a_user_with_nodes_stays_and_one_without_takes_its_keys_along() {
-        let mut world = Tailnet::new();
-        let user = world.create_user("alice");
-        let key = world.auth_key(user);
-        let node = world.register(1, &key);
-        let (code, message) = refusal(&world.apply(DestroyUser { user_id: user.0 }));
+        let mut net = Tailnet::new();
+        let user = net.create_user("alice");
+        let key = net.auth_key(user);
+        let node = net.register(1, &key);
+        let (code, message) = refusal(&net.apply(DestroyUser { user_id: user.0 }));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(
             message.contains("user not empty: node(s) found"),
             "{message}"
         );
-        world.ok(op::delete_node(node.0));
-        assert!(world.ok(DestroyUser { user_id: user.0 }).change.keys);
-        assert_eq!(world.state.pre_auth_keys().count(), 0);
+        net.ok(op::delete_node(node.0));
+        assert!(net.ok(DestroyUser { user_id: user.0 }).change.keys);
+        assert_eq!(net.state.pre_auth_keys().count(), 0);
         assert_eq!(
-            refusal(&world.apply(DestroyUser { user_id: user.0 })).0,
+            refusal(&net.apply(DestroyUser { user_id: user.0 })).0,
             RefusalCode::NotFound
         );
     }

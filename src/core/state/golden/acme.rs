@@ -6,33 +6,33 @@ use crate::testing::Tailnet;
 
 /// Configures and enables ACME, stores progress, and turns it off.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.add_node(1);
+    let mut net = Tailnet::new();
+    net.add_node(1);
     let settings = Some(v1::AcmeSettings {
         hostname: "hs.example.org".into(),
         ..Default::default()
     });
     for (replica_id, settings) in [(1, &settings), (2, &settings), (1, &settings), (2, &None)] {
-        world.ok(v1::ConfigureAcme {
+        net.ok(v1::ConfigureAcme {
             replica_id,
             settings: settings.clone(),
             listener_error: "address in use".into(),
         });
     }
     for only_before_tailnet in [true, false] {
-        world.ok(v1::SetAcmeMode {
+        net.ok(v1::SetAcmeMode {
             mode: v1::AcmeMode::TlsOnly.into(),
             only_before_tailnet,
         });
-        world.apply(v1::RenewAcmeCertificate {});
+        net.apply(v1::RenewAcmeCertificate {});
     }
     for replaces in [0, 0, 1] {
         let progress = Some(Box::new(v1::AcmeProgress {
             settings: settings.clone(),
             ..Default::default()
         }));
-        world.apply(v1::SetAcmeProgress { replaces, progress });
+        net.apply(v1::SetAcmeProgress { replaces, progress });
     }
-    world.ok(v1::SetAcmeMode::default());
-    world
+    net.ok(v1::SetAcmeMode::default());
+    net
 }

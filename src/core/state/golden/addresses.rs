@@ -6,12 +6,12 @@ use crate::testing::{Tailnet, registration};
 
 /// Fills a pool and the list of refused clients, and sets and deletes records.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    let user = world.create_user("ann");
-    let key = world.auth_key(user);
+    let mut net = Tailnet::new();
+    let user = net.create_user("ann");
+    let key = net.auth_key(user);
     for device in 1..=7 {
         let own = Vec::from_iter((device > 1).then(|| "100.64.0.0/29".to_owned()));
-        world.apply(v1::RegisterNode {
+        net.apply(v1::RegisterNode {
             address_pools: Some(v1::AddressPools {
                 own,
                 others: vec!["100.64.0.0/29".into(), "100.64.0.2/31".into()],
@@ -21,17 +21,17 @@ pub(super) fn scenario() -> Tailnet {
         });
     }
     for device in 1..=35 {
-        world.pass(if device == 35 { 86_399_990 } else { 1 });
+        net.pass(if device == 35 { 86_399_990 } else { 1 });
         let client = Some(v1::RefusedClient {
             machine_key: vec![device; 32].into(),
             has_credential: device % 2 == 0,
             ..Default::default()
         });
-        world.ok(v1::RecordRefusedClient { client });
+        net.ok(v1::RecordRefusedClient { client });
     }
     for addresses in [vec!["2001:db8::1".into(), "192.0.2.1".into()], Vec::new()] {
         let name = "web.tn.example.org".into();
-        world.ok(v1::SetFunnelRecords { name, addresses });
+        net.ok(v1::SetFunnelRecords { name, addresses });
     }
-    world
+    net
 }

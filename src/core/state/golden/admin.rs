@@ -6,10 +6,10 @@ use hydrascale_proto::state::v1::{self, RefusalCode};
 use crate::testing::{Tailnet, op, refusal};
 
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.add_node(1);
-    world.add_node(2);
-    let user_id = world.create_user("ann").0;
+    let mut net = Tailnet::new();
+    net.add_node(1);
+    net.add_node(2);
+    let user_id = net.create_user("ann").0;
     let entry = v1::AuditEntry {
         action: "apikey.create".into(),
         count: 1,
@@ -23,7 +23,7 @@ pub(super) fn scenario() -> Tailnet {
         user_id: Some(user_id),
         ..Default::default()
     }));
-    world.ok(Op::Audited(Box::new(v1::Audited {
+    net.ok(Op::Audited(Box::new(v1::Audited {
         limit: None,
         command: Some(Box::new(v1::Command { op })),
         entry: Some(entry.clone()),
@@ -32,37 +32,37 @@ pub(super) fn scenario() -> Tailnet {
         refusal: Some("forbidden".into()),
         ..entry
     }];
-    world.ok(Op::RecordAudit(v1::RecordAudit { entries }));
-    log_in(&mut world, "denied", None);
-    log_in(&mut world, "approved", Some(user_id));
-    assert_eq!(world.state.api_keys().count(), 1);
+    net.ok(Op::RecordAudit(v1::RecordAudit { entries }));
+    log_in(&mut net, "denied", None);
+    log_in(&mut net, "approved", Some(user_id));
+    assert_eq!(net.state.api_keys().count(), 1);
     let key_ids = vec![2, 9];
-    world.ok(Op::RecordApiKeyUses(v1::RecordApiKeyUses { key_ids }));
-    audited(&mut world, Op::DestroyUser(v1::DestroyUser { user_id }));
-    assert_eq!(world.state.api_keys().count(), 0);
+    net.ok(Op::RecordApiKeyUses(v1::RecordApiKeyUses { key_ids }));
+    audited(&mut net, Op::DestroyUser(v1::DestroyUser { user_id }));
+    assert_eq!(net.state.api_keys().count(), 0);
     audited(
-        &mut world,
+        &mut net,
         Op::SetDeviceApproval(v1::SetDeviceApproval { required: true }),
     );
-    audited(&mut world, op::delete_node(1));
+    audited(&mut net, op::delete_node(1));
     audited(
-        &mut world,
+        &mut net,
         Op::DeletePreAuthKey(v1::DeletePreAuthKey { key_id: 1 }),
     );
-    world.ok(Op::TrimAudit(v1::TrimAudit {
+    net.ok(Op::TrimAudit(v1::TrimAudit {
         before_ms: 0,
         bytes_max: 500,
         replica_id: 1,
     }));
-    world
+    net
 }
 
-fn audited(world: &mut Tailnet, op: Op) {
+fn audited(net: &mut Tailnet, op: Op) {
     let entry = v1::AuditEntry {
         action: "object.change".into(),
         ..Default::default()
     };
-    world.ok(Op::Audited(Box::new(v1::Audited {
+    net.ok(Op::Audited(Box::new(v1::Audited {
         limit: None,
         command: Some(Box::new(v1::Command { op: Some(op) })),
         entry: Some(entry),
@@ -70,10 +70,10 @@ fn audited(world: &mut Tailnet, op: Op) {
 }
 
 /// Runs a login, in which each step works once and only in its turn.
-fn log_in(world: &mut Tailnet, id: &str, user_id: Option<u64>) {
-    let refused = |world: &mut Tailnet, op: &Op| {
+fn log_in(net: &mut Tailnet, id: &str, user_id: Option<u64>) {
+    let refused = |net: &mut Tailnet, op: &Op| {
         assert_eq!(
-            refusal(&world.apply(op.clone())).0,
+            refusal(&net.apply(op.clone())).0,
             RefusalCode::LoginNotFound
         );
     };
@@ -87,16 +87,16 @@ fn log_in(world: &mut Tailnet, id: &str, user_id: Option<u64>) {
         secret_hash: vec![2; 32].into(),
         lifetime_ms: 1000,
     });
-    world.ok(Op::StartCliLogin(v1::StartCliLogin {
+    net.ok(Op::StartCliLogin(v1::StartCliLogin {
         id: id.into(),
         user_code: id.to_uppercase(),
         ..Default::default()
     }));
-    refused(world, &redeem);
-    world.ok(decide.clone());
-    refused(world, &decide);
+    refused(net, &redeem);
+    net.ok(decide.clone());
+    refused(net, &decide);
     if user_id.is_some() {
-        world.ok(redeem.clone());
+        net.ok(redeem.clone());
     }
-    refused(world, &redeem);
+    refused(net, &redeem);
 }

@@ -6,20 +6,20 @@ use crate::testing::Tailnet;
 
 /// Adds, replaces and removes regions, while new replicas get their region ids.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.add_node(1);
+    let mut net = Tailnet::new();
+    net.add_node(1);
     for (replica, json) in (1..).zip([r#"{"900":{},"901":{}}"#, "[", r#"{"1":{},"2":null}"#]) {
-        world.replica_up(replica, 1);
+        net.replica_up(replica, 1);
         let source = v1::DerpSource {
             name: "derp.yaml".into(),
             regions_json: json.into(),
         };
-        world.apply(v1::SetDerpSources {
+        net.apply(v1::SetDerpSources {
             sources: vec![source],
         });
     }
     for _ in 0..2 {
-        world.ok(v1::SetDerpSources::default());
+        net.ok(v1::SetDerpSources::default());
     }
-    world
+    net
 }

@@ -6,35 +6,35 @@ use crate::testing::Tailnet;
 
 /// Adds and deletes records and challenges.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    let node = world.add_node(1);
+    let mut net = Tailnet::new();
+    let node = net.add_node(1);
     let name = "wiki.tn.example.org";
     for value in ["100.64.0.9", "100.64.0.8", "100.64.0.9"] {
-        world.ok(v1::AddDnsRecord {
+        net.ok(v1::AddDnsRecord {
             name: name.into(),
             kind: "A".into(),
             value: value.into(),
         });
     }
     for value in [Some("100.64.0.9".to_owned()), None, None] {
-        world.apply(v1::DeleteDnsRecords {
+        net.apply(v1::DeleteDnsRecords {
             name: name.into(),
             value,
         });
     }
     for value in (0..9).chain([0]) {
-        world.pass(1);
-        world.apply(v1::AddDnsChallenge {
+        net.pass(1);
+        net.apply(v1::AddDnsChallenge {
             node_id: node.0,
             name: "_acme-challenge.web.tn.example.org".into(),
             value: value.to_string(),
         });
     }
-    while let Some(challenge) = world.state.dns_challenges_of(node).first().cloned() {
-        world.ok(v1::DeleteDnsChallenge {
+    while let Some(challenge) = net.state.dns_challenges_of(node).first().cloned() {
+        net.ok(v1::DeleteDnsChallenge {
             node_id: node.0,
             challenge: Some(challenge),
         });
     }
-    world
+    net
 }

@@ -8,21 +8,21 @@ use crate::testing::oauth::{
 use crate::testing::{Tailnet, refusal};
 
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.add_node(1);
+    let mut net = Tailnet::new();
+    net.add_node(1);
     for op in [
         identity(1, trust("job:*")),
         client(2),
         exchange(1, 1, "job:*", i64::MAX),
         identity_update(1, "job:*"),
     ] {
-        world.ok(op);
+        net.ok(op);
     }
-    let stored = world.state.oauth_client(&prefix(1)).unwrap();
+    let stored = net.state.oauth_client(&prefix(1)).unwrap();
     assert!(stored.secret_hash.is_empty());
-    assert_eq!(world.state.oauth_tokens().count(), 1);
-    world.ok(identity_update(1, "job:deploy"));
-    assert_eq!(world.state.oauth_tokens().count(), 0);
+    assert_eq!(net.state.oauth_tokens().count(), 1);
+    net.ok(identity_update(1, "job:deploy"));
+    assert_eq!(net.state.oauth_tokens().count(), 0);
     for (op, code) in [
         (exchange(1, 2, "job:*", i64::MAX), Forbidden),
         (exchange(1, 2, "job:deploy", 0), Forbidden),
@@ -31,8 +31,8 @@ pub(super) fn scenario() -> Tailnet {
         (update(1), Invalid),
         (identity_update(2, "job:*"), Invalid),
     ] {
-        assert_eq!(refusal(&world.apply(op)).0, code);
+        assert_eq!(refusal(&net.apply(op)).0, code);
     }
-    world.ok(exchange(1, 2, "job:deploy", i64::MAX));
-    world
+    net.ok(exchange(1, 2, "job:deploy", i64::MAX));
+    net
 }

@@ -6,8 +6,8 @@ use crate::AttributeKind::{Assigned, Capability, Reported};
 use crate::testing::Tailnet;
 
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    let node_id = world.add_node(1).0;
+    let mut net = Tailnet::new();
+    let node_id = net.add_node(1).0;
     for (kind, name, json) in [
         (Reported, "custom:tier", "1"),
         (Capability, "custom:tier", "[]"),
@@ -23,15 +23,15 @@ pub(super) fn scenario() -> Tailnet {
             json,
             expires_at_ms: None,
         }];
-        world.apply(v1::SetNodeAttributes { node_id, updates });
+        net.apply(v1::SetNodeAttributes { node_id, updates });
     }
     let auth_id = format!("hskey-authreq-{:024x}", 1);
-    world.ok(v1::StartWebClientCheck {
+    net.ok(v1::StartWebClientCheck {
         auth_id: auth_id.clone(),
         src_node_id: node_id,
         dst_node_id: node_id,
     });
-    assert!(!world.decide_ssh_check(&auth_id, true).change.ssh_approvals);
+    assert!(!net.decide_ssh_check(&auth_id, true).change.ssh_approvals);
     for revoke in [false, true] {
         for id in ["first", "late"] {
             let key = Some(v1::TokenKey {
@@ -39,9 +39,9 @@ pub(super) fn scenario() -> Tailnet {
                 public_jwk: "{}".into(),
                 encrypted_private_key: vec![1; 8].into(),
             });
-            world.ok(v1::InitTokenKey { key });
+            net.ok(v1::InitTokenKey { key });
         }
-        world.ok(v1::RetireTokenKey { revoke });
+        net.ok(v1::RetireTokenKey { revoke });
     }
-    world
+    net
 }

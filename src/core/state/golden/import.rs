@@ -10,7 +10,7 @@ use crate::testing::{Tailnet, refusal};
 use crate::{ApiKey, PreAuthKey, User, node_origin, rows};
 
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
+    let mut net = Tailnet::new();
     let user = User {
         id: UserId(7),
         name: "1st".into(),
@@ -37,28 +37,28 @@ pub(super) fn scenario() -> Tailnet {
         Change::NoisePrivateKey(vec![9; 32].into()),
         Change::DeleteApiKey(2),
     ] {
-        world.ok(import(&world, change));
+        net.ok(import(&net, change));
     }
-    world.apply(import(&world, node(31, "web")));
-    let key = world.auth_key(user.id);
-    assert_eq!(world.register(1, &key).0, 31);
-    world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));
-    world
+    net.apply(import(&net, node(31, "web")));
+    let key = net.auth_key(user.id);
+    assert_eq!(net.register(1, &key).0, 31);
+    net.apply(import(&net, Change::NoisePrivateKey(vec![8; 32].into())));
+    net
 }
 
 #[test]
 fn a_webhook_keeps_its_key_and_gets_no_expiries_of_the_past() {
-    let mut world = Tailnet::new();
-    let id = world.add_webhook("categoryTailnetManagement");
+    let mut net = Tailnet::new();
+    let id = net.add_webhook("categoryTailnetManagement");
     let mut expired = crate::testing::node(1);
     (expired.user_id, expired.ipv6) = (None, None);
     expired.tags = vec!["tag:a".into()];
     expired.ipv4 = Some([100, 64, 0, 9].into());
     expired.expires_at = Some(Timestamp::from_unix_ms(1));
-    let refused = world.apply(import(&world, Change::NoisePrivateKey(vec![8; 32].into())));
+    let refused = net.apply(import(&net, Change::NoisePrivateKey(vec![8; 32].into())));
     assert!(refusal(&refused).1.contains("Noise key cannot be replaced"));
-    world.ok(import(&world, Change::Node(rows::node(&expired).value)));
-    assert_eq!(world.take_events(id), "nodeCreated");
+    net.ok(import(&net, Change::Node(rows::node(&expired).value)));
+    assert_eq!(net.take_events(id), "nodeCreated");
 }
 
 fn node(id: u64, name: &str) -> Change {
@@ -74,14 +74,14 @@ fn node(id: u64, name: &str) -> Change {
     Change::Node(row.encode_to_vec().into())
 }
 
-fn import(world: &Tailnet, change: Change) -> Op {
+fn import(net: &Tailnet, change: Change) -> Op {
     let origin = v1::OriginRow {
         name: node_origin(MachineKey::from_bytes([9; 32]), 30),
         id: 30,
         digests: vec![1],
     };
     let steps = vec![v1::ImportStep {
-        replaces: world.state.replaced_digest(&change).into(),
+        replaces: net.state.replaced_digest(&change).into(),
         origin: matches!(change, Change::Node(_)).then_some(origin),
         change: Some(change),
         delete_origin: String::new(),
@@ -91,14 +91,14 @@ fn import(world: &Tailnet, change: Change) -> Op {
 
 #[test]
 fn an_import_does_not_undo_the_end_of_a_key() {
-    let mut world = Tailnet::new();
-    let user = world.create_user("alice");
-    let key_id = world.auth_key(user).id;
-    let change = Change::from(&**world.state.pre_auth_key(key_id).unwrap());
+    let mut net = Tailnet::new();
+    let user = net.create_user("alice");
+    let key_id = net.auth_key(user).id;
+    let change = Change::from(&**net.state.pre_auth_key(key_id).unwrap());
     for revoke in [false, true] {
-        world.ok(v1::ExpirePreAuthKey { key_id, revoke });
+        net.ok(v1::ExpirePreAuthKey { key_id, revoke });
     }
-    world.ok(import(&world, change));
-    let key = world.state.pre_auth_key(key_id).unwrap();
+    net.ok(import(&net, change));
+    let key = net.state.pre_auth_key(key_id).unwrap();
     assert!(key.revoked && key.expired_on_request);
 }

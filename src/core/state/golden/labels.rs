@@ -5,51 +5,51 @@ use hydrascale_proto::state::v1;
 use crate::testing::{Tailnet, op, registration};
 
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.add_node(1);
+    let mut net = Tailnet::new();
+    net.add_node(1);
     let record = |value: &str| v1::ExtraRecord {
         name: "wiki.tn.example.org".into(),
         kind: "A".into(),
         value: value.into(),
     };
     for (value, replaces) in [("100.64.0.9", 0), ("100.64.0.10", 0), ("100.64.0.10", 1)] {
-        world.apply(v1::SetExtraRecords {
+        net.apply(v1::SetExtraRecords {
             records: vec![record(value)],
             replaces,
         });
     }
-    labels(&mut world);
-    world.ok(v1::MoveNode {
+    labels(&mut net);
+    net.ok(v1::MoveNode {
         node_id: 2,
         user_id: 1,
     });
     for text in ["no answer", ""] {
-        world.ok(v1::SetAlarm {
+        net.ok(v1::SetAlarm {
             subject: "DNS provider".into(),
             text: text.into(),
         });
     }
-    world
+    net
 }
 
 /// Registers devices whose host names give no label, and renames one.
-fn labels(world: &mut Tailnet) {
+fn labels(net: &mut Tailnet) {
     let labels = vec!["wiki".into()];
-    world.ok(v1::ReserveLabels { labels });
-    let user = world.create_user("ann");
-    let key = world.auth_key(user);
+    net.ok(v1::ReserveLabels { labels });
+    let user = net.create_user("ann");
+    let key = net.auth_key(user);
     for (device, hostinfo) in [
         (2, r#"{"Hostname":"localhost","DeviceModel":"Fairphone 5"}"#),
         (3, r#"{"Hostname":"localhost","DeviceModel":"Fairphone 5"}"#),
         (4, r#"{"Hostname":"wpad"}"#),
         (5, r#"{"Hostname":"wiki"}"#),
     ] {
-        world.ok(v1::RegisterNode {
+        net.ok(v1::RegisterNode {
             hostinfo_json: hostinfo.into(),
             ..registration(device, device, &key)
         });
     }
     for name in ["localhost", "phone"] {
-        world.apply(op::rename_node(2, name));
+        net.apply(op::rename_node(2, name));
     }
 }

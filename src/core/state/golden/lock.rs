@@ -12,62 +12,62 @@ const VALUE: [u8; 32] = [7; 32];
 
 /// Enables, changes and disables a lock.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.add_node(1);
+    let mut net = Tailnet::new();
+    net.add_node(1);
     let first = genesis(&[1, 2], VALUE);
-    enable(&mut world, &first);
-    register(&mut world);
-    fork(&mut world, &first);
-    world.ok(op::delete_node(2));
+    enable(&mut net, &first);
+    register(&mut net);
+    fork(&mut net, &first);
+    net.ok(op::delete_node(2));
     let disable = |value: [u8; 32]| v1::DisableLock {
         secret: "secret".into(),
         value: value.to_vec().into(),
     };
     let text = "the disablement secret is not one of this lock";
-    refused(&mut world, disable([8; 32]), text);
-    world.ok(disable(VALUE));
+    refused(&mut net, disable([8; 32]), text);
+    net.ok(disable(VALUE));
     let text = "a disablement secret was used before and is public: generate new ones";
-    refused(&mut world, begin(&first), text);
-    world
+    refused(&mut net, begin(&first), text);
+    net
 }
 
 #[test]
 fn a_webhook_learns_when_a_node_lacks_gets_and_loses_its_signature() {
-    let mut world = Tailnet::new();
-    world.add_node(1);
-    let id = world.add_webhook("nodeNeedsSignature nodeSigned");
+    let mut net = Tailnet::new();
+    net.add_node(1);
+    let id = net.add_webhook("nodeNeedsSignature nodeSigned");
     let first = genesis(&[1, 2], VALUE);
-    enable(&mut world, &first);
-    world.add_node(2);
-    world.ok(sign(2, 2));
-    assert_eq!(world.take_events(id), "nodeNeedsSignature nodeSigned");
-    fork(&mut world, &first);
-    assert_eq!(world.take_events(id), "nodeNeedsSignature");
+    enable(&mut net, &first);
+    net.add_node(2);
+    net.ok(sign(2, 2));
+    assert_eq!(net.take_events(id), "nodeNeedsSignature nodeSigned");
+    fork(&mut net, &first);
+    assert_eq!(net.take_events(id), "nodeNeedsSignature");
 }
 
-fn enable(world: &mut Tailnet, first: &Update) {
+fn enable(net: &mut Tailnet, first: &Update) {
     let enable = v1::EnableLock {
         genesis_hash: first.hash().0.to_vec().into(),
     };
     let text = "Tailnet Lock is not enabled: run `tailscale lock init`";
-    refused(world, sign(1, 1), text);
-    world.ok(begin(&genesis(&[1], VALUE)));
-    world.ok(sign(1, 1));
+    refused(net, sign(1, 1), text);
+    net.ok(begin(&genesis(&[1], VALUE)));
+    net.ok(sign(1, 1));
     let text = "another `tailscale lock init` ran in the meantime: see `tailscale lock status`";
-    refused(world, enable.clone(), text);
-    world.ok(begin(first));
+    refused(net, enable.clone(), text);
+    net.ok(begin(first));
     let text = "the lock would lock out this node: run `tailscale lock init` again";
-    refused(world, enable.clone(), text);
+    refused(net, enable.clone(), text);
     let text = "the signing key is not trusted: sign on a node that `tailscale lock status` lists";
-    refused(world, sign(3, 1), text);
-    world.ok(sign(1, 1));
-    world.ok(enable);
-    refused(world, begin(first), "Tailnet Lock is already enabled");
+    refused(net, sign(3, 1), text);
+    net.ok(sign(1, 1));
+    net.ok(enable);
+    refused(net, begin(first), "Tailnet Lock is already enabled");
 }
 
-fn register(world: &mut Tailnet) {
-    let user = world.create_user("ann");
-    let auth_key = world.auth_key(user);
+fn register(net: &mut Tailnet) {
+    let user = net.create_user("ann");
+    let auth_key = net.auth_key(user);
     let values = |signer| {
         let signature = by_auth_key(signer, NodeKey::from_bytes([2; 32]));
         Some(v1::NodeLock {
@@ -75,31 +75,31 @@ fn register(world: &mut Tailnet) {
             signature: signature.bytes().clone(),
         })
     };
-    world.ok(v1::RegisterNode {
+    net.ok(v1::RegisterNode {
         lock: values(3),
         ..registration(2, 2, &auth_key)
     });
     for (signer, writes) in [(2, 1), (1, 0)] {
         let lock = values(signer);
-        let applied = world.ok(v1::SetNodeLock { node_id: 2, lock });
+        let applied = net.ok(v1::SetNodeLock { node_id: 2, lock });
         assert_eq!(applied.writes.len(), writes);
     }
 }
 
-fn fork(world: &mut Tailnet, first: &Update) {
+fn fork(net: &mut Tailnet, first: &Update) {
     let update = |updates: &[&Update], may_fork| v1::UpdateLock {
         updates: updates.iter().map(|it| it.bytes().clone()).collect(),
         may_fork,
     };
     let (added, removed) = (add(first, 3, &[1]), remove(first, 2, &[1]));
-    let applied = world.ok(update(&[first, &added, &add(&added, 4, &[3])], false));
+    let applied = net.ok(update(&[first, &added, &add(&added, 4, &[3])], false));
     assert!(!applied.change.signatures);
     let text = "the trusted keys were changed in the meantime: try again";
-    refused(world, update(&[&removed], false), text);
-    assert!(world.ok(update(&[&removed], true)).change.signatures);
+    refused(net, update(&[&removed], false), text);
+    assert!(net.ok(update(&[&removed], true)).change.signatures);
     let text = "the update has too few votes to replace earlier ones: add signatures with \
                 `tailscale lock revoke-keys --cosign`, or use `tailscale lock remove`";
-    refused(world, update(&[&added], true), text);
+    refused(net, update(&[&added], true), text);
 }
 
 pub(super) fn begin(genesis: &Update) -> v1::BeginLock {
@@ -116,6 +116,6 @@ pub(super) fn sign(signer: u8, node_key: u8) -> v1::SignNodes {
     }
 }
 
-fn refused(world: &mut Tailnet, op: impl Into<Op>, text: &str) {
-    assert_eq!(refusal(&world.apply(op)).1, text);
+fn refused(net: &mut Tailnet, op: impl Into<Op>, text: &str) {
+    assert_eq!(refusal(&net.apply(op)).1, text);
 }

@@ -6,34 +6,34 @@ use crate::testing::oauth::{client, deletion, prefix, secret_hash, token, update
 use crate::testing::{Tailnet, refusal};
 
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.add_node(1);
+    let mut net = Tailnet::new();
+    net.add_node(1);
     for op in [client(1), token(1, 1), token(1, 2), update(1)] {
-        world.ok(op);
+        net.ok(op);
     }
-    world.pass(3_600_000);
-    world.ok(token(1, 3));
-    assert_eq!(world.state.oauth_tokens().count(), 1);
+    net.pass(3_600_000);
+    net.ok(token(1, 3));
+    assert_eq!(net.state.oauth_tokens().count(), 1);
     for op in [token(2, 4), update(2), secret_hash(1, ""), deletion(2)] {
-        assert_eq!(refusal(&world.apply(op)).0, RefusalCode::NotFound);
+        assert_eq!(refusal(&net.apply(op)).0, RefusalCode::NotFound);
     }
-    world.ok(deletion(1));
-    assert_eq!(world.state.oauth_tokens().count(), 0);
-    let key = world.create_key(v1::CreatePreAuthKey {
+    net.ok(deletion(1));
+    assert_eq!(net.state.oauth_tokens().count(), 0);
+    let key = net.create_key(v1::CreatePreAuthKey {
         tags: vec!["tag:a".into()],
         description: "builds".into(),
         lifetime_ms: Some(1000),
         ..Default::default()
     });
-    world.ok(v1::ExpirePreAuthKey {
+    net.ok(v1::ExpirePreAuthKey {
         key_id: key.id,
         revoke: true,
     });
-    use_imported_client(&mut world);
-    world
+    use_imported_client(&mut net);
+    net
 }
 
-fn use_imported_client(world: &mut Tailnet) {
+fn use_imported_client(net: &mut Tailnet) {
     let change = Some(v1::import_step::Change::OauthClient(v1::OauthClientRow {
         id: prefix(3),
         secret_hash: vec![0; 32].into(),
@@ -44,10 +44,10 @@ fn use_imported_client(world: &mut Tailnet) {
         change,
         ..Default::default()
     }];
-    world.ok(v1::command::Op::ImportRows(v1::ImportRows { steps }));
+    net.ok(v1::command::Op::ImportRows(v1::ImportRows { steps }));
     assert_eq!(
-        refusal(&world.apply(secret_hash(3, "other"))).0,
+        refusal(&net.apply(secret_hash(3, "other"))).0,
         RefusalCode::NotFound
     );
-    world.ok(secret_hash(3, "slow"));
+    net.ok(secret_hash(3, "slow"));
 }

@@ -12,102 +12,101 @@ const SUBNET: &str = "10.1.0.0/16";
 
 /// Lets routers fail, recover, expire and leave.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = three_routers();
-    probed(&mut world, &[1, 2, 3], &[]);
-    assert_eq!(primary(&world), Some(1), "no router is better");
-    probed(&mut world, &[], &[3]);
-    probed(&mut world, &[], &[1, 2]);
+    let mut net = three_routers();
+    probed(&mut net, &[1, 2, 3], &[]);
+    assert_eq!(primary(&net), Some(1), "no router is better");
+    probed(&mut net, &[], &[3]);
+    probed(&mut net, &[], &[1, 2]);
     assert_eq!(
-        primary(&world),
+        primary(&net),
         Some(3),
         "a recovered router takes nothing back"
     );
-    world.ok(op::set_expiry(3, Some(world.now.unix_ms() + 1000)));
-    world.tick_after(1000);
-    assert_eq!(primary(&world), Some(1), "an expired router is replaced");
-    disconnect(&mut world, 1);
-    world.open(NodeId(1), 1, 1);
-    assert_eq!(primary(&world), Some(2));
-    world.ok(op::delete_node(2));
-    approve(&mut world, 3, &[]);
-    assert_eq!(primary(&world), Some(1));
-    assert!(world.state.primaries.is_empty() && world.state.redundant_routers().is_empty());
-    world
+    net.ok(op::set_expiry(3, Some(net.now.unix_ms() + 1000)));
+    net.tick_after(1000);
+    assert_eq!(primary(&net), Some(1), "an expired router is replaced");
+    disconnect(&mut net, 1);
+    net.open(NodeId(1), 1, 1);
+    assert_eq!(primary(&net), Some(2));
+    net.ok(op::delete_node(2));
+    approve(&mut net, 3, &[]);
+    assert_eq!(primary(&net), Some(1));
+    assert!(net.state.primaries.is_empty() && net.state.redundant_routers().is_empty());
+    net
 }
 
 fn three_routers() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.replica_up(1, 1);
+    let mut net = Tailnet::new();
+    net.replica_up(1, 1);
     for device in 1..=3 {
-        let id = world.add_node(device);
-        world.open(id, 1, 1);
-        world.ok(op::report_hostinfo(
+        let id = net.add_node(device);
+        net.open(id, 1, 1);
+        net.ok(op::report_hostinfo(
             id.0,
             &format!(r#"{{"RoutableIPs":["{SUBNET}","9.0.0.0/8","fd00::/8"]}}"#),
         ));
-        approve(&mut world, id.0, &[SUBNET, "9.0.0.0/8", "fd00::/8"]);
+        approve(&mut net, id.0, &[SUBNET, "9.0.0.0/8", "fd00::/8"]);
     }
-    world
+    net
 }
 
-fn approve(world: &mut Tailnet, node_id: u64, routes: &[&str]) {
+fn approve(net: &mut Tailnet, node_id: u64, routes: &[&str]) {
     let routes = routes.iter().map(ToString::to_string).collect();
-    world.ok(v1::SetApprovedRoutes { node_id, routes });
+    net.ok(v1::SetApprovedRoutes { node_id, routes });
 }
 
-fn probed(world: &mut Tailnet, failing: &[u64], healthy: &[u64]) {
-    world.ok(v1::SetRouterHealth {
+fn probed(net: &mut Tailnet, failing: &[u64], healthy: &[u64]) {
+    net.ok(v1::SetRouterHealth {
         failing: failing.to_vec(),
         healthy: healthy.to_vec(),
     });
 }
 
-fn disconnect(world: &mut Tailnet, id: u64) {
-    if let Some(stream) = world.state.map_stream(NodeId(id)).copied() {
-        world.close(stream.node_id, stream.no);
-        world.tick_after(10_000);
+fn disconnect(net: &mut Tailnet, id: u64) {
+    if let Some(stream) = net.state.map_stream(NodeId(id)).copied() {
+        net.close(stream.node_id, stream.no);
+        net.tick_after(10_000);
     }
 }
 
-fn primary(world: &Tailnet) -> Option<u64> {
-    world
-        .state
+fn primary(net: &Tailnet) -> Option<u64> {
+    net.state
         .primary_router(SUBNET.parse().unwrap())
         .map(|id| id.0)
 }
 
 #[test]
 fn a_router_that_returns_does_not_take_its_route_back() {
-    let mut world = three_routers();
-    disconnect(&mut world, 1);
-    world.open(NodeId(1), 1, 1);
-    assert_eq!(primary(&world), Some(2));
+    let mut net = three_routers();
+    disconnect(&mut net, 1);
+    net.open(NodeId(1), 1, 1);
+    assert_eq!(primary(&net), Some(2));
 }
 
 #[test]
 fn the_primary_stays_while_it_moves_from_a_dead_replica_to_another() {
-    let mut world = three_routers();
-    world.replica_up(2, 1);
-    world.replica_down(1, 1);
+    let mut net = three_routers();
+    net.replica_up(2, 1);
+    net.replica_down(1, 1);
     for id in [3, 2, 1] {
-        world.tick_after(5000);
-        world.open(NodeId(id), 2, 1);
-        assert_eq!(primary(&world), Some(1));
+        net.tick_after(5000);
+        net.open(NodeId(id), 2, 1);
+        assert_eq!(primary(&net), Some(1));
     }
 }
 
 #[test]
 fn a_router_without_a_signature_loses_its_route_when_the_lock_is_enabled() {
-    let mut world = three_routers();
-    probed(&mut world, &[1], &[]);
-    probed(&mut world, &[], &[1]);
+    let mut net = three_routers();
+    probed(&mut net, &[1], &[]);
+    probed(&mut net, &[], &[1]);
     let first = genesis(&[1], [7; 32]);
-    world.ok(begin(&first));
-    world.ok(sign(1, 1));
-    assert_eq!(primary(&world), Some(2));
+    net.ok(begin(&first));
+    net.ok(sign(1, 1));
+    assert_eq!(primary(&net), Some(2));
     let genesis_hash = first.hash().0.to_vec().into();
-    world.ok(v1::EnableLock { genesis_hash });
-    assert_eq!(primary(&world), Some(1));
+    net.ok(v1::EnableLock { genesis_hash });
+    assert_eq!(primary(&net), Some(1));
 }
 
 proptest! {
@@ -117,23 +116,23 @@ proptest! {
     fn a_route_moves_exactly_when_another_router_is_better(
         events in prop::collection::vec((0..6, 1..4_u64), 1..30),
     ) {
-        let mut world = three_routers();
+        let mut net = three_routers();
         for (event, id) in events {
-            let before = primary(&world);
+            let before = primary(&net);
             match event {
-                0 => probed(&mut world, &[id], &[]),
-                1 => probed(&mut world, &[], &[id]),
-                2 => approve(&mut world, id, &[]),
-                3 => approve(&mut world, id, &[SUBNET]),
-                4 => disconnect(&mut world, id),
-                _ => _ = world.open(NodeId(id), 1, 1),
+                0 => probed(&mut net, &[id], &[]),
+                1 => probed(&mut net, &[], &[id]),
+                2 => approve(&mut net, id, &[]),
+                3 => approve(&mut net, id, &[SUBNET]),
+                4 => disconnect(&mut net, id),
+                _ => _ = net.open(NodeId(id), 1, 1),
             }
-            let routers = || world.state.routers_of(SUBNET.parse().unwrap());
-            let availability = |id| world.state.router_rank(id).availability;
+            let routers = || net.state.routers_of(SUBNET.parse().unwrap());
+            let availability = |id| net.state.router_rank(id).availability;
             let best = routers().map(availability).min();
             let is_best = |id| routers().any(|it| Some(it.0) == id && Some(availability(it)) == best);
-            prop_assert_eq!(is_best(primary(&world)), best.is_some());
-            prop_assert!(!is_best(before) || primary(&world) == before);
+            prop_assert_eq!(is_best(primary(&net)), best.is_some());
+            prop_assert!(!is_best(before) || primary(&net) == before);
         }
     }
 }

@@ -6,12 +6,12 @@ use crate::testing::{Tailnet, op};
 
 /// Creates a service with an approved host, and deletes the host and the service.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    let (node_id, name) = (world.add_node(1).0, || "svc:web".to_owned());
+    let mut net = Tailnet::new();
+    let (node_id, name) = (net.add_node(1).0, || "svc:web".to_owned());
     let ports = || vec!["tcp:80".to_owned()];
     let tags = vec!["tag:web".to_owned()];
-    world.ok(v1::SetNodeTags { node_id, tags });
-    world.ok(v1::PutService {
+    net.ok(v1::SetNodeTags { node_id, tags });
+    net.ok(v1::PutService {
         definition: Some(v1::ServiceDefinition {
             name: name(),
             ports: ports(),
@@ -24,18 +24,18 @@ pub(super) fn scenario() -> Tailnet {
         ports: ports(),
         active: true,
     };
-    world.ok(v1::ReportServices {
+    net.ok(v1::ReportServices {
         node_id,
         hash: "a".to_owned(),
         services: vec![advertised],
     });
-    world.ok(v1::DecideServiceHost {
+    net.ok(v1::DecideServiceHost {
         name: name(),
         node_id,
         approved: Some(true),
     });
-    world.add_node(2);
-    world.ok(op::delete_node(node_id));
-    world.ok(v1::DeleteService { name: name() });
-    world
+    net.add_node(2);
+    net.ok(op::delete_node(node_id));
+    net.ok(v1::DeleteService { name: name() });
+    net
 }

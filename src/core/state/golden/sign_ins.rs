@@ -31,22 +31,22 @@ fn finish(id: &str, decision: Option<Decision>) -> v1::FinishSignIn {
     }
 }
 
-fn refresh(world: &Tailnet, user: UserId, answer: Answer) -> v1::RefreshUser {
+fn refresh(net: &Tailnet, user: UserId, answer: Answer) -> v1::RefreshUser {
     v1::RefreshUser {
-        read: world.state.refresh_token(user).cloned(),
+        read: net.state.refresh_token(user).cloned(),
         answer: Some(answer),
     }
 }
 
 /// Confirms sign-ins once each, and applies only those refreshes that no login has overtaken.
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
-    world.ok(start("a"));
-    let unknown = Decision::ApproveLogin(world.approve("unknown", UserId(0)));
-    refusal(&world.apply(finish("a", Some(unknown))));
-    let user = UserId(done_id(&world.ok(finish("a", None))));
-    refusal(&world.apply(finish("a", None)));
-    refusal(&world.apply(start("a")));
+    let mut net = Tailnet::new();
+    net.ok(start("a"));
+    let unknown = Decision::ApproveLogin(net.approve("unknown", UserId(0)));
+    refusal(&net.apply(finish("a", Some(unknown))));
+    let user = UserId(done_id(&net.ok(finish("a", None))));
+    refusal(&net.apply(finish("a", None)));
+    refusal(&net.apply(start("a")));
 
     let [rotated, revoked, changed, denied] = [
         Answer::RotatedToken("next".into()),
@@ -54,29 +54,29 @@ pub(super) fn scenario() -> Tailnet {
         Answer::Profile(profile()),
         Answer::Denial(RefreshDenial::Account.into()),
     ]
-    .map(|answer| refresh(&world, user, answer));
-    world.ok(start("b"));
-    refusal(&world.apply(rotated));
-    refusal(&world.apply(revoked));
-    world.ok(changed.clone());
-    let auth_id = world.start_login(1, 1);
-    let approval = Decision::ApproveLogin(world.approve(&auth_id, UserId(0)));
-    world.ok(finish("b", Some(approval)));
-    assert_eq!(world.state.nodes_by_user(user).count(), 1);
-    refusal(&world.apply(changed));
-    refusal(&world.apply(denied));
+    .map(|answer| refresh(&net, user, answer));
+    net.ok(start("b"));
+    refusal(&net.apply(rotated));
+    refusal(&net.apply(revoked));
+    net.ok(changed.clone());
+    let auth_id = net.start_login(1, 1);
+    let approval = Decision::ApproveLogin(net.approve(&auth_id, UserId(0)));
+    net.ok(finish("b", Some(approval)));
+    assert_eq!(net.state.nodes_by_user(user).count(), 1);
+    refusal(&net.apply(changed));
+    refusal(&net.apply(denied));
 
-    world.ok(start("c"));
-    world.ok(refresh(&world, user, Answer::RotatedToken("next".into())));
-    world.ok(refresh(
-        &world,
+    net.ok(start("c"));
+    net.ok(refresh(&net, user, Answer::RotatedToken("next".into())));
+    net.ok(refresh(
+        &net,
         user,
         Answer::Denial(RefreshDenial::Token.into()),
     ));
-    refusal(&world.apply(finish("c", None)));
-    world.tick_after(15 * 60_000);
-    assert!(world.state.sign_ins.is_empty());
-    world
+    refusal(&net.apply(finish("c", None)));
+    net.tick_after(15 * 60_000);
+    assert!(net.state.sign_ins.is_empty());
+    net
 }
 
 #[test]
@@ -86,8 +86,8 @@ fn sign_ins_work_once_and_outdated_refreshes_are_refused() {
 
 #[test]
 fn setting_the_time_back_revives_no_node_key_that_a_refused_token_ended() {
-    let mut world = scenario();
-    let time_ms = world.now.unix_ms() - 3_600_000;
-    world.ok(v1::ResetTime { time_ms });
-    assert!(world.state.nodes().all(|node| node.is_expired(world.now)));
+    let mut net = scenario();
+    let time_ms = net.now.unix_ms() - 3_600_000;
+    net.ok(v1::ResetTime { time_ms });
+    assert!(net.state.nodes().all(|node| node.is_expired(net.now)));
 }

@@ -6,9 +6,9 @@ use hydrascale_types::UserId;
 use crate::testing::Tailnet;
 
 pub(super) fn scenario() -> Tailnet {
-    let mut world = Tailnet::new();
+    let mut net = Tailnet::new();
     for (subject, name) in [(1, "alice"), (2, "Alice"), (2, "bob"), (1, "bob@a.org")] {
-        world.ok(v1::SyncUser {
+        net.ok(v1::SyncUser {
             provider_id: format!("https://idp/{subject}"),
             name: name.into(),
             email: format!("{name}@a.org"),
@@ -17,34 +17,34 @@ pub(super) fn scenario() -> Tailnet {
             ..Default::default()
         });
     }
-    world.ok(v1::SetDeviceApproval { required: true });
+    net.ok(v1::SetDeviceApproval { required: true });
     for (device, preapproved) in [(1, false), (2, true)] {
-        let key = world.create_key(v1::CreatePreAuthKey {
+        let key = net.create_key(v1::CreatePreAuthKey {
             user_id: Some(1),
             expires_at_ms: Some(i64::MAX),
             preapproved,
             ..Default::default()
         });
-        world.register(device, &key);
+        net.register(device, &key);
     }
-    world.ok(v1::ApproveNode { node_id: 1 });
-    let login = world.start_login(3, 3);
+    net.ok(v1::ApproveNode { node_id: 1 });
+    let login = net.start_login(3, 3);
     for (by, suspended) in [(3, true), (1, true), (3, false), (1, false)] {
-        world.ok(v1::SetUserSuspended {
+        net.ok(v1::SetUserSuspended {
             user_id: 1,
             by,
             suspended,
         });
-        world.apply(world.approve(&login, UserId(1)));
+        net.apply(net.approve(&login, UserId(1)));
     }
-    world.ok(v1::CreateUser {
+    net.ok(v1::CreateUser {
         provider: "oidc".into(),
         provider_id: "https://idp/a/b".into(),
         ..Default::default()
     });
-    world.ok(v1::SyncUser {
+    net.ok(v1::SyncUser {
         provider_id: "https://idp/a%2Fb".into(),
         ..Default::default()
     });
-    world
+    net
 }

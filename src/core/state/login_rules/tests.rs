@@ -15,8 +15,8 @@ const HEAD: &str = "| node of the device | credential | `--advertise-tags` | out
 const ANN: UserId = UserId(1);
 const BOB: UserId = UserId(2);
 
-fn key(world: &mut Tailnet, user: UserId, tags: &[&str]) -> Key {
-    world.create_key(v1::CreatePreAuthKey {
+fn key(net: &mut Tailnet, user: UserId, tags: &[&str]) -> Key {
+    net.create_key(v1::CreatePreAuthKey {
         user_id: Some(user.0),
         tags: tags.iter().map(ToString::to_string).collect(),
         expires_at_ms: Some(i64::MAX),
@@ -26,30 +26,30 @@ fn key(world: &mut Tailnet, user: UserId, tags: &[&str]) -> Key {
 
 /// Returns a tailnet in which device 1 is in this state for a credential of Ann, and that credential.
 fn prepare(node: NodeState, credential: CredentialKind) -> (Tailnet, Key) {
-    let mut world = Tailnet::new();
-    world.create_user("ann");
-    world.create_user("bob");
+    let mut net = Tailnet::new();
+    net.create_user("ann");
+    net.create_user("bob");
     let tags: &[&str] = if credential == TaggedKey {
         &["tag:key"]
     } else {
         &[]
     };
-    let own = key(&mut world, ANN, tags);
+    let own = key(&mut net, ANN, tags);
     let first = match node {
         Absent => None,
         Restarting => Some(own.clone()),
-        OfSameUser => Some(key(&mut world, ANN, &[])),
-        OfOtherUser | OfSuspendedUser => Some(key(&mut world, BOB, &[])),
-        Tagged => Some(key(&mut world, BOB, &["tag:old"])),
+        OfSameUser => Some(key(&mut net, ANN, &[])),
+        OfOtherUser | OfSuspendedUser => Some(key(&mut net, BOB, &[])),
+        Tagged => Some(key(&mut net, BOB, &["tag:old"])),
     };
     if let Some(first) = first {
-        world.register(1, &first);
+        net.register(1, &first);
     }
-    world.ok(op::suspend(
+    net.ok(op::suspend(
         if credential == Invalid { ANN.0 } else { BOB.0 },
         credential == Invalid || node == OfSuspendedUser,
     ));
-    (world, own)
+    (net, own)
 }
 
 /// Returns the registration of a cell. A forbidden tag is one that a tagged node already has.
@@ -70,14 +70,14 @@ fn request(node: NodeState, tags: RequestedTags, key: &Key) -> v1::RegisterNode 
 }
 
 /// Starts the same login without a key, and returns its approval by Ann.
-fn interactive(world: &mut Tailnet, request: v1::RegisterNode, method: v1::RegisterMethod) -> Op {
+fn interactive(net: &mut Tailnet, request: v1::RegisterNode, method: v1::RegisterMethod) -> Op {
     let auth_id = format!("hskey-authreq-{:024x}", 1);
     let approval = v1::ApproveLogin {
         method: method.into(),
         tag_grant: request.tag_grant,
-        ..world.approve(&auth_id, ANN)
+        ..net.approve(&auth_id, ANN)
     };
-    world.ok(v1::StartLogin {
+    net.ok(v1::StartLogin {
         auth_id,
         machine_key: request.machine_key,
         node_key: request.node_key,
@@ -88,15 +88,15 @@ fn interactive(world: &mut Tailnet, request: v1::RegisterNode, method: v1::Regis
 }
 
 /// Applies a login and describes its effect. `tags` are those that it is entitled to.
-fn observe(world: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
-    let before = world.state.node(NodeId(1)).cloned();
-    let id = match world.apply(login).outcome.result.unwrap() {
+fn observe(net: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
+    let before = net.state.node(NodeId(1)).cloned();
+    let id = match net.apply(login).outcome.result.unwrap() {
         outcome::Result::Done(done) => NodeId(done.id),
         outcome::Result::Refusal(it) if it.message.contains("tagOwners") => return RefuseTags,
-        _ if world.state.is_suspended(Some(ANN)) => return RefuseCredential,
+        _ if net.state.is_suspended(Some(ANN)) => return RefuseCredential,
         outcome::Result::Refusal(_) | outcome::Result::Batch(_) => return RefuseSuspended,
     };
-    let node = world.state.node(id).unwrap();
+    let node = net.state.node(id).unwrap();
     if node.node_key == NodeKey::from_bytes([1; 32]) {
         let before = before.unwrap();
         assert_eq!((node.user_id, &node.tags), (before.user_id, &before.tags));
@@ -112,7 +112,7 @@ fn observe(world: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
     if before.as_ref().is_some_and(|before| before.id == id) {
         return Renew(owner);
     }
-    assert!(before.is_none_or(|before| world.state.node(before.id) == Some(&before)));
+    assert!(before.is_none_or(|before| net.state.node(before.id) == Some(&before)));
     Add(owner)
 }
 
@@ -128,13 +128,13 @@ fn check_cell(node: NodeState, credential: CredentialKind, tags: RequestedTags) 
         methods.extend([v1::RegisterMethod::Cli, v1::RegisterMethod::Oidc]);
     }
     for method in methods {
-        let (mut world, key) = prepare(node, credential);
+        let (mut net, key) = prepare(node, credential);
         let request = request(node, tags, &key);
         let login = match method == v1::RegisterMethod::AuthKey {
             true => request.into(),
-            false => interactive(&mut world, request, method),
+            false => interactive(&mut net, request, method),
         };
-        let observed = observe(&mut world, login, &entitled);
+        let observed = observe(&mut net, login, &entitled);
         assert_eq!(
             expected,
             [observed],

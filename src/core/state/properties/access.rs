@@ -121,7 +121,7 @@ fn operation(node_id: u64, change: &Change) -> Op {
 
 /// Tailnet, and what the administrator has decided in it.
 struct Model {
-    world: Tailnet,
+    net: Tailnet,
     keys: BTreeMap<(u64, Tags), Key>,
     /// Nodes that the administrator has expired, and that have not logged in since.
     expired: BTreeSet<NodeId>,
@@ -131,7 +131,7 @@ struct Model {
 
 impl Model {
     fn run(&mut self, step: &Step) {
-        let before = self.world.state.clone();
+        let before = self.net.state.clone();
         match *step {
             Step::Login(ref login) => self.log_in(login, &before),
             Step::Change(ref limit, id, ref change) => {
@@ -141,27 +141,25 @@ impl Model {
                 let Some(node) = before.node(NodeId(id)) else {
                     return;
                 };
-                self.world.ok(v1::LogoutNode {
+                self.net.ok(v1::LogoutNode {
                     machine_key: node.machine_key.as_bytes().to_vec().into(),
                     node_key: node.node_key.as_bytes().to_vec().into(),
                 });
             }
             Step::Suspend(user_id, suspended) => {
                 let by = v1::SuspendedBy::Admin.into();
-                self.world.ok(v1::SetUserSuspended {
+                self.net.ok(v1::SetUserSuspended {
                     user_id,
                     by,
                     suspended,
                 });
             }
-            Step::DeviceApproval(required) => {
-                drop(self.world.ok(v1::SetDeviceApproval { required }))
-            }
+            Step::DeviceApproval(required) => drop(self.net.ok(v1::SetDeviceApproval { required })),
         }
         for id in self.expired.union(&self.revoked) {
-            let node = self.world.state.node(*id);
+            let node = self.net.state.node(*id);
             assert!(
-                !node.is_some_and(|node| node.has_access(self.world.now)),
+                !node.is_some_and(|node| node.has_access(self.net.now)),
                 "node {id} is back"
             );
         }
@@ -170,7 +168,7 @@ impl Model {
     fn key(&mut self, login: &Login, tags: &Tags) -> Key {
         let name = (login.user, tags.clone());
         if !login.repeats_key || !self.keys.contains_key(&name) {
-            let key = self.world.create_key(v1::CreatePreAuthKey {
+            let key = self.net.create_key(v1::CreatePreAuthKey {
                 user_id: tags.is_empty().then_some(login.user),
                 tags: strings(tags),
                 preapproved: login.preapproved,
@@ -196,8 +194,8 @@ impl Model {
         if login.key.is_some() {
             return request.into();
         }
-        let auth_id = format!("hskey-authreq-{:024x}", self.world.index);
-        self.world.ok(v1::StartLogin {
+        let auth_id = format!("hskey-authreq-{:024x}", self.net.index);
+        self.net.ok(v1::StartLogin {
             auth_id: auth_id.clone(),
             machine_key: request.machine_key,
             node_key: request.node_key,
@@ -207,14 +205,14 @@ impl Model {
         Op::from(v1::ApproveLogin {
             method: v1::RegisterMethod::Oidc.into(),
             tag_grant: request.tag_grant,
-            ..self.world.approve(&auth_id, UserId(login.user))
+            ..self.net.approve(&auth_id, UserId(login.user))
         })
     }
 
     fn log_in(&mut self, login: &Login, before: &State) {
         let mut nodes = before.nodes_by_machine(MachineKey::from_bytes([login.device; 32]));
         let current = nodes.next().filter(|_| login.keeps_node_key);
-        let fresh = NodeKey::from_bytes([u8::try_from(self.world.index).unwrap(); 32]);
+        let fresh = NodeKey::from_bytes([u8::try_from(self.net.index).unwrap(); 32]);
         let (granted, mut entitled) = match login.key.as_deref().unwrap_or_default() {
             [] => (
                 OWNED[usize::from(login.user == 2)],
@@ -224,10 +222,10 @@ impl Model {
         };
         entitled.extend(strings(granted));
         let command = self.command(login, current.map_or(fresh, |it| it.node_key), granted);
-        let Some(outcome::Result::Done(done)) = self.world.apply(command).outcome.result else {
+        let Some(outcome::Result::Done(done)) = self.net.apply(command).outcome.result else {
             return;
         };
-        let (state, id, now) = (&self.world.state, NodeId(done.id), self.world.now);
+        let (state, id, now) = (&self.net.state, NodeId(done.id), self.net.now);
         let mut others = before.nodes().filter(|node| node.id != id);
         assert!(others.all(|node| state.node(node.id) == Some(node)));
         let (old, new) = (before.node(id), state.node(id).unwrap());
@@ -257,7 +255,7 @@ impl Model {
 
     fn change(&mut self, limit: Option<&[&str]>, id: u64, change: &Change, before: &State) {
         let op = Some(operation(id, change));
-        let applied = self.world.apply(Op::Audited(Box::new(v1::Audited {
+        let applied = self.net.apply(Op::Audited(Box::new(v1::Audited {
             command: Some(Box::new(v1::Command { op })),
             entry: Some(v1::AuditEntry::default()),
             limit: limit.map(|it| v1::Owners { names: strings(it) }),
@@ -278,7 +276,7 @@ impl Model {
         let is_own = |node: &Node| owners(node).iter().all(|it| limit.contains(&it.as_str()));
         let old = before.node(id).unwrap();
         assert!(is_own(old), "a foreign node was changed");
-        if let Some(new) = self.world.state.node(id) {
+        if let Some(new) = self.net.state.node(id) {
             assert!(is_own(new) && new.owner_suspended == old.owner_suspended);
             assert!(owners(old).is_subset(&owners(new)) || new.approved_routes.is_empty());
             assert!(
@@ -295,13 +293,13 @@ proptest! {
         steps in proptest::collection::vec(any_step(), 1..40),
     ) {
         let mut model = Model {
-            world: Tailnet::new(),
+            net: Tailnet::new(),
             keys: BTreeMap::new(),
             expired: BTreeSet::new(),
             revoked: BTreeSet::new(),
         };
-        model.world.create_user("ann");
-        model.world.create_user("bob");
+        model.net.create_user("ann");
+        model.net.create_user("bob");
         steps.iter().for_each(|step| model.run(step));
     }
 }

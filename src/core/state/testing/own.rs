@@ -29,32 +29,32 @@ pub(super) struct History {
 impl Tailnet {
     /// Creates a tailnet with at least one row in each table.
     pub(crate) fn populated() -> Self {
-        let mut world = Self::new();
-        world.replica_up(1, 1);
-        let node = world.add_node(1);
-        world.open(node, 1, 1);
-        world.start_login(1, 50);
-        let auth_id = world.start_ssh_check(node, node);
-        world.decide_ssh_check(&auth_id, true);
-        world.ok(v1::InitTokenKey::default());
-        world.ok(v1::SetAcmeProgress::default());
-        world.ok(v1::CreateApiKey {
+        let mut net = Self::new();
+        net.replica_up(1, 1);
+        let node = net.add_node(1);
+        net.open(node, 1, 1);
+        net.start_login(1, 50);
+        let auth_id = net.start_ssh_check(node, node);
+        net.decide_ssh_check(&auth_id, true);
+        net.ok(v1::InitTokenKey::default());
+        net.ok(v1::SetAcmeProgress::default());
+        net.ok(v1::CreateApiKey {
             prefix: "0123456789ab".into(),
             secret_hash: vec![3; 32].into(),
             ..Default::default()
         });
-        world.ok(v1::SetDerpSources {
+        net.ok(v1::SetDerpSources {
             sources: vec![v1::DerpSource {
                 name: "derp.yaml".into(),
                 regions_json: "{}".into(),
             }],
         });
-        world.ok(v1::SetExtraRecords::default());
-        world.ok(v1::SetAlarm {
+        net.ok(v1::SetExtraRecords::default());
+        net.ok(v1::SetAlarm {
             subject: "DNS provider".into(),
             text: "no answer".into(),
         });
-        world
+        net
     }
 
     /// Changes the rows, but not the state.

@@ -5,21 +5,21 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{pause, sleep, timeout};
 
+use super::portal::Portal;
 use super::provider::{Answers, NOW, new_key};
-use super::world::World;
 
-async fn start() -> (World, String) {
-    let mut world = World::new("allowed_groups: [eng], refresh_interval: 1h").await;
-    world.join().await;
-    let link = world.link(&[]).await;
-    let callback = world.start(&link).await;
-    (world, callback)
+async fn start() -> (Portal, String) {
+    let mut portal = Portal::new("allowed_groups: [eng], refresh_interval: 1h").await;
+    portal.join().await;
+    let link = portal.link(&[]).await;
+    let callback = portal.start(&link).await;
+    (portal, callback)
 }
 
-async fn expect_refusal(mut world: World, url: &str, status: u16, reason: &str) {
-    let cluster = world.sso.cluster.clone();
+async fn expect_refusal(mut portal: Portal, url: &str, status: u16, reason: &str) {
+    let cluster = portal.sso.cluster.clone();
     let before = Vec::from_iter(cluster.state().rows());
-    world.get(url).await.expect(status, "<h1");
+    portal.get(url).await.expect(status, "<h1");
     let recorded = async {
         loop {
             if let Some(refusal) = cluster
@@ -57,25 +57,25 @@ async fn a_bad_answer_of_the_provider_is_recorded_and_changes_nothing() {
         (|it| it.user_info.1["groups"] = json!([]), 403, "groups"),
     ];
     for (fault, status, reason) in faults {
-        let (world, callback) = start().await;
-        fault(&mut world.provider.lock());
-        expect_refusal(world, &callback, status, reason).await;
+        let (portal, callback) = start().await;
+        fault(&mut portal.provider.lock());
+        expect_refusal(portal, &callback, status, reason).await;
     }
 }
 
 #[tokio::test]
 async fn a_slow_provider_is_recorded_and_changes_nothing() {
-    let (world, callback) = start().await;
-    world.provider.lock().hangs = true;
+    let (portal, callback) = start().await;
+    portal.provider.lock().hangs = true;
     pause();
-    expect_refusal(world, &callback, 503, "/token").await;
+    expect_refusal(portal, &callback, 503, "/token").await;
 }
 
 #[tokio::test]
 async fn a_forged_or_replayed_callback_is_recorded_and_changes_nothing() {
-    let (world, callback) = start().await;
-    expect_refusal(world, &format!("{callback}AAAA"), 403, "forged").await;
-    let (mut world, callback) = start().await;
-    world.get(&callback).await.expect(303, "confirm");
-    expect_refusal(world, &callback, 410, "already used").await;
+    let (portal, callback) = start().await;
+    expect_refusal(portal, &format!("{callback}AAAA"), 403, "forged").await;
+    let (mut portal, callback) = start().await;
+    portal.get(&callback).await.expect(303, "confirm");
+    expect_refusal(portal, &callback, 410, "already used").await;
 }

@@ -2,23 +2,23 @@
 
 use serde_json::{Value, json};
 
-use super::world::World;
+use super::portal::Portal;
 use crate::oidc::TestId;
 
 #[tokio::test]
 async fn a_scope_that_the_provider_lacks_is_an_alarm_which_a_browser_cannot_forge() {
-    let mut world = World::new("scope: [openid, groups]").await;
-    let link = world.link(&[]).await;
-    let callback = world.start(&link).await + "&error=invalid_scope";
-    world
+    let mut portal = Portal::new("scope: [openid, groups]").await;
+    let link = portal.link(&[]).await;
+    let callback = portal.start(&link).await + "&error=invalid_scope";
+    portal
         .get(&callback)
         .await
         .expect(403, "did not sign you in");
-    assert_eq!(world.alarms().await, "");
-    world.provider.lock().login_error = Some("invalid_scope");
-    world.get(&callback).await.expect(503, "reports an error");
+    assert_eq!(portal.alarms().await, "");
+    portal.provider.lock().login_error = Some("invalid_scope");
+    portal.get(&callback).await.expect(503, "reports an error");
     assert!(
-        world
+        portal
             .alarms()
             .await
             .contains("groups]; remove it from oidc.scope")
@@ -39,10 +39,10 @@ async fn a_group_that_the_provider_spells_differently_is_an_alarm() {
         ("/ops", json!(["/sales/ops"]), ""),
         ("ops", json!(["ops", "/ops"]), ""),
     ] {
-        let mut world = World::new(&format!("roles: {{admin: [{configured}]}}")).await;
-        world.provider.lock().user_info.1["groups"] = sent;
-        world.join().await;
-        let text = world.alarms().await;
+        let mut portal = Portal::new(&format!("roles: {{admin: [{configured}]}}")).await;
+        portal.provider.lock().user_info.1["groups"] = sent;
+        portal.join().await;
+        let text = portal.alarms().await;
         assert!(
             text.contains(alarm) && text.is_empty() == alarm.is_empty(),
             "{text}"
@@ -52,12 +52,12 @@ async fn a_group_that_the_provider_spells_differently_is_an_alarm() {
 
 #[tokio::test]
 async fn an_administrator_who_is_refused_for_a_spelling_learns_the_cause() {
-    let mut world = World::new("roles: {admin: [/eng]}").await;
-    world
+    let mut portal = Portal::new("roles: {admin: [/eng]}").await;
+    portal
         .sign_in("/cli/device")
         .await
         .expect(403, "but the provider sends");
-    assert!(world.alarms().await.contains("oidc.roles has the group"));
+    assert!(portal.alarms().await.contains("oidc.roles has the group"));
 }
 
 #[tokio::test]
@@ -66,49 +66,52 @@ async fn a_refused_offline_token_does_not_blame_the_client_secret() {
         ("not_allowed", "role offline_access"),
         ("other", "log has the cause"),
     ] {
-        let mut world = World::new("refresh_interval: 1h").await;
-        world.provider.lock().token_error = Some((400, error));
-        let link = world.link(&[]).await;
-        world.sign_in(&link).await;
-        let text = world.alarms().await;
+        let mut portal = Portal::new("refresh_interval: 1h").await;
+        portal.provider.lock().token_error = Some((400, error));
+        let link = portal.link(&[]).await;
+        portal.sign_in(&link).await;
+        let text = portal.alarms().await;
         assert!(text.contains(remedy) && !text.contains("secret"), "{text}");
     }
 }
 
-async fn test(world: &mut World) -> Value {
+async fn test(portal: &mut Portal) -> Value {
     let id = TestId::random();
-    world.get(&id.link()).await.expect(410, "expired");
-    world.sso.cluster.ok(id.start()).await;
-    world.sign_in(&id.link()).await.expect(200, "Test finished");
-    world.get(&id.link()).await.expect(410, "expired");
-    json!(id.report(&world.sso.cluster.state()))
+    portal.get(&id.link()).await.expect(410, "expired");
+    portal.sso.cluster.ok(id.start()).await;
+    portal
+        .sign_in(&id.link())
+        .await
+        .expect(200, "Test finished");
+    portal.get(&id.link()).await.expect(410, "expired");
+    json!(id.report(&portal.sso.cluster.state()))
 }
 
 #[tokio::test]
 async fn a_test_sign_in_shows_claims_groups_and_role_and_changes_no_user() {
     let keys = "refresh_interval: 1h, allowed_groups: [eng], roles: {it_admin: [eng]}";
-    let mut world = World::new(keys).await;
-    let report = test(&mut world).await;
+    let mut portal = Portal::new(keys).await;
+    let report = test(&mut portal).await;
     assert_eq!(
         [&report["role"], &report["groups"][0], &report["refusal"]],
         ["it-admin", "group:eng@default", ""]
     );
     assert!(report["claims"].to_string().contains("ann@example.org"));
-    assert_eq!(world.provider.lock().revoked, ["first"]);
+    assert_eq!(portal.provider.lock().revoked, ["first"]);
 
-    world.provider.lock().user_info.1["groups"] = json!(["/eng"]);
-    let report = test(&mut world).await;
+    portal.provider.lock().user_info.1["groups"] = json!(["/eng"]);
+    let report = test(&mut portal).await;
     assert_eq!(
         report["refusal"],
         "the account is in none of the allowed groups"
     );
     assert!(report["warnings"].to_string().contains("/eng"));
 
-    world.provider.lock().token_error = Some((401, "invalid_client"));
+    portal.provider.lock().token_error = Some((401, "invalid_client"));
     assert!(
-        test(&mut world).await["refusal"]
+        test(&mut portal).await["refusal"]
             .to_string()
             .contains("client_secret")
     );
-    assert_eq!(world.sso.cluster.state().users().count(), 0);
+    assert_eq!(portal.sso.cluster.state().users().count(), 0);
 }

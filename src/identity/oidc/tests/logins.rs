@@ -7,92 +7,95 @@ use hydrascale_state::{SIGN_IN_LIFE, USER_GROUPS_MAX, UserRole};
 use hydrascale_types::NodeId;
 use serde_json::json;
 
+use super::portal::Portal;
 use super::provider::{NOW, new_key};
-use super::world::World;
 use crate::oidc::limits::{ANSWER_BYTES_MAX, LINK_CALLBACKS_PER_MINUTE};
 
 #[tokio::test]
 async fn only_the_confirmation_creates_user_and_node_and_each_step_works_once() {
     let keys = "use_expiry_from_token: true, pkce: {enabled: true, method: plain}";
-    let mut world = World::new(keys).await;
-    let link = world.link(&[]).await;
-    world.get(&link).await.expect(200, "Sign in with");
-    let callback = world.start(&link).await;
-    let url = world.get(&callback).await.expect(303, "confirm");
+    let mut portal = Portal::new(keys).await;
+    let link = portal.link(&[]).await;
+    portal.get(&link).await.expect(200, "Sign in with");
+    let callback = portal.start(&link).await;
+    let url = portal.get(&callback).await.expect(303, "confirm");
     assert_eq!(
-        world.provider.lock().last_form["code_verifier"],
-        world.asked["code_challenge"]
+        portal.provider.lock().last_form["code_verifier"],
+        portal.asked["code_challenge"]
     );
-    world.get(&callback).await.expect(410, "already used");
+    portal.get(&callback).await.expect(410, "already used");
     assert!(
-        world
+        portal
             .get(&url)
             .await
             .expect(200, "ann@example.org")
             .contains("laptop")
     );
-    assert_eq!(world.sso.cluster.state().users().count(), 0);
+    assert_eq!(portal.sso.cluster.state().users().count(), 0);
 
-    world.decide(&url, "approve").await.expect(200, "connected");
-    let state = world.sso.cluster.state();
+    portal
+        .decide(&url, "approve")
+        .await
+        .expect(200, "connected");
+    let state = portal.sso.cluster.state();
     let expiry = state.node(NodeId(1)).unwrap().expires_at.unwrap();
     assert_eq!(expiry.unix_ms(), (NOW + 600) * 1000);
-    assert!(world.user().groups.contains("eng@default"));
-    world
+    assert!(portal.user().groups.contains("eng@default"));
+    portal
         .decide(&url, "approve")
         .await
         .expect(410, "already used");
-    world.get(&link).await.expect(410, "already used");
+    portal.get(&link).await.expect(410, "already used");
 }
 
 #[tokio::test]
 async fn forged_and_late_callbacks_store_nothing() {
-    let mut world = World::new("").await;
-    let link = world.link(&[]).await;
-    let callback = world.start(&link).await;
+    let mut portal = Portal::new("").await;
+    let link = portal.link(&[]).await;
+    let callback = portal.start(&link).await;
     for (suffix, status, text) in [
         ("AAAA", 403, "this browser"),
         ("&state=other", 400, "not valid"),
         ("&iss=https://other.example", 403, "not be verified"),
         ("&error=access_denied", 403, "did not sign you in"),
     ] {
-        world
+        portal
             .get(&format!("{callback}{suffix}"))
             .await
             .expect(status, text);
     }
-    world.log.advance(SIGN_IN_LIFE);
-    world.get(&callback).await.expect(410, "expired");
-    assert!(world.provider.lock().last_form.is_empty());
+    portal.log.advance(SIGN_IN_LIFE);
+    portal.get(&callback).await.expect(410, "expired");
+    assert!(portal.provider.lock().last_form.is_empty());
 }
 
 #[tokio::test]
 async fn another_browser_can_continue_no_step_and_cancel_ends_the_link() {
-    let mut world = World::new("").await;
-    let link = world.link(&[]).await;
-    let url = world.sign_in(&link).await.expect(303, "confirm");
-    let callback = world.start(&link).await;
-    let own = std::mem::take(&mut world.cookie);
+    let mut portal = Portal::new("").await;
+    let link = portal.link(&[]).await;
+    let url = portal.sign_in(&link).await.expect(303, "confirm");
+    let callback = portal.start(&link).await;
+    let own = std::mem::take(&mut portal.cookie);
     for _without_and_with_a_cookie in 0..2 {
-        world.get(&callback).await.expect(403, "this browser");
-        world.get(&url).await.expect(403, "this browser");
-        world
+        portal.get(&callback).await.expect(403, "this browser");
+        portal.get(&url).await.expect(403, "this browser");
+        portal
             .decide(&url, "approve")
             .await
             .expect(403, "this browser");
-        world.start(&link).await;
+        portal.start(&link).await;
     }
-    world.cookie = own;
-    world.decide(&url, "cancel").await.expect(200, "Cancelled");
-    world.get(&callback).await.expect(410, "already used");
-    assert_eq!(world.sso.cluster.state().users().count(), 0);
+    portal.cookie = own;
+    portal.decide(&url, "cancel").await.expect(200, "Cancelled");
+    portal.get(&callback).await.expect(410, "already used");
+    assert_eq!(portal.sso.cluster.state().users().count(), 0);
 }
 
 #[tokio::test]
 async fn each_claim_of_the_id_token_is_checked() {
-    let mut world = World::new("").await;
-    let link = world.link(&[]).await;
-    let good = world.provider.lock().id_token.clone();
+    let mut portal = Portal::new("").await;
+    let link = portal.link(&[]).await;
+    let good = portal.provider.lock().id_token.clone();
     for (claims, status, text) in [
         (json!({"aud": "them"}), 403, "not be verified"),
         (json!({"aud": ["us", "them"]}), 403, "not be verified"),
@@ -112,33 +115,33 @@ async fn each_claim_of_the_id_token_is_checked() {
     ] {
         let mut token = good.as_object().unwrap().clone();
         token.extend(claims.as_object().unwrap().clone());
-        world.provider.lock().id_token = token.into();
-        world.sign_in(&link).await.expect(status, text);
+        portal.provider.lock().id_token = token.into();
+        portal.sign_in(&link).await.expect(status, text);
     }
 }
 
 #[tokio::test]
 async fn keys_are_read_again_only_for_an_unknown_signature() {
-    let mut world = World::new("").await;
-    let (link, key) = (world.link(&[]).await, new_key());
-    world.provider.lock().signing_key = key.clone();
-    world.sign_in(&link).await.expect(403, "not be verified");
-    world.provider.lock().published_key = key;
-    world.join().await;
-    let reads = world.provider.lock().key_reads;
-    world.join().await;
-    assert_eq!(world.provider.lock().key_reads, reads);
+    let mut portal = Portal::new("").await;
+    let (link, key) = (portal.link(&[]).await, new_key());
+    portal.provider.lock().signing_key = key.clone();
+    portal.sign_in(&link).await.expect(403, "not be verified");
+    portal.provider.lock().published_key = key;
+    portal.join().await;
+    let reads = portal.provider.lock().key_reads;
+    portal.join().await;
+    assert_eq!(portal.provider.lock().key_reads, reads);
 }
 
 #[tokio::test]
 async fn an_account_must_pass_every_list() {
     let keys = "allowed_domains: [Example.org], allowed_users: [ann@example.org], \
                 allowed_groups: [eng]";
-    let mut world = World::new(keys).await;
-    let link = world.link(&[]).await;
-    let good = world.provider.lock().user_info.clone();
-    world.provider.lock().id_token["email"] = json!("other@example.org");
-    world.provider.lock().id_token["email_verified"] = json!(true);
+    let mut portal = Portal::new(keys).await;
+    let link = portal.link(&[]).await;
+    let good = portal.provider.lock().user_info.clone();
+    portal.provider.lock().id_token["email"] = json!("other@example.org");
+    portal.provider.lock().id_token["email_verified"] = json!(true);
     for (claim, value, text) in [
         ("email", json!("ann@not-example.org"), "the domain"),
         ("email", json!("bob@example.org"), "allowed users"),
@@ -146,89 +149,98 @@ async fn an_account_must_pass_every_list() {
         ("email_verified", json!(null), "no verified"),
         ("groups", json!(["sales"]), "allowed groups"),
     ] {
-        world.provider.lock().user_info.1[claim] = value;
-        world.sign_in(&link).await.expect(403, text);
-        world.provider.lock().user_info = good.clone();
+        portal.provider.lock().user_info.1[claim] = value;
+        portal.sign_in(&link).await.expect(403, text);
+        portal.provider.lock().user_info = good.clone();
     }
-    world.join().await;
+    portal.join().await;
 }
 
 #[tokio::test]
 async fn a_configured_group_counts_among_too_many() {
-    let mut world = World::new("roles: {admin: ['999']}").await;
-    world.provider.lock().user_info.1["groups"] = (0..1000).map(|it| it.to_string()).collect();
-    world.join().await;
+    let mut portal = Portal::new("roles: {admin: ['999']}").await;
+    portal.provider.lock().user_info.1["groups"] = (0..1000).map(|it| it.to_string()).collect();
+    portal.join().await;
     assert_eq!(
-        (world.user().role, world.user().groups.len()),
+        (portal.user().role, portal.user().groups.len()),
         (UserRole::Admin, USER_GROUPS_MAX)
     );
 }
 
 #[tokio::test]
 async fn a_failing_provider_is_an_alarm_until_a_login_succeeds() {
-    let mut world = World::new("").await;
-    let link = world.link(&[]).await;
-    let good = world.provider.lock().user_info.clone();
+    let mut portal = Portal::new("").await;
+    let link = portal.link(&[]).await;
+    let good = portal.provider.lock().user_info.clone();
     let long = json!({"sub": "1", "name": "a".repeat(ANSWER_BYTES_MAX)});
     for answer in [(502, json!({})), (302, json!({})), (200, long)] {
-        world.provider.lock().user_info = answer;
-        world.sign_in(&link).await.expect(503, "Try again");
+        portal.provider.lock().user_info = answer;
+        portal.sign_in(&link).await.expect(503, "Try again");
     }
-    world.sso.update_alarms().await;
-    assert_eq!(world.sso.cluster.state().alarms().count(), 1);
-    world.provider.lock().user_info = good;
-    world.join().await;
-    world.sso.update_alarms().await;
-    assert_eq!(world.sso.cluster.state().alarms().count(), 0);
+    portal.sso.update_alarms().await;
+    assert_eq!(portal.sso.cluster.state().alarms().count(), 1);
+    portal.provider.lock().user_info = good;
+    portal.join().await;
+    portal.sso.update_alarms().await;
+    assert_eq!(portal.sso.cluster.state().alarms().count(), 0);
 }
 
 #[tokio::test]
 async fn invented_codes_use_up_only_the_limit_of_their_link() {
-    let mut world = World::new("").await;
-    let link = world.link(&[]).await;
-    let callback = world.start(&link).await;
-    world.provider.lock().token_error = Some((400, "invalid_grant"));
-    world.get(&callback).await.expect(403, "not be verified");
+    let mut portal = Portal::new("").await;
+    let link = portal.link(&[]).await;
+    let callback = portal.start(&link).await;
+    portal.provider.lock().token_error = Some((400, "invalid_grant"));
+    portal.get(&callback).await.expect(403, "not be verified");
     for _ in 0..LINK_CALLBACKS_PER_MINUTE.get() {
-        let _ = world.sso.callbacks_by_link.check_key(&link);
+        let _ = portal.sso.callbacks_by_link.check_key(&link);
     }
-    world.get(&callback).await.expect(429, "too many");
-    world.provider.lock().token_error = None;
-    world.join().await;
+    portal.get(&callback).await.expect(429, "too many");
+    portal.provider.lock().token_error = None;
+    portal.join().await;
 }
 
 #[tokio::test]
 async fn a_first_login_gets_the_tags_of_its_account_or_creates_no_user() {
-    let mut world = World::new("").await;
+    let mut portal = Portal::new("").await;
     let text = json!({"tagOwners": {"tag:own": ["ann@example.org"], "tag:other": []}}).to_string();
-    world.sso.cluster.ok(op::set_policy(&text)).await;
-    let url = world.confirmation(&["tag:other"]).await;
-    world.decide(&url, "approve").await.expect(403, "tag:other");
-    assert_eq!(world.sso.cluster.state().users().count(), 0);
-    let url = world.confirmation(&["tag:own"]).await;
-    world.decide(&url, "approve").await.expect(200, "connected");
+    portal.sso.cluster.ok(op::set_policy(&text)).await;
+    let url = portal.confirmation(&["tag:other"]).await;
+    portal
+        .decide(&url, "approve")
+        .await
+        .expect(403, "tag:other");
+    assert_eq!(portal.sso.cluster.state().users().count(), 0);
+    let url = portal.confirmation(&["tag:own"]).await;
+    portal
+        .decide(&url, "approve")
+        .await
+        .expect(200, "connected");
 }
 
 #[tokio::test]
 async fn a_login_does_not_lift_the_suspension_by_an_administrator() {
-    let mut world = World::new("").await;
-    world.join().await;
-    let url = world.confirmation(&[]).await;
-    world.sso.cluster.ok(op::suspend(1, true)).await;
-    world.decide(&url, "approve").await.expect(403, "suspended");
+    let mut portal = Portal::new("").await;
+    portal.join().await;
+    let url = portal.confirmation(&[]).await;
+    portal.sso.cluster.ok(op::suspend(1, true)).await;
+    portal
+        .decide(&url, "approve")
+        .await
+        .expect(403, "suspended");
 }
 
 #[tokio::test]
 async fn a_check_needs_a_fresh_login_of_the_owner_of_its_source() {
-    let mut world = World::new("").await;
-    world.join().await;
+    let mut portal = Portal::new("").await;
+    portal.join().await;
     let id = AuthId::from_random([1; 12]).to_string();
     let op = Op::StartWebClientCheck(pb::StartWebClientCheck {
         auth_id: id.clone(),
         src_node_id: 1,
         dst_node_id: 1,
     });
-    world.sso.cluster.ok(op).await;
+    portal.sso.cluster.ok(op).await;
     let mut url = String::new();
     for (subject, auth_time, status, text) in [
         ("1", None, 403, "a new sign-in"),
@@ -236,21 +248,21 @@ async fn a_check_needs_a_fresh_login_of_the_owner_of_its_source() {
         ("2", Some(NOW), 403, "does not own"),
         ("1", Some(NOW), 303, "confirm"),
     ] {
-        world.provider.lock().id_token["auth_time"] = json!(auth_time);
-        world.provider.lock().id_token["sub"] = json!(subject);
-        world.provider.lock().user_info.1["sub"] = json!(subject);
-        url = world
+        portal.provider.lock().id_token["auth_time"] = json!(auth_time);
+        portal.provider.lock().id_token["sub"] = json!(subject);
+        portal.provider.lock().user_info.1["sub"] = json!(subject);
+        url = portal
             .sign_in(&format!("/auth/{id}"))
             .await
             .expect(status, text);
     }
     assert_eq!(
-        [&world.asked["prompt"], &world.asked["max_age"]],
+        [&portal.asked["prompt"], &portal.asked["max_age"]],
         ["login", "0"]
     );
-    world.decide(&url, "approve").await.expect(200, "approved");
+    portal.decide(&url, "approve").await.expect(200, "approved");
     assert_eq!(
-        world.sso.cluster.state().ssh_check(&id).unwrap().approved,
+        portal.sso.cluster.state().ssh_check(&id).unwrap().approved,
         Some(true)
     );
 }
@@ -262,12 +274,12 @@ async fn a_user_of_entra_id_gets_a_name_or_an_alarm_with_the_remedy() {
         (false, None, ""),
         (false, Some("7"), "ann@example.org"),
     ] {
-        let mut world = World::new(&format!("email_verified_required: {required}")).await;
-        world.provider.lock().user_info.1 = json!({"sub": "1"});
-        world.provider.lock().id_token["oid"] = json!(oid);
-        world.provider.lock().id_token["preferred_username"] = json!("ann@example.org");
-        world.join().await;
-        assert_eq!([&world.user().name, &world.user().email], [name; 2]);
-        assert_eq!(world.alarms().await.contains("LOGINS.md"), name.is_empty());
+        let mut portal = Portal::new(&format!("email_verified_required: {required}")).await;
+        portal.provider.lock().user_info.1 = json!({"sub": "1"});
+        portal.provider.lock().id_token["oid"] = json!(oid);
+        portal.provider.lock().id_token["preferred_username"] = json!("ann@example.org");
+        portal.join().await;
+        assert_eq!([&portal.user().name, &portal.user().email], [name; 2]);
+        assert_eq!(portal.alarms().await.contains("LOGINS.md"), name.is_empty());
     }
 }

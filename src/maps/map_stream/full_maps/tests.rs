@@ -36,25 +36,25 @@ const OWN: &str = r#"{"acls": [
 ]}"#;
 
 /// Ten nodes, owned by alice and bob in turn.
-fn world(policy: &str) -> Netmaps {
-    let mut world = Netmaps::new();
+fn tailnet(policy: &str) -> Netmaps {
+    let mut net = Netmaps::new();
     for device in 1..=10 {
         let user = if device % 2 == 0 { "bob" } else { "alice" };
-        world.join(device, device + 10, user).unwrap();
+        net.join(device, device + 10, user).unwrap();
     }
-    world.set_policy(policy);
-    world.take_delta();
-    world
+    net.set_policy(policy);
+    net.take_delta();
+    net
 }
 
 /// Builds the full map of every node, with four ids per page; returns the number of encoded
 /// pages and the number of shared ones.
-fn encoded(world: &Netmaps) -> (u64, usize) {
+fn encoded(net: &Netmaps) -> (u64, usize) {
     let metrics = MapMetrics::default();
-    let builder = FullMapBuilder::new(world.basis(), world.now).with_page_ids(4);
-    let shared = SharedFullMap::new(builder, Arc::new(world.config.clone()), metrics.clone());
-    for viewer in world.state.nodes() {
-        let (message, peers) = shared.builder.message(&world.config, viewer);
+    let builder = FullMapBuilder::new(net.basis(), net.now).with_page_ids(4);
+    let shared = SharedFullMap::new(builder, Arc::new(net.config.clone()), metrics.clone());
+    for viewer in net.state.nodes() {
+        let (message, peers) = shared.builder.message(&net.config, viewer);
         shared.frame(viewer, &message, &peers, Encoding::Zstd);
     }
     let cache = shared.cache.lock();
@@ -66,41 +66,41 @@ fn encoded(world: &Netmaps) -> (u64, usize) {
 #[test]
 fn a_page_is_encoded_once_for_all_who_see_all_of_it() {
     // Three shared pages, and for each viewer the page that would contain the viewer itself.
-    assert_eq!(encoded(&world("")), (3 + 10, 3));
+    assert_eq!(encoded(&tailnet("")), (3 + 10, 3));
 }
 
 #[test]
 fn owners_who_see_the_same_of_a_page_share_it() {
-    assert_eq!(encoded(&world(OWN)), (3 + 10, 3));
+    assert_eq!(encoded(&tailnet(OWN)), (3 + 10, 3));
 }
 
 #[test]
 fn who_may_use_other_routes_of_a_page_has_it_encoded_otherwise() {
-    let mut world = world(
+    let mut net = tailnet(
         r#"{"acls": [
             {"action": "accept", "src": ["*"], "dst": ["autogroup:member:22"]},
             {"action": "accept", "src": ["alice@"], "dst": ["10.0.0.0/8:*"]},
         ]}"#,
     );
-    world.report(NodeId(1), r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
-    world.set_routes(NodeId(1), &["10.1.0.0/16"]);
-    world.take_delta();
+    net.report(NodeId(1), r#"{"RoutableIPs":["10.1.0.0/16"]}"#);
+    net.set_routes(NodeId(1), &["10.1.0.0/16"]);
+    net.take_delta();
     // The router's page, once for alice and once for bob.
-    assert_eq!(encoded(&world), (4 + 10, 4));
+    assert_eq!(encoded(&net), (4 + 10, 4));
 }
 
 #[test]
 fn viewers_on_one_page_share_all_but_a_small_part_of_it() {
-    let mut world = Netmaps::new();
+    let mut net = Netmaps::new();
     for device in 1..=63 {
-        world.join(device, device + 100, "alice").unwrap();
+        net.join(device, device + 100, "alice").unwrap();
     }
-    world.take_delta();
+    net.take_delta();
     let metrics = MapMetrics::default();
-    let builder = FullMapBuilder::new(world.basis(), world.now);
-    let shared = SharedFullMap::new(builder, Arc::new(world.config.clone()), metrics.clone());
-    for viewer in world.state.nodes() {
-        let (message, peers) = shared.builder.message(&world.config, viewer);
+    let builder = FullMapBuilder::new(net.basis(), net.now);
+    let shared = SharedFullMap::new(builder, Arc::new(net.config.clone()), metrics.clone());
+    for viewer in net.state.nodes() {
+        let (message, peers) = shared.builder.message(&net.config, viewer);
         let frame = shared.frame(viewer, &message, &peers, Encoding::Raw);
         let sent: MapResponse = hydrascale_types::tailcfg::decode(&frame[4..]).unwrap();
         assert!(

@@ -23,13 +23,13 @@ async fn count_warnings(client: &mut Client, frames: &mut mpsc::Receiver<Bytes>)
 }
 
 /// Records a stream of the second process on another replica.
-async fn open_elsewhere(tailnet: &Replica) {
+async fn open_elsewhere(replica: &Replica) {
     let up = pb::ReplicaUp {
         replica_id: 2,
         incarnation: 1,
         ..Default::default()
     };
-    tailnet.cluster.ok(up).await;
+    replica.cluster.ok(up).await;
     let open = pb::OpenMapStream {
         node_id: NODE.0,
         replica_id: 2,
@@ -37,46 +37,46 @@ async fn open_elsewhere(tailnet: &Replica) {
         known: None,
         process: 2,
     };
-    tailnet.cluster.ok(open).await;
+    replica.cluster.ok(open).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn copies_on_one_replica_are_named_and_warned_until_one_stops() {
     for capver in [113, 130] {
-        let mut tailnet = Replica::with_nodes(1).await;
+        let mut replica = Replica::with_nodes(1).await;
         let mut streams = Vec::new();
         for number in [1, 2, 1, 2] {
-            assert!(tailnet.cluster.report().warnings.is_empty());
-            streams.push(tailnet.stream_with(process(number, capver), 64));
+            assert!(replica.cluster.report().warnings.is_empty());
+            streams.push(replica.stream_with(process(number, capver), 64));
             settle().await;
         }
         let (mut client, frames) = (Client::default(), streams.last_mut().unwrap());
         assert_eq!(count_warnings(&mut client, frames).await, 1);
-        let warnings = tailnet.cluster.report().warnings.concat();
+        let warnings = replica.cluster.report().warnings.concat();
         assert!(
             warnings.contains("node 1 (host1) runs on several"),
             "{warnings}"
         );
 
-        tailnet.control.advance(Duration::from_secs(30));
-        tailnet.cluster.ok(op::tick()).await;
+        replica.control.advance(Duration::from_secs(30));
+        replica.cluster.ok(op::tick()).await;
         assert_eq!(count_warnings(&mut client, frames).await, 0);
-        assert!(tailnet.cluster.report().warnings.is_empty());
+        assert!(replica.cluster.report().warnings.is_empty());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_is_taken_back_from_another_replica_only_for_a_client_that_answers() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    let (c2n, here) = (tailnet.streams.c2n().clone(), tailnet.cluster.replica_id());
+    let mut replica = Replica::with_nodes(1).await;
+    let (c2n, here) = (replica.streams.c2n().clone(), replica.cluster.replica_id());
     c2n.set_server_url("https://control.test");
-    let mut frames = tailnet.stream_with(process(1, 130), 64);
+    let mut frames = replica.stream_with(process(1, 130), 64);
     settled(&mut frames).await;
-    open_elsewhere(&tailnet).await;
+    open_elsewhere(&replica).await;
     sleep(Duration::from_secs(40)).await;
     settled(&mut frames).await;
-    let replica = || tailnet.cluster.state().map_stream(NODE).unwrap().replica;
-    assert_eq!(replica(), ReplicaId(2));
+    let holder = || replica.cluster.state().map_stream(NODE).unwrap().replica;
+    assert_eq!(holder(), ReplicaId(2));
 
     let url = next(&mut frames).await.ping_request.unwrap().url;
     let token = url.rsplit('/').next().unwrap().parse().unwrap();
@@ -85,8 +85,8 @@ async fn a_stream_is_taken_back_from_another_replica_only_for_a_client_that_answ
         .await
         .unwrap();
     settle().await;
-    assert_eq!(replica(), here);
-    assert!(!tailnet.cluster.state().is_duplicated(NODE));
-    open_elsewhere(&tailnet).await;
-    assert!(tailnet.cluster.state().is_duplicated(NODE));
+    assert_eq!(holder(), here);
+    assert!(!replica.cluster.state().is_duplicated(NODE));
+    open_elsewhere(&replica).await;
+    assert!(replica.cluster.state().is_duplicated(NODE));
 }

@@ -5,13 +5,13 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_joining_node_is_announced_once_and_complete() {
-    let (mut tailnet, mut viewer) = with_viewer().await;
-    let id = tailnet.register(3).await;
-    let mut own = tailnet.stream(id);
+    let (mut replica, mut viewer) = with_viewer().await;
+    let id = replica.register(3).await;
+    let mut own = replica.stream(id);
     assert_eq!(next(&mut own).await.peers.len(), 2);
     assert_eq!(settled(&mut viewer).await, []);
-    tailnet.update_endpoint(id, 1);
-    tailnet.cluster.update_node(pb::UpdateNode {
+    replica.update_endpoint(id, 1);
+    replica.cluster.update_node(pb::UpdateNode {
         node_id: id.0,
         disco_key: vec![9; 32].into(),
         home_derp: Some(900),
@@ -30,12 +30,12 @@ async fn a_joining_node_is_announced_once_and_complete() {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_that_report_nothing_see_each_other_at_once_and_are_announced_after_a_delay() {
-    let (mut tailnet, mut viewer) = with_viewer().await;
+    let (mut replica, mut viewer) = with_viewer().await;
     let start = Instant::now();
-    let first = tailnet.register(3).await;
-    let mut own = tailnet.stream(first);
+    let first = replica.register(3).await;
+    let mut own = replica.stream(first);
     next(&mut own).await;
-    let second = tailnet.register(4).await;
+    let second = replica.register(4).await;
     assert_eq!(settled(&mut own).await[0].peers_changed[0].id, second);
     assert_eq!(next(&mut viewer).await.peers_changed.len(), 2);
     assert_eq!(start.elapsed(), JOIN_DELAY_MAX);
@@ -44,11 +44,11 @@ async fn nodes_that_report_nothing_see_each_other_at_once_and_are_announced_afte
 
 #[tokio::test(start_paused = true)]
 async fn a_revocation_does_not_wait_for_a_joining_node() {
-    let (tailnet, mut viewer) = with_viewer().await;
-    let id = tailnet.register(3).await;
+    let (replica, mut viewer) = with_viewer().await;
+    let id = replica.register(3).await;
     settle().await;
     let start = Instant::now();
-    tailnet.delete(NodeId(2)).await;
+    replica.delete(NodeId(2)).await;
     assert_eq!(next(&mut viewer).await.peers_changed[0].id, id);
     assert_eq!(next(&mut viewer).await.peers_removed, [NodeId(2)]);
     assert_eq!(start.elapsed(), Duration::ZERO);
@@ -56,13 +56,13 @@ async fn a_revocation_does_not_wait_for_a_joining_node() {
 
 #[tokio::test(start_paused = true)]
 async fn the_wider_filter_after_several_joins_is_stored_by_one_later_rebuild() {
-    let (tailnet, mut viewer) = with_viewer().await;
+    let (replica, mut viewer) = with_viewer().await;
     let policy =
         op::set_policy(r#"{"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]}"#);
-    tailnet.cluster.ok(policy).await;
+    replica.cluster.ok(policy).await;
     settled(&mut viewer).await;
     for seed in 3..6 {
-        tailnet.register(seed).await;
+        replica.register(seed).await;
         sleep(JOIN_DELAY_MAX * 2).await;
     }
     for expected in [0, 1, 0] {
@@ -75,8 +75,8 @@ async fn the_wider_filter_after_several_joins_is_stored_by_one_later_rebuild() {
 
 /// Returns a tailnet of two nodes, and the stream of the first after its full map.
 async fn with_viewer() -> (Replica, mpsc::Receiver<Bytes>) {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut viewer = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(2).await;
+    let mut viewer = replica.stream(NodeId(1));
     settled(&mut viewer).await;
-    (tailnet, viewer)
+    (replica, viewer)
 }

@@ -6,8 +6,8 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn the_first_message_is_a_full_map_and_peers_are_sorted_without_the_viewer() {
-    let mut tailnet = Replica::with_nodes(3).await;
-    let mut frames = tailnet.stream(NodeId(2));
+    let mut replica = Replica::with_nodes(3).await;
+    let mut frames = replica.stream(NodeId(2));
     let first = next(&mut frames).await;
     assert_eq!(first.node.as_ref().map(|node| node.id), Some(NodeId(2)));
     let peers: Vec<_> = first.peers.iter().map(|peer| peer.id.0).collect();
@@ -25,31 +25,31 @@ async fn the_first_message_is_a_full_map_and_peers_are_sorted_without_the_viewer
 
 #[tokio::test(start_paused = true)]
 async fn a_new_node_an_update_and_a_removal_reach_a_stream_as_deltas() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    let mut frames = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(1).await;
+    let mut frames = replica.stream(NodeId(1));
     settled(&mut frames).await;
-    let id = tailnet.register(2).await;
+    let id = replica.register(2).await;
     let added = next(&mut frames).await;
     assert_eq!(added.peers_changed.first().map(|peer| peer.id), Some(id));
     assert_eq!(added.user_profiles.len(), 1);
     assert!(added.derp_map.is_none() && added.dns_config.is_none() && added.node.is_none());
     settle().await;
-    tailnet.update_endpoint(id, 41641);
+    replica.update_endpoint(id, 41641);
     let moved = next(&mut frames).await;
     let patch = moved.peers_changed_patch.first().unwrap();
     assert_eq!(patch.endpoints.as_ref().map(Vec::len), Some(1));
     assert!(patch.online.is_none() && moved.peers_changed.is_empty());
     settle().await;
-    tailnet.delete(id).await;
+    replica.delete(id).await;
     assert_eq!(next(&mut frames).await.peers_removed, [id]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_streams_is_online_for_its_peers() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut frames = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(2).await;
+    let mut frames = replica.stream(NodeId(1));
     settled(&mut frames).await;
-    let _other = tailnet.stream(NodeId(2));
+    let _other = replica.stream(NodeId(2));
     let online = next(&mut frames).await;
     let patch = online.peers_changed_patch.first().unwrap();
     assert_eq!(
@@ -60,12 +60,12 @@ async fn a_node_that_streams_is_online_for_its_peers() {
 
 #[tokio::test(start_paused = true)]
 async fn all_receivers_of_a_change_share_its_bytes() {
-    let mut tailnet = Replica::with_nodes(3).await;
-    let mut streams = [1, 2, 3].map(|id| tailnet.stream(NodeId(id)));
+    let mut replica = Replica::with_nodes(3).await;
+    let mut streams = [1, 2, 3].map(|id| replica.stream(NodeId(id)));
     for frames in &mut streams {
         settled(frames).await;
     }
-    tailnet.update_endpoint(NodeId(3), 1);
+    replica.update_endpoint(NodeId(3), 1);
     let [first, second, _own] = &mut streams;
     let sent = [next_frame(first).await, next_frame(second).await];
     assert_eq!(sent[0].as_ptr(), sent[1].as_ptr());
@@ -73,10 +73,10 @@ async fn all_receivers_of_a_change_share_its_bytes() {
 
 #[tokio::test(start_paused = true)]
 async fn compressed_streams_say_the_same() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut raw = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(2).await;
+    let mut raw = replica.stream(NodeId(1));
     let plain = next_frame(&mut raw).await;
-    let mut frames = tailnet.stream_with(
+    let mut frames = replica.stream_with(
         StreamRequest {
             zstd: true,
             ..request(NodeId(1))
@@ -100,35 +100,35 @@ async fn compressed_streams_say_the_same() {
 
 #[tokio::test(start_paused = true)]
 async fn one_shot_requests_get_one_message_and_leave_the_stream_alone() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    let mut frames = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(1).await;
+    let mut frames = replica.stream(NodeId(1));
     next(&mut frames).await;
     let once = StreamRequest {
         kind: MapKind::Once,
         stale: true,
         ..request(NodeId(1))
     };
-    let mut once = tailnet.stream_with(once, 4);
-    assert_eq!(tailnet.ended().await, StreamEnd::Sent);
+    let mut once = replica.stream_with(once, 4);
+    assert_eq!(replica.ended().await, StreamEnd::Sent);
     let message = next(&mut once).await;
     assert!(message.node.is_some() && !message.display_messages.is_empty());
     assert_eq!(once.recv().await, None);
-    assert_eq!(tailnet.streams.count(), 1);
+    assert_eq!(replica.streams.count(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn streams_that_start_in_the_middle_of_changes_end_up_with_the_same_netmap() {
-    let mut tailnet = Replica::with_nodes(6).await;
+    let mut replica = Replica::with_nodes(6).await;
     let mut clients = Vec::new();
     for round in 0..30_u16 {
         let id = NodeId(u64::from(round % 5) + 1);
-        tailnet.update_endpoint(id, round + 1);
+        replica.update_endpoint(id, round + 1);
         if round % 3 == 0 {
-            let frames = tailnet.stream(NodeId(u64::from(round % 4) + 1));
+            let frames = replica.stream(NodeId(u64::from(round % 4) + 1));
             clients.push((Client::default(), frames));
         }
         if round == 17 {
-            tailnet.delete(NodeId(6)).await;
+            replica.delete(NodeId(6)).await;
         }
         sleep(BATCH_WINDOW / 3).await;
     }
@@ -144,7 +144,7 @@ async fn streams_that_start_in_the_middle_of_changes_end_up_with_the_same_netmap
             kind: MapKind::Once,
             ..request(id)
         };
-        fresh.take_frames(&next_frame(&mut tailnet.stream_with(once, 4)).await);
+        fresh.take_frames(&next_frame(&mut replica.stream_with(once, 4)).await);
         assert_eq!(client.peers, fresh.peers, "peers of node {id}");
         assert_eq!(client.peers.len(), 4);
     }
@@ -152,10 +152,10 @@ async fn streams_that_start_in_the_middle_of_changes_end_up_with_the_same_netmap
 
 #[tokio::test(start_paused = true)]
 async fn a_new_configuration_reaches_open_streams_although_the_state_is_unchanged() {
-    let mut tailnet = Replica::with_nodes(2).await;
+    let mut replica = Replica::with_nodes(2).await;
     let config = hydrascale_net::reloadable::Reloadable::from(NetmapConfig::default());
-    let streams = MapStreams::new(tailnet.cluster.clone(), config.clone(), || NOW);
-    let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
+    let streams = MapStreams::new(replica.cluster.clone(), config.clone(), || NOW);
+    let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
     settled(&mut frames).await;
     let mut new = NetmapConfig::default();
     new.dns.base_domain = "new.test".to_owned();
@@ -168,12 +168,12 @@ async fn a_new_configuration_reaches_open_streams_although_the_state_is_unchange
 
 #[tokio::test(start_paused = true)]
 async fn clients_get_the_time_twice_after_it_was_set_back() {
-    let mut tailnet = Replica::with_nodes(2).await;
+    let mut replica = Replica::with_nodes(2).await;
     let ahead = NOW.saturating_add(Duration::from_secs(3600));
     let (time, read) = tokio::sync::watch::channel(ahead);
     let config = NetmapConfig::default().into();
-    let streams = MapStreams::new(tailnet.cluster.clone(), config, move || *read.borrow());
-    let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
+    let streams = MapStreams::new(replica.cluster.clone(), config, move || *read.borrow());
+    let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
     assert_eq!(next(&mut frames).await.control_time, Some(ahead));
     settled(&mut frames).await;
 
@@ -186,16 +186,16 @@ async fn clients_get_the_time_twice_after_it_was_set_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_taken_back() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let lagging = tailnet.control.join_lagging(ReplicaId(2)).await.unwrap();
-    let mut frames = tailnet.stream_on(&streams_on(&lagging), request(NodeId(1)), 64);
+    let mut replica = Replica::with_nodes(2).await;
+    let lagging = replica.control.join_lagging(ReplicaId(2)).await.unwrap();
+    let mut frames = replica.stream_on(&streams_on(&lagging), request(NodeId(1)), 64);
     settled(&mut frames).await;
     // The cluster will refuse the report, because the node has a newer stream on another replica.
-    let known = tailnet.cluster.newest_stream(NodeId(2));
-    let elsewhere = tailnet.cluster.record_stream(NodeId(2), known, 0);
+    let known = replica.cluster.newest_stream(NodeId(2));
+    let elsewhere = replica.cluster.record_stream(NodeId(2), known, 0);
     elsewhere.await.unwrap();
-    tailnet.control.set_available(false);
-    tailnet.control.advance(Duration::from_secs(4));
+    replica.control.set_available(false);
+    replica.control.advance(Duration::from_secs(4));
     lagging.update_node(pb::UpdateNode {
         node_id: 2,
         home_derp: Some(901),
@@ -206,7 +206,7 @@ async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_take
     let mut patches = sent.iter().flat_map(|it| &it.peers_changed_patch);
     assert!(patches.any(|it| it.derp_region.0 == 901), "{sent:?}");
 
-    tailnet.control.set_available(true);
+    replica.control.set_available(true);
     sleep(Duration::from_secs(5)).await;
     let sent = settled(&mut frames).await;
     let mut peers = sent.iter().flat_map(|it| &it.peers);

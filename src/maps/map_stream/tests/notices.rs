@@ -10,7 +10,7 @@ use super::*;
 
 const DAY: Duration = Duration::from_hours(24);
 
-fn streams_with(tailnet: &Replica, features: FeatureConfig) -> (MapStreams, Arc<AtomicI64>) {
+fn streams_with(replica: &Replica, features: FeatureConfig) -> (MapStreams, Arc<AtomicI64>) {
     let config = NetmapConfig {
         features,
         ..NetmapConfig::default()
@@ -18,7 +18,7 @@ fn streams_with(tailnet: &Replica, features: FeatureConfig) -> (MapStreams, Arc<
     let time = Arc::new(AtomicI64::new(NOW.unix_ms()));
     let read = Arc::clone(&time);
     let clock = move || Timestamp::from_unix_ms(read.load(Ordering::Relaxed));
-    let streams = MapStreams::new(tailnet.cluster.clone(), config.into(), clock);
+    let streams = MapStreams::new(replica.cluster.clone(), config.into(), clock);
     (streams, time)
 }
 
@@ -33,13 +33,13 @@ async fn titles(frames: &mut mpsc::Receiver<Bytes>) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_is_told_once_about_the_release_that_it_is_below() {
-    let mut tailnet = Replica::with_nodes(1).await;
+    let mut replica = Replica::with_nodes(1).await;
     let features = FeatureConfig {
         minimum_release: Release::parse("1.90"),
         recommended_release: Release::parse("1.102.5"),
         ..FeatureConfig::default()
     };
-    let (streams, _) = streams_with(&tailnet, features);
+    let (streams, _) = streams_with(&replica, features);
     let of = |version| StreamRequest {
         release: Release::parse(version),
         ..request(NodeId(1))
@@ -50,30 +50,30 @@ async fn a_client_is_told_once_about_the_release_that_it_is_below() {
         ("1.102.5", &[]),
         ("unknown", &[]),
     ]) {
-        let mut frames = tailnet.stream_on(&streams, of(version), 64);
+        let mut frames = replica.stream_on(&streams, of(version), 64);
         assert_eq!(titles(&mut frames).await, expected, "{version}");
-        tailnet.update_endpoint(NodeId(1), port);
+        replica.update_endpoint(NodeId(1), port);
         assert_eq!(titles(&mut frames).await, [""; 0]);
     }
     let old = StreamRequest {
         capver: 113,
         ..of("1.80.3")
     };
-    let first = next(&mut tailnet.stream_on(&streams, old, 64)).await;
+    let first = next(&mut replica.stream_on(&streams, old, 64)).await;
     assert!(first.health.unwrap()[0].starts_with("Update required: "));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_extended() {
-    let mut tailnet = Replica::with_nodes(1).await;
+    let mut replica = Replica::with_nodes(1).await;
     let features = FeatureConfig {
         expiry_warning: 7 * DAY,
         ..FeatureConfig::default()
     };
-    let (streams, time) = streams_with(&tailnet, features);
-    let mut frames = tailnet.stream_on(&streams, request(NodeId(1)), 64);
+    let (streams, time) = streams_with(&replica, features);
+    let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
     let expire_after = |days: u32| {
-        tailnet.cluster.propose(op::set_expiry(
+        replica.cluster.propose(op::set_expiry(
             1,
             Some(NOW.saturating_add(days * DAY).unix_ms()),
         ))

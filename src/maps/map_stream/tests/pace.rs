@@ -12,8 +12,8 @@ const KEEP_ALIVE: &[u8] = b"\x12\0\0\0{\"KeepAlive\":true}";
 
 #[tokio::test(start_paused = true)]
 async fn silence_is_broken_every_50_to_60_seconds_with_the_same_bytes() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    let mut frames = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(1).await;
+    let mut frames = replica.stream(NodeId(1));
     settled(&mut frames).await;
     let mut gaps = Vec::new();
     let mut last = Instant::now();
@@ -32,8 +32,8 @@ async fn silence_is_broken_every_50_to_60_seconds_with_the_same_bytes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_compressed_keep_alive_is_one_constant_frame() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    let mut frames = tailnet.stream_with(
+    let mut replica = Replica::with_nodes(1).await;
+    let mut frames = replica.stream_with(
         StreamRequest {
             zstd: true,
             ..request(NodeId(1))
@@ -51,11 +51,11 @@ async fn a_compressed_keep_alive_is_one_constant_frame() {
 
 #[tokio::test(start_paused = true)]
 async fn any_message_puts_the_keep_alive_off() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut frames = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(2).await;
+    let mut frames = replica.stream(NodeId(1));
     settled(&mut frames).await;
     sleep(Duration::from_secs(45)).await;
-    tailnet.update_endpoint(NodeId(2), 1);
+    replica.update_endpoint(NodeId(2), 1);
     assert!(!next(&mut frames).await.keep_alive);
     let start = Instant::now();
     assert!(next(&mut frames).await.keep_alive);
@@ -64,15 +64,15 @@ async fn any_message_puts_the_keep_alive_off() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lone_change_goes_out_at_once_and_a_storm_in_one_message_per_window() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut frames = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(2).await;
+    let mut frames = replica.stream(NodeId(1));
     settled(&mut frames).await;
     let start = Instant::now();
-    tailnet.update_endpoint(NodeId(2), 1);
+    replica.update_endpoint(NodeId(2), 1);
     next(&mut frames).await;
     assert!(start.elapsed() < BATCH_WINDOW);
     for port in 2..50 {
-        tailnet.update_endpoint(NodeId(2), port);
+        replica.update_endpoint(NodeId(2), port);
         sleep(Duration::from_millis(1)).await;
     }
     let storm = settled(&mut frames).await;
@@ -83,37 +83,37 @@ async fn a_lone_change_goes_out_at_once_and_a_storm_in_one_message_per_window() 
 
 #[tokio::test(start_paused = true)]
 async fn a_change_that_concerns_no_client_is_not_sent() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut frames = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(2).await;
+    let mut frames = replica.stream(NodeId(1));
     settled(&mut frames).await;
     let key = pb::CreateApiKey {
         prefix: "0123456789ab".to_owned(),
         secret_hash: vec![3; 32].into(),
         ..Default::default()
     };
-    tailnet.cluster.ok(key).await;
+    replica.cluster.ok(key).await;
     assert_eq!(settled(&mut frames).await, []);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_takes_nothing_loses_its_stream() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let _frames = tailnet.stream_with(request(NodeId(1)), 1);
+    let mut replica = Replica::with_nodes(2).await;
+    let _frames = replica.stream_with(request(NodeId(1)), 1);
     settle().await;
     let start = Instant::now();
-    tailnet.update_endpoint(NodeId(2), 1);
-    assert_eq!(tailnet.ended().await, StreamEnd::Stalled);
+    replica.update_endpoint(NodeId(2), 1);
+    assert_eq!(replica.ended().await, StreamEnd::Stalled);
     assert!(start.elapsed() >= STALL - Duration::from_secs(1));
-    assert_eq!(tailnet.streams.metrics().ends(StreamEnd::Stalled), 1);
+    assert_eq!(replica.streams.metrics().ends(StreamEnd::Stalled), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_lags_far_behind_gets_a_fresh_full_map() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut frames = tailnet.stream_with(request(NodeId(1)), 1);
+    let mut replica = Replica::with_nodes(2).await;
+    let mut frames = replica.stream_with(request(NodeId(1)), 1);
     settle().await;
     for port in 1..=u16::try_from(DELTAS_KEPT).unwrap() + 8 {
-        tailnet.update_endpoint(NodeId(2), port);
+        replica.update_endpoint(NodeId(2), port);
         sleep(Duration::from_millis(60)).await;
     }
     let port = u16::try_from(DELTAS_KEPT).unwrap() + 8;
@@ -130,7 +130,7 @@ async fn a_client_that_lags_far_behind_gets_a_fresh_full_map() {
     assert!(full.node.is_some());
     assert_eq!(full.peers[0].endpoints, Some(vec![newest]));
     assert!(messages.len() < 10, "{} messages", messages.len());
-    let metrics = tailnet.streams.metrics();
+    let metrics = replica.streams.metrics();
     assert_eq!(
         (metrics.resent(), metrics.bound_hits(Bound::Deltas)),
         (1, 1)
@@ -139,39 +139,39 @@ async fn a_client_that_lags_far_behind_gets_a_fresh_full_map() {
 
 #[tokio::test(start_paused = true)]
 async fn a_burst_of_clients_gets_complete_full_maps_and_misses_no_delta() {
-    let mut tailnet = Replica::with_nodes(40).await;
-    let mut herd: Vec<_> = (1..=40).map(|id| tailnet.stream(NodeId(id))).collect();
+    let mut replica = Replica::with_nodes(40).await;
+    let mut herd: Vec<_> = (1..=40).map(|id| replica.stream(NodeId(id))).collect();
     for (id, frames) in (1..).zip(&mut herd) {
         let first = next(frames).await;
         assert_eq!(first.node.unwrap().id, NodeId(id));
         assert_eq!(first.peers.len(), 39);
     }
     settle().await;
-    assert_eq!(tailnet.streams.metrics().resent(), 0);
-    assert!((1..=40).all(|id| tailnet.cluster.state().is_online(NodeId(id))));
+    assert_eq!(replica.streams.metrics().resent(), 0);
+    assert!((1..=40).all(|id| replica.cluster.state().is_online(NodeId(id))));
 }
 
 #[tokio::test(start_paused = true)]
 async fn slow_clients_do_not_keep_others_from_their_first_map() {
     // A stream and a single map of each node are as many requests as there are slots.
     let nodes = u8::try_from(SLOTS / 2).unwrap();
-    let mut tailnet = Replica::with_nodes(nodes + 1).await;
+    let mut replica = Replica::with_nodes(nodes + 1).await;
     for id in (1..=nodes).map(|id| NodeId(id.into())) {
-        tailnet.serve_to(request(id), StalledSink);
-        tailnet.serve_to(once(id), StalledSink);
+        replica.serve_to(request(id), StalledSink);
+        replica.serve_to(once(id), StalledSink);
     }
     settle().await;
     let start = Instant::now();
-    let mut frames = tailnet.stream(NodeId(u64::from(nodes) + 1));
+    let mut frames = replica.stream(NodeId(u64::from(nodes) + 1));
     next(&mut frames).await;
     assert!(start.elapsed() < Duration::from_secs(1));
-    assert_eq!(tailnet.streams.queue_delay(), Duration::ZERO);
+    assert_eq!(replica.streams.queue_delay(), Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_client_is_cut_off_when_others_hold_all_the_memory_for_slow_ones() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    let streams = tailnet.streams.clone();
+    let mut replica = Replica::with_nodes(1).await;
+    let streams = replica.streams.clone();
     let mut held = Vec::new();
     let mut left = SLOW_BYTES_MAX as usize;
     while left > 0 {
@@ -182,40 +182,40 @@ async fn a_slow_client_is_cut_off_when_others_hold_all_the_memory_for_slow_ones(
         held.push(slow);
     }
     let start = Instant::now();
-    tailnet.serve_to(request(NodeId(1)), StalledSink);
-    assert_eq!(tailnet.ended().await, StreamEnd::Slow);
+    replica.serve_to(request(NodeId(1)), StalledSink);
+    assert_eq!(replica.ended().await, StreamEnd::Slow);
     assert_eq!(start.elapsed().as_secs(), FRESH_TIME_MAX.as_secs());
     assert_eq!(streams.metrics().bound_hits(Bound::SlowBytes), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_never_gets_to_the_end_of_its_netmap_is_cut_off() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    tailnet.serve_to(request(NodeId(1)), StalledSink);
-    assert_eq!(tailnet.ended().await, StreamEnd::Slow);
-    assert_eq!(tailnet.streams.metrics().bound_hits(Bound::Rate), 1);
+    let mut replica = Replica::with_nodes(1).await;
+    replica.serve_to(request(NodeId(1)), StalledSink);
+    assert_eq!(replica.ended().await, StreamEnd::Slow);
+    assert_eq!(replica.streams.metrics().bound_hits(Bound::Rate), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn unread_single_maps_of_one_node_do_not_add_up() {
-    let mut tailnet = Replica::with_nodes(1).await;
+    let mut replica = Replica::with_nodes(1).await;
     for _ in 0..3 {
-        tailnet.serve_to(once(NodeId(1)), StalledSink);
+        replica.serve_to(once(NodeId(1)), StalledSink);
         settle().await;
     }
     for _ in 0..2 {
-        assert_eq!(tailnet.ended().await, StreamEnd::Replaced);
+        assert_eq!(replica.ended().await, StreamEnd::Replaced);
     }
-    assert_eq!(tailnet.tasks.len(), 1);
+    assert_eq!(replica.tasks.len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_first_message_of_a_single_map_is_the_map_however_long_it_takes() {
-    let mut tailnet = Replica::with_nodes(1).await;
-    let streams = tailnet.streams.clone();
+    let mut replica = Replica::with_nodes(1).await;
+    let streams = replica.streams.clone();
     let slots = take_all_slots(&streams).await;
-    let mut single = tailnet.stream_with(once(NodeId(1)), 4);
-    let mut stream = tailnet.stream(NodeId(1));
+    let mut single = replica.stream_with(once(NodeId(1)), 4);
+    let mut stream = replica.stream(NodeId(1));
     assert!(next(&mut stream).await.keep_alive);
     sleep(Duration::from_secs(60)).await;
     drop(slots);
@@ -224,15 +224,15 @@ async fn the_first_message_of_a_single_map_is_the_map_however_long_it_takes() {
 
 #[tokio::test(start_paused = true)]
 async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
-    let mut tailnet = Replica::with_nodes(9).await;
-    let mut established = tailnet.stream(NodeId(1));
+    let mut replica = Replica::with_nodes(9).await;
+    let mut established = replica.stream(NodeId(1));
     settled(&mut established).await;
-    let streams = tailnet.streams.clone();
+    let streams = replica.streams.clone();
     let mut slots = take_all_slots(&streams).await;
     let full_maps = &streams.inner.context.full_maps;
     let mut new = futures::future::join_all((2..=9).map(|_| full_maps.acquire_first_slot()));
     assert!(futures::poll!(&mut new).is_pending());
-    tailnet
+    replica
         .cluster
         .ok(op::set_expiry(1, Some(NOW.unix_ms() - 1)))
         .await;
@@ -243,31 +243,31 @@ async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
 
 #[tokio::test(start_paused = true)]
 async fn a_storm_of_reports_costs_one_delta_per_second_and_delays_no_revocation() {
-    let mut tailnet = Replica::with_nodes(60).await;
-    let mut streams: Vec<_> = (1..=60).map(|id| tailnet.stream(NodeId(id))).collect();
+    let mut replica = Replica::with_nodes(60).await;
+    let mut streams: Vec<_> = (1..=60).map(|id| replica.stream(NodeId(id))).collect();
     sleep(STORM_WINDOW_MAX).await;
     settled(&mut streams[0]).await;
     for step in 1..=360 {
-        tailnet.update_endpoint(NodeId(2 + u64::from(step % 50)), step);
+        replica.update_endpoint(NodeId(2 + u64::from(step % 50)), step);
         sleep(STORM_WINDOW_MAX / 100).await;
     }
     let deltas = std::iter::from_fn(|| streams[0].try_recv().ok()).count();
     assert!((3..=5).contains(&deltas), "{deltas}");
     let start = Instant::now();
-    tailnet.delete(NodeId(60)).await;
+    replica.delete(NodeId(60)).await;
     assert_eq!(next(&mut streams[0]).await.peers_removed, [NodeId(60)]);
     assert_eq!(start.elapsed(), Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_queued_client_that_reads_no_keep_alive_does_not_block_the_queue() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let streams = tailnet.streams.clone();
+    let mut replica = Replica::with_nodes(2).await;
+    let streams = replica.streams.clone();
     let slots = take_all_slots(&streams).await;
-    tailnet.serve_to(request(NodeId(1)), StalledSink);
+    replica.serve_to(request(NodeId(1)), StalledSink);
     sleep(Duration::from_secs(61)).await;
     drop(slots);
-    let mut frames = tailnet.stream(NodeId(2));
+    let mut frames = replica.stream(NodeId(2));
     assert!(next(&mut frames).await.node.is_some());
 }
 
@@ -281,9 +281,9 @@ static CLOCK: Mutex<()> = Mutex::new(());
 
 #[tokio::test(start_paused = true)]
 async fn no_state_stays_in_memory_when_a_client_left_while_its_netmap_was_made() {
-    let tailnet = Replica::with_nodes(1).await;
+    let replica = Replica::with_nodes(1).await;
     let streams = MapStreams::new(
-        tailnet.cluster.clone(),
+        replica.cluster.clone(),
         NetmapConfig::default().into(),
         || {
             drop(CLOCK.lock());
@@ -292,7 +292,7 @@ async fn no_state_stays_in_memory_when_a_client_left_while_its_netmap_was_made()
     );
     let stopped = CLOCK.lock();
     let mut sink = StalledSink;
-    let serve = streams.serve(request(NodeId(1)), tailnet.cluster.state(), &mut sink);
+    let serve = streams.serve(request(NodeId(1)), replica.cluster.state(), &mut sink);
     assert_eq!(Box::pin(serve).now_or_never(), None);
     drop(stopped);
     assert!(!streams.inner.context.full_maps.keeps_state().await);
@@ -307,15 +307,15 @@ fn once(node_id: NodeId) -> StreamRequest {
 
 #[tokio::test(start_paused = true)]
 async fn a_fresh_full_map_without_peers_names_those_that_are_gone() {
-    let mut tailnet = Replica::with_nodes(2).await;
-    let mut frames = tailnet.stream_with(request(NodeId(1)), 1);
+    let mut replica = Replica::with_nodes(2).await;
+    let mut frames = replica.stream_with(request(NodeId(1)), 1);
     settle().await;
     // The client has no room for this frame and misses the next one.
-    tailnet.update_endpoint(NodeId(2), 1);
+    replica.update_endpoint(NodeId(2), 1);
     settle().await;
-    tailnet.delete(NodeId(2)).await;
+    replica.delete(NodeId(2)).await;
     for number in 0..DELTAS_KEPT + 8 {
-        tailnet
+        replica
             .cluster
             .ok(op::rename_user(1, &format!("alice{number}")))
             .await;

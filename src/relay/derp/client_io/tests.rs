@@ -17,7 +17,7 @@ use crate::derp::limits::PING_TIMEOUT;
 use crate::derp::metrics::RelayMetrics;
 
 /// Registry with its metrics.
-struct World {
+struct TestRegistry {
     clients: Arc<Clients>,
     metrics: Arc<RelayMetrics>,
     next: u64,
@@ -32,7 +32,7 @@ struct Peer {
     task: JoinHandle<CloseReason>,
 }
 
-impl World {
+impl TestRegistry {
     fn new() -> Self {
         let metrics = Arc::new(RelayMetrics::default());
         Self {
@@ -88,22 +88,22 @@ impl Peer {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_client_gets_keep_alives_below_the_limit_of_65_seconds() {
-    let mut world = World::new();
-    let mut a = world.connect(1, 1024);
+    let mut registry = TestRegistry::new();
+    let mut a = registry.connect(1, 1024);
     for _ in 0..5 {
         let start = Instant::now();
         assert_eq!(a.frame().await, (0x06, vec![]));
         let waited = start.elapsed();
         assert!((60..=65).contains(&waited.as_secs()), "{waited:?}");
     }
-    assert_eq!(world.metrics.keep_alives.get(), 5);
+    assert_eq!(registry.metrics.keep_alives.get(), 5);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_connection_that_a_balancer_keeps_open_ends_when_its_client_appears_at_another_relay() {
-    let mut world = World::new();
-    world.can_ack_pings = true;
-    let [mut a, mut moved, mut stays] = [1, 2, 3].map(|key| world.connect(key, 4096));
+    let mut registry = TestRegistry::new();
+    registry.can_ack_pings = true;
+    let [mut a, mut moved, mut stays] = [1, 2, 3].map(|key| registry.connect(key, 4096));
     let presence = |peer: &Peer| Presence {
         key: peer.key.as_bytes().to_vec().into(),
         here: true,
@@ -113,7 +113,7 @@ async fn a_connection_that_a_balancer_keeps_open_ends_when_its_client_appears_at
         presences: vec![presence(&moved), presence(&stays)],
         packets: Vec::new(),
     };
-    let mut other_relay = MeshReceiver::new(Arc::clone(&world.clients), ReplicaId(2));
+    let mut other_relay = MeshReceiver::new(Arc::clone(&registry.clients), ReplicaId(2));
     other_relay.receive(batch.encode_to_vec().into());
     assert_eq!(moved.frame().await.0, 0x12);
     let (_, echo) = stays.frame().await;
@@ -124,13 +124,13 @@ async fn a_connection_that_a_balancer_keeps_open_ends_when_its_client_appears_at
     a.send(&stays, b"x").await;
     assert_eq!(stays.frame().await.0, 0x05);
     assert_eq!(moved.task.await.unwrap(), CloseReason::Silent);
-    assert_eq!(world.metrics.unknown_frames.get(), 0);
+    assert_eq!(registry.metrics.unknown_frames.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn traffic_stands_in_for_keep_alives() {
-    let mut world = World::new();
-    let (mut a, mut b) = (world.connect(1, 4096), world.connect(2, 4096));
+    let mut registry = TestRegistry::new();
+    let (mut a, mut b) = (registry.connect(1, 4096), registry.connect(2, 4096));
     for _ in 0..5 {
         sleep(Duration::from_secs(50)).await;
         a.send(&b, b"x").await;
@@ -143,8 +143,8 @@ async fn traffic_stands_in_for_keep_alives() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_read_is_cut_off_after_two_seconds() {
-    let mut world = World::new();
-    let (mut a, b) = (world.connect(1, 4096), world.connect(2, 1000));
+    let mut registry = TestRegistry::new();
+    let (mut a, b) = (registry.connect(1, 4096), registry.connect(2, 1000));
     let start = Instant::now();
     a.send(&b, &[0; 1400]).await;
     assert_eq!(b.task.await.unwrap(), CloseReason::WriteStalled);
@@ -153,14 +153,14 @@ async fn a_client_that_does_not_read_is_cut_off_after_two_seconds() {
         "{:?}",
         start.elapsed()
     );
-    assert_eq!(world.metrics.write_timeouts.get(), 1);
-    assert_eq!(world.metrics.dropped_write_error.data.get(), 1);
+    assert_eq!(registry.metrics.write_timeouts.get(), 1);
+    assert_eq!(registry.metrics.dropped_write_error.data.get(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_reads_slowly_is_not() {
-    let mut world = World::new();
-    let (mut a, mut b) = (world.connect(1, 4096), world.connect(2, 100));
+    let mut registry = TestRegistry::new();
+    let (mut a, mut b) = (registry.connect(1, 4096), registry.connect(2, 100));
     a.send(&b, &[0; 1400]).await;
     for _ in 0..14 {
         sleep(Duration::from_millis(1500)).await;
@@ -172,9 +172,9 @@ async fn a_client_that_reads_slowly_is_not() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_receiver_gets_the_newest_packets_and_delays_no_other() {
-    let mut world = World::new();
-    let mut sender = world.connect(1, 64 * 1024);
-    let (mut slow, mut fast) = (world.connect(2, 1000), world.connect(3, 64 * 1024));
+    let mut registry = TestRegistry::new();
+    let mut sender = registry.connect(1, 64 * 1024);
+    let (mut slow, mut fast) = (registry.connect(2, 1000), registry.connect(3, 64 * 1024));
     for number in 0..500u16 {
         sender
             .send(&slow, &[&number.to_be_bytes()[..], &[0; 500]].concat())
@@ -194,29 +194,32 @@ async fn a_slow_receiver_gets_the_newest_packets_and_delays_no_other() {
         numbers.ends_with(&fresh),
         "the newest packets up to the queue length arrived: {numbers:?}"
     );
-    let dropped = world.metrics.dropped_queue_head.data.get();
+    let dropped = registry.metrics.dropped_queue_head.data.get();
     assert_eq!(dropped, 500 - u64::try_from(numbers.len()).unwrap());
     assert!(dropped > 400);
-    assert_eq!(world.metrics.dropped_write_error.data.get(), 0);
+    assert_eq!(registry.metrics.dropped_write_error.data.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_burst_in_one_read_does_not_overflow_the_queue_of_a_fast_receiver() {
-    let mut world = World::new();
-    let (mut a, mut b) = (world.connect(1, 256 * 1024), world.connect(2, 256 * 1024));
+    let mut registry = TestRegistry::new();
+    let (mut a, mut b) = (
+        registry.connect(1, 256 * 1024),
+        registry.connect(2, 256 * 1024),
+    );
     for _ in 0..500 {
         a.send(&b, &[7; 60]).await;
     }
     for _ in 0..500 {
         assert_eq!(b.frame().await.1[32..], [7; 60]);
     }
-    assert_eq!(world.metrics.dropped_queue_head.data.get(), 0);
+    assert_eq!(registry.metrics.dropped_queue_head.data.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn closing_interrupts_a_write() {
-    let mut world = World::new();
-    let (mut a, b) = (world.connect(1, 4096), world.connect(2, 100));
+    let mut registry = TestRegistry::new();
+    let (mut a, b) = (registry.connect(1, 4096), registry.connect(2, 100));
     a.send(&b, &[0; 1400]).await;
     sleep(Duration::from_millis(10)).await;
     let start = Instant::now();
@@ -227,12 +230,12 @@ async fn closing_interrupts_a_write() {
 
 #[tokio::test(start_paused = true)]
 async fn a_moved_home_is_counted_after_a_while() {
-    let mut world = World::new();
-    let mut a = world.connect(1, 1024);
+    let mut registry = TestRegistry::new();
+    let mut a = registry.connect(1, 1024);
     let note = |home: u8| [0x07, 0, 0, 0, 1, home];
     a.io.write_all(&note(1)).await.unwrap();
     sleep(Duration::from_secs(6)).await;
-    let metrics = &world.metrics;
+    let metrics = &registry.metrics;
     assert_eq!(
         (
             metrics.current_home_connections.get(),

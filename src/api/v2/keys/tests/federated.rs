@@ -11,22 +11,22 @@ use crate::ApiState;
 
 /// Tailnet with an identity that can create auth keys with `tag:own`.
 struct Federation {
-    world: World,
+    oauth: OauthCaller,
     issuer: Arc<TestIssuer>,
     identity: Value,
 }
 
 impl Federation {
     async fn new() -> Self {
-        let (mut world, issuer) = (World::new(&["dns"]).await, TestIssuer::new());
-        world.router = crate::router(ApiState {
+        let (mut oauth, issuer) = (OauthCaller::new(&["dns"]).await, TestIssuer::new());
+        oauth.router = crate::router(ApiState {
             issuers: Arc::new(Issuers::new(issuer.clone())),
-            ..world.tailnet.api_state(Access::ApiKey)
+            ..oauth.tailnet.api_state(Access::ApiKey)
         });
         let body = identity(&["auth_keys"], "tag:own");
         Self {
-            identity: world.tailnet.ok("POST", KEYS, body).await,
-            world,
+            identity: oauth.tailnet.ok("POST", KEYS, body).await,
+            oauth,
             issuer,
         }
     }
@@ -38,7 +38,7 @@ impl Federation {
     fn id_token(&self, changes: &[(&str, Value)]) -> String {
         let mut claims = json!({
             "iss": TestIssuer::URL, "aud": self.identity["audience"], "sub": "job:1", "ref": "main",
-            "exp": self.world.tailnet.control.now().unix_ms() / 1000 + 300,
+            "exp": self.oauth.tailnet.control.now().unix_ms() / 1000 + 300,
         });
         for (name, value) in changes {
             claims[name] = value.clone();
@@ -53,7 +53,7 @@ impl Federation {
             .header("authorization", "Basic Og==")
             .header("content-type", "application/x-www-form-urlencoded")
             .body(Body::from(form));
-        let response = self.world.router.clone().oneshot(request.unwrap());
+        let response = self.oauth.router.clone().oneshot(request.unwrap());
         let (head, body) = response.await.unwrap().into_parts();
         let bytes = to_bytes(body, 4096).await.unwrap();
         (
@@ -65,11 +65,11 @@ impl Federation {
     async fn sign_in(&mut self) {
         let (status, body) = self.exchange(self.id(), &self.id_token(&[])).await;
         assert_eq!(status, 200, "{body}");
-        self.world.token = body["access_token"].as_str().unwrap().to_owned();
+        self.oauth.token = body["access_token"].as_str().unwrap().to_owned();
     }
 
     fn records(&self) -> Vec<AuditEntry> {
-        let state = self.world.tailnet.cluster.state();
+        let state = self.oauth.tailnet.cluster.state();
         let records = state.audit_log().before(u64::MAX);
         let entries = records.filter_map(|record| record.entry.clone());
         entries
@@ -94,18 +94,18 @@ async fn an_id_token_gives_the_scopes_and_tags_of_its_identity_until_the_rules_c
     let record = &it.records()[0];
     assert_eq!(record.actor, format!("federated identity {}", it.id()));
     assert_eq!(record.target, "job:1");
-    let (world, path) = (&it.world, path_of(&it.identity));
+    let (oauth, path) = (&it.oauth, path_of(&it.identity));
     for (status, tag) in [(200, "tag:own"), (403, "tag:other")] {
-        world.expect(status, "POST", KEYS, auth_key(&[tag])).await;
+        oauth.expect(status, "POST", KEYS, auth_key(&[tag])).await;
     }
-    world.expect(404, "GET", &path, json!({})).await;
+    oauth.expect(404, "GET", &path, json!({})).await;
 
     let mut body = identity(&["auth_keys"], "tag:own");
     for (status, subject) in [(200, "job:*"), (401, "job:2")] {
         body["subject"] = json!(subject);
-        let changed = world.tailnet.ok("PUT", &path, body.clone()).await;
+        let changed = oauth.tailnet.ok("PUT", &path, body.clone()).await;
         assert_eq!(changed["audience"], it.identity["audience"]);
-        world.expect(status, "GET", KEYS, json!({})).await;
+        oauth.expect(status, "GET", KEYS, json!({})).await;
         assert_eq!(it.exchange(it.id(), &it.id_token(&[])).await.0, status);
     }
 }
@@ -113,7 +113,7 @@ async fn an_id_token_gives_the_scopes_and_tags_of_its_identity_until_the_rules_c
 #[tokio::test(start_paused = true)]
 async fn all_refusals_look_the_same_and_the_audit_log_has_their_causes() {
     let it = Federation::new().await;
-    let client_id = it.world.path.rsplit('/').next().unwrap();
+    let client_id = it.oauth.path.rsplit('/').next().unwrap();
     let unknown = it.exchange(client_id, &it.id_token(&[])).await;
     assert_eq!(unknown.0, 401);
     let cases = [
@@ -134,7 +134,7 @@ async fn all_refusals_look_the_same_and_the_audit_log_has_their_causes() {
         assert_eq!(records.iter().map(|it| it.count).sum::<u64>(), 2, "{cause}");
         assert!(records[0].actor.is_empty() && records[0].target.ends_with(it.id()));
     }
-    let state = it.world.tailnet.cluster.state();
+    let state = it.oauth.tailnet.cluster.state();
     assert!(state.oauth_tokens().all(|token| token.client_id != it.id()));
 }
 
@@ -148,9 +148,9 @@ async fn a_flood_of_invalid_tokens_is_limited_and_locks_out_no_workload() {
 
 #[tokio::test]
 async fn a_token_cannot_gain_rights_through_an_identity() {
-    let world = World::new(&["federated_keys"]).await;
+    let oauth = OauthCaller::new(&["federated_keys"]).await;
     let own = identity(&["federated_keys"], "tag:owned");
-    let path = path_of(&world.expect(200, "POST", KEYS, own.clone()).await);
+    let path = path_of(&oauth.expect(200, "POST", KEYS, own.clone()).await);
     let mut without_tags = own.clone();
     without_tags["tags"] = json!([]);
     for body in [
@@ -159,36 +159,36 @@ async fn a_token_cannot_gain_rights_through_an_identity() {
         identity(&["federated_keys"], "tag:other"),
         without_tags,
     ] {
-        world.expect(403, "POST", KEYS, body.clone()).await;
-        world.expect(403, "PUT", &path, body).await;
+        oauth.expect(403, "POST", KEYS, body.clone()).await;
+        oauth.expect(403, "PUT", &path, body).await;
     }
     let as_client = client(&["federated_keys"], "tag:own");
-    world.expect(403, "POST", KEYS, as_client.clone()).await;
-    world.expect(400, "PUT", &path, as_client).await;
-    world.expect(404, "DELETE", &world.path, json!({})).await;
+    oauth.expect(403, "POST", KEYS, as_client.clone()).await;
+    oauth.expect(400, "PUT", &path, as_client).await;
+    oauth.expect(404, "DELETE", &oauth.path, json!({})).await;
 
     let stronger = identity(&["dns"], "tag:own");
-    let stronger = path_of(&world.tailnet.ok("POST", KEYS, stronger).await);
+    let stronger = path_of(&oauth.tailnet.ok("POST", KEYS, stronger).await);
     for method in ["PUT", "DELETE"] {
-        world.expect(403, method, &stronger, own.clone()).await;
+        oauth.expect(403, method, &stronger, own.clone()).await;
     }
-    world.expect(200, "DELETE", &path, json!({})).await;
+    oauth.expect(200, "DELETE", &path, json!({})).await;
 }
 
 #[tokio::test]
 async fn the_scope_for_oauth_clients_changes_no_identity() {
-    let world = World::new(&["oauth_keys", "federated_keys:read"]).await;
+    let oauth = OauthCaller::new(&["oauth_keys", "federated_keys:read"]).await;
     let body = identity(&["oauth_keys"], "tag:own");
-    world.expect(403, "POST", KEYS, body.clone()).await;
-    let path = path_of(&world.tailnet.ok("POST", KEYS, body.clone()).await);
+    oauth.expect(403, "POST", KEYS, body.clone()).await;
+    let path = path_of(&oauth.tailnet.ok("POST", KEYS, body.clone()).await);
     for (status, method) in [(200, "GET"), (403, "PUT"), (403, "DELETE")] {
-        world.expect(status, method, &path, body.clone()).await;
+        oauth.expect(status, method, &path, body.clone()).await;
     }
 }
 
 #[tokio::test]
 async fn invalid_rules_are_refused() {
-    let world = World::new(&["all"]).await;
+    let oauth = OauthCaller::new(&["all"]).await;
     for (field, value, text) in [
         ("issuer", json!("ci.example"), "body.issuer"),
         ("issuer", json!("http://ci.example"), "allowed_networks"),
@@ -201,7 +201,7 @@ async fn invalid_rules_are_refused() {
     ] {
         let mut body = identity(&["dns"], "tag:own");
         body[field] = value;
-        let answer = world.expect(400, "POST", KEYS, body).await;
+        let answer = oauth.expect(400, "POST", KEYS, body).await;
         assert!(answer.to_string().contains(text), "{answer}");
     }
 }

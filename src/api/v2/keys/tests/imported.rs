@@ -7,13 +7,13 @@ use hydrascale_state::secret::UNVERIFIED;
 use prost::Message;
 use serde_json::json;
 
-use super::{KEYS, World, auth_key};
+use super::{KEYS, OauthCaller, auth_key};
 
 #[tokio::test]
 async fn api_keys_of_all_versions_are_verified_once() {
-    let mut world = World::new(&["dns"]).await;
-    world.tailnet.user("ann").await;
-    let cluster = world.tailnet.cluster.clone();
+    let mut oauth = OauthCaller::new(&["dns"]).await;
+    oauth.tailnet.user("ann").await;
+    let cluster = oauth.tailnet.cluster.clone();
     for (id, start, prefix, length) in [
         (1, "hskey-api-A-b_cdefghi--", "A-b_cdefghi-", 64),
         (2, "-Abcde_.", "-Abcde_", 32),
@@ -32,8 +32,8 @@ async fn api_keys_of_all_versions_are_verified_once() {
             .await;
         let index = cluster.applied_index();
         for (letter, status) in [("y", 401), ("z", 200), ("y", 401), ("z", 200)] {
-            world.token = format!("{start}{}", letter.repeat(length));
-            let request = || world.expect(status, "GET", "/user", json!({}));
+            oauth.token = format!("{start}{}", letter.repeat(length));
+            let request = || oauth.expect(status, "GET", "/user", json!({}));
             tokio::join!(request(), request());
         }
         // The first refusal of a minute is also written, to the audit log.
@@ -43,23 +43,23 @@ async fn api_keys_of_all_versions_are_verified_once() {
             row.imported_hash
         );
         assert_eq!(
-            world.expect(200, "POST", KEYS, auth_key(&[])).await["userId"],
+            oauth.expect(200, "POST", KEYS, auth_key(&[])).await["userId"],
             "1"
         );
-        let listed = world.expect(200, "GET", "/apikey", json!({})).await;
+        let listed = oauth.expect(200, "GET", "/apikey", json!({})).await;
         let path = format!(
             "/apikey/{}",
             listed["apiKeys"][0]["prefix"].as_str().unwrap()
         );
         for status in [200, 401] {
-            world.expect(status, "DELETE", &path, json!({})).await;
+            oauth.expect(status, "DELETE", &path, json!({})).await;
         }
     }
 }
 
 #[tokio::test]
 async fn oauth_clients_and_their_tokens_stay_valid() {
-    let mut world = World::new(&["dns"]).await;
+    let mut oauth = OauthCaller::new(&["dns"]).await;
     let client = OauthClientRow {
         id: "0123456789ab".into(),
         secret_hash: UNVERIFIED.to_vec().into(),
@@ -74,15 +74,15 @@ async fn oauth_clients_and_their_tokens_stay_valid() {
         client_id: client.id.clone(),
         scopes: client.scopes.clone(),
         tags: Vec::new(),
-        expires_at_ms: world.tailnet.control.now().unix_ms() + 1000,
+        expires_at_ms: oauth.tailnet.control.now().unix_ms() + 1000,
     };
     for change in [Change::OauthClient(client), Change::OauthToken(token)] {
-        world.tailnet.cluster.import_row(change).await;
+        oauth.tailnet.cluster.import_row(change).await;
     }
     for (letter, status, result) in [("b", 401, "401 invalid_client"), ("a", 200, "200")] {
-        world.token = format!("hskey-oauthtok-ba9876543210-{}", letter.repeat(64));
-        world.expect(status, "GET", KEYS, json!({})).await;
-        world.secret = format!("hskey-client-0123456789ab-{}", letter.repeat(64));
-        assert_eq!(world.request_token("").await, result);
+        oauth.token = format!("hskey-oauthtok-ba9876543210-{}", letter.repeat(64));
+        oauth.expect(status, "GET", KEYS, json!({})).await;
+        oauth.secret = format!("hskey-client-0123456789ab-{}", letter.repeat(64));
+        assert_eq!(oauth.request_token("").await, result);
     }
 }

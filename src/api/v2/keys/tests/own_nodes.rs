@@ -14,20 +14,20 @@ const SCOPES: &[&str] = &[
 ];
 
 /// Returns a client with the nodes 1 and 2 of others, and its own node 3.
-async fn world() -> World {
-    let mut world = World::new(SCOPES).await;
-    world.tailnet.node("ann", "laptop", &[]).await;
-    world
+async fn world() -> OauthCaller {
+    let mut oauth = OauthCaller::new(SCOPES).await;
+    oauth.tailnet.node("ann", "laptop", &[]).await;
+    oauth
         .tailnet
         .node("bob", "database", &["tag:own", "tag:other"])
         .await;
-    world.tailnet.node("eve", "runner", &["tag:owned"]).await;
-    world
+    oauth.tailnet.node("eve", "runner", &["tag:owned"]).await;
+    oauth
 }
 
 #[tokio::test]
 async fn no_route_changes_a_foreign_node() {
-    let world = world().await;
+    let oauth = world().await;
     let body = json!({
         "authorized": true, "name": "taken", "tags": ["tag:own"], "keyExpiryDisabled": false,
         "ipv4": "100.64.0.99", "routes": ["10.0.0.0/8"], "value": true,
@@ -40,7 +40,7 @@ async fn no_route_changes_a_foreign_node() {
     for Route { method, path, .. } in routes {
         for (id, status) in [("1", 403), ("2", 403), ("3", 200)] {
             let path = path.replace("{id}", id).replace("{attribute}", "custom:a");
-            world
+            oauth
                 .expect(
                     status,
                     method.as_str(),
@@ -54,7 +54,7 @@ async fn no_route_changes_a_foreign_node() {
 
 #[tokio::test]
 async fn an_own_node_does_not_get_a_free_address_that_the_policy_or_a_dns_record_names() {
-    let world = world().await;
+    let oauth = world().await;
     let policy = json!({
         "tagOwners": {"tag:own": [], "tag:owned": ["tag:own"]},
         "hosts": {"vault": "100.64.1.1"},
@@ -62,12 +62,12 @@ async fn an_own_node_does_not_get_a_free_address_that_the_policy_or_a_dns_record
         "grants": [{"src": ["100.64.3.0/24", "100.64.0.0/10"], "dst": ["vault"], "ip": ["*"]}],
     });
     let policy = json!({"policy": policy.to_string()});
-    world.tailnet.ok("PUT", "/policy", policy).await;
+    oauth.tailnet.ok("PUT", "/policy", policy).await;
     let record = json!({"name": "wiki.example.com", "type": "A", "value": "100.64.4.1"});
-    world.tailnet.ok("POST", "/dns/record", record).await;
+    oauth.tailnet.ok("POST", "/dns/record", record).await;
     for (network, status) in [(1, 403), (2, 403), (3, 403), (4, 403), (5, 200)] {
         let body = json!({"ipv4": format!("100.64.{network}.1")});
-        world
+        oauth
             .expect(status, "POST", "/api/v2/device/3/ip", body)
             .await;
     }
@@ -75,57 +75,57 @@ async fn an_own_node_does_not_get_a_free_address_that_the_policy_or_a_dns_record
 
 #[tokio::test]
 async fn a_client_does_not_undo_an_expiry_or_a_revoked_approval() {
-    let world = world().await;
+    let oauth = world().await;
     let (path, [yes, no]) = (
         "/api/v2/device/3/authorized",
         [true, false].map(|it| json!({"authorized": it})),
     );
-    world.expect(200, "POST", path, no.clone()).await;
-    world.expect(200, "POST", path, yes.clone()).await;
-    world.tailnet.ok("POST", path, no.clone()).await;
-    world.expect(200, "POST", path, no).await;
-    world.expect(403, "POST", path, yes).await;
-    world
+    oauth.expect(200, "POST", path, no.clone()).await;
+    oauth.expect(200, "POST", path, yes.clone()).await;
+    oauth.tailnet.ok("POST", path, no.clone()).await;
+    oauth.expect(200, "POST", path, no).await;
+    oauth.expect(403, "POST", path, yes).await;
+    oauth
         .expect(403, "DELETE", "/api/v2/device/3", json!({}))
         .await;
-    world.tailnet.ok("POST", "/node/3/expire", json!({})).await;
+    oauth.tailnet.ok("POST", "/node/3/expire", json!({})).await;
     let body = json!({"keyExpiryDisabled": true});
-    world
+    oauth
         .expect(403, "POST", "/api/v2/device/3/key", body)
         .await;
 }
 
 #[tokio::test]
 async fn a_client_revokes_no_foreign_key_and_creates_no_client_without_a_limit() {
-    let world = world().await;
-    world
+    let oauth = world().await;
+    oauth
         .expect(403, "DELETE", &format!("{KEYS}/1"), json!({}))
         .await;
-    let own = world
+    let own = oauth
         .expect(200, "POST", KEYS, auth_key(&["tag:owned"]))
         .await;
-    world.expect(200, "DELETE", &path_of(&own), json!({})).await;
+    oauth.expect(200, "DELETE", &path_of(&own), json!({})).await;
     for scope in ["devices:routes", "oauth_keys"] {
         let body = json!({"keyType": "client", "scopes": [scope]});
-        world.expect(403, "POST", KEYS, body.clone()).await;
-        world.expect(403, "PUT", &world.path, body).await;
+        oauth.expect(403, "POST", KEYS, body.clone()).await;
+        oauth.expect(403, "PUT", &oauth.path, body).await;
     }
 }
 
 #[tokio::test]
 async fn a_client_without_tags_sets_the_posture_of_every_node() {
-    let mut world = world().await;
+    let mut oauth = world().await;
     let body = json!({"keyType": "client", "scopes": ["devices:posture_attributes"]});
-    world.tailnet.ok("PUT", &world.path, body).await;
+    oauth.tailnet.ok("PUT", &oauth.path, body).await;
     let path = "/api/v2/device/1/attributes/custom:a";
-    world.expect(403, "POST", path, json!({"value": 1})).await;
-    world.request_token("").await;
-    world.expect(200, "POST", path, json!({"value": 1})).await;
+    oauth.expect(403, "POST", path, json!({"value": 1})).await;
+    oauth.request_token("").await;
+    oauth.expect(200, "POST", path, json!({"value": 1})).await;
 }
 
 #[tokio::test]
 async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
-    let world = World::new(&["services", "devices:core"]).await;
+    let oauth = OauthCaller::new(&["services", "devices:core"]).await;
     let path = |name| format!("/api/v2/tailnet/-/services/svc:{name}");
     let definition = hydrascale_proto::state::v1::ServiceDefinition {
         name: "svc:foreign".into(),
@@ -136,7 +136,7 @@ async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
         ..Default::default()
     };
     let op = hydrascale_proto::state::v1::command::Op::PutService(foreign);
-    world.tailnet.cluster.ok(op).await;
+    oauth.tailnet.cluster.ok(op).await;
     let own = json!({"tags": ["tag:owned"]});
     let placed = json!({"tags": ["tag:owned"], "addrs": ["100.64.9.9"]});
     for (status, method, name, body) in [
@@ -147,7 +147,7 @@ async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
         (403, "DELETE", "foreign", &own),
         (200, "DELETE", "own", &own),
     ] {
-        world
+        oauth
             .expect(status, method, &path(name), body.clone())
             .await;
     }
@@ -155,17 +155,17 @@ async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
 
 #[tokio::test]
 async fn a_service_that_the_policy_names_cannot_be_taken_over() {
-    let world = World::new(&["services"]).await;
+    let oauth = OauthCaller::new(&["services"]).await;
     let policy = json!({
         "tagOwners": {"tag:own": [], "tag:owned": ["tag:own"]},
         "autoApprovers": {"services": {"tag:owned": ["tag:owned"], "svc:shop": ["tag:owned"]}},
         "grants": [{"src": ["*"], "dst": ["svc:payroll", "svc:shop"], "ip": ["*"]}],
     });
     let policy = json!({"policy": policy.to_string()});
-    world.tailnet.ok("PUT", "/policy", policy).await;
+    oauth.tailnet.ok("PUT", "/policy", policy).await;
     for (name, status) in [("payroll", 403), ("shop", 200), ("other", 200)] {
         let path = format!("/api/v2/tailnet/-/services/svc:{name}");
-        world
+        oauth
             .expect(status, "PUT", &path, json!({"tags": ["tag:owned"]}))
             .await;
     }
@@ -173,8 +173,8 @@ async fn a_service_that_the_policy_names_cannot_be_taken_over() {
 
 #[tokio::test]
 async fn the_refusal_of_a_host_is_not_undone_by_deleting_the_service() {
-    let mut world = World::new(&["services"]).await;
-    world.tailnet.node("eve", "runner", &["tag:owned"]).await;
+    let mut oauth = OauthCaller::new(&["services"]).await;
+    oauth.tailnet.node("eve", "runner", &["tag:owned"]).await;
     let service = "/api/v2/tailnet/-/services/svc:web";
     let host = format!("{service}/device/1/approved");
     for (status, method, path, body) in [
@@ -184,6 +184,6 @@ async fn the_refusal_of_a_host_is_not_undone_by_deleting_the_service() {
         (403, "DELETE", &host, json!({})),
         (403, "DELETE", service, json!({})),
     ] {
-        world.expect(status, method, path, body).await;
+        oauth.expect(status, method, path, body).await;
     }
 }

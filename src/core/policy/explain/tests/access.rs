@@ -71,11 +71,11 @@ fn another_value_of_a_capability_is_a_gain() {
 
 #[test]
 fn many_capabilities_at_many_destinations_end_at_a_limit() {
-    let world = tailnet();
+    let net = tailnet();
     let values: Vec<_> = (0..1000).map(|number| json!({ "n": number })).collect();
     let app = json!({ "example.com/files": values });
     let text = json!({"grants": [{"src": ["bob@"], "dst": vec!["alice@"; 100], "app": app}]});
-    let changes = access_changes(&text.to_string(), &world.state).unwrap();
+    let changes = access_changes(&text.to_string(), &net.state).unwrap();
     assert!(!changes.gained.complete && changes.gained.entries.len() < 100);
 }
 
@@ -87,13 +87,13 @@ proptest! {
         before in proptest::collection::vec(rule(), 0..5),
         after in proptest::collection::vec(rule(), 0..5),
     ) {
-        let world = tailnet();
-        let [old, new] = [before, after].map(|rules| engine(&world, &policy(&rules, &json!([]))));
+        let net = tailnet();
+        let [old, new] = [before, after].map(|rules| engine(&net, &policy(&rules, &json!([]))));
         let changes = compare(&old, &new);
         for (src, dst) in (0..7).flat_map(|src| (0..7).map(move |dst| (src, dst))) {
             for how in [(6, 22), (17, 53), (6, 1500)].into_iter().filter(|_| src != dst) {
                 let [was, is] =
-                    [&old, &new].map(|it| gets_through(&world, it, NODES[src], NODES[dst], how));
+                    [&old, &new].map(|it| gets_through(&net, it, NODES[src], NODES[dst], how));
                 let listed = [&changes.gained, &changes.lost].map(|it| has(it, [src, dst], how));
                 prop_assert_eq!(listed, [is && !was, was && !is], "{} {} {:?}", src, dst, how);
             }
@@ -102,10 +102,10 @@ proptest! {
 }
 
 fn changes(before: &str, after: &str) -> [Vec<String>; 2] {
-    let world = tailnet();
+    let net = tailnet();
     let compile = |rules| {
         engine(
-            &world,
+            &net,
             &format!(r#"{{"tagOwners": {{"tag:db": []}}, {rules}}}"#),
         )
     };

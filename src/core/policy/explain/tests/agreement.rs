@@ -145,11 +145,11 @@ fn covers(text: &str, ip: IpAddr) -> bool {
 }
 
 /// Returns the node and the addresses of an end of a question.
-fn end(world: &Tailnet, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
+fn end(net: &Tailnet, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
     if let Ok(ip) = text.parse::<IpAddr>() {
-        return (world.state.node_by_ip(ip).map(|node| node.id), vec![ip]);
+        return (net.state.node_by_ip(ip).map(|node| node.id), vec![ip]);
     }
-    let node = world.state.node_by_given_name(text).unwrap();
+    let node = net.state.node_by_given_name(text).unwrap();
     let v4 = node.ipv4.map(IpAddr::from);
     let v6 = node.ipv6.map(IpAddr::from);
     (Some(node.id), v4.into_iter().chain(v6).collect())
@@ -157,15 +157,15 @@ fn end(world: &Tailnet, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
 
 /// Returns true if a packet passes the filters that the nodes get.
 pub(super) fn gets_through(
-    world: &Tailnet,
+    net: &Tailnet,
     engine: &Engine,
     src: &str,
     dst: &str,
     how: (u8, u16),
 ) -> bool {
-    let table = RouteTable::of(&world.state);
-    let (from, sources) = end(world, src);
-    let (to, destinations) = end(world, dst);
+    let table = RouteTable::of(&net.state);
+    let (from, sources) = end(net, src);
+    let (to, destinations) = end(net, dst);
     let mut receivers: Vec<NodeId> = to.into_iter().collect();
     if to.is_none() {
         let route_length = |id: NodeId| {
@@ -179,7 +179,7 @@ pub(super) fn gets_through(
                 None => primary
                     .iter()
                     .copied()
-                    .chain(hydrascale_state::exit_routes(world.state.node(id).unwrap()))
+                    .chain(hydrascale_state::exit_routes(net.state.node(id).unwrap()))
                     .collect(),
             };
             let routes = routes
@@ -187,7 +187,7 @@ pub(super) fn gets_through(
                 .filter(|net| net.contains(&destinations[0]));
             routes.map(|net| net.prefix_len()).max()
         };
-        let nodes = world
+        let nodes = net
             .state
             .nodes()
             .filter_map(|node| Some((route_length(node.id)?, node.id)));
@@ -216,14 +216,14 @@ proptest! {
 
     #[test]
     fn explanations_agree_with_the_filters(rules in proptest::collection::vec(rule(), 0..6)) {
-        let mut world = tailnet();
+        let mut net = tailnet();
         // The router's subnet routes also include its own address.
         let hostinfo = serde_json::json!({ "OS": "iOS" }).to_string();
         let hostinfo_json = hostinfo.into_bytes().into();
-        world.update(NodeId(2), pb::UpdateNode { hostinfo_json, ..Default::default() });
-        add_routes(&mut world, NodeId(6), &["10.1.0.0/16", "100.64.0.4/30"]);
+        net.update(NodeId(2), pb::UpdateNode { hostinfo_json, ..Default::default() });
+        add_routes(&mut net, NodeId(6), &["10.1.0.0/16", "100.64.0.4/30"]);
         let text = policy(&rules, &serde_json::json!([]));
-        let engine = engine(&world, &text);
+        let engine = engine(&net, &text);
         for src in ENDS {
             for dst in ENDS {
                 for (proto, number, port) in [("tcp", 6, 22), ("udp", 17, 53), ("icmp", 1, 0)] {
@@ -232,13 +232,13 @@ proptest! {
                         port if dst.contains(':') => format!("[{dst}]:{port}"),
                         port => format!("{dst}:{port}"),
                     };
-                    let Ok(found) = explain(&world, &engine, (src, &asked, proto)) else {
+                    let Ok(found) = explain(&net, &engine, (src, &asked, proto)) else {
                         let own = [("router", "10.1."), ("exit", "1.1.1.1"), ("exit", "192.0.2.1")];
                         let own = own.iter().any(|(node, net)| src == *node && dst.starts_with(net));
-                        prop_assert!(own || end(&world, src).0 == end(&world, dst).0);
+                        prop_assert!(own || end(&net, src).0 == end(&net, dst).0);
                         continue;
                     };
-                    let through = gets_through(&world, &engine, src, dst, (number, port));
+                    let through = gets_through(&net, &engine, src, dst, (number, port));
                     let allowed = found.verdict == OverallResult::Allowed;
                     prop_assert_eq!(allowed, through, "{} {} {}: {}", src, dst, proto, text);
                     let answer = &found.answers[0];
@@ -253,7 +253,7 @@ proptest! {
     fn explanations_agree_with_the_policys_own_tests(
         rules in proptest::collection::vec(rule(), 0..6),
     ) {
-        let world = tailnet();
+        let net = tailnet();
         // Tests do not depend on routers, and define the posture attributes of their source.
         let plain = |rule: &serde_json::Value| {
             let text = rule.to_string();
@@ -261,17 +261,17 @@ proptest! {
         };
         let rules: Vec<_> = rules.into_iter().filter(|(_, rule)| plain(rule)).collect();
         let text = policy(&rules, &serde_json::json!([]));
-        let engine = engine(&world, &text);
+        let engine = engine(&net, &text);
         for src in ["bob@", "tag:web", "tag:db"] {
             for (dst, port) in [("alice@", 22), ("tag:web", 80), ("tag:db", 53)] {
                 for proto in ["tcp", "udp"] {
                     let asked = format!("{dst}:{port}");
-                    let Ok(found) = explain(&world, &engine, (src, &asked, proto)) else {
+                    let Ok(found) = explain(&net, &engine, (src, &asked, proto)) else {
                         continue;
                     };
                     let tests = serde_json::json!([{ "src": src, "proto": proto, "accept": [asked] }]);
                     let tested = policy(&rules, &tests);
-                    let passes: Result<_, PolicyErrors> = crate::check(&tested, &world.state);
+                    let passes: Result<_, PolicyErrors> = crate::check(&tested, &net.state);
                     // A test requires all addresses of a source, but only one address of the
                     // destination.
                     let all = found.answers.iter().any(|answer| answer.allowed);

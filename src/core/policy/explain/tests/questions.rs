@@ -61,16 +61,16 @@ fn errors_in_questions_name_a_remedy() {
 
 #[test]
 fn an_ambiguous_name_is_an_error() {
-    let mut world = tailnet();
-    world.rename(NodeId(3), "alice");
+    let mut net = tailnet();
+    net.rename(NodeId(3), "alice");
     let policy = r#"{"hosts": {"alice": "10.1.2.3", "web": "100.64.0.4"}, "acls": []}"#;
     assert_eq!(
-        answer(&world, policy, ("alice", "web", "")),
+        answer(&net, policy, ("alice", "web", "")),
         "src: \"alice\" is ambiguous: use one of 3 (the node), host:alice, alice@ (the user)"
     );
     // A host with an address of the node of the same name is that node.
-    assert!(answer(&world, policy, ("alice@", "web", "")).starts_with("Denied\nlaptop -> web"));
-    assert!(answer(&world, policy, ("3", "host:alice", "")).contains("alice -> 10.1.2.3"));
+    assert!(answer(&net, policy, ("alice@", "web", "")).starts_with("Denied\nlaptop -> web"));
+    assert!(answer(&net, policy, ("3", "host:alice", "")).contains("alice -> 10.1.2.3"));
 }
 
 #[test]
@@ -94,10 +94,10 @@ fn pairs_with_the_same_answer_share_it() {
 
 #[test]
 fn pairs_are_counted_without_those_of_a_node_with_itself() {
-    let world = tailnet();
-    let engine = engine(&world, r#"{"acls":[]}"#);
+    let net = tailnet();
+    let engine = engine(&net, r#"{"acls":[]}"#);
     let count = |src, dst| {
-        let all = explain(&world, &engine, (src, dst, "")).unwrap();
+        let all = explain(&net, &engine, (src, dst, "")).unwrap();
         (all.pairs, all.unjudged_pairs)
     };
     assert_eq!(count("*", "*"), (7 * 6, 0));
@@ -111,13 +111,13 @@ fn pairs_are_counted_without_those_of_a_node_with_itself() {
 
 #[test]
 fn answers_are_limited() {
-    let mut world = tailnet();
+    let mut net = tailnet();
     for device in 8..=20 {
-        world.join(device, device + 100, "alice");
+        net.join(device, device + 100, "alice");
     }
     let rule = serde_json::json!({"action": "accept", "src": ["*"], "dst": ["*:*"]});
     let policy = serde_json::json!({ "acls": vec![rule; 9] }).to_string();
-    let all = explain(&world, &engine(&world, &policy), ("*", "*", "")).unwrap();
+    let all = explain(&net, &engine(&net, &policy), ("*", "*", "")).unwrap();
     assert_eq!((all.pairs, all.unjudged_pairs), (256, 20 * 19 - 256));
     assert_eq!(all.allowed_pairs, 256);
     let [answer] = all.answers.as_slice() else {
@@ -129,9 +129,9 @@ fn answers_are_limited() {
 
 #[test]
 fn rules_are_listed_with_position_and_text() {
-    let world = tailnet();
-    let engine = engine(&world, POLICY);
-    let found = explain(&world, &engine, ("laptop", "web:22", "")).unwrap();
+    let net = tailnet();
+    let engine = engine(&net, POLICY);
+    let found = explain(&net, &engine, ("laptop", "web:22", "")).unwrap();
     let answer = &found.answers[0];
     let rule = &answer.close[0];
     assert_eq!((rule.line, rule.column), (7, 5));
@@ -145,7 +145,7 @@ fn rules_are_listed_with_position_and_text() {
         login.text,
         r#"{"action": "check", "checkPeriod": "43200s", "src": ["group:dev"], "dst": ["tag:web"], "users": ["root", "deploy"]}"#
     );
-    let found = explain(&world, &engine, ("laptop", "db", "")).unwrap();
+    let found = explain(&net, &engine, ("laptop", "db", "")).unwrap();
     let texts: Vec<&str> = found.answers[0]
         .close
         .iter()
@@ -154,7 +154,7 @@ fn rules_are_listed_with_position_and_text() {
     assert!(texts.contains(
         &r#"{"src": ["group:dev"], "dst": ["tag:db"], "app": {"example.com/cap/x": [..]}}"#
     ));
-    let found = explain(&world, &engine, ("laptop", "files", "")).unwrap();
+    let found = explain(&net, &engine, ("laptop", "files", "")).unwrap();
     assert_eq!(
         found.answers[0].rules[0].text,
         r#"{"src": ["alice@"], "dst": ["office"], "ip": ["tcp:22"], "via": ["tag:router"]}"#
@@ -163,14 +163,9 @@ fn rules_are_listed_with_position_and_text() {
 
 #[test]
 fn explanations_have_the_json_shape_of_the_api() {
-    let world = tailnet();
+    let net = tailnet();
     let policy = r#"{"acls": [{"action": "accept", "src": ["alice@"], "dst": ["bob@:22"]}]}"#;
-    let found = explain(
-        &world,
-        &engine(&world, policy),
-        ("laptop", "desk:22", "tcp"),
-    )
-    .unwrap();
+    let found = explain(&net, &engine(&net, policy), ("laptop", "desk:22", "tcp")).unwrap();
     let node = |id: &str, name: &str, user: &str| {
         let address = format!("100.64.0.{id}");
         let v6 = format!("fd7a:115c:a1e0::{id}");

@@ -20,28 +20,28 @@ const DESK: NodeId = NodeId(3);
 const WEB: NodeId = NodeId(4);
 
 /// Gives the laptop to a user of a provider with one group.
-fn set_group(world: &mut Tailnet, group: &str) -> UserId {
-    let synced = world.ok(pb::SyncUser {
+fn set_group(net: &mut Tailnet, group: &str) -> UserId {
+    let synced = net.ok(pb::SyncUser {
         provider_id: "https://idp/1".into(),
         groups: vec![group.into()],
         ..Default::default()
     });
     let (node_id, user_id) = (LAPTOP.0, done_id(&synced));
-    world.ok(pb::MoveNode { node_id, user_id });
+    net.ok(pb::MoveNode { node_id, user_id });
     UserId(user_id)
 }
 
 #[test]
 fn a_group_of_a_provider_counts_in_every_section_until_the_user_leaves_it() {
-    let mut world = tailnet();
-    let mut followed = Arc::new(Engine::of(&world.state));
-    world.take_change();
-    world.set_policy(POLICY);
+    let mut net = tailnet();
+    let mut followed = Arc::new(Engine::of(&net.state));
+    net.take_change();
+    net.set_policy(POLICY);
     for (group, is_member) in [("a:ops@idp", true), ("a:ops@idp@other", false)] {
-        let user = set_group(&mut world, group);
-        let change = world.take_change();
-        followed = followed.follow(&world.state, &change);
-        let (engine, state) = (&followed, &world.state);
+        let user = set_group(&mut net, group);
+        let change = net.take_change();
+        followed = followed.follow(&net.state, &change);
+        let (engine, state) = (&followed, &net.state);
         let permissions = ParsedPolicy::of(state, None).permissions().unwrap();
         let grant = permissions.grant(Owner::User(state.user(user).unwrap()), &["tag:web".into()]);
         let routes = engine.approved_routes(LAPTOP, &["10.2.0.0/16".parse().unwrap()]);
@@ -54,7 +54,7 @@ fn a_group_of_a_provider_counts_in_every_section_until_the_user_leaves_it() {
             !grant.tags.is_empty(),
             !routes.is_empty(),
             check(POLICY, state).is_ok_and(|warnings| warnings.is_empty()),
-            answer(&world, POLICY, ("desk", "group:a:ops@idp", "")).starts_with("Allowed"),
+            answer(&net, POLICY, ("desk", "group:a:ops@idp", "")).starts_with("Allowed"),
         ];
         assert_eq!(results, [is_member; 8]);
     }
@@ -62,12 +62,12 @@ fn a_group_of_a_provider_counts_in_every_section_until_the_user_leaves_it() {
 
 #[test]
 fn a_provider_adds_no_member_to_a_group_of_the_file() {
-    let mut world = tailnet();
+    let mut net = tailnet();
     for group in ["ops", "ops@idp"] {
-        set_group(&mut world, group);
+        set_group(&mut net, group);
         let policy = r#"{"groups": {"group:X": []},
             "grants": [{"src": ["group:X"], "dst": ["*"], "ip": ["*"]}]}"#;
-        assert!(!engine(&world, &policy.replace('X', group)).sees(WEB, LAPTOP));
+        assert!(!engine(&net, &policy.replace('X', group)).sees(WEB, LAPTOP));
     }
 }
 
@@ -82,12 +82,12 @@ fn an_unknown_group_is_an_error_unless_it_names_a_provider() {
 
 #[test]
 fn a_suspension_is_explained_and_fails_no_test_of_the_policy() {
-    let mut world = tailnet();
-    let user = set_group(&mut world, "a:ops@idp");
-    world.suspend(user.0, true);
-    check(POLICY, &world.state).unwrap();
+    let mut net = tailnet();
+    let user = set_group(&mut net, "a:ops@idp");
+    net.suspend(user.0, true);
+    check(POLICY, &net.state).unwrap();
     for source in ["laptop", "1", "100.64.0.1", "group:a:ops@idp"] {
-        let text = answer(&world, "{}", (source, "web", ""));
+        let text = answer(&net, "{}", (source, "web", ""));
         assert!(text.contains("suspended"), "{text}");
     }
 }

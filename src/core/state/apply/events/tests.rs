@@ -6,68 +6,62 @@ use hydrascale_proto::state::v1::command::Op;
 use crate::apply::webhooks::QUEUED_EVENTS_MAX;
 use crate::testing::webhooks::{DAY_MS, EVERYTHING, webhook};
 use crate::testing::{Tailnet, op, refusal};
-use crate::{SuspendedBy, UserRole, Webhooks};
+use crate::{UserRole, Webhooks};
 
 #[test]
 fn without_a_webhook_nothing_is_stored_or_scheduled() {
-    let mut world = Tailnet::new();
-    let node = world.add_node(1);
-    world.expire_in(node, 1000);
-    world.fail_to_route(node, "10.0.0.0/8");
-    assert_eq!(world.state.webhooks, Webhooks::default());
+    let mut net = Tailnet::new();
+    let node = net.add_node(1);
+    net.expire_in(node, 1000);
+    net.fail_to_route(node, "10.0.0.0/8");
+    assert_eq!(net.state.webhooks, Webhooks::default());
 }
 
 #[test]
 fn a_webhook_gets_the_events_that_it_subscribes_to() {
-    let mut world = Tailnet::new();
-    let [all, few] = [EVERYTHING, "nodeDeleted"].map(|names| world.add_webhook(names));
-    world.ok(v1::SetDeviceApproval { required: true });
-    let node = world.add_node(1);
-    world.ok(v1::ApproveNode { node_id: node.0 });
+    let mut net = Tailnet::new();
+    let [all, few] = [EVERYTHING, "nodeDeleted"].map(|names| net.add_webhook(names));
+    net.ok(v1::SetDeviceApproval { required: true });
+    let node = net.add_node(1);
+    net.ok(v1::ApproveNode { node_id: node.0 });
     for route in ["10.0.0.0/8", "10.1.0.0/16", "0.0.0.0/0"] {
-        world.fail_to_route(node, route);
+        net.fail_to_route(node, route);
     }
-    world.ok(op::delete_node(node.0));
-    world.apply(op::delete_node(node.0));
+    net.ok(op::delete_node(node.0));
+    net.apply(op::delete_node(node.0));
     assert_eq!(
-        world.take_events(all),
+        net.take_events(all),
         "userCreated nodeCreated nodeNeedsApproval nodeApproved subnetIPForwardingNotEnabled \
          exitNodeIPForwardingNotEnabled nodeDeleted"
     );
-    world.ok(v1::TestWebhook { id: all });
-    world.ok(v1::DeleteWebhook { id: all });
-    assert_eq!(world.take_events(few), "nodeDeleted webhookDeleted");
-    assert!(world.state.webhooks.marks.is_empty());
+    net.ok(v1::TestWebhook { id: all });
+    net.ok(v1::DeleteWebhook { id: all });
+    assert_eq!(net.take_events(few), "nodeDeleted webhookDeleted");
+    assert!(net.state.webhooks.marks.is_empty());
 }
 
 #[test]
 fn each_change_of_a_user_is_one_event() {
-    let mut world = Tailnet::new();
-    let id = world.add_webhook(EVERYTHING);
-    let user_id = world.create_user("ann").0;
+    let mut net = Tailnet::new();
+    let id = net.add_webhook(EVERYTHING);
+    let user_id = net.create_user("ann").0;
     for suspended in [true, true, false] {
-        let by = SuspendedBy::Admin.into();
-        world.ok(v1::SetUserSuspended {
-            user_id,
-            by,
-            suspended,
-        });
-        let role = UserRole::Auditor.into();
-        world.ok(op::set_role(user_id, role));
+        net.ok(op::suspend(user_id, suspended));
+        net.ok(op::set_role(user_id, UserRole::Auditor));
     }
-    world.ok(v1::DestroyUser { user_id });
+    net.ok(v1::DestroyUser { user_id });
     assert_eq!(
-        world.take_events(id),
+        net.take_events(id),
         "userCreated userSuspended userRoleUpdated userRestored userDeleted"
     );
 }
 
 #[test]
 fn each_expiry_is_reported_once_a_day_before_and_once_at_its_time() {
-    let mut world = Tailnet::new();
-    let node = world.add_node(1);
-    world.expire_in(node, 3 * DAY_MS);
-    let id = world.add_webhook(EVERYTHING);
+    let mut net = Tailnet::new();
+    let node = net.add_node(1);
+    net.expire_in(node, 3 * DAY_MS);
+    let id = net.add_webhook(EVERYTHING);
     for (ms, expected) in [
         (2 * DAY_MS - 1, ""),
         (1, "nodeKeyExpiringInOneDay"),
@@ -75,28 +69,28 @@ fn each_expiry_is_reported_once_a_day_before_and_once_at_its_time() {
         (1, "nodeKeyExpired"),
         (DAY_MS, ""),
     ] {
-        world.tick_after(ms);
-        assert_eq!(world.take_events(id), expected);
+        net.tick_after(ms);
+        assert_eq!(net.take_events(id), expected);
     }
     for (ms, expected) in [
         (0, ""),
         (9, "nodeKeyExpiringInOneDay"),
         (0, "nodeKeyExpired"),
     ] {
-        world.expire_in(node, ms);
-        assert_eq!(world.take_events(id), expected);
+        net.expire_in(node, ms);
+        assert_eq!(net.take_events(id), expected);
     }
-    assert_eq!(world.state.next_deadline(), None);
+    assert_eq!(net.state.next_deadline(), None);
 }
 
 #[test]
 fn a_full_queue_drops_its_oldest_events_and_counts_them() {
-    let mut world = Tailnet::new();
-    let id = world.add_webhook(EVERYTHING);
+    let mut net = Tailnet::new();
+    let id = net.add_webhook(EVERYTHING);
     let op = Some(Op::TestWebhook(v1::TestWebhook { id }));
     let commands = vec![v1::Command { op }; QUEUED_EVENTS_MAX + 2];
-    world.ok(v1::Batch { commands });
-    let webhooks = world.state.webhooks();
+    net.ok(v1::Batch { commands });
+    let webhooks = net.state.webhooks();
     assert_eq!(webhooks.queue_len(id), QUEUED_EVENTS_MAX);
     assert_eq!(webhooks.queue(id).next().unwrap().number, 3);
     assert_eq!(webhooks.dropped_events(), 2);
@@ -104,14 +98,14 @@ fn a_full_queue_drops_its_oldest_events_and_counts_them() {
 
 #[test]
 fn refusals_keep_their_texts() {
-    let mut world = Tailnet::new();
-    let unknown = world.apply(webhook("test"));
-    let missing = world.apply(v1::TestWebhook { id: 1 });
+    let mut net = Tailnet::new();
+    let unknown = net.apply(webhook("test"));
+    let missing = net.apply(v1::TestWebhook { id: 1 });
     for _ in 0..16 {
-        world.add_webhook(EVERYTHING);
+        net.add_webhook(EVERYTHING);
     }
     assert_eq!(
-        [unknown, missing, world.apply(webhook(EVERYTHING))].map(|it| refusal(&it).1),
+        [unknown, missing, net.apply(webhook(EVERYTHING))].map(|it| refusal(&it).1),
         [
             "unknown subscription test",
             "webhook 1 not found",
@@ -122,11 +116,11 @@ fn refusals_keep_their_texts() {
 
 #[test]
 fn the_approval_of_a_suspended_users_node_causes_events() {
-    let mut world = Tailnet::new();
-    let node_id = world.add_node(1).0;
-    world.ok(op::suspend(1, true));
-    let webhook = world.add_webhook(EVERYTHING);
-    world.ok(v1::RevokeNodeApproval { node_id });
-    world.ok(v1::ApproveNode { node_id });
-    assert_eq!(world.take_events(webhook), "nodeNeedsApproval nodeApproved");
+    let mut net = Tailnet::new();
+    let node_id = net.add_node(1).0;
+    net.ok(op::suspend(1, true));
+    let webhook = net.add_webhook(EVERYTHING);
+    net.ok(v1::RevokeNodeApproval { node_id });
+    net.ok(v1::ApproveNode { node_id });
+    assert_eq!(net.take_events(webhook), "nodeNeedsApproval nodeApproved");
 }

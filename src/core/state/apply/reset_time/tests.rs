@@ -7,48 +7,48 @@ use crate::testing::{Tailnet, op};
 const HOUR_MS: i64 = 3_600_000;
 const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
 
-fn api_key(world: &mut Tailnet, id: u64) {
-    world.ok(CreateApiKey {
+fn api_key(net: &mut Tailnet, id: u64) {
+    net.ok(CreateApiKey {
         prefix: format!("{id:012x}"),
         secret_hash: vec![0; 32].into(),
-        expires_at_ms: Some(world.now.unix_ms() + HOUR_MS),
+        expires_at_ms: Some(net.now.unix_ms() + HOUR_MS),
         ..CreateApiKey::default()
     });
 }
 
-fn pre_auth_key(world: &mut Tailnet) -> u64 {
+fn pre_auth_key(net: &mut Tailnet) -> u64 {
     let command = CreatePreAuthKey {
         tags: vec!["tag:a".to_owned()],
         lifetime_ms: Some(HOUR_MS.unsigned_abs()),
         ..CreatePreAuthKey::default()
     };
-    world.create_key(command).id
+    net.create_key(command).id
 }
 
-fn expire_node(world: &mut Tailnet, id: NodeId, at_ms: i64) {
-    world.ok(op::set_expiry(id.0, Some(at_ms)));
+fn expire_node(net: &mut Tailnet, id: NodeId, at_ms: i64) {
+    net.ok(op::set_expiry(id.0, Some(at_ms)));
 }
 
 #[test]
 fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
-    let mut world = Tailnet::new();
-    let real = world.now;
-    let nodes = [1, 2].map(|device| world.add_node(device));
-    let pre_auth = [(); 2].map(|()| pre_auth_key(&mut world));
+    let mut net = Tailnet::new();
+    let real = net.now;
+    let nodes = [1, 2].map(|device| net.add_node(device));
+    let pre_auth = [(); 2].map(|()| pre_auth_key(&mut net));
     for (id, node) in (1..).zip(nodes) {
-        api_key(&mut world, id);
-        expire_node(&mut world, node, real.unix_ms() + HOUR_MS);
+        api_key(&mut net, id);
+        expire_node(&mut net, node, real.unix_ms() + HOUR_MS);
     }
-    world.tick_after(YEAR_MS);
+    net.tick_after(YEAR_MS);
     // By the wrong time these have expired already.
-    expire_node(&mut world, nodes[1], 0);
-    world.ok(ExpireApiKey { key_id: 2 });
-    world.ok(ExpirePreAuthKey {
+    expire_node(&mut net, nodes[1], 0);
+    net.ok(ExpireApiKey { key_id: 2 });
+    net.ok(ExpirePreAuthKey {
         key_id: pre_auth[1],
         revoke: false,
     });
 
-    let listed = world.state.expiry_changes(world.now, real);
+    let listed = net.state.expiry_changes(net.now, real);
     let listed = listed
         .iter()
         .filter(|it| it.kind != KeyKind::PreAuth || pre_auth.contains(&it.id));
@@ -61,9 +61,9 @@ fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
     assert_eq!(listed, revived);
 
     let time_ms = real.unix_ms();
-    let applied = world.ok(ResetTime { time_ms });
+    let applied = net.ok(ResetTime { time_ms });
     assert!(applied.change.nodes[&nodes[0]].expiry);
-    let (state, now) = (&world.state, world.state.effective_now(real));
+    let (state, now) = (&net.state, net.state.effective_now(real));
     let expired = [0, 1].map(|place| {
         [
             state.node(nodes[place]).unwrap().is_expired(now),
@@ -72,27 +72,27 @@ fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
         ]
     });
     assert_eq!(expired, [[false; 3], [true; 3]]);
-    let applied = world.tick_after(HOUR_MS);
+    let applied = net.tick_after(HOUR_MS);
     assert!(applied.change.nodes[&nodes[0]].expiry, "it expires again");
 }
 
 #[test]
 fn what_was_issued_while_the_time_was_ahead_does_not_last_longer_after_a_reset() {
-    let mut world = Tailnet::new();
-    let time_ms = world.now.unix_ms();
-    world.replica_up(1, 1);
-    let node = world.add_node(1);
-    world.tick_after(YEAR_MS);
-    api_key(&mut world, 1);
-    let pre_auth = pre_auth_key(&mut world);
-    world.start_login(2, 2);
-    let stream = world.open(node, 1, 1);
-    world.close(node, stream);
+    let mut net = Tailnet::new();
+    let time_ms = net.now.unix_ms();
+    net.replica_up(1, 1);
+    let node = net.add_node(1);
+    net.tick_after(YEAR_MS);
+    api_key(&mut net, 1);
+    let pre_auth = pre_auth_key(&mut net);
+    net.start_login(2, 2);
+    let stream = net.open(node, 1, 1);
+    net.close(node, stream);
 
-    world.ok(ResetTime { time_ms });
-    assert_eq!(world.state.pending_logins().count(), 0);
-    world.tick_after(HOUR_MS);
-    let (state, now) = (&world.state, world.now);
+    net.ok(ResetTime { time_ms });
+    assert_eq!(net.state.pending_logins().count(), 0);
+    net.tick_after(HOUR_MS);
+    let (state, now) = (&net.state, net.now);
     assert!(state.api_key(1).unwrap().is_expired(now));
     assert!(state.pre_auth_key(pre_auth).unwrap().is_expired(now));
     assert!(!state.is_online(node));
@@ -100,34 +100,34 @@ fn what_was_issued_while_the_time_was_ahead_does_not_last_longer_after_a_reset()
 
 #[test]
 fn a_revoked_key_is_expired_by_any_clock_until_it_is_renewed() {
-    let mut world = Tailnet::new();
-    let node = world.add_node(1);
-    api_key(&mut world, 1);
-    expire_node(&mut world, node, 0);
-    world.ok(ExpireApiKey { key_id: 1 });
+    let mut net = Tailnet::new();
+    let node = net.add_node(1);
+    api_key(&mut net, 1);
+    expire_node(&mut net, node, 0);
+    net.ok(ExpireApiKey { key_id: 1 });
     let behind = Timestamp::default();
-    assert!(world.state.api_key(1).unwrap().is_expired(behind));
-    assert!(world.state.node(node).unwrap().is_expired(behind));
-    let later_ms = world.now.unix_ms() + HOUR_MS;
-    expire_node(&mut world, node, later_ms);
-    assert!(!world.state.node(node).unwrap().is_expired(world.now));
+    assert!(net.state.api_key(1).unwrap().is_expired(behind));
+    assert!(net.state.node(node).unwrap().is_expired(behind));
+    let later_ms = net.now.unix_ms() + HOUR_MS;
+    expire_node(&mut net, node, later_ms);
+    assert!(!net.state.node(node).unwrap().is_expired(net.now));
 }
 
 #[test]
 fn webhooks_get_expiries_and_their_warnings_after_a_reset() {
-    let mut world = Tailnet::new();
-    let time_ms = world.now.unix_ms();
-    let node = world.add_node(1);
-    expire_node(&mut world, node, time_ms + 48 * HOUR_MS);
-    let early = world.add_webhook("categoryTailnetManagement");
-    world.tick_after(YEAR_MS);
-    let late = world.add_webhook("categoryTailnetManagement");
-    world.take_events(early);
+    let mut net = Tailnet::new();
+    let time_ms = net.now.unix_ms();
+    let node = net.add_node(1);
+    expire_node(&mut net, node, time_ms + 48 * HOUR_MS);
+    let early = net.add_webhook("categoryTailnetManagement");
+    net.tick_after(YEAR_MS);
+    let late = net.add_webhook("categoryTailnetManagement");
+    net.take_events(early);
 
-    world.ok(ResetTime { time_ms });
+    net.ok(ResetTime { time_ms });
     for event in ["nodeKeyExpiringInOneDay", "nodeKeyExpired"] {
-        world.tick_after(24 * HOUR_MS);
-        assert_eq!([early, late].map(|id| world.take_events(id)), [event; 2]);
+        net.tick_after(24 * HOUR_MS);
+        assert_eq!([early, late].map(|id| net.take_events(id)), [event; 2]);
     }
 }
 

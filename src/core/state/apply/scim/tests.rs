@@ -21,125 +21,125 @@ fn users_are_linked_by_subject_or_name_in_both_orders() {
 #[test]
 fn a_new_name_escapes_no_deactivation_and_gains_no_groups() {
     for status in [Inactive, Deleted] {
-        let mut world = Tailnet::new();
-        world.ok(user((1, 0), "", "ann", Active));
-        world.ok(user((2, 0), "", "bob", Active));
-        world.ok(new_group(1, "ops", &[2]));
-        world.ok(login("a", "ann", &[]));
-        world.ok(login("a", "bob", &[]));
-        assert_eq!(access(&world, "a"), "Member");
-        world.ok(user((1, 1), "", "ann", status));
-        world.ok(DestroyUser { user_id: 1 });
-        world.ok(login("a", "bob", &[]));
-        assert_eq!(access(&world, "a"), "suspended");
-        world.ok(login("b", "bob", &[]));
-        world.ok(login("c", "bob", &[]));
-        assert_eq!(access(&world, "b"), "Admin ops@idp");
-        assert_eq!(access(&world, "c"), "Member");
+        let mut net = Tailnet::new();
+        net.ok(user((1, 0), "", "ann", Active));
+        net.ok(user((2, 0), "", "bob", Active));
+        net.ok(new_group(1, "ops", &[2]));
+        net.ok(login("a", "ann", &[]));
+        net.ok(login("a", "bob", &[]));
+        assert_eq!(access(&net, "a"), "Member");
+        net.ok(user((1, 1), "", "ann", status));
+        net.ok(DestroyUser { user_id: 1 });
+        net.ok(login("a", "bob", &[]));
+        assert_eq!(access(&net, "a"), "suspended");
+        net.ok(login("b", "bob", &[]));
+        net.ok(login("c", "bob", &[]));
+        assert_eq!(access(&net, "b"), "Admin ops@idp");
+        assert_eq!(access(&net, "c"), "Member");
     }
 }
 
 #[test]
 fn a_subject_ends_links_by_name() {
-    let mut world = Tailnet::new();
-    world.ok(user((1, 0), "a", "ann", Active));
-    world.ok(user((2, 0), "b", "bob", Active));
-    world.ok(new_group(1, "ops", &[1, 2]));
-    world.ok(login("m", "ann", &[]));
-    world.ok(login("a", "", &[]));
-    assert_eq!(access(&world, "m"), "Member");
-    world.ok(login("m", "bob", &[]));
-    assert_eq!(access(&world, "m"), "Member");
+    let mut net = Tailnet::new();
+    net.ok(user((1, 0), "a", "ann", Active));
+    net.ok(user((2, 0), "b", "bob", Active));
+    net.ok(new_group(1, "ops", &[1, 2]));
+    net.ok(login("m", "ann", &[]));
+    net.ok(login("a", "", &[]));
+    assert_eq!(access(&net, "m"), "Member");
+    net.ok(login("m", "bob", &[]));
+    assert_eq!(access(&net, "m"), "Member");
 }
 
 #[test]
 fn a_reused_name_restores_a_deleted_user_only_at_a_login() {
-    let mut world = Tailnet::new();
-    world.ok(login("a", "ann", &[]));
-    world.ok(user((1, 0), "ann", "ann", Deleted));
-    world.ok(user((2, 0), "ann", "ann", Active));
-    assert_eq!(access(&world, "a"), "suspended");
-    world.ok(login("a", "ann", &[]));
-    assert_eq!(access(&world, "a"), "Member");
+    let mut net = Tailnet::new();
+    net.ok(login("a", "ann", &[]));
+    net.ok(user((1, 0), "ann", "ann", Deleted));
+    net.ok(user((2, 0), "ann", "ann", Active));
+    assert_eq!(access(&net, "a"), "suspended");
+    net.ok(login("a", "ann", &[]));
+    assert_eq!(access(&net, "a"), "Member");
 }
 
 #[test]
 fn the_link_of_an_imported_user_follows_a_new_provider_id() {
-    let mut world = Tailnet::new();
-    deactivate_imported(&mut world, "k/9", "");
-    world.ok(login("k%2F9", "ann", &[]));
-    assert_eq!(access(&world, "k%2F9"), "suspended");
-    let directory = world.state.scim().of("idp");
+    let mut net = Tailnet::new();
+    deactivate_imported(&mut net, "k/9", "");
+    net.ok(login("k%2F9", "ann", &[]));
+    assert_eq!(access(&net, "k%2F9"), "suspended");
+    let directory = net.state.scim().of("idp");
     assert!(directory.login("https://idp/k/9").is_none());
 }
 
 #[test]
 fn an_imported_user_is_deactivated_after_others_were_linked_by_oid() {
-    let mut world = Tailnet::new();
+    let mut net = Tailnet::new();
     let mut bob = login("b", "bob", &[]);
     let identity = bob.scim_identity.as_mut().unwrap();
     identity.subjects.push("oid-b".into());
-    world.ok(bob);
-    world.ok(user((2, 0), "oid-b", "bob", Active));
-    deactivate_imported(&mut world, "a", "oid-a");
-    assert_eq!(access(&world, "a"), "suspended");
+    net.ok(bob);
+    net.ok(user((2, 0), "oid-b", "bob", Active));
+    deactivate_imported(&mut net, "a", "oid-a");
+    assert_eq!(access(&net, "a"), "suspended");
 }
 
 #[test]
 fn a_user_waits_for_required_provisioning() {
-    let mut world = Tailnet::new();
+    let mut net = Tailnet::new();
     let mut op = login("a", "ann", &[]);
     op.scim_provider.as_mut().unwrap().required = true;
-    world.ok(op);
-    assert_eq!(access(&world, "a"), "suspended");
-    world.ok(user((1, 0), "a", "ann", Active));
-    assert_eq!(access(&world, "a"), "Member");
+    net.ok(op);
+    assert_eq!(access(&net, "a"), "suspended");
+    net.ok(user((1, 0), "a", "ann", Active));
+    assert_eq!(access(&net, "a"), "Member");
 }
 
 #[test]
 fn a_scim_group_overrides_the_claim_under_both_of_its_names() {
-    let mut world = Tailnet::new();
+    let mut net = Tailnet::new();
     let claim = login("a", "ann", &["7f", "all", "ops"]);
-    world.ok(claim.clone());
-    world.ok(user((1, 0), "a", "ann", Active));
+    net.ok(claim.clone());
+    net.ok(user((1, 0), "a", "ann", Active));
     let mut ops = new_group(1, "ops", &[1]);
     ops.external_id = Some("7f".into());
-    world.ok(ops);
-    assert_eq!(access(&world, "a"), "Admin 7f@idp all@idp ops@idp");
-    world.ok(group(1, "ops", &[]));
-    assert_eq!(access(&world, "a"), "Member all@idp");
-    assert!(world.ok(claim).writes.is_empty());
-    world.ok(group(1, "dev", &[1]));
-    assert_eq!(access(&world, "a"), "Member 7f@idp all@idp dev@idp");
-    world.ok(delete_group(1));
-    assert_eq!(access(&world, "a"), "Member all@idp");
+    net.ok(ops);
+    assert_eq!(access(&net, "a"), "Admin 7f@idp all@idp ops@idp");
+    net.ok(group(1, "ops", &[]));
+    assert_eq!(access(&net, "a"), "Member all@idp");
+    assert!(net.ok(claim).writes.is_empty());
+    net.ok(group(1, "dev", &[1]));
+    assert_eq!(access(&net, "a"), "Member 7f@idp all@idp dev@idp");
+    net.ok(delete_group(1));
+    assert_eq!(access(&net, "a"), "Member all@idp");
 }
 
 #[test]
 fn a_list_of_members_writes_only_its_difference() {
-    let mut world = Tailnet::new();
+    let mut net = Tailnet::new();
     let ids: Vec<u64> = (1..=20).collect();
     for id in &ids {
-        world.ok(user((*id, 0), "", &id.to_string(), Active));
+        net.ok(user((*id, 0), "", &id.to_string(), Active));
     }
-    world.ok(new_group(1, "all", &ids));
-    assert!(world.ok(group(1, "all", &ids)).writes.is_empty());
-    assert_eq!(world.ok(group(1, "all", &ids[1..])).writes.len(), 2);
+    net.ok(new_group(1, "all", &ids));
+    assert!(net.ok(group(1, "all", &ids)).writes.is_empty());
+    assert_eq!(net.ok(group(1, "all", &ids[1..])).writes.len(), 2);
 }
 
 #[test]
 fn a_change_of_an_outdated_version_is_refused() {
-    let mut world = Tailnet::new();
-    world.ok(user((1, 0), "", "ann", Active));
-    world.ok(user((1, 1), "", "ann", Inactive));
-    let late = world.apply(user((1, 1), "", "anne", Active));
+    let mut net = Tailnet::new();
+    net.ok(user((1, 0), "", "ann", Active));
+    net.ok(user((1, 1), "", "ann", Inactive));
+    let late = net.apply(user((1, 1), "", "anne", Active));
     assert_eq!(refusal(&late).0, RefusalCode::Precondition);
 }
 
 /// Imports `ann`, and provisions her as inactive.
-fn deactivate_imported(world: &mut Tailnet, subject: &str, external_id: &str) {
+fn deactivate_imported(net: &mut Tailnet, subject: &str, external_id: &str) {
     let former = login(subject, "ann", &[]);
-    world.ok(CreateUser {
+    net.ok(CreateUser {
         provider: "oidc".into(),
         provider_id: former.provider_id.clone(),
         ..Default::default()
@@ -150,13 +150,13 @@ fn deactivate_imported(world: &mut Tailnet, subject: &str, external_id: &str) {
         identity: former.scim_identity,
         ..Default::default()
     });
-    world.ok(op);
+    net.ok(op);
 }
 
 /// Describes the role and the groups of the user with this subject.
-fn access(world: &Tailnet, subject: &str) -> String {
+fn access(net: &Tailnet, subject: &str) -> String {
     let id = format!("https://idp/{subject}");
-    let user = world.state.user_by_provider_id(&id).unwrap();
+    let user = net.state.user_by_provider_id(&id).unwrap();
     if user.is_suspended() {
         return "suspended".to_owned();
     }

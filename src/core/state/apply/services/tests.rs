@@ -24,37 +24,37 @@ fn decide(node: NodeId, approved: bool) -> DecideServiceHost {
     }
 }
 
-fn tag(world: &mut Tailnet, node: NodeId, tag: &str) {
+fn tag(net: &mut Tailnet, node: NodeId, tag: &str) {
     let (node_id, tags) = (node.0, vec![tag.to_owned()]);
-    world.ok(SetNodeTags { node_id, tags });
+    net.ok(SetNodeTags { node_id, tags });
 }
 
-fn web(world: &Tailnet) -> Service {
-    Service::clone(world.state.services.get("svc:web").unwrap())
+fn web(net: &Tailnet) -> Service {
+    Service::clone(net.state.services.get("svc:web").unwrap())
 }
 
 #[test]
 fn a_service_and_a_node_never_share_an_address_or_a_name() {
-    let mut world = Tailnet::new();
-    let node_id = world.add_node(1).0;
-    world.ok(put("svc:host2", &["100.64.0.2"]));
-    let second = world.add_node(2);
-    let second = world.state.node(second).unwrap();
+    let mut net = Tailnet::new();
+    let node_id = net.add_node(1).0;
+    net.ok(put("svc:host2", &["100.64.0.2"]));
+    let second = net.add_node(2);
+    let second = net.state.node(second).unwrap();
     assert_eq!(second.given_name, "host2-1");
     assert_eq!(second.ipv4.unwrap().to_string(), "100.64.0.3");
 
     let given_name = "host2".to_owned();
     let address = u32::from_be_bytes([100, 64, 0, 2]);
     for (applied, expected) in [
-        (world.apply(put("svc:host1", &[])), "belongs to node 1"),
-        (world.apply(put("svc:wpad", &[])), "is reserved"),
-        (world.apply(put("svc:a", &["100.64.0.1"])), "by node 1"),
-        (world.apply(put("svc:a", &["100.64.0.2"])), "svc:host2"),
+        (net.apply(put("svc:host1", &[])), "belongs to node 1"),
+        (net.apply(put("svc:wpad", &[])), "is reserved"),
+        (net.apply(put("svc:a", &["100.64.0.1"])), "by node 1"),
+        (net.apply(put("svc:a", &["100.64.0.2"])), "svc:host2"),
         (
-            world.apply(op::rename_node(node_id, &given_name)),
+            net.apply(op::rename_node(node_id, &given_name)),
             "svc:host2",
         ),
-        (world.apply(SetNodeIpv4 { node_id, address }), "svc:host2"),
+        (net.apply(SetNodeIpv4 { node_id, address }), "svc:host2"),
     ] {
         let message = refusal(&applied).1;
         assert!(message.contains(expected), "{message}");
@@ -63,7 +63,7 @@ fn a_service_and_a_node_never_share_an_address_or_a_name() {
 
 #[test]
 fn an_invalid_definition_is_refused() {
-    let mut world = Tailnet::new();
+    let mut net = Tailnet::new();
     for op in [
         put("web", &[]),
         put("svc:", &[]),
@@ -74,83 +74,83 @@ fn an_invalid_definition_is_refused() {
         put("svc:web", &["100.100.100.100"]),
         put("svc:web", &["100.64.0.1", "100.64.0.2"]),
     ] {
-        let code = refusal(&world.apply(op.clone())).0;
+        let code = refusal(&net.apply(op.clone())).0;
         assert_eq!(code, RefusalCode::Invalid, "{op:?}");
     }
 }
 
 #[test]
 fn an_update_keeps_the_addresses_and_the_decisions() {
-    let mut world = Tailnet::new();
-    let node = world.add_node(1);
-    world.ok(put("svc:web", &[]));
-    world.ok(decide(node, false));
-    let before = web(&world);
+    let mut net = Tailnet::new();
+    let node = net.add_node(1);
+    net.ok(put("svc:web", &[]));
+    net.ok(decide(node, false));
+    let before = web(&net);
     assert_eq!(before.addresses.len(), 2);
-    assert!(world.ok(put("svc:web", &[])).writes.is_empty());
-    world.ok(put("svc:web", &["100.64.9.9"]));
-    assert_eq!(web(&world).addresses[1], before.addresses[1]);
-    assert_eq!(web(&world).decisions, before.decisions);
+    assert!(net.ok(put("svc:web", &[])).writes.is_empty());
+    net.ok(put("svc:web", &["100.64.9.9"]));
+    assert_eq!(web(&net).addresses[1], before.addresses[1]);
+    assert_eq!(web(&net).decisions, before.decisions);
     let again = PutService {
         must_be_new: true,
         ..put("svc:web", &[])
     };
-    assert_eq!(refusal(&world.apply(again)).0, RefusalCode::AlreadyExists);
+    assert_eq!(refusal(&net.apply(again)).0, RefusalCode::AlreadyExists);
 }
 
 #[test]
 fn an_approval_ends_with_the_tags_and_a_refusal_with_the_node() {
-    let mut world = Tailnet::new();
-    let [one, other] = [1, 2].map(|device| world.add_node(device));
-    world.ok(put("svc:web", &[]));
-    assert!(refusal(&world.apply(decide(one, true))).1.contains("tag"));
+    let mut net = Tailnet::new();
+    let [one, other] = [1, 2].map(|device| net.add_node(device));
+    net.ok(put("svc:web", &[]));
+    assert!(refusal(&net.apply(decide(one, true))).1.contains("tag"));
     for (node, approved) in [(one, true), (other, false)] {
-        tag(&mut world, node, "tag:web");
-        world.ok(decide(node, approved));
-        tag(&mut world, node, "tag:other");
+        tag(&mut net, node, "tag:web");
+        net.ok(decide(node, approved));
+        tag(&mut net, node, "tag:other");
     }
-    assert_eq!(web(&world).decisions, [(other, false)].into());
-    world.ok(op::delete_node(other.0));
-    assert!(web(&world).decisions.is_empty());
+    assert_eq!(web(&net).decisions, [(other, false)].into());
+    net.ok(op::delete_node(other.0));
+    assert!(web(&net).decisions.is_empty());
 }
 
 #[test]
 fn a_report_is_stored_without_invalid_entries_and_reloaded() {
-    let mut world = Tailnet::new();
-    let node = world.add_node(1);
-    world.ok(put("svc:web", &[]));
+    let mut net = Tailnet::new();
+    let node = net.add_node(1);
+    net.ok(put("svc:web", &[]));
     let entry = |name: &str| AdvertisedService {
         name: name.to_owned(),
         ports: vec!["tcp:80".into(), "?".into()],
         active: true,
     };
-    world.ok(ReportServices {
+    net.ok(ReportServices {
         node_id: node.0,
         hash: "1".into(),
         services: ["svc:web", "nonsense", "svc:a", "svc:web"]
             .map(entry)
             .into(),
     });
-    let services = &world.state.services;
+    let services = &net.state.services;
     assert_eq!(services.report(node).unwrap().services.len(), 2);
     assert_eq!(
         services.advertised(node, "svc:web").unwrap().ports,
         ["tcp:80"]
     );
-    assert_eq!(State::load(world.rows()).unwrap(), world.state);
+    assert_eq!(State::load(net.rows()).unwrap(), net.state);
 }
 
 #[test]
 fn an_online_node_keeps_its_region_when_its_home_relay_changes() {
-    let mut world = Tailnet::new();
-    world.replica_up(1, 1);
-    let node = world.add_node(1);
-    world.ok(put("svc:web", &[]));
-    world.ok(op::open_stream(node.0, 1, 1));
+    let mut net = Tailnet::new();
+    net.replica_up(1, 1);
+    let node = net.add_node(1);
+    net.ok(put("svc:web", &[]));
+    net.ok(op::open_stream(node.0, 1, 1));
     for home in [900, 901, 902] {
-        world.ok(op::report_home(node.0, home));
+        net.ok(op::report_home(node.0, home));
     }
-    let state = State::load(world.rows()).unwrap();
+    let state = State::load(net.rows()).unwrap();
     let region = state.services.region_of(state.node(node).unwrap());
     assert_eq!(region, Some(RegionId(900)));
 }
@@ -173,16 +173,16 @@ fn a_host_that_serves_nothing_is_ready_only_if_ports_are_not_validated() {
 
 #[test]
 fn a_random_address_is_not_the_next_one_and_does_not_move_the_sequence() {
-    let mut world = Tailnet::new();
-    world.ok(PutService {
+    let mut net = Tailnet::new();
+    net.ok(PutService {
         entropy: 1_000_000,
         random_addresses: true,
         ..put("svc:web", &[])
     });
-    assert_ne!(web(&world).addresses[0].to_string(), "100.64.0.1");
-    let node = world.add_node(1);
+    assert_ne!(web(&net).addresses[0].to_string(), "100.64.0.1");
+    let node = net.add_node(1);
     assert_eq!(
-        world.state.node(node).unwrap().ipv4.unwrap().to_string(),
+        net.state.node(node).unwrap().ipv4.unwrap().to_string(),
         "100.64.0.1"
     );
 }

@@ -11,19 +11,19 @@ use crate::ssh_login_limit::{CHECKS_PER_OWNER_MAX, CHECKS_PER_PAIR_MAX};
 use crate::testing::{Tailnet, op, refusal, registration};
 
 /// Creates a tailnet with this number of nodes.
-fn world(nodes: u8) -> (Tailnet, Vec<NodeId>) {
-    let mut world = Tailnet::new();
-    let ids = (1..=nodes).map(|device| world.add_node(device)).collect();
-    (world, ids)
+fn tailnet(nodes: u8) -> (Tailnet, Vec<NodeId>) {
+    let mut net = Tailnet::new();
+    let ids = (1..=nodes).map(|device| net.add_node(device)).collect();
+    (net, ids)
 }
 
 /// Returns the time at which a login as the user of [`Tailnet::start_ssh_check`] was approved.
-fn approved_at(world: &Tailnet, src: NodeId, dst: NodeId) -> Option<Timestamp> {
-    approved_as(world, src, dst, "deploy")
+fn approved_at(net: &Tailnet, src: NodeId, dst: NodeId) -> Option<Timestamp> {
+    approved_as(net, src, dst, "deploy")
 }
 
-fn approved_as(world: &Tailnet, src: NodeId, dst: NodeId, local_user: &str) -> Option<Timestamp> {
-    world.state.ssh_approved_at(&SshLogin {
+fn approved_as(net: &Tailnet, src: NodeId, dst: NodeId, local_user: &str) -> Option<Timestamp> {
+    net.state.ssh_approved_at(&SshLogin {
         src,
         dst,
         local_user: local_user.to_owned(),
@@ -48,169 +48,169 @@ fn decide(auth_id: &str, approved: bool) -> DecideSshCheck {
 
 #[test]
 fn an_approval_is_remembered_and_told_to_the_waiter() {
-    let (mut world, nodes) = world(2);
-    let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
-    assert_eq!(world.state.ssh_check(&auth_id).unwrap().approved, None);
-    assert_eq!(approved_at(&world, nodes[0], nodes[1]), None);
-    world.pass(5_000);
-    let applied = world.decide_ssh_check(&auth_id, true);
+    let (mut net, nodes) = tailnet(2);
+    let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
+    assert_eq!(net.state.ssh_check(&auth_id).unwrap().approved, None);
+    assert_eq!(approved_at(&net, nodes[0], nodes[1]), None);
+    net.pass(5_000);
+    let applied = net.decide_ssh_check(&auth_id, true);
     assert!(applied.change.ssh_checks.contains(&auth_id));
-    let check = world.state.ssh_check(&auth_id).unwrap();
+    let check = net.state.ssh_check(&auth_id).unwrap();
     assert_eq!(check.approved, Some(true));
-    assert_eq!(approved_at(&world, nodes[0], nodes[1]), Some(world.now));
-    assert_eq!(approved_at(&world, nodes[1], nodes[0]), None);
+    assert_eq!(approved_at(&net, nodes[0], nodes[1]), Some(net.now));
+    assert_eq!(approved_at(&net, nodes[1], nodes[0]), None);
 }
 
 #[test]
 fn a_rejected_login_leaves_no_approval() {
-    let (mut world, nodes) = world(2);
-    let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
-    world.decide_ssh_check(&auth_id, false);
-    let check = world.state.ssh_check(&auth_id).unwrap();
+    let (mut net, nodes) = tailnet(2);
+    let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
+    net.decide_ssh_check(&auth_id, false);
+    let check = net.state.ssh_check(&auth_id).unwrap();
     assert_eq!(check.approved, Some(false));
-    assert_eq!(approved_at(&world, nodes[0], nodes[1]), None);
+    assert_eq!(approved_at(&net, nodes[0], nodes[1]), None);
 }
 
 #[test]
 fn a_login_is_decided_once_and_the_same_decision_may_come_twice() {
-    let (mut world, nodes) = world(2);
+    let (mut net, nodes) = tailnet(2);
     for (approved, code) in [
         (true, RefusalCode::Precondition),
         (false, RefusalCode::LoginRejected),
     ] {
-        let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
-        world.decide_ssh_check(&auth_id, approved);
-        world.pass(1_000);
-        assert!(world.decide_ssh_check(&auth_id, approved).change.is_empty());
-        let other = world.apply(decide(&auth_id, !approved));
+        let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
+        net.decide_ssh_check(&auth_id, approved);
+        net.pass(1_000);
+        assert!(net.decide_ssh_check(&auth_id, approved).change.is_empty());
+        let other = net.apply(decide(&auth_id, !approved));
         assert_eq!(refusal(&other).0, code);
     }
 }
 
 #[test]
 fn an_undecided_login_runs_out_and_says_so_to_who_decides_late() {
-    let (mut world, nodes) = world(2);
-    let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
-    let applied = world.tick_after(900_000);
+    let (mut net, nodes) = tailnet(2);
+    let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
+    let applied = net.tick_after(900_000);
     assert!(applied.change.ssh_checks.contains(&auth_id));
-    let late = world.apply(decide(&auth_id, true));
+    let late = net.apply(decide(&auth_id, true));
     assert_eq!(refusal(&late).0, RefusalCode::LoginNotFound);
-    assert_eq!(world.state.next_deadline(), None);
+    assert_eq!(net.state.next_deadline(), None);
 }
 
 #[test]
 fn an_approval_ends_with_the_policy_that_it_was_given_under() {
-    let (mut world, nodes) = world(2);
-    let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
-    world.decide_ssh_check(&auth_id, true);
-    world.ok(op::set_policy("{}"));
-    assert_eq!(approved_at(&world, nodes[0], nodes[1]), None);
-    let again = world.start_ssh_check(nodes[0], nodes[1]);
-    world.decide_ssh_check(&again, true);
-    assert!(approved_at(&world, nodes[0], nodes[1]).is_some());
+    let (mut net, nodes) = tailnet(2);
+    let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
+    net.decide_ssh_check(&auth_id, true);
+    net.ok(op::set_policy("{}"));
+    assert_eq!(approved_at(&net, nodes[0], nodes[1]), None);
+    let again = net.start_ssh_check(nodes[0], nodes[1]);
+    net.decide_ssh_check(&again, true);
+    assert!(approved_at(&net, nodes[0], nodes[1]).is_some());
 }
 
 #[test]
 fn an_approval_is_forgotten_after_the_longest_period() {
-    let (mut world, nodes) = world(2);
-    let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
-    world.decide_ssh_check(&auth_id, true);
+    let (mut net, nodes) = tailnet(2);
+    let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
+    net.decide_ssh_check(&auth_id, true);
     let life = i64::try_from(SSH_APPROVAL_LIFE.as_millis()).unwrap();
-    world.tick_after(life - 1);
-    assert!(approved_at(&world, nodes[0], nodes[1]).is_some());
-    world.tick_after(1);
-    assert_eq!(approved_at(&world, nodes[0], nodes[1]), None);
-    assert_eq!(world.state.next_deadline(), None);
+    net.tick_after(life - 1);
+    assert!(approved_at(&net, nodes[0], nodes[1]).is_some());
+    net.tick_after(1);
+    assert_eq!(approved_at(&net, nodes[0], nodes[1]), None);
+    assert_eq!(net.state.next_deadline(), None);
 }
 
 #[test]
 fn a_node_with_a_new_owner_or_key_is_checked_again() {
-    let (mut world, nodes) = world(3);
-    let approve = |world: &mut Tailnet, src| {
-        let auth_id = world.start_ssh_check(src, nodes[2]);
-        world.decide_ssh_check(&auth_id, true);
-        assert!(approved_at(world, src, nodes[2]).is_some());
+    let (mut net, nodes) = tailnet(3);
+    let approve = |net: &mut Tailnet, src| {
+        let auth_id = net.start_ssh_check(src, nodes[2]);
+        net.decide_ssh_check(&auth_id, true);
+        assert!(approved_at(net, src, nodes[2]).is_some());
     };
-    approve(&mut world, nodes[0]);
-    world.ok(op::set_tags(nodes[0].0, &["tag:web"]));
-    assert_eq!(approved_at(&world, nodes[0], nodes[2]), None);
-    approve(&mut world, nodes[1]);
-    let owner = world.state.node(nodes[1]).unwrap().user_id.unwrap();
-    let key = world.auth_key(owner);
-    world.ok(registration(2, 77, &key));
-    assert_eq!(approved_at(&world, nodes[1], nodes[2]), None);
-    approve(&mut world, nodes[1]);
-    world.ok(op::delete_node(nodes[1].0));
-    assert_eq!(approved_at(&world, nodes[1], nodes[2]), None);
+    approve(&mut net, nodes[0]);
+    net.ok(op::set_tags(nodes[0].0, &["tag:web"]));
+    assert_eq!(approved_at(&net, nodes[0], nodes[2]), None);
+    approve(&mut net, nodes[1]);
+    let owner = net.state.node(nodes[1]).unwrap().user_id.unwrap();
+    let key = net.auth_key(owner);
+    net.ok(registration(2, 77, &key));
+    assert_eq!(approved_at(&net, nodes[1], nodes[2]), None);
+    approve(&mut net, nodes[1]);
+    net.ok(op::delete_node(nodes[1].0));
+    assert_eq!(approved_at(&net, nodes[1], nodes[2]), None);
 }
 
 #[test]
 fn an_approval_as_guest_opens_nothing_as_root() {
-    let (mut world, nodes) = world(2);
+    let (mut net, nodes) = tailnet(2);
     let op = start(1, nodes[0], nodes[1], "guest");
-    world.ok(op.clone());
-    world.decide_ssh_check(&op.auth_id, true);
-    assert!(approved_as(&world, nodes[0], nodes[1], "guest").is_some());
-    assert_eq!(approved_as(&world, nodes[0], nodes[1], "root"), None);
+    net.ok(op.clone());
+    net.decide_ssh_check(&op.auth_id, true);
+    assert!(approved_as(&net, nodes[0], nodes[1], "guest").is_some());
+    assert_eq!(approved_as(&net, nodes[0], nodes[1], "root"), None);
 }
 
 #[test]
 fn a_login_that_waits_while_its_node_changes_hands_cannot_be_approved() {
-    let (mut world, nodes) = world(3);
-    let late = |world: &mut Tailnet, auth_id: &str| {
-        let applied = world.apply(decide(auth_id, true));
+    let (mut net, nodes) = tailnet(3);
+    let late = |net: &mut Tailnet, auth_id: &str| {
+        let applied = net.apply(decide(auth_id, true));
         assert_eq!(refusal(&applied).0, RefusalCode::LoginNotFound);
-        assert!(world.state.ssh_approvals.is_empty());
+        assert!(net.state.ssh_approvals.is_empty());
     };
-    let owner = world.state.node(nodes[0]).unwrap().user_id.unwrap();
-    let key = world.auth_key(owner);
-    let waiting = world.start_ssh_check(nodes[0], nodes[1]);
-    let applied = world.ok(registration(1, 77, &key));
+    let owner = net.state.node(nodes[0]).unwrap().user_id.unwrap();
+    let key = net.auth_key(owner);
+    let waiting = net.start_ssh_check(nodes[0], nodes[1]);
+    let applied = net.ok(registration(1, 77, &key));
     assert!(applied.change.ssh_checks.contains(&waiting));
-    late(&mut world, &waiting);
+    late(&mut net, &waiting);
     for gone in [nodes[0], nodes[1]] {
-        let waiting = world.start_ssh_check(nodes[0], nodes[1]);
-        let unconcerned = world.start_ssh_check(nodes[2], nodes[2]);
-        world.ok(op::set_tags(gone.0, &[&format!("tag:x{gone}")]));
-        late(&mut world, &waiting);
-        assert!(world.state.ssh_check(&unconcerned).is_some());
+        let waiting = net.start_ssh_check(nodes[0], nodes[1]);
+        let unconcerned = net.start_ssh_check(nodes[2], nodes[2]);
+        net.ok(op::set_tags(gone.0, &[&format!("tag:x{gone}")]));
+        late(&mut net, &waiting);
+        assert!(net.state.ssh_check(&unconcerned).is_some());
     }
     for gone in [nodes[0], nodes[1]] {
         let (src, dst) = (nodes[2], gone);
-        let waiting = world.start_ssh_check(src, dst);
-        world.ok(op::delete_node(gone.0));
-        late(&mut world, &waiting);
+        let waiting = net.start_ssh_check(src, dst);
+        net.ok(op::delete_node(gone.0));
+        late(&mut net, &waiting);
     }
 }
 
 #[test]
 fn approvals_at_a_node_end_when_it_goes_to_another_owner() {
-    let (mut world, nodes) = world(2);
-    let auth_id = world.start_ssh_check(nodes[0], nodes[1]);
-    world.decide_ssh_check(&auth_id, true);
-    world.ok(op::set_tags(nodes[1].0, &["tag:web"]));
-    assert_eq!(approved_at(&world, nodes[0], nodes[1]), None);
+    let (mut net, nodes) = tailnet(2);
+    let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
+    net.decide_ssh_check(&auth_id, true);
+    net.ok(op::set_tags(nodes[1].0, &["tag:web"]));
+    assert_eq!(approved_at(&net, nodes[0], nodes[1]), None);
 }
 
 #[test]
 fn an_approval_wakes_all_pending_checks_of_the_same_login() {
-    let (mut world, nodes) = world(2);
-    let first = world.start_ssh_check(nodes[0], nodes[1]);
-    let second = world.start_ssh_check(nodes[0], nodes[1]);
+    let (mut net, nodes) = tailnet(2);
+    let first = net.start_ssh_check(nodes[0], nodes[1]);
+    let second = net.start_ssh_check(nodes[0], nodes[1]);
     let as_root = start(1, nodes[0], nodes[1], "root");
-    world.ok(as_root.clone());
-    let told = world.decide_ssh_check(&first, true).change.ssh_checks;
+    net.ok(as_root.clone());
+    let told = net.decide_ssh_check(&first, true).change.ssh_checks;
     assert!(told.contains(&first) && told.contains(&second));
     assert!(!told.contains(&as_root.auth_id));
 }
 
 #[test]
 fn what_cannot_be_is_refused() {
-    let (mut world, nodes) = world(2);
+    let (mut net, nodes) = tailnet(2);
     let gone = NodeId(99);
     let long = "u".repeat(257);
-    let login = world.start_login(3, 3);
-    let check = world.start_ssh_check(nodes[0], nodes[1]);
+    let login = net.start_login(3, 3);
+    let check = net.start_ssh_check(nodes[0], nodes[1]);
     let of = |auth_id: &str| StartSshCheck {
         auth_id: auth_id.to_owned(),
         ..start(1, nodes[0], nodes[1], "root")
@@ -225,59 +225,55 @@ fn what_cannot_be_is_refused() {
         (of(&login), RefusalCode::AlreadyExists),
         (of(&check), RefusalCode::AlreadyExists),
     ] {
-        let applied = world.apply(op.clone());
+        let applied = net.apply(op.clone());
         assert_eq!(refusal(&applied).0, code, "{op:?}");
     }
 }
 
 #[test]
 fn at_the_limit_a_new_login_is_refused_and_pending_ones_stay() {
-    let (mut world, nodes) = world(3);
-    let other = world.start_ssh_check(nodes[1], nodes[2]);
+    let (mut net, nodes) = tailnet(3);
+    let other = net.start_ssh_check(nodes[1], nodes[2]);
     let ids: Vec<String> = (0..CHECKS_PER_PAIR_MAX)
-        .map(|_| world.start_ssh_check(nodes[0], nodes[2]))
+        .map(|_| net.start_ssh_check(nodes[0], nodes[2]))
         .collect();
     let newcomer = start(1, nodes[0], nodes[2], "deploy");
-    let refused = world.apply(newcomer.clone());
+    let refused = net.apply(newcomer.clone());
     assert_eq!(refusal(&refused).0, RefusalCode::Precondition);
     assert!(refused.change.is_empty());
     for auth_id in ids.iter().chain([&other]) {
-        assert!(world.state.ssh_check(auth_id).is_some());
+        assert!(net.state.ssh_check(auth_id).is_some());
     }
     // Decided logins do not count towards the limit.
-    world.decide_ssh_check(&ids[3], false);
-    world.ok(newcomer);
+    net.decide_ssh_check(&ids[3], false);
+    net.ok(newcomer);
 }
 
 #[test]
 fn nodes_of_one_owner_that_invent_logins_share_one_bound() {
     let sources = u8::try_from(CHECKS_PER_OWNER_MAX / CHECKS_PER_PAIR_MAX + 2).unwrap();
-    let (mut world, nodes) = world(sources);
-    let owner = world.state.node(nodes[0]).unwrap().user_id.unwrap();
-    let key = world.auth_key(owner);
-    let own = [
-        nodes[0],
-        world.register(100, &key),
-        world.register(101, &key),
-    ];
+    let (mut net, nodes) = tailnet(sources);
+    let owner = net.state.node(nodes[0]).unwrap().user_id.unwrap();
+    let key = net.auth_key(owner);
+    let own = [nodes[0], net.register(100, &key), net.register(101, &key)];
     let victims = &nodes[1..];
-    let innocent = world.start_ssh_check(victims[0], victims[1]);
+    let innocent = net.start_ssh_check(victims[0], victims[1]);
     let invented = (0..CHECKS_PER_OWNER_MAX * 2).filter(|number| {
         let (src, dst) = (victims[number % victims.len()], own[number % own.len()]);
         let op = start(*number as u64 + 1000, src, dst, "deploy");
         let auth_id = op.auth_id.clone();
-        world.apply(op);
-        world.state.ssh_check(&auth_id).is_some()
+        net.apply(op);
+        net.state.ssh_check(&auth_id).is_some()
     });
     assert_eq!(invented.count(), CHECKS_PER_OWNER_MAX);
-    assert!(world.state.ssh_check(&innocent).is_some());
-    world.start_ssh_check(victims[0], victims[1]);
+    assert!(net.state.ssh_check(&innocent).is_some());
+    net.start_ssh_check(victims[0], victims[1]);
 }
 
 #[test]
 fn decided_logins_make_room_for_those_that_wait() {
-    let (mut world, nodes) = world(2);
-    let waiting = world.start_ssh_check(nodes[0], nodes[1]);
+    let (mut net, nodes) = tailnet(2);
+    let waiting = net.start_ssh_check(nodes[0], nodes[1]);
     let command = |op| Command { op: Some(op) };
     let decided: Vec<StartSshCheck> = (1..MAX_SSH_CHECKS as u64)
         .map(|number| start(10_000 + number, nodes[0], nodes[1], "deploy"))
@@ -289,27 +285,27 @@ fn decided_logins_make_room_for_those_that_wait() {
             command(Op::DecideSshCheck(decision)),
         ]
     });
-    world.ok(Batch {
+    net.ok(Batch {
         commands: commands.collect(),
     });
-    world.ok(start(5_000, nodes[0], nodes[1], "deploy"));
-    assert!(world.state.ssh_check(&waiting).is_some());
-    assert!(world.state.ssh_check(&decided[0].auth_id).is_none());
-    assert!(world.state.ssh_check(&decided[1].auth_id).is_some());
-    assert_eq!(world.state.ssh_checks().count(), MAX_SSH_CHECKS);
+    net.ok(start(5_000, nodes[0], nodes[1], "deploy"));
+    assert!(net.state.ssh_check(&waiting).is_some());
+    assert!(net.state.ssh_check(&decided[0].auth_id).is_none());
+    assert!(net.state.ssh_check(&decided[1].auth_id).is_some());
+    assert_eq!(net.state.ssh_checks().count(), MAX_SSH_CHECKS);
 }
 
 #[test]
 fn invented_web_client_sign_ins_do_not_block_the_ssh_logins_of_a_user() {
-    let (mut world, nodes) = world(6);
+    let (mut net, nodes) = tailnet(6);
     let hostile = nodes[1..].iter().cycle().take(2 * CHECKS_PER_OWNER_MAX);
     for (number, dst) in hostile.enumerate() {
-        world.apply(StartWebClientCheck {
+        net.apply(StartWebClientCheck {
             auth_id: format!("hskey-authreq-f{number:023x}"),
             src_node_id: nodes[0].0,
             dst_node_id: dst.0,
         });
     }
-    assert_eq!(world.state.ssh_checks().count(), CHECKS_PER_OWNER_MAX / 2);
-    world.start_ssh_check(nodes[0], nodes[1]);
+    assert_eq!(net.state.ssh_checks().count(), CHECKS_PER_OWNER_MAX / 2);
+    net.start_ssh_check(nodes[0], nodes[1]);
 }

@@ -21,7 +21,7 @@ pub(super) const V25: &str = include_str!("../testdata/0.25.sql");
 pub(super) const V30: &str = include_str!("../testdata/0.30.sql");
 pub(super) const NOISE_KEY: MachinePrivateKey = MachinePrivateKey::from_bytes([7; 32]);
 
-pub(super) struct World {
+pub(super) struct Importer {
     /// Stays open, so that all rows are only in the write-ahead log.
     pub(super) database: Connection,
     pub(super) folder: TempDir,
@@ -30,12 +30,12 @@ pub(super) struct World {
     pub(super) now: Timestamp,
 }
 
-impl World {
+impl Importer {
     pub(super) fn new(fixture: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let [path, key] = ["db 100%.sqlite", "key"].map(|name| folder.path().join(name));
         fs::write(&key, NOISE_KEY.expose_text()).unwrap();
-        let mut world = Self {
+        let mut importer = Self {
             database: Connection::open(&path).unwrap(),
             folder,
             source: Source {
@@ -45,12 +45,12 @@ impl World {
             state: new_tailnet(None),
             now: Timestamp::from_unix_ms(1_750_000_000_000),
         };
-        world.sql("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL");
-        world.sql(fixture);
+        importer.sql("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL");
+        importer.sql(fixture);
         if fixture == V22 {
-            world.set_policy_file(include_str!("../testdata/0.22.yaml"));
+            importer.set_policy_file(include_str!("../testdata/0.22.yaml"));
         }
-        world
+        importer
     }
 
     pub(super) fn sql(&self, statements: &str) {

@@ -24,7 +24,7 @@ use tower::ServiceExt;
 use super::provider::{self, Answers, NOW};
 use crate::oidc::Sso;
 
-pub(super) struct World {
+pub(super) struct Portal {
     pub(super) sso: Arc<Sso>,
     pub(super) log: LocalControl,
     pub(super) provider: Arc<Mutex<Answers>>,
@@ -48,7 +48,7 @@ impl Reply {
     }
 }
 
-impl World {
+impl Portal {
     pub(super) async fn new(keys: &str) -> Self {
         let provider = provider::start().await;
         let text = format!(
