@@ -3,7 +3,7 @@
 //!
 //! [`ApiClient`] sends the typed endpoints of [`hydrascale_api_types`] over the local socket, or to
 //! the first address of a list that answers. All output goes through [`Output`]. The command tree
-//! and the commands that need parts of the server are in the root package, in `src/commands`.
+//! and the commands that need parts of the server are in the package `commands`.
 
 pub mod apikeys;
 mod args;

@@ -18,7 +18,7 @@ use super::handle::Cluster;
 /// Interval of the leader's checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Time without an answer after which a replica is declared dead, times the timing multiplier. Its
-/// nodes remain online for the rest of the grace period (DESIGN 4.4).
+/// nodes remain online for the rest of the grace period.
 const DOWN_AFTER: Duration = Duration::from_secs(10);
 /// Upper limit for any timing multiplier: below the grace period of a replica's nodes (25 s), so
 /// that they never stay online beyond it.

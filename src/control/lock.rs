@@ -2,7 +2,7 @@
 //!
 //! This module verifies cryptography and permissions; the state machine decides which keys are
 //! trusted. Clients show the text of a refusal to the user, and repeat no request by themselves.
-//! Design decisions: `core/lock/DESIGN.md`.
+//! Design decisions: `src/core/state/lock/DESIGN.md`.
 
 mod call;
 mod init;

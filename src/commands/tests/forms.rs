@@ -2,7 +2,8 @@
 //! branch.
 //!
 //! `testdata/forms.txt` contains commands with their output in both forms, or once if the forms are
-//! equal; `!` marks the error stream. `UPDATE_GOLDENS=1 cargo test cli::` rewrites the file.
+//! equal; `!` marks the error stream. `UPDATE_GOLDENS=1 cargo test -p hydrascale-commands`
+//! rewrites the file.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

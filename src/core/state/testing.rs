@@ -1,8 +1,6 @@
 //! Tailnet for tests: a state and a clock, and the commands that tests apply most often.
 //!
-//! ```
-//! use hydrascale_state::testing::{Tailnet, op};
-//!
+//! ```text
 //! let mut net = Tailnet::builder().user("alice").nodes(2).build();
 //! net.ok(op::delete_node(1));
 //! assert_eq!(net.state.node_count(), 1);

@@ -1,7 +1,7 @@
 //! Scripts with the messages that clients get: `testdata/*.txt` next to this folder.
 //!
 //! Lines that start with `>` are commands, the other lines are their output. After an intended
-//! change of the output, `UPDATE_GOLDENS=1 cargo test -p hydrascale-core netmap::tests::scenarios`
+//! change of the output, `UPDATE_GOLDENS=1 cargo test -p hydrascale-netmap tests::scenarios`
 //! rewrites the files; review the diff.
 
 use std::collections::BTreeMap;
