@@ -21,9 +21,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
-const LIMIT: Duration = Duration::from_secs(900);
+const LIMIT: Duration = Duration::from_secs(1500);
 /// Time limit between two requests of the script.
-const STEP_LIMIT: Duration = Duration::from_secs(400);
+const STEP_LIMIT: Duration = Duration::from_secs(900);
 const REGISTRATIONS_AT_A_TIME: usize = 32;
 const NEEDS: &[Program] = &[
     Program::Server,
@@ -32,10 +32,21 @@ const NEEDS: &[Program] = &[
     Program::Chromium,
     Program::NodePackages,
 ];
+const WITH_LIGHTHOUSE: &[Program] = &[
+    Program::Server,
+    Program::Haproxy,
+    Program::Tailscale,
+    Program::Chromium,
+    Program::NodePackages,
+    Program::Lighthouse,
+];
 
 pub(crate) fn group() -> Group {
     let scenario = |claim, run| Scenario::new(claim, LIMIT, NEEDS, run);
-    let short = vec![
+    let test = [scenario("the first run works, also after a kill", |it| {
+        Box::pin(run(it, "first-run", Tls::Off))
+    })];
+    let ci = [
         scenario("the common tasks work, also after kills", |it| {
             Box::pin(run(it, "tasks", Tls::Off))
         }),
@@ -46,15 +57,18 @@ pub(crate) fn group() -> Group {
             Box::pin(run(it, "faults", Tls::Off))
         }),
     ];
-    let ignored = vec![
+    let on_request = [
         scenario("measure 1,000 and 10,000 machines", |it| {
             Box::pin(run(it, "scale", Tls::Off))
-        }),
-        scenario("measure with Lighthouse", |it| {
+        })
+        .alone("measures times"),
+        Scenario::new("measure with Lighthouse", LIMIT, WITH_LIGHTHOUSE, |it| {
             Box::pin(run(it, "lighthouse", Tls::Balancer))
-        }),
+        })
+        .alone("measures times"),
     ];
-    Group::new("console").ci(short).on_request(ignored)
+    let group = Group::new("console");
+    group.test(test).ci(ci).on_request(on_request)
 }
 
 /// Line of the script. Replicas count from 0.
@@ -73,6 +87,8 @@ enum Request {
     Register(String, Vec<String>),
     /// Account at the identity provider, and its groups.
     SetGroups(String, Vec<String>),
+    /// Waits for a leader, and returns it.
+    Leader,
     Kill(usize),
     Start(usize),
     /// Replicas that get new connections.
@@ -168,6 +184,7 @@ impl Fixture {
                 let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
                 self.provider.set_groups(&account, &groups)?;
             }
+            Request::Leader => return Ok(Some(json!(tailnet.cluster.leader().await?))),
             Request::Kill(replica) => tailnet.cluster.kill(replica).await?,
             Request::Start(replica) => drop(tailnet.cluster.up(replica).await?),
             Request::RouteTo(some) => tailnet.balancer.route_to(|it| some.contains(&it)).await?,

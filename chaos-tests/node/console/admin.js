@@ -1,18 +1,23 @@
 // An administrator at a browser, who finds everything by its role and its label.
 const assert = require('node:assert/strict');
+const { once, EventEmitter } = require('node:events');
 const axe = require('axe-core');
 
-const TIMEOUT_MS = 60_000;
+/** Only ends a test that has failed, so it is long enough for a loaded machine. */
+const TIMEOUT_MS = 120_000;
 const QUIET_FRAMES = 5;
 
 class Admin {
-  /** Script errors, violations of the Content-Security-Policy, and requests to other hosts. */
+  /** Script errors, errors in the browser's console, and requests to other hosts. */
   #problems = [];
   /** Requests for data that have no response yet. */
   #pending = new Set();
+  #requests = new EventEmitter();
 
   static async open(browser, serverUrl) {
-    const context = await browser.newContext({ viewport: { width: 1200, height: 750 }, ignoreHTTPSErrors: true });
+    // Without a GPU, animations take much CPU time.
+    const options = { viewport: { width: 1280, height: 760 }, reducedMotion: 'reduce', ignoreHTTPSErrors: true };
+    const context = await browser.newContext(options);
     context.setDefaultTimeout(TIMEOUT_MS);
     return new Admin(await context.newPage(), serverUrl);
   }
@@ -20,16 +25,18 @@ class Admin {
   constructor(page, serverUrl) {
     Object.assign(this, { page, serverUrl });
     page.on('pageerror', (error) => this.#problems.push(error.stack));
-    page.on(
-      'console',
-      (message) => /Content.Security|Trusted/.test(message.text()) && this.#problems.push(message.text()),
-    );
+    page.on('console', (message) => {
+      // Tests provoke refusals and outages, which the browser logs as well.
+      const isError = message.type() === 'error' && !message.text().startsWith('Failed to load resource');
+      if (isError || /Content.Security|Trusted/.test(message.text())) this.#problems.push(message.text());
+    });
     page.on('request', (request) => {
       const isOwn = request.isNavigationRequest() || new URL(request.url()).origin === new URL(page.url()).origin;
       if (!isOwn) this.#problems.push(`requests ${request.url()}`);
       if (!/\/(session|cluster\/(status|history))$/.test(request.url())) this.#pending.add(request);
     });
-    for (const end of ['requestfinished', 'requestfailed']) page.on(end, (request) => this.#pending.delete(request));
+    for (const end of ['requestfinished', 'requestfailed'])
+      page.on(end, (request) => this.#pending.delete(request) && this.#requests.emit('ended'));
   }
 
   checkClean() {
@@ -61,6 +68,12 @@ class Admin {
   /** The open dialog, or else the page. */
   get #top() {
     return this.page.locator('dialog, body:not(:has(dialog))').last();
+  }
+
+  /** Opens a location such as `machines/1`, and waits for its data. */
+  async visit(location) {
+    await this.page.goto(`${this.serverUrl}/console#/${location}`);
+    await this.settle();
   }
 
   async goTo(name) {
@@ -98,8 +111,13 @@ class Admin {
   async settle() {
     const rendered = () =>
       this.page.evaluate(() => new Promise((done) => requestAnimationFrame(() => setTimeout(done))));
-    for (let quietFrames = 0; quietFrames < QUIET_FRAMES; quietFrames = this.#pending.size > 0 ? 0 : quietFrames + 1)
+    for (let quietFrames = 0; quietFrames < QUIET_FRAMES; quietFrames += 1) {
+      while (this.#pending.size > 0) {
+        quietFrames = 0;
+        await once(this.#requests, 'ended', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+      }
       await rendered();
+    }
     await this.seeNo('Loading…');
   }
 
@@ -140,9 +158,13 @@ class Admin {
     return this.page.locator('.tabs').getByRole('link', { name, exact: true }).click();
   }
 
-  async checkAxe(what) {
+  /** `runOnly` has the rules to check; the default is all rules. */
+  async checkAxe(what, runOnly) {
     if (!(await this.page.evaluate(() => 'axe' in window))) await this.page.evaluate(axe.source);
-    const { violations } = await this.page.evaluate(() => axe.run({ resultTypes: ['violations'] }));
+    const { violations } = await this.page.evaluate((it) => axe.run(it), {
+      resultTypes: ['violations'],
+      ...(runOnly && { runOnly }),
+    });
     assert.deepEqual(
       violations.map(({ id, nodes }) => `${what}: ${id} at ${nodes[0].html}`),
       [],

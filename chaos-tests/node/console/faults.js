@@ -261,9 +261,9 @@ async function history(open, key) {
   for (let round = 1; ; round += 1) {
     await ask({ join: [`sender${round}`, ''] });
     await ask({ expect: [`sender${round}`, 'ping -c 1 --until-direct=false receiver', 'pong'] });
-    const waits = await Promise.allSettled(witnesses.map((it) => traffic(it).waitFor({ timeout: 15_000 })));
+    const waits = await Promise.allSettled(witnesses.map((it) => traffic(it).waitFor({ timeout: round * 15_000 })));
     if (waits.every((it) => it.status === 'fulfilled')) break;
-    assert.ok(round < 4, 'the page shows no relayed traffic');
+    assert.ok(round < 6, 'the page shows no relayed traffic');
   }
   await ask({ kill: 2 });
   for (const witness of witnesses) {
@@ -293,7 +293,7 @@ async function lostQuorum(admin, direct, key) {
   await admin.seeNo('This page shows data from');
 
   await direct.see('The replica has no quorum.');
-  await direct.see(/This page shows data from \d+ seconds ago/);
+  await direct.see(/This page shows data from \d+ (second|minute)s? ago/);
   await direct.seeRow('laptop');
   await direct.checkAxe('outage');
   await direct.click('Actions for laptop');

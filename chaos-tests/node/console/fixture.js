@@ -15,6 +15,9 @@ function ask(request) {
 
 const administer = (line) => ask({ administer: line });
 
+/** Waits until the output of a client's command contains the text. */
+const clientSees = (client, line, text) => ask({ expect: [client, line, text] });
+
 const POLICY = `{
   // Developers use the database and the office network.
   "groups": {"group:dev": ["alice@"]},
@@ -41,11 +44,6 @@ async function startTailnet() {
   await ask({ join: ['laptop', ''] });
   await ask({ join: ['db', ''] });
   await setPolicy(FIRST_POLICY);
-  await completeTailnet();
-}
-
-/** Does the rest of `startTailnet` in a tailnet that has laptop, db and `FIRST_POLICY`. */
-async function completeTailnet() {
   await ask({ join: ['router', '--advertise-routes=10.1.0.0/16,10.2.0.0/16'] });
   await administer('nodes tag -i 2 -t tag:db');
   await setPolicy(POLICY);
@@ -58,13 +56,7 @@ async function register(names) {
 }
 
 /** Returns the position of the leader. Waits for the end of an election. */
-async function leader() {
-  for (;;) {
-    const { leader, members } = await administer('cluster status');
-    const position = members.findIndex((member) => member.id === leader);
-    if (position >= 0) return position;
-  }
-}
+const leader = () => ask('leader');
 
 const createKey = () => administer('apikeys create');
 
@@ -73,7 +65,7 @@ module.exports = {
   POLICY,
   administer,
   ask,
-  completeTailnet,
+  clientSees,
   createKey,
   leader,
   register,

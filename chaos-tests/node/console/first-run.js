@@ -1,0 +1,86 @@
+// The first minutes with the console: the link of the demo, two devices and a policy, and a killed leader.
+const assert = require('node:assert/strict');
+const { FIRST_POLICY, ask, clientSees, createKey, leader } = require('./fixture');
+const { checkSchemas } = require('./schemas');
+
+module.exports = async ({ open }) => {
+  await aLinkSignsInOnce(open);
+  const admin = await open();
+  await checkSchemas(admin);
+  await admin.signIn(await createKey());
+  await firstRun(admin);
+  await admin.checkAxe('machines');
+  await ask({ kill: await leader() });
+  await admin.select('db');
+  await admin.click('Rename');
+  await admin.fill('Name', 'postgres');
+  await admin.confirm('Rename');
+  await clientSees('laptop', 'status', 'postgres');
+};
+
+/** The link of the demo. */
+async function aLinkSignsInOnce(open) {
+  const [first, second, key] = [await open(), await open(), await createKey()];
+  const link = `${first.serverUrl}/console#/sign-in?once=${key}`;
+  await first.page.goto(`${first.serverUrl}/console`);
+  await first.see('Sign in to Hydrascale');
+  await first.page.goto(link);
+  await first.see('Sign out');
+  assert.ok(!first.page.url().includes(key));
+  await aLinkReplacesASession(first);
+  await aLateAnswerOfAnotherTabKeepsTheLink(first);
+  await aLinkAsksAlthoughNoOtherTabAnswers(first);
+  await second.page.goto(link);
+  await second.see('the link was already used');
+  for (const admin of [first, second]) await admin.page.close();
+}
+
+async function aLinkReplacesASession(admin) {
+  const old = await admin.page.evaluate(() => sessionStorage.getItem('hydrascale.key'));
+  await admin.page.goto(`${admin.serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await admin.confirm('Use the link');
+  const headers = { Authorization: `Bearer ${old}` };
+  assert.equal((await admin.page.request.get(`${admin.serverUrl}/api/v1/session`, { headers })).status(), 401);
+  await admin.see('Sign out');
+}
+
+async function aLateAnswerOfAnotherTabKeepsTheLink({ page, serverUrl }) {
+  const tab = await page.context().newPage();
+  await tab.addInitScript(() => (BroadcastChannel.prototype.postMessage = () => {}));
+  await tab.goto(`${serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await tab.getByText('You have opened a sign-in link').waitFor();
+  await page.evaluate(() => new BroadcastChannel('hydrascale').postMessage({ kind: 'ask' }));
+  await tab.getByText('Replace this session?').waitFor();
+  await tab.close();
+}
+
+async function aLinkAsksAlthoughNoOtherTabAnswers({ page, serverUrl }) {
+  const tab = await page.context().newPage();
+  // As if the browser had frozen the other tabs.
+  await tab.addInitScript(() => (BroadcastChannel.prototype.postMessage = () => {}));
+  await tab.goto(`${serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await tab.getByRole('button', { name: 'Use the link' }).click();
+  await tab.getByText('Sign out').waitFor();
+  await tab.close();
+}
+
+/** From the empty cluster to the clients laptop and db and a policy, without the command line. */
+async function firstRun(admin) {
+  for (const [name, button] of Object.entries({ laptop: 'Add first device', db: 'Add second device' })) {
+    await admin.click(button);
+    await admin.click('Create key');
+    const command = await admin.page.getByText(/^sudo tailscale up .*--auth-key/).innerText();
+    await admin.see('Waiting for the device');
+    await ask({ beginLogin: name });
+    await clientSees(name, `${command.replace('sudo tailscale ', '')} --hostname=${name}`, '');
+    await admin.see(`${name} is connected`);
+    await admin.confirm('Close');
+  }
+  await clientSees('laptop', 'status', 'db');
+  await admin.page.getByRole('link', { name: 'Write policy' }).click();
+  await admin.editPolicy(() => FIRST_POLICY);
+  await admin.click('Review changes');
+  await admin.confirm('Save');
+  await admin.goTo('Machines');
+  await admin.see('5 of 6 done');
+}
