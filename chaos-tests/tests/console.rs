@@ -50,14 +50,17 @@ pub(crate) fn group() -> Group {
         scenario("the common tasks work, also after kills", |it| {
             Box::pin(run(it, "tasks", Tls::Off))
         }),
-        scenario("every page matches its pictures and passes axe", |it| {
-            Box::pin(run(it, "pictures", Tls::Off))
+        scenario("every page shows its content and passes axe", |it| {
+            Box::pin(run(it, "pages", Tls::Off))
         }),
         scenario("roles, bad input, conflicts and outages", |it| {
             Box::pin(run(it, "faults", Tls::Off))
         }),
     ];
     let on_request = [
+        scenario("take the pictures of the guides", |it| {
+            Box::pin(run(it, "pictures", Tls::Off))
+        }),
         scenario("measure 1,000 and 10,000 machines", |it| {
             Box::pin(run(it, "scale", Tls::Off))
         })
@@ -111,7 +114,7 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
     let roles = "\n  roles: {admin: [ops], auditor: [audit]}";
     // Without it the cluster has a warning. A leader that is killed can lose a rotated token.
     let refresh = match script {
-        "pictures" => "\n  refresh_interval: 1h",
+        "pages" | "pictures" => "\n  refresh_interval: 1h",
         _ => "",
     };
     let options = Options {

@@ -1,4 +1,5 @@
 // Tailnet of a company: 100 users, 300 machines that stay offline, and a policy with 30 grants.
+const assert = require('node:assert/strict');
 
 const FIRST = 'ada ben chloe dev elena farid grace hugo iris jon'.split(' ');
 const LAST = 'lovelace okafor meyer tanaka silva novak haddad larsen rossi kim'.split(' ');
@@ -30,6 +31,7 @@ const ACCESS = {
   'tag:crm': 'ledger',
 };
 const USERS = LAST.flatMap((last) => FIRST.map((first) => `${first}.${last}`));
+const AT_A_TIME = 25;
 
 function policy() {
   const grant = (src, dst, ip) => `{"src": ["${src}"], "dst": ["${dst}"], "ip": ["${ip}"]}`;
@@ -49,31 +51,49 @@ function policy() {
 }\n`;
 }
 
-/** `call` sends a request such as `POST /v1/user` with a body, and returns the body of the response. */
-async function createCompany(call) {
+/** Sends a request such as `POST /v1/user` with the key of an `Admin`, and returns the body of the response. */
+async function send(admin, request, data, attempts = 10) {
+  const [method, path] = request.split(' ');
+  const options = { method, data, headers: { Authorization: `Bearer ${admin.key}` } };
+  const response = await admin.page.request.fetch(`${admin.serverUrl}/api${path}`, options);
+  // A loaded machine can cause an election. Status 503 means that nothing was changed.
+  if (response.status() === 503 && attempts > 1) return send(admin, request, data, attempts - 1);
+  assert.ok(response.ok(), `${request}: ${await response.text()}`);
+  return response.json();
+}
+
+/** Calls `action` for several items at a time, because the cluster stores concurrent changes together. */
+async function forEach(items, action) {
+  for (let first = 0; first < items.length; first += AT_A_TIME)
+    await Promise.all(items.slice(first, first + AT_A_TIME).map(action));
+}
+
+/** Creates the company. The user ada.lovelace gets the first free id. */
+async function createCompany(admin) {
   const title = (word) => word[0].toUpperCase() + word.slice(1);
-  for (const name of USERS)
-    await call('POST /v1/user', {
-      name,
-      displayName: name.split('.').map(title).join(' '),
-      email: `${name}@example.com`,
-    });
-  await call('PUT /v1/policy', { policy: policy() });
+  function createUser(name) {
+    const displayName = name.split('.').map(title).join(' ');
+    return send(admin, 'POST /v1/user', { name, displayName, email: `${name}@example.com` });
+  }
+  await createUser(USERS[0]);
+  await forEach(USERS.slice(1), createUser);
+  await send(admin, 'PUT /v1/policy', { policy: policy() });
   let count = 0;
   async function register(user, name, routes = []) {
     const key = `hskey-authreq-${String(++count).padStart(24, '0')}`;
-    await call('POST /v1/debug/node', { user, key, name, routes });
-    return (await call(`POST /v1/node/register?user=${user}&key=${key}`)).node.id;
+    await send(admin, 'POST /v1/debug/node', { user, key, name, routes });
+    return (await send(admin, `POST /v1/node/register?user=${user}&key=${key}`)).node.id;
   }
-  for (const user of USERS)
-    for (const kind of ['laptop', 'phone']) await register(user, `${user.replace('.', '-')}-${kind}`);
-  for (const [tag, [, machines]] of Object.entries(SERVERS)) {
-    for (let number = 1; number <= machines; number++) {
+  for (const kind of ['laptop', 'phone'])
+    await forEach(USERS, (user) => register(user, `${user.replace('.', '-')}-${kind}`));
+  for (const [tag, [, length]] of Object.entries(SERVERS)) {
+    const numbers = Array.from({ length }, (_, index) => index + 1);
+    await forEach(numbers, async (number) => {
       const routes = tag === 'router' ? [`10.${10 + Math.ceil(number / 2)}.0.0/16`] : [];
       const id = await register(USERS[1], `${tag}-${number}`, routes);
-      await call(`POST /v1/node/${id}/tags`, { tags: [`tag:${tag}`] });
-      if (routes.length > 0) await call(`POST /v1/node/${id}/approve_routes`, { routes });
-    }
+      await send(admin, `POST /v1/node/${id}/tags`, { tags: [`tag:${tag}`] });
+      if (routes.length > 0) await send(admin, `POST /v1/node/${id}/approve_routes`, { routes });
+    });
   }
 }
 

@@ -1,4 +1,4 @@
-// A fixed hour of a cluster for the pictures: the leader b fails for four minutes, and a takes over.
+// A fixed hour of a cluster: the leader b fails for four minutes, and a takes over.
 const SAMPLES = 120;
 const [FAILED, RETURNED] = [70, 78];
 

@@ -9,7 +9,7 @@ const [script, serverUrl, executablePath] = process.argv.slice(2);
 const DEBUGGING_PORT = 9222;
 
 async function main() {
-  // The pictures must not depend on the fonts of the host.
+  // The layout must not depend on the fonts of the host.
   const fonts = `<dir>/usr/share/fonts/truetype/liberation</dir><cachedir>${process.cwd()}/fonts</cachedir>
     <match><edit name="family" mode="append_last"><string>Liberation Sans</string></edit></match>`;
   fs.writeFileSync('fonts.conf', `<fontconfig>${fonts}</fontconfig>`);
