@@ -55,7 +55,7 @@ export function Picture({ status }: { status: ClusterStatus }) {
             {member.name.length > 8 ? `…${member.name.slice(-7)}` : member.name}
           </text>
           <text y={15}>{!member.reachable ? 'down' : member === leader?.member ? 'leader' : 'follower'}</text>
-          <text class="measured" y={y < HEIGHT / 2 ? -RADIUS - 14 : RADIUS + 23}>
+          <text y={y < HEIGHT / 2 ? -RADIUS - 14 : RADIUS + 23}>
             {count(streamsOf(member), 'client') + relayed(member)}
           </text>
         </g>

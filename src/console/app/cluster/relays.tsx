@@ -17,12 +17,11 @@ interface Relay {
 export function Relays() {
   const machines = readMachines().data;
   const relays = useMemo(() => measuredRelays(machines ?? []), [machines]);
-  const latency = ({ latencies }: Relay, part: number) => (
-    <span class="measured">{latencies[Math.floor(part * (latencies.length - 1))].toFixed(1)} ms</span>
-  );
+  const latency = ({ latencies }: Relay, part: number) =>
+    `${latencies[Math.floor(part * (latencies.length - 1))].toFixed(1)} ms`;
   const columns = {
     Relay: (it: Relay) => it.name,
-    'Home of': (it: Relay) => <span class="measured">{count(it.homes, 'machine')}</span>,
+    'Home of': (it: Relay) => count(it.homes, 'machine'),
     Latency: (it: Relay) => latency(it, 0.5),
     'Slowest 5 %': (it: Relay) => latency(it, 0.95),
   };

@@ -15,7 +15,7 @@ import { Relayed } from './recent';
 
 export function Replicas({ status }: { status: ClusterStatus }) {
   const known = (member: Member, value: number | null | undefined, show: (value: number) => string) =>
-    member.reachable && <span class="measured">{value == null ? 'unknown' : show(value)}</span>;
+    member.reachable && (value == null ? 'unknown' : show(value));
   const columns = {
     Replica: (it: Member) => [<strong>{it.name}</strong>, <small>{it.addr}</small>],
     State: (it: Member) => <State status={status} member={it} />,

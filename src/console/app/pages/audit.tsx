@@ -173,7 +173,7 @@ const Day = ({ day, records }: { day: string; records: AuditRecord[] }) => (
             <Sentence record={record} />
             <Changes record={record} />
           </div>
-          <span class="origin measured">{[record.source, record.replica].filter(Boolean).join(' at ')}</span>
+          <span class="origin">{[record.source, record.replica].filter(Boolean).join(' at ')}</span>
         </li>
       ))}
     </ol>
