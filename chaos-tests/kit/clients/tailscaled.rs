@@ -57,7 +57,9 @@ impl Tailscaled {
 
     /// Like [`Self::join`], with the version that `program` selects and these flags of `tailscale up`.
     pub async fn join_with(program: Program, options: &ClientOptions, flags: &str) -> Result<Self> {
-        let mut client = Self::start(program, options).await?;
+        // By default the daemon drops repeated log lines, which scenarios count.
+        let variables = [("TS_DEBUG_LOG_RATE", "all")];
+        let mut client = Self::start_with(program, options, &variables).await?;
         let flags = format!("--auth-key={} {flags}", options.auth_key);
         client.up(&flags).await?;
         client.joined = client.log().mark();
