@@ -78,7 +78,7 @@ async fn an_endpoint_that_hangs_does_not_delay_the_chat_services() {
     senders.answer(|post| (*post.url != "slow").then_some(204));
     senders.user("ann").await;
     senders.pass(1).await;
-    let text = "User `ann` created (by `hydrascale` at 1970-01-01T00:00:00Z, event 0-1)";
+    let text = "User `ann` created (by `hydrascale` at 2023-11-14T22:13:20Z, event 1700000000000-1)";
     assert_eq!(senders.take("slack"), [json!({ "text": text })]);
     assert_eq!(senders.take("discord")[0]["content"], text);
 }
@@ -126,7 +126,8 @@ async fn a_policy_that_is_too_large_for_the_endpoint_is_reported_without_its_tex
     assert_eq!(bodies[0][0]["data"]["newPolicy"], "{}");
     assert_eq!(bodies[1][0]["data"]["oldPolicy"], "{}");
     let event = json!({
-        "id": "3000-2", "timestamp": "1970-01-01T00:00:03Z", "version": 1, "type": "policyUpdate",
+        "id": "1700000003000-2", "timestamp": "2023-11-14T22:13:23Z",
+        "version": 1, "type": "policyUpdate",
         "tailnet": "tail.test", "message": "Tailnet policy file updated",
         "data": { "actor": "ann", "url": "https://control.test/api/v1/policy/history/2" },
     });
