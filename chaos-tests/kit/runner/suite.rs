@@ -31,7 +31,7 @@ pub(super) fn run(groups: Vec<Group>) -> Result<ExitCode> {
     let mut arguments = Arguments::from_args();
     // Only cargo-nextest runs scenarios side by side, because it also runs some of them alone.
     arguments.test_threads = Some(1);
-    let tiers = tiers(variable(TIERS).as_deref().unwrap_or("test,ci"))?;
+    let tiers = tiers(&variable(TIERS).unwrap_or_default())?;
     let entries = groups.into_iter().flat_map(|group| group.entries);
     if variable(DESCRIBE).is_some() {
         for entry in entries.filter(|entry| tiers.contains(&entry.tier)) {
@@ -53,7 +53,7 @@ fn tiers(names: &str) -> Result<Vec<Tier>> {
         let unknown = |_| anyhow!("{TIERS}: no tier {name:?}; use test, ci, release or on-request");
         Tier::from_str(name, false).map_err(unknown)
     };
-    names.split(',').map(tier).collect()
+    names.split_terminator(',').map(tier).collect()
 }
 
 fn description(entry: &Entry) -> String {
