@@ -55,7 +55,8 @@ impl ClientOptions {
 
     /// Creates the client's home folder and makes the client's user its owner.
     pub(super) fn make_home(&self) -> Result<PathBuf> {
-        let home = self.scratch.join(&self.hostname);
+        // The path of the client's socket must fit into 107 bytes, also with a long host name.
+        let home = self.scratch.join(format!("{:.32}", self.hostname));
         fs::create_dir_all(&home).with_context(|| format!("create folder {}", home.display()))?;
         chown(&home, Some(self.user), Some(self.user))
             .context("change the owner of the client's home folder")?;
