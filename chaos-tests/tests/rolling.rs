@@ -64,12 +64,12 @@ enum Step {
 }
 
 async fn all_steps(context: Context) -> Result<()> {
-    roll(&context, ALL_STEPS).await
+    Box::pin(roll(&context, ALL_STEPS)).await
 }
 
 /// Each step takes the home of a client without direct paths. Replica 0 is the first leader.
 async fn two_steps(context: Context) -> Result<()> {
-    roll(&context, &[Upgrade(2), Drain(0)]).await
+    Box::pin(roll(&context, &[Upgrade(2), Drain(0)])).await
 }
 
 async fn roll(context: &Context, steps: &[Step]) -> Result<()> {

@@ -273,7 +273,7 @@ impl Walk {
             .map(drop)
     }
 
-    async fn join(&mut self, hostname: &str, key: &str) -> Result<Tailscaled> {
+    async fn join(&self, hostname: &str, key: &str) -> Result<Tailscaled> {
         let client = self.start_client(hostname).await?;
         client.up(&format!("--auth-key={key}")).await?;
         Ok(client)

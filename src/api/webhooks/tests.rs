@@ -78,7 +78,8 @@ async fn an_endpoint_that_hangs_does_not_delay_the_chat_services() {
     senders.answer(|post| (*post.url != "slow").then_some(204));
     senders.user("ann").await;
     senders.pass(1).await;
-    let text = "User `ann` created (by `hydrascale` at 2023-11-14T22:13:20Z, event 1700000000000-1)";
+    let text =
+        "User `ann` created (by `hydrascale` at 2023-11-14T22:13:20Z, event 1700000000000-1)";
     assert_eq!(senders.take("slack"), [json!({ "text": text })]);
     assert_eq!(senders.take("discord")[0]["content"], text);
 }

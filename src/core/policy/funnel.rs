@@ -235,11 +235,7 @@ impl Engine {
 
     /// Returns the packet filter of a node in which the ingresses have their capability and nothing
     /// else. Sources such as `*` would otherwise include them.
-    pub fn admit_ingresses(
-        &self,
-        id: NodeId,
-        mut filter: Vec<FilterRule>,
-    ) -> Vec<FilterRule> {
+    pub fn admit_ingresses(&self, id: NodeId, mut filter: Vec<FilterRule>) -> Vec<FilterRule> {
         let node = self
             .table
             .index(id)
