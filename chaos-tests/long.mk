@@ -22,6 +22,8 @@
   simulate planted fuzz reproducible frozen report
 
 CRASH_ROUNDS ?= 200
+# End of the name of a folder of results, so that those of another executable do not count.
+OF_EXECUTABLE = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
 # The revision that upgrade tests start from: the newest release before this commit, or BASELINE if there is none.
 PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo "$(BASELINE)")
 PREVIOUS_COMMIT = $(shell git rev-parse --short --verify --quiet "$(PREVIOUS)^{commit}" || echo "$(PREVIOUS)")
@@ -45,12 +47,11 @@ audit-kills:
 
 # The cache keeps the rows of each commit. PROFILE=dev uses the build of the tests, and PROFILE=checked the build of
 # `make simulate`. HYDRASCALE_BIN=file attacks that executable, such as the one of `make dist`.
-ATTACKED = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
 attack: setup-build
 	@.ci/tools namespace
 	@$(STAGE) attack-build $(PROFILE_BUILD) --bin hs-attack
 	@ulimit -Sn hard; $(STAGE) attack .ci/report $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
-	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)$(ATTACKED)
+	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell git rev-parse --short HEAD)-$(PROFILE_FOLDER)$(OF_EXECUTABLE)
 
 # RUNS=N SEED=N choose the runs, and JOBS=N performs N at once.
 # The cache keeps the results of each commit and the histories that failed.
@@ -60,7 +61,7 @@ chaos-long: setup-build
 	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
 	  --bin hydrascale --bin chaos
 	@$(STAGE) chaos-long .ci/report $(SERIES_FOLDER)/chaos long \
-	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
+	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long$(OF_EXECUTABLE) $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
 	  $(if $(JOBS),--jobs $(JOBS))
 
 soak: setup-build
