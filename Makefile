@@ -91,7 +91,7 @@ check: setup-build
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
 	@$(STAGE) workflows $$(.ci/tools --path actionlint) .github/workflows/*.yml
-	@$(STAGE) deny $(CARGO_DENY) --locked check licenses bans sources
+	@$(STAGE) deny $(CARGO_DENY) --locked --workspace check licenses bans sources
 
 # UPDATE=1 replaces the expected figures. PROFILES=folder keeps the profile of each workload, for callgrind_annotate.
 gate: setup-build

@@ -79,7 +79,7 @@ test-packages: packages
 advisories:
 	@$(CARGO_DENY) --locked fetch db || { \
 	  echo "cannot fetch https://github.com/RustSec/advisory-db, so no dependency was checked; run this with access to it" >&2; exit 1; }
-	@$(STAGE) advisories $(CARGO_DENY) --locked --offline check advisories
+	@$(STAGE) advisories $(CARGO_DENY) --locked --workspace --offline check advisories
 
 # SEED=N SEEDS=1 repeats one seed, TIER=log, cluster or netmaps selects one tier, and SHRINK=1 reduces the first failure.
 # BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
