@@ -39,7 +39,7 @@ BASELINE_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(BASELINE_COMMIT)/hydras
 # workspace and a test, so that nothing is compiled twice.
 TEST_BUILD := cargo build --locked --workspace --test scenarios --bin hydrascale
 # The features that the tests select, for a build of the server alone.
-TEST_FEATURES := hydrascale-api/testing,hydrascale-control/testing,hydrascale-identity/testing,hydrascale-migration/testing,hydrascale-relay/testing
+TEST_FEATURES := $(patsubst %,--features hydrascale-%/testing,api cluster config control identity migration netmap raft relay)
 RELEASE_BUILD := cargo build --locked --release --workspace --bin hydrascale
 CARGO_TEST := cargo test --locked --workspace
 # PROFILE=dev measures or attacks the build of the tests instead of a release build.
@@ -131,7 +131,7 @@ first-run:
 	@.ci/first-run $(or $(REVISIONS),$(BASELINE_COMMIT) HEAD)
 
 build: setup-build
-	@$(STAGE) build cargo build --locked --workspace --bin hydrascale --features $(TEST_FEATURES)
+	@$(STAGE) build cargo build --locked --workspace --bin hydrascale $(TEST_FEATURES)
 
 test-build: setup-build
 	@$(STAGE) test-build $(TEST_BUILD) --tests
