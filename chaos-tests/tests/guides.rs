@@ -13,7 +13,7 @@ use hydrascale_kit::pebble::{self, Settings};
 use hydrascale_kit::program::Program::{
     Curl, Haproxy, Pebble, Postgres, Python, Server, Tailscale,
 };
-use hydrascale_kit::{Context, Group, certificate, scenarios, wait};
+use hydrascale_kit::{Context, Group, Scenario, certificate, scenarios, wait};
 use serde_json::Value;
 
 use self::hosts::{GATEWAY, Hosts, STEP_LIMIT};
@@ -32,16 +32,19 @@ const ALLOW_ONLY_443: &str = "
 const RELAYED: [&str; 2] = ["left", "right"];
 
 pub(crate) fn group() -> Group {
+    let test = scenarios! {
+        LIMIT, &[Server, Tailscale, Python, Curl];
+        "README: the demo survives the printed commands" => readme,
+    };
+    let ci = scenarios! {
+        LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl];
+        "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,
+        "HEADSCALE.md leads from headscale to three replicas and back" => from_headscale,
+    };
+    // The hosts change their copies of /etc and /usr, whose files belong to the real root.
     Group::new("guides")
-        .test(scenarios! {
-            LIMIT, &[Server, Tailscale, Python, Curl];
-            "README: the demo survives the printed commands" => readme,
-        })
-        .ci(scenarios! {
-            LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl];
-            "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,
-            "HEADSCALE.md leads from headscale to three replicas and back" => from_headscale,
-        })
+        .test(test.into_iter().map(Scenario::with_root))
+        .ci(ci.into_iter().map(Scenario::with_root))
 }
 
 async fn readme(context: Context) -> Result<()> {

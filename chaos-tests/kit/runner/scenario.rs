@@ -16,6 +16,7 @@ const ALONE: &str = " [alone]";
 pub struct Scenario {
     claim: &'static str,
     pub(super) alone: bool,
+    pub(super) needs_root: bool,
     pub(super) limit: Duration,
     pub(super) needs: &'static [Program],
     pub(super) input: Option<&'static str>,
@@ -34,6 +35,7 @@ impl Scenario {
         Self {
             claim,
             alone: false,
+            needs_root: false,
             limit,
             needs,
             input: None,
@@ -47,6 +49,13 @@ impl Scenario {
     pub const fn alone(mut self, reason: &'static str) -> Self {
         assert!(!reason.is_empty(), "say why the scenario runs alone");
         self.alone = true;
+        self
+    }
+
+    /// Marks a scenario for which the rights in a user namespace are not enough.
+    #[must_use]
+    pub const fn with_root(mut self) -> Self {
+        self.needs_root = true;
         self
     }
 

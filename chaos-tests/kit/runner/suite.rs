@@ -81,6 +81,9 @@ fn missing_input(scenario: &Scenario) -> Option<&'static str> {
 /// Returns what this machine lacks for a scenario.
 fn obstacle(scenario: &Scenario) -> Option<String> {
     static NAMESPACE: LazyLock<Result<()>> = LazyLock::new(netns::check_available);
+    if scenario.needs_root && !rustix::process::geteuid().is_root() {
+        return Some("it cannot run in a user namespace; run it as root".to_owned());
+    }
     let missing: Vec<_> = scenario
         .needs
         .iter()
