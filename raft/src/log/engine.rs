@@ -13,6 +13,7 @@
 mod error;
 #[cfg(test)]
 pub(crate) mod fault;
+mod framing;
 pub(crate) mod rocks;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod sim;

@@ -53,6 +53,12 @@ pub(crate) enum Damage {
          lost writes; replace this replica"
     )]
     Mark,
+    /// RocksDB's list of the database's files is damaged.
+    #[error("the manifest of the database is damaged at byte {offset}; replace this replica")]
+    Manifest {
+        /// Position of the damaged record.
+        offset: u64,
+    },
 }
 
 /// Returns true if an error of RocksDB, or of the [`synced`] mark, means that files are damaged.

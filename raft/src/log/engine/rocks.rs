@@ -1,5 +1,6 @@
 //! Storage engine on RocksDB: one database, one column family per table, one write-ahead log.
 
+use std::fs::{self, File};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use rocksdb::{
     ReadOptions, SingleThreaded, SnapshotWithThreadMode, WriteOptions,
 };
 
+use super::framing::lock_and_check;
 use super::synced::SyncedMark;
 use super::{Engine, EngineError, KeyRange, KeyValue, Read, Rows, Table, Write, WriteBatch};
 
@@ -18,11 +20,15 @@ type Db = DBWithThreadMode<SingleThreaded>;
 pub(crate) struct RocksEngine {
     db: Db,
     synced: SyncedMark,
+    /// Keeps other processes from cutting the files.
+    _lock: Option<File>,
 }
 
 impl RocksEngine {
     /// Opens the database in `path`. Creates the database and its tables if they are missing.
     pub(crate) fn open(path: &Path) -> Result<Self, EngineError> {
+        fs::create_dir_all(path).map_err(|error| EngineError::new("create its folder", error))?;
+        let lock = lock_and_check(path)?;
         let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
         let tables = Table::ALL
             .map(|table| ColumnFamilyDescriptor::new(table.name(), table_options(table, &cache)));
@@ -30,14 +36,19 @@ impl RocksEngine {
             .map_err(|error| EngineError::new("open the database", error))?;
         let synced = SyncedMark::open(path)?;
         synced.check(db.latest_sequence_number())?;
-        Ok(Self { db, synced })
+        Ok(Self {
+            db,
+            synced,
+            _lock: lock,
+        })
     }
 
-    /// Opens `tables` of the database in `path` for reading, without a change of any file.
+    /// Opens `tables` of the database in `path` for reading. Changes no undamaged file.
     pub(crate) fn read_only(
         path: &Path,
         tables: &[Table],
     ) -> Result<impl Read + use<>, EngineError> {
+        let _lock = lock_and_check(path)?;
         let names = tables.iter().map(|table| table.name());
         Db::open_cf_for_read_only(&database_options(), path, names, false)
             .map_err(|error| EngineError::new("open the database", error))
@@ -245,6 +256,7 @@ fn database_options() -> Options {
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_track_and_verify_wals_in_manifest(true);
     options.set_manual_wal_flush(false);
+    // A recycled file has records of another format than `framing` checks.
     options.set_recycle_log_file_num(0);
     options.set_max_total_wal_size(MAX_WAL_BYTES);
     options.set_db_write_buffer_size(ALL_WRITE_BUFFERS_BYTES);
