@@ -16,10 +16,11 @@
 #
 # Not steps of release-check:
 # make frozen         print the table of a frozen replica and a dead host behind each balancer
+# make coverage       print how many lines of each package the unit tests and the scenarios of CI run
 # make report         generate the report from the newest results; the long commands also do this
 
 .PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long soak test-packages advisories \
-  simulate planted fuzz reproducible frozen report
+  simulate planted fuzz reproducible frozen coverage report
 
 CRASH_ROUNDS ?= 200
 # End of the name of a folder of results, so that those of another executable do not count.
@@ -118,6 +119,18 @@ reproducible: dist
 frozen: test-build
 	@.ci/tools namespace tailscale haproxy nginx caddy traefik
 	@$(STAGE) frozen .ci/frozen
+
+# Only our packages get counters, so the build of the dependencies is shared with the tests. A failed test does not
+# stop the command, and lowers the figures. The compiler must use LLVM 22, as Rust 1.95 does.
+COVERAGE := $(HYDRASCALE_TEST_CACHE)/coverage
+COUNTED := env RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/instrument-lines CARGO_INCREMENTAL=0 \
+  LLVM_PROFILE_FILE=$(COVERAGE)/counters/%m%c.profraw
+coverage: setup-build
+	@.ci/tools python llvm
+	@rm -rf $(COVERAGE) && mkdir -p $(COVERAGE)
+	@$(COUNTED) $(TEST_BUILD) --tests --message-format json-render-diagnostics >$(COVERAGE)/build.json
+	-@$(COUNTED) $(STAGE) coverage .ci/test unit,test,ci
+	@.ci/coverage $(COVERAGE)
 
 report:
 	@.ci/tools python
