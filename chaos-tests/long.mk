@@ -10,6 +10,7 @@
 # make test-packages  install and run the packages, the image, the compose file, cloud-init and the Helm chart
 # make advisories     check the dependencies for known vulnerabilities; needs access to RustSec's database
 # make simulate       run every command under 2,000 seeds of simulated faults
+# make properties     run the unit tests RUNS times (10), each time with other generated cases
 # make planted        prove that the tests detect known bugs
 # make fuzz           fuzz every parser until it has had TIME seconds of CPU in all
 # make reproducible   build the release twice in different folders, and compare the files
@@ -20,7 +21,7 @@
 # make report         generate the report from the newest results; the long commands also do this
 
 .PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long soak test-packages advisories \
-  simulate planted fuzz reproducible frozen coverage report
+  simulate properties planted fuzz reproducible frozen coverage report
 
 CRASH_ROUNDS ?= 200
 # End of the name of a folder of results, so that those of another executable do not count.
@@ -97,6 +98,10 @@ simulate: setup-build
 	@.ci/tools python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)
+
+# `make unit SEED=N` repeats a run.
+properties: test-build
+	@for run in $$(seq $(or $(RUNS),10)); do SEED=$$SRANDOM $(STAGE) properties .ci/test unit || exit; done
 
 # Prints after how many seeds the simulation finds each planted bug; fails if one is missed. BUG=name selects one.
 # Every build of the tests has the bugs. To plant one in real replicas:
