@@ -1,96 +1,98 @@
 //! Check of the records in RocksDB's write-ahead logs and manifest, before RocksDB reads them.
 //!
 //! RocksDB 11.8.1 does not return from opening a database in which one of these files has certain
-//! kinds of damage (`db/log_reader.cc`). So it is never given a record whose checksum is wrong.
+//! kinds of damage (`db/log_reader.cc`). So these files are checked first.
 //! Both kinds of file consist of blocks of 32 KiB, which no record crosses (`db/log_format.h`):
 //!
 //! ```text
 //! record   masked crc32c of type and data u32le | length of data u16le | type u8 | data
 //! ```
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Read};
 use std::path::Path;
 
-use super::error::{Damage, EngineError};
+use super::error::{Damage, EngineError, FILE};
 
 /// Locks the database in `folder`, and cuts each of its write-ahead logs at the first invalid
 /// record, where RocksDB would stop too. The lock lasts as long as the returned file.
 ///
-/// Returns `None` and does nothing if the database is open already, which RocksDB then reports.
-///
 /// # Errors
-/// A file cannot be read or cut, or the manifest has other damage than an incomplete end.
-pub(super) fn lock_and_check(folder: &Path) -> Result<Option<File>, EngineError> {
+/// The database is open already, a file cannot be read or cut, or the manifest is damaged.
+pub(super) fn lock_and_check(folder: &Path) -> Result<File, EngineError> {
+    let lock = lock(folder).map_err(|error| EngineError::new("lock the database", error))?;
     let failed = |error| EngineError::new("check the files of the database", error);
-    let lock = File::open(folder).map_err(failed)?;
-    if lock.try_lock().is_err() {
-        return Ok(None);
-    }
     // RocksDB reports a database whose manifest is not named or is missing.
     let current = fs::read_to_string(folder.join("CURRENT")).unwrap_or_default();
     for entry in fs::read_dir(folder).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
-        let is_manifest = path.file_name() == Some(current.trim_end().as_ref());
-        if !is_manifest && path.extension() != Some("log".as_ref()) {
-            continue;
-        }
-        match first_invalid(&path).map_err(failed)? {
-            Some(invalid) if is_manifest && !invalid.is_incomplete_end => {
-                let offset = invalid.offset;
+        if path.extension() == Some("log".as_ref()) {
+            if let Some(offset) = first_invalid(&path, |_| true).map_err(failed)? {
+                cut(&path, offset).map_err(failed)?;
+            }
+        } else if path.file_name() == Some(current.trim_end().as_ref()) {
+            let damaged = first_invalid(&path, |rest| !is_unfinished(rest));
+            if let Some(offset) = damaged.map_err(failed)? {
                 let damage = Damage::Manifest { offset };
                 return Err(EngineError::new("check the manifest", damage));
             }
-            Some(invalid) => cut(&path, invalid.offset).map_err(failed)?,
-            None => {}
         }
     }
-    Ok(Some(lock))
+    Ok(lock)
 }
 
-/// Record whose length or checksum is wrong.
-struct Invalid {
-    /// Position in the file, in bytes.
-    offset: u64,
-    /// True if the file ends within the record or with zeros, as a power loss can leave it.
-    is_incomplete_end: bool,
+/// RocksDB takes its own lock too late for the check, and not at all to read.
+fn lock(folder: &Path) -> io::Result<File> {
+    let path = folder.join(FILE);
+    let file = File::options().append(true).create(true).open(path)?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::Error(error)) => Err(error),
+        Err(TryLockError::WouldBlock) => Err(io::Error::other(
+            "another process has it open; stop that process, or use another data folder",
+        )),
+    }
 }
 
-fn first_invalid(path: &Path) -> io::Result<Option<Invalid>> {
+/// Returns the position of the first invalid record that `counts`, which is given the rest of the
+/// record's block. After another invalid record, the search continues with the next block.
+fn first_invalid(path: &Path, counts: fn(&[u8]) -> bool) -> io::Result<Option<u64>> {
     let file = File::open(path)?;
-    let length = file.metadata()?.len();
     let mut block = Vec::new();
     let mut block_end = 0_u64;
-    loop {
-        block.clear();
-        if (&file).take(BLOCK_BYTES).read_to_end(&mut block)? == 0 {
-            return Ok(None);
-        }
+    while (&file).take(BLOCK_BYTES).read_to_end(&mut block)? > 0 {
         block_end = block_end.saturating_add(block.len() as u64);
-        if let Some((rest, is_incomplete)) = first_invalid_in(&block) {
-            return Ok(Some(Invalid {
-                offset: block_end.saturating_sub(rest.len() as u64),
-                is_incomplete_end: is_incomplete && block_end == length,
-            }));
+        if let Some(rest) = from_first_invalid(&block).filter(|rest| counts(rest)) {
+            return Ok(Some(block_end.saturating_sub(rest.len() as u64)));
         }
+        block.clear();
     }
+    Ok(None)
 }
 
-/// Returns the block from its first invalid record on, and whether that record is incomplete.
-fn first_invalid_in(block: &[u8]) -> Option<(&[u8], bool)> {
+/// Returns the block from its first record with a wrong length or checksum.
+fn from_first_invalid(block: &[u8]) -> Option<&[u8]> {
     let mut rest = block;
     // Fewer bytes than a header are the padding of a block.
     while let [a, b, c, d, low, high, kind, behind @ ..] = rest {
-        let length = usize::from(u16::from_le_bytes([*low, *high]));
-        let Some((data, next)) = behind.split_at_checked(length) else {
-            return Some((rest, true));
-        };
-        if checksum(*kind, data) != u32::from_le_bytes([*a, *b, *c, *d]) {
-            return Some((rest, rest.iter().all(|byte| *byte == 0)));
+        let sum = u32::from_le_bytes([*a, *b, *c, *d]);
+        match behind.split_at_checked(u16::from_le_bytes([*low, *high]).into()) {
+            Some((data, next)) if checksum(*kind, data) == sum => rest = next,
+            _ => return Some(rest),
         }
-        rest = next;
     }
     None
+}
+
+/// Returns true for what a power loss leaves of a write: zeros, or the start of a record of a whole
+/// write or of a fragment. RocksDB decides whether a manifest may have it at that position.
+fn is_unfinished(rest: &[u8]) -> bool {
+    match rest {
+        [_, _, _, _, low, high, 1..=4, behind @ ..] => {
+            behind.len() < u16::from_le_bytes([*low, *high]).into()
+        }
+        _ => rest.iter().all(|byte| *byte == 0),
+    }
 }
 
 fn checksum(kind: u8, data: &[u8]) -> u32 {
@@ -153,7 +155,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (_, last) = written(folder.path());
         let log = file(folder.path(), ".log");
-        assert!(first_invalid(&log).unwrap().is_none());
+        assert!(first_invalid(&log, |_| true).unwrap().is_none());
         flip_last_byte(&log);
         RocksEngine::read_only(folder.path(), &[Table::State]).unwrap();
         assert_eq!(length(&log), last + 1);
@@ -167,7 +169,8 @@ mod tests {
         let log = file(folder.path(), ".log");
         let before = length(&log);
         flip_last_byte(&log);
-        assert!(RocksEngine::open(folder.path()).is_err());
+        let refused = RocksEngine::open(folder.path()).err().unwrap();
+        assert!(refused.source.to_string().contains("another process"));
         assert_eq!(length(&log), before);
     }
 
@@ -180,7 +183,18 @@ mod tests {
         flip_last_byte(&manifest);
         let refused = RocksEngine::open(folder.path()).err().unwrap();
         assert!(is_damage(&*refused.source));
-        fs::write(&manifest, [whole, vec![0; 20]].concat()).unwrap();
+        fs::write(&manifest, [whole, vec![0; 40_000]].concat()).unwrap();
         assert_eq!(RocksEngine::open(folder.path()).unwrap().written(), 2);
+    }
+
+    #[test]
+    fn a_manifest_that_ends_within_a_record_is_left_to_rocksdb() {
+        let folder = tempfile::tempdir().unwrap();
+        drop(written(folder.path()));
+        let manifest = file(folder.path(), "MANIFEST");
+        let torn = length(&manifest) - 1;
+        cut(&manifest, torn - 1).unwrap();
+        lock_and_check(folder.path()).unwrap();
+        assert_eq!(length(&manifest), torn);
     }
 }

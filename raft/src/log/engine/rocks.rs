@@ -21,7 +21,7 @@ pub(crate) struct RocksEngine {
     db: Db,
     synced: SyncedMark,
     /// Keeps other processes from cutting the files.
-    _lock: Option<File>,
+    _lock: File,
 }
 
 impl RocksEngine {
