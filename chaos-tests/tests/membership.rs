@@ -20,9 +20,11 @@ const LIMIT: Duration = Duration::from_secs(420);
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for a replica to catch up.
 const EQUAL_LIMIT: Duration = Duration::from_secs(30);
-/// Time limit for draining. Map streams leave a drained replica within 15 s, and other replicas
-/// record them soon after.
+/// Time limit for draining.
 const DRAIN_LIMIT: Duration = Duration::from_secs(60);
+/// Bound on that time, on an idle machine. Map streams leave a drained replica within 15 s, and
+/// other replicas record them soon after.
+const DRAIN_MAX: Duration = Duration::from_secs(25);
 /// Time limit for one probe request.
 const PROBE_LIMIT: Duration = Duration::from_secs(10);
 /// Longer than any grace period after which a node is marked offline (25 s after the death of a
@@ -185,7 +187,6 @@ async fn drain(context: &Context, cluster: &Cluster) -> Result<()> {
     cluster.retry_command(asked, &words).await?;
     let held = cluster.replica(leader)?.metric(MAP_STREAMS).await?;
     ensure!(held >= 1.0, "the replica to drain has no map streams");
-    let begin = Instant::now();
     let words = ["cluster", "drain", &id, "--wait", "0s"];
     cluster.retry_command(asked, &words).await?;
     let empty = async || {
@@ -194,16 +195,9 @@ async fn drain(context: &Context, cluster: &Cluster) -> Result<()> {
         let left = drained["announced"]["streams"] == 0 && !is_id(&status["leader"], &id);
         left.then_some(())
     };
-    wait::until(
-        "the drained replica has no streams and is not leader",
-        DRAIN_LIMIT,
-        empty,
-    )
-    .await?;
-    context.measured(
-        "time to drain the leader",
-        format!("{:.1?}", begin.elapsed()),
-    );
+    let what = "the drained replica has no streams and is not leader";
+    let ((), took) = wait::until(what, DRAIN_LIMIT, empty).await?;
+    context.check_time("time to drain the leader", took, DRAIN_MAX)?;
     let words = ["cluster", "undrain", &id];
     cluster.retry_command(asked, &words).await?;
     Ok(())

@@ -15,6 +15,8 @@ const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Tailscal
 /// Time limit for a policy to take effect. Nodes that become visible to each other may start a
 /// WireGuard handshake at once and invalidate each other's; they retry after 5 s.
 const EFFECT_LIMIT: Duration = Duration::from_secs(60);
+/// Bound on that time, on an idle machine.
+const EFFECT_MAX: Duration = Duration::from_secs(15);
 /// A port counts as closed after this time without an answer.
 const SILENCE: Duration = Duration::from_millis(500);
 /// Shortest time limit of a request to a port that is about to open: a dropped packet is not
@@ -94,7 +96,12 @@ async fn alternate(context: &Context, shut: &str) -> Result<()> {
         "time from the command to the open port",
         summary(&mut opened),
     );
-    Ok(())
+    let longest = closed.into_iter().chain(opened).max().unwrap_or_default();
+    context.check_time(
+        "longest time until a policy has an effect",
+        longest,
+        EFFECT_MAX,
+    )
 }
 
 /// Sets a policy with the command line.

@@ -1,7 +1,7 @@
 //! Two of three replicas are killed: changes are refused, clients get a warning, and everything
 //! that needs no change still works.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use hydrascale_kit::clients::{self, Tailscaled};
@@ -14,6 +14,8 @@ use hydrascale_kit::{Context, Group, scenarios, wait, web};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const STEP_LIMIT: Duration = Duration::from_secs(60);
+/// Bound on the time until the loss or the return of the quorum shows, on an idle machine.
+const STEP_MAX: Duration = Duration::from_secs(30);
 const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Tailscale];
 const EVERY: Duration = Duration::from_millis(100);
 const WARNING: &str = "Control plane degraded";
@@ -47,7 +49,7 @@ async fn last_replica(context: Context) -> Result<()> {
         tailnet.cluster.up(other).await?;
     }
     let survivor = tailnet.cluster.replica(SURVIVOR)?;
-    let mut tried = 0;
+    let (mut tried, begin) = (0, Instant::now());
     wait::until_ok("a change succeeds again", STEP_LIMIT, async || {
         tried += 1;
         survivor
@@ -55,6 +57,7 @@ async fn last_replica(context: Context) -> Result<()> {
             .await
     })
     .await?;
+    context.check_time("time until a change succeeds", begin.elapsed(), STEP_MAX)?;
     let calm = async || observer.warnings().is_empty().then_some(());
     wait::until("the warning is removed", STEP_LIMIT, calm).await?;
     for (client, mark) in pair.iter().zip(marks) {
@@ -106,10 +109,7 @@ async fn lose_quorum(
         wait::until("clients get a warning", STEP_LIMIT, warned),
         relayed.wait_more(REQUESTS_MIN)
     )?;
-    context.measured(
-        &format!("time until clients get the warning `{WARNING}`"),
-        format!("{took:.1?} after the quorum was lost"),
-    );
+    context.check_time("time until clients get the warning", took, STEP_MAX)?;
     Ok(relayed)
 }
 
@@ -120,9 +120,9 @@ async fn changes_are_refused(context: &Context, replica: &Replica) -> Result<()>
         said.contains("no leader").then_some(said)
     };
     let what = "the change is refused because there is no leader";
-    let (said, _) = wait::until(what, STEP_LIMIT, refused).await?;
+    let (said, took) = wait::until(what, STEP_LIMIT, refused).await?;
     context.step(&format!("a change is refused with: {said}"));
-    Ok(())
+    context.check_time("time until a change is refused", took, STEP_MAX)
 }
 
 async fn stun_goes_on(replica: &Replica, client: &Tailscaled) -> Result<()> {

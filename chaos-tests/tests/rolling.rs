@@ -17,6 +17,10 @@ use Step::{Drain, FlapWindow, Raise, Upgrade};
 
 const LIMIT: Duration = Duration::from_secs(420);
 const STEP_LIMIT: Duration = Duration::from_secs(60);
+/// Bound on the time until clients leave a drained replica, on an idle machine.
+const DRAIN_MAX: Duration = Duration::from_secs(30);
+/// Bound on the time until the relay mesh is complete after a step, on an idle machine.
+const MESH_MAX: Duration = Duration::from_secs(20);
 const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Tailscale];
 const EVERY: Duration = Duration::from_millis(50);
 /// Longer than the grace period after which a node without a map stream is marked offline (10 s).
@@ -98,12 +102,15 @@ async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
         let step_begin = Instant::now();
         begun.push((step, step_begin));
         match step {
-            Drain(index) => drain(&mut tailnet, index).await?,
+            Drain(index) => drain(context, &mut tailnet, index).await?,
             Upgrade(index) => upgraded = upgrade(&mut tailnet.cluster, index).await?,
             Raise => raise(&tailnet.cluster).await?,
             FlapWindow => sleep(FLAP_WINDOW.saturating_sub(upgraded.elapsed())).await,
         }
-        tokio::try_join!(settle(&tailnet), traffic[0].wait_more(REQUESTS_AFTER))?;
+        tokio::try_join!(
+            settle(context, &tailnet),
+            traffic[0].wait_more(REQUESTS_AFTER)
+        )?;
         observer
             .wait_for("all clients are present", STEP_LIMIT, |it| {
                 it.len() == CLIENTS
@@ -126,7 +133,7 @@ async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
 
 /// Drains a replica until it is no client's home region and a map stream has left it, then undrains
 /// it. Another test checks that all streams leave.
-async fn drain(tailnet: &mut Tailnet, index: usize) -> Result<()> {
+async fn drain(context: &Context, tailnet: &mut Tailnet, index: usize) -> Result<()> {
     tailnet.cluster.note_term(false).await?;
     let led = tailnet.cluster.leader().await? == index;
     let asked = (index + 1) % tailnet.cluster.size();
@@ -134,6 +141,7 @@ async fn drain(tailnet: &mut Tailnet, index: usize) -> Result<()> {
     let before = tailnet.streams_at(index).await?;
     let words = ["cluster", "drain", &id, "--wait", "0s"];
     tailnet.cluster.retry_command(asked, &words).await?;
+    let begin = Instant::now();
     wait::until_ok(
         "clients leave the drained replica",
         STEP_LIMIT,
@@ -150,6 +158,7 @@ async fn drain(tailnet: &mut Tailnet, index: usize) -> Result<()> {
         },
     )
     .await?;
+    context.check_time("time to drain", begin.elapsed(), DRAIN_MAX)?;
     tailnet
         .cluster
         .retry_command(asked, &["cluster", "undrain", &id])
@@ -185,9 +194,10 @@ async fn raise(cluster: &Cluster) -> Result<()> {
 
 /// Waits until all replicas have the same state, all nodes have a map stream, and every relay has a
 /// mesh stream to the two others and knows all clients.
-async fn settle(tailnet: &Tailnet) -> Result<()> {
+async fn settle(context: &Context, tailnet: &Tailnet) -> Result<()> {
     tailnet.cluster.wait_equal(STEP_LIMIT).await?;
     tailnet.wait_streams(CLIENTS + 1).await?;
+    let begin = Instant::now();
     wait::until_ok("the relay mesh is complete", STEP_LIMIT, async || {
         for replica in tailnet.cluster.replicas() {
             let metrics = replica.metrics().await?;
@@ -201,7 +211,8 @@ async fn settle(tailnet: &Tailnet) -> Result<()> {
         }
         Ok(())
     })
-    .await
+    .await?;
+    context.check_time("time until the mesh is complete", begin.elapsed(), MESH_MAX)
 }
 
 /// Checks that no step delayed a relayed path for too long. The period of a step lasts until the
