@@ -51,7 +51,7 @@ class Book:
         """Adds a file that SUMMARY.md does not list, and returns its path in the book."""
         name = file.relative_to(ROOT).as_posix()
         if file.suffix == ".md":
-            if file.parent == FOLDER.parent:
+            if file.parent == ROOT / "deploy/docs":
                 sys.exit(f"{name} is not listed in deploy/site/SUMMARY.md")
             path = f"{LINKED}/{page_name(file)}"
             self.queue.append((file, "", path))
