@@ -8,6 +8,8 @@ pub mod frame;
 mod node;
 mod target;
 
-pub use client::{MAGIC, open};
+pub use client::{
+    INFO, MAGIC, UPGRADE, open, receive_server_info, receive_server_key, upgrade, upgrade_request,
+};
 pub use node::Node;
 pub use target::{Scheme, Target, Transport};

@@ -348,7 +348,7 @@ fn evict(state: &State, relay: &RelayHandle, now: Timestamp) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use hydrascale_state::testing::{Tailnet, login};
     use hydrascale_types::NodeId;
     use serde_json::json;
@@ -356,7 +356,18 @@ mod tests {
     use super::*;
     use hydrascale_api::testing::TestTailnet;
     use hydrascale_config::Environment;
+    use hydrascale_kit::derp::{self, Node, Scheme, Target};
     use hydrascale_relay::derp::testing::TestRelay;
+
+    /// Connects a client, and returns its key and a future that ends with its connection.
+    pub(crate) async fn connect(relay: &TestRelay) -> (NodeKey, impl Future<Output = ()>) {
+        let (node, scheme, address) = (Node::generate(), Scheme::Https, relay.addr());
+        let io = Target { scheme, address }.dial().await.unwrap();
+        let mut frames = derp::open(io, address, &node).await.unwrap();
+        let closed = async move { while frames.receive().await.is_ok() {} };
+        let closed = async { timeout(Duration::from_secs(20), closed).await.unwrap() };
+        (NodeKey::from_bytes(node.key()), closed)
+    }
 
     #[test]
     fn a_copy_of_the_noise_key_is_reported_and_does_not_stop_the_replica() {
@@ -388,8 +399,8 @@ mod tests {
     async fn a_suspension_closes_an_open_connection_before_the_next_periodic_check() {
         let tailnet = TestTailnet::new().await;
         let relay = TestRelay::start(|_| Verdict::Allow);
-        let (key, closed) = relay.connection(1).await;
-        let (_, stranger_closed) = relay.connection(2).await;
+        let (key, closed) = connect(&relay).await;
+        let (_, stranger_closed) = connect(&relay).await;
         let auth_id = format!("hskey-authreq-{:024}", 1);
         let login = pb::StartLogin {
             node_key: key.as_bytes().to_vec().into(),

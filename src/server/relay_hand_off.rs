@@ -78,11 +78,12 @@ mod tests {
     use hydrascale_relay::derp::testing::TestRelay;
 
     use super::*;
+    use crate::relay::tests::connect;
 
     #[tokio::test]
     async fn a_cut_off_replica_does_not_keep_connections_whose_packets_it_cannot_forward() {
         let relay = TestRelay::start(|_| Verdict::Allow);
-        let (_, closed) = relay.connection(1).await;
+        let (_, closed) = connect(&relay).await;
         while relay.handle.stats().connections == 0 {
             tokio::task::yield_now().await;
         }

@@ -12,6 +12,7 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Result, bail, ensure};
+use hydrascale_kit::derp::frame::{RECV_PACKET, SEND_PACKET, encode};
 use hydrascale_relay::derp::{
     CertificateSource, OpenAdmission, RelayConfig, RelayListener, RelayPrivateKey, RelayServer,
     RelayTls, StaticNames,
@@ -20,7 +21,7 @@ use hydrascale_types::Timestamp;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
-use super::relay_client::{Client, RECV_PACKET, SEND_PACKET, frame};
+use super::relay_client::Client;
 use crate::meter::Section;
 
 const BURSTS: usize = 200;
@@ -49,8 +50,8 @@ async fn measure() -> Result<Section> {
     let relay = start(&certificate)?;
     let mut sender = Client::connect(&relay, &certificate, 1).await?;
     let mut receiver = Client::connect(&relay, &certificate, 2).await?;
-    let sent = frame(SEND_PACKET, &[&receiver.key, &PACKET]).repeat(BURST_PACKETS);
-    let expected = frame(RECV_PACKET, &[&sender.key, &PACKET]).repeat(BURST_PACKETS);
+    let sent = encode(SEND_PACKET, &[&receiver.key, &PACKET]).repeat(BURST_PACKETS);
+    let expected = encode(RECV_PACKET, &[&sender.key, &PACKET]).repeat(BURST_PACKETS);
     let bursts = (0..BURSTS).map(|_| sender.encrypt(&sent));
     let bursts = bursts.collect::<Result<Vec<_>>>()?;
     let (from, to) = (sender.tcp.try_clone()?, receiver.tcp.try_clone()?);

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use crypto_box::aead::Aead as _;
 use hydrascale_kit::derp::frame::{Frames, RECV_PACKET, SERVER_INFO, SERVER_KEY};
 use hydrascale_kit::derp::{MAGIC, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
@@ -140,9 +139,7 @@ async fn authenticate(mut io: DuplexStream, relay: &Node) -> (Frames<DuplexStrea
 async fn admit(io: DuplexStream) -> (Frames<DuplexStream>, [u8; 32]) {
     let relay = Node::generate();
     let (mut frames, key) = authenticate(io, &relay).await;
-    let nonce = [0; 24];
-    let sealed = relay.shared_box(key).encrypt(&nonce.into(), &b"{}"[..]);
-    let parts = [&nonce[..], &sealed.unwrap()];
-    frames.send(SERVER_INFO, &parts).await.unwrap();
+    let info = relay.seal(key, b"{}");
+    frames.send(SERVER_INFO, &[&info]).await.unwrap();
     (frames, key)
 }

@@ -21,6 +21,22 @@ const PAYLOAD_BYTES_MAX: usize = 1024 * 1024;
 /// Free space for a read: a TLS record of maximum length.
 const READ_BYTES: usize = 16 * 1024;
 
+/// Returns a frame with the concatenation of `parts` as its payload.
+pub fn encode(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    append(&mut bytes, kind, parts);
+    bytes
+}
+
+fn append(bytes: &mut Vec<u8>, kind: u8, parts: &[&[u8]]) {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    bytes.put_u8(kind);
+    bytes.put_u32(length as u32);
+    for part in parts {
+        bytes.put_slice(part);
+    }
+}
+
 /// Received frame.
 #[derive(Debug)]
 pub struct Frame {
@@ -47,16 +63,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         }
     }
 
+    /// Returns true if all bytes that were read belong to frames that were returned.
+    pub fn is_between_frames(&self) -> bool {
+        self.incoming.is_empty()
+    }
+
+    /// Returns the connection, without the bytes that were read from it.
+    pub fn into_inner(self) -> S {
+        self.io
+    }
+
     /// Sends a frame with the concatenation of `parts` as its payload. Like an official client, it
     /// uses one TLS record and one system call.
     pub async fn send(&mut self, kind: u8, parts: &[&[u8]]) -> Result<()> {
-        let length: usize = parts.iter().map(|part| part.len()).sum();
         self.outgoing.clear();
-        self.outgoing.put_u8(kind);
-        self.outgoing.put_u32(u32::try_from(length)?);
-        for part in parts {
-            self.outgoing.put_slice(part);
-        }
+        append(&mut self.outgoing, kind, parts);
         let write = async {
             self.io.write_all(&self.outgoing).await?;
             self.io.flush().await

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
+use crypto_box::aead::Aead as _;
 use crypto_box::{SalsaBox, SecretKey};
 
 use crate::limit::{DIAL_LIMIT, SILENCE_LIMIT, within};
@@ -19,6 +20,13 @@ impl Node {
     pub fn generate() -> Self {
         Self {
             secret: SecretKey::from_bytes(rand::random()),
+        }
+    }
+
+    /// Returns the node whose private key repeats this byte.
+    pub fn from_seed(seed: u8) -> Self {
+        Self {
+            secret: SecretKey::from_bytes([seed; 32]),
         }
     }
 
@@ -43,8 +51,22 @@ impl Node {
         self.secret.public_key().to_bytes()
     }
 
-    /// Returns the NaCl box between this node and the owner of `key`.
-    pub fn shared_box(&self, key: [u8; 32]) -> SalsaBox {
-        SalsaBox::new(&key.into(), &self.secret)
+    /// Returns the payload of a `ClientInfo` frame with this JSON.
+    pub fn client_info(&self, relay_key: [u8; 32], json: &[u8]) -> Vec<u8> {
+        [&self.key()[..], &self.seal(relay_key, json)].concat()
+    }
+
+    /// Returns a nonce and a NaCl box for the owner of `key`.
+    pub fn seal(&self, key: [u8; 32], content: &[u8]) -> Vec<u8> {
+        let nonce: [u8; 24] = rand::random();
+        let sealed = SalsaBox::new(&key.into(), &self.secret).encrypt(&nonce.into(), content);
+        [&nonce[..], &sealed.expect("a box in memory can be sealed")].concat()
+    }
+
+    /// Returns the content of a nonce and a NaCl box, if the owner of `key` has sealed it.
+    pub(super) fn unseal(&self, key: [u8; 32], sealed: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, sealed) = sealed.split_first_chunk::<24>()?;
+        let shared = SalsaBox::new(&key.into(), &self.secret);
+        shared.decrypt(nonce.into(), sealed).ok()
     }
 }

@@ -1,5 +1,6 @@
 //! Relays on the loopback interface, for tests.
 
+#[cfg(test)]
 pub(super) mod client;
 
 use std::net::{IpAddr, SocketAddr};
@@ -11,6 +12,7 @@ use hydrascale_net::clock::now;
 use hydrascale_types::NodeKey;
 use tempfile::TempDir;
 
+#[cfg(test)]
 use self::client::TestClient;
 use super::{
     Admission, CertificateSource, RelayConfig, RelayHandle, RelayListener, RelayPrivateKey,
@@ -68,16 +70,11 @@ impl TestRelay {
     }
 
     /// Connects a client and waits for its admission. `seed` determines its key.
+    #[cfg(test)]
     pub(super) async fn client(&self, seed: u8) -> TestClient {
         let mut client = TestClient::connect(self, seed).await;
         client.expect_server_info().await;
         client
-    }
-
-    /// Connects a client, and returns its key and a future that ends with its connection.
-    pub async fn connection(&self, seed: u8) -> (NodeKey, impl Future<Output = ()>) {
-        let mut client = self.client(seed).await;
-        (client.key, async move { client.expect_end().await })
     }
 
     /// Returns the listen address.

@@ -1,10 +1,10 @@
-//! DERP client for tests with its own codec, so that a bug of the relay's codec cannot hide itself.
+//! Steps and assertions on the DERP client of the test kit, whose codec is not that of the relay.
 
 use std::io;
 use std::sync::Arc;
 
-use crypto_box::SalsaBox;
-use crypto_box::aead::Aead;
+use hydrascale_kit::derp::frame::{CLIENT_INFO, Frames, RECV_PACKET, SEND_PACKET, encode};
+use hydrascale_kit::derp::{self, INFO, Node, Transport, UPGRADE};
 use hydrascale_net::websocket::WebSocketIo;
 use hydrascale_types::NodeKey;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -12,7 +12,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use sha2::{Digest, Sha256};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -25,32 +25,17 @@ use super::{TEST_TIMEOUT, TestRelay};
 /// Start of the packets that relays treat as path discovery.
 const DISCO: &[u8] = b"TS\xf0\x9f\x92\xac";
 
-/// Transport of a client connection.
-pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Transport for T {}
-
 /// Connected client.
 pub(crate) struct TestClient {
     pub(crate) key: NodeKey,
-    cipher: SalsaBox,
-    io: Box<dyn Transport>,
-}
-
-/// Encodes a frame.
-fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
-    let len = u32::try_from(payload.len()).unwrap().to_be_bytes();
-    [&[kind][..], &len, payload].concat()
-}
-
-/// Returns the secret key for `seed`.
-fn secret(seed: u8) -> crypto_box::SecretKey {
-    crypto_box::SecretKey::from([seed; 32])
+    node: Node,
+    relay_key: [u8; 32],
+    frames: Frames<Box<dyn Transport>>,
 }
 
 /// Returns the public key for `seed`.
 pub(crate) fn key(seed: u8) -> NodeKey {
-    NodeKey::from_bytes(*secret(seed).public_key().as_bytes())
+    NodeKey::from_bytes(Node::from_seed(seed).key())
 }
 
 /// Connects to the relay over TLS. The certificate must match the hash that the relay publishes.
@@ -86,17 +71,8 @@ impl TestClient {
         seed: u8,
         mut io: impl Transport + 'static,
     ) -> Self {
-        let request =
-            b"GET /derp HTTP/1.1\r\nHost: r\r\nUpgrade: DERP\r\nConnection: Upgrade\r\n\r\n";
-        io.write_all(request).await.unwrap();
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") {
-            head.push(io.read_u8().await.unwrap());
-        }
-        assert!(head.starts_with(b"HTTP/1.1 101 Switching Protocols\r\n"));
-        let mut client = Self::over(relay, seed, Box::new(io));
-        client.expect_server_key(relay).await;
-        client
+        derp::upgrade(&mut io, "r", UPGRADE).await.unwrap();
+        Self::over(relay, seed, Box::new(io)).await
     }
 
     /// Upgrades to DERP inside a WebSocket and reads the relay's key.
@@ -110,10 +86,7 @@ impl TestClient {
         seed: u8,
         io: impl Transport + 'static,
     ) -> Self {
-        let io = Self::open_websocket_over(io).await;
-        let mut client = Self::over(relay, seed, io);
-        client.expect_server_key(relay).await;
-        client
+        Self::over(relay, seed, Self::open_websocket_over(io).await).await
     }
 
     /// Upgrades to DERP inside a WebSocket.
@@ -122,15 +95,9 @@ impl TestClient {
     }
 
     async fn open_websocket_over(mut io: impl Transport + 'static) -> Box<dyn Transport> {
-        let request = b"GET /derp HTTP/1.1\r\nHost: r\r\nUpgrade: websocket\r\n\
-            Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n\
-            Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Protocol: derp\r\n\r\n";
-        io.write_all(request).await.unwrap();
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") {
-            head.push(io.read_u8().await.unwrap());
-        }
-        assert!(head.starts_with(b"HTTP/1.1 101 "));
+        let headers = "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
+            Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Protocol: derp";
+        derp::upgrade(&mut io, "r", headers).await.unwrap();
         let socket = WebSocketStream::from_raw_socket(io, Role::Client, None).await;
         Box::new(WebSocketIo::new(socket))
     }
@@ -143,80 +110,63 @@ impl TestClient {
         dst: NodeKey,
         packet: &[u8],
     ) -> Self {
-        let io = dial(relay, &[]).await.unwrap();
-        let mut client = Self::over(relay, seed, Box::new(io));
-        let request = b"GET /derp HTTP/1.1\r\nHost: r\r\nUpgrade: DERP\r\n\
-            Connection: Upgrade\r\nDerp-Fast-Start: 1\r\n\r\n";
+        let mut io = dial(relay, &[]).await.unwrap();
+        let info = Node::from_seed(seed).client_info(relay.public_key, INFO);
         let wire = [
-            request,
-            &client.client_info(br#"{"version":2}"#)[..],
-            &frame(0x04, &[&dst.as_bytes()[..], packet].concat()),
+            derp::upgrade_request("r", "Upgrade: DERP\r\nDerp-Fast-Start: 1").into_bytes(),
+            encode(CLIENT_INFO, &[&info]),
+            encode(SEND_PACKET, &[dst.as_bytes(), packet]),
         ];
-        client.io.write_all(&wire.concat()).await.unwrap();
-        client.io.flush().await.unwrap();
-        client.expect_server_key(relay).await;
+        io.write_all(&wire.concat()).await.unwrap();
+        io.flush().await.unwrap();
+        let mut client = Self::over(relay, seed, Box::new(io)).await;
         client.expect_server_info().await;
         client
     }
 
-    fn over(relay: &TestRelay, seed: u8, io: Box<dyn Transport>) -> Self {
-        let cipher = SalsaBox::new(&relay.public_key.into(), &secret(seed));
+    /// Reads the relay's key from an upgraded connection.
+    async fn over(relay: &TestRelay, seed: u8, io: Box<dyn Transport>) -> Self {
+        let mut frames = Frames::new(io);
+        let relay_key = in_time(derp::receive_server_key(&mut frames))
+            .await
+            .unwrap();
+        assert_eq!(relay_key, relay.public_key);
         Self {
             key: key(seed),
-            cipher,
-            io,
+            node: Node::from_seed(seed),
+            relay_key,
+            frames,
         }
-    }
-
-    async fn expect_server_key(&mut self, relay: &TestRelay) {
-        let (kind, payload) = self.frame().await.unwrap();
-        assert_eq!(kind, 0x01);
-        assert_eq!(
-            payload,
-            [&b"DERP\xf0\x9f\x94\x91"[..], &relay.public_key].concat()
-        );
     }
 
     /// Upgrades to DERP and sends `ClientInfo`.
     pub(crate) async fn connect(relay: &TestRelay, seed: u8) -> Self {
         let mut client = Self::upgrade(relay, seed).await;
-        client.send_client_info(br#"{"version":2}"#).await;
+        client.send_client_info(INFO).await;
         client
     }
 
     /// Sends a `ClientInfo` frame with this JSON.
     pub(crate) async fn send_client_info(&mut self, json: &[u8]) {
-        let wire = self.client_info(json);
-        self.io.write_all(&wire).await.unwrap();
-        self.io.flush().await.unwrap();
-    }
-
-    fn client_info(&self, json: &[u8]) -> Vec<u8> {
-        let nonce = [0x42; 24];
-        let sealed = self.cipher.encrypt(&nonce.into(), json).unwrap();
-        frame(0x02, &[&self.key.as_bytes()[..], &nonce, &sealed].concat())
+        let info = self.node.client_info(self.relay_key, json);
+        self.frames.send(CLIENT_INFO, &[&info]).await.unwrap();
     }
 
     /// Reads the `ServerInfo` frame, which ends the handshake.
     pub(crate) async fn expect_server_info(&mut self) {
-        let (kind, payload) = self.frame().await.unwrap();
-        assert_eq!(kind, 0x03);
-        let (nonce, sealed) = payload.split_first_chunk::<24>().unwrap();
-        let json = self.cipher.decrypt(&(*nonce).into(), sealed).unwrap();
-        assert_eq!(json, br#"{"version":2}"#);
+        let info = derp::receive_server_info(&mut self.frames, &self.node, self.relay_key);
+        assert_eq!(in_time(info).await.unwrap(), INFO);
     }
 
     /// Sends any frame. Ignores write errors: a relay that refuses the frame by its header may
     /// close the connection before its end.
     pub(crate) async fn send_frame(&mut self, kind: u8, payload: &[u8]) {
-        if self.io.write_all(&frame(kind, payload)).await.is_ok() {
-            let _ = self.io.flush().await;
-        }
+        let _ = self.frames.send(kind, &[payload]).await;
     }
 
     /// Sends a packet.
     pub(crate) async fn send(&mut self, dst: NodeKey, packet: &[u8]) {
-        self.send_frame(0x04, &[&dst.as_bytes()[..], packet].concat())
+        self.send_frame(SEND_PACKET, &[&dst.as_bytes()[..], packet].concat())
             .await;
     }
 
@@ -227,21 +177,18 @@ impl TestClient {
 
     /// Returns the next frame; `None` when the relay closed the connection.
     pub(crate) async fn frame(&mut self) -> Option<(u8, Vec<u8>)> {
-        timeout(TEST_TIMEOUT, async {
-            let kind = self.io.read_u8().await.ok()?;
-            let len = self.io.read_u32().await.unwrap();
-            let mut payload = vec![0; usize::try_from(len).unwrap()];
-            self.io.read_exact(&mut payload).await.unwrap();
-            Some((kind, payload))
-        })
-        .await
-        .expect("timed out waiting for a frame")
+        let frame = in_time(self.frames.receive()).await;
+        assert!(
+            frame.is_ok() || self.frames.is_between_frames(),
+            "{frame:?}"
+        );
+        frame.ok().map(|frame| (frame.kind, frame.payload.to_vec()))
     }
 
     /// Returns the next packet, which must be from `src`.
     pub(crate) async fn packet_from(&mut self, src: NodeKey) -> Vec<u8> {
         let (kind, payload) = self.frame().await.unwrap();
-        assert_eq!(kind, 0x05, "{payload:?}");
+        assert_eq!(kind, RECV_PACKET, "{payload:?}");
         assert_eq!(payload[..32], src.as_bytes()[..]);
         payload[32..].to_vec()
     }
@@ -265,6 +212,11 @@ impl TestClient {
     pub(crate) async fn expect_end(&mut self) {
         while self.frame().await.is_some() {}
     }
+}
+
+async fn in_time<T>(frame: impl Future<Output = T>) -> T {
+    let frame = timeout(TEST_TIMEOUT, frame).await;
+    frame.expect("timed out waiting for a frame")
 }
 
 /// Verifier that accepts only the certificate whose hash the relay publishes, as clients do for
