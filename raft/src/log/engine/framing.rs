@@ -8,9 +8,11 @@
 //! record   masked crc32c of type and data u32le | length of data u16le | type u8 | data
 //! ```
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, DirEntry, File, TryLockError};
 use std::io::{self, Read};
 use std::path::Path;
+
+use rustix::fs::{Mode, OFlags};
 
 use super::error::{Damage, EngineError, FILE};
 
@@ -25,8 +27,9 @@ pub(super) fn lock_and_check(folder: &Path) -> Result<File, EngineError> {
     // RocksDB reports a database whose manifest is not named or is missing.
     let current = fs::read_to_string(folder.join("CURRENT")).unwrap_or_default();
     for entry in fs::read_dir(folder).map_err(failed)? {
-        let path = entry.map_err(failed)?.path();
-        if path.extension() == Some("log".as_ref()) {
+        let entry = entry.map_err(failed)?;
+        let path = entry.path();
+        if is_write_ahead_log(&entry) {
             if let Some(offset) = first_invalid(&path, |_| true).map_err(failed)? {
                 cut(&path, offset).map_err(failed)?;
             }
@@ -39,6 +42,14 @@ pub(super) fn lock_and_check(folder: &Path) -> Result<File, EngineError> {
         }
     }
     Ok(lock)
+}
+
+/// Only regular files with a name such as `000027.log` count, so that no other file is ever cut.
+fn is_write_ahead_log(entry: &DirEntry) -> bool {
+    let name = entry.file_name();
+    let number = name.to_str().and_then(|name| name.strip_suffix(".log"));
+    number.is_some_and(|number| number.parse::<u64>().is_ok())
+        && entry.file_type().is_ok_and(|kind| kind.is_file())
 }
 
 /// RocksDB takes its own lock too late for the check, and not at all to read.
@@ -103,8 +114,8 @@ fn checksum(kind: u8, data: &[u8]) -> u32 {
 /// Cuts the file after the first byte of the record at `offset`. RocksDB then knows that the file
 /// lost its end, and does not continue with a later write-ahead log behind a gap.
 fn cut(path: &Path, offset: u64) -> io::Result<()> {
-    let file = File::options().write(true).open(path)?;
-    file.set_len(offset.saturating_add(1))
+    let file = rustix::fs::open(path, OFlags::WRONLY | OFlags::NOFOLLOW, Mode::empty())?;
+    File::from(file).set_len(offset.saturating_add(1))
 }
 
 const BLOCK_BYTES: u64 = 32 << 10;
@@ -172,6 +183,16 @@ mod tests {
         let refused = RocksEngine::open(folder.path()).err().unwrap();
         assert!(refused.source.to_string().contains("another process"));
         assert_eq!(length(&log), before);
+    }
+
+    #[test]
+    fn other_files_and_the_targets_of_links_are_not_cut() {
+        let folder = tempfile::tempdir().unwrap();
+        let notes = folder.path().join("notes.log");
+        fs::write(&notes, "the notes of an operator").unwrap();
+        std::os::unix::fs::symlink(&notes, folder.path().join("000001.log")).unwrap();
+        lock_and_check(folder.path()).unwrap();
+        assert_eq!(length(&notes), 24);
     }
 
     #[test]
