@@ -113,6 +113,15 @@ pub enum StartError {
         #[source]
         source: Cause,
     },
+    /// Another process has the store open.
+    #[error(
+        "another process uses the data folder {}; stop it, or give this replica a folder of its own",
+        path.display()
+    )]
+    InUse {
+        /// Path of the folder.
+        path: PathBuf,
+    },
     /// The disk of the data folder is full.
     #[error("the disk of {} is full ({space}); free some space or enlarge it", path.display())]
     DiskFull {
@@ -157,6 +166,7 @@ impl StartError {
             | Self::Config { .. }
             | Self::Identity { .. }
             | Self::Storage { .. }
+            | Self::InUse { .. }
             | Self::DiskFull { .. }
             | Self::Consensus(_) => false,
         }

@@ -123,6 +123,9 @@ pub(super) async fn open_storage(
             }
         }
         Opening::Failed(OpenError::Level(error)) => StartError::Level(error),
+        Opening::Failed(OpenError::Engine(error)) if error.is_in_use() => StartError::InUse {
+            path: config.data_dir.clone(),
+        },
         Opening::Failed(error) if error.is_damage() => StartError::Damaged {
             path: config.data_dir.clone(),
             source: error.into(),

@@ -25,6 +25,11 @@ impl EngineError {
             source: source.into(),
         }
     }
+
+    /// Returns true if another process has the database open.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.source.is::<InUse>()
+    }
 }
 
 impl From<EngineError> for io::Error {
@@ -32,6 +37,11 @@ impl From<EngineError> for io::Error {
         Self::other(error)
     }
 }
+
+/// The database is open already.
+#[derive(Debug, thiserror::Error)]
+#[error("another process has it open")]
+pub(super) struct InUse;
 
 /// Damage because of which a database must not be opened.
 #[derive(Debug, thiserror::Error)]

@@ -14,7 +14,7 @@ use std::path::Path;
 
 use rustix::fs::{Mode, OFlags};
 
-use super::error::{Damage, EngineError, FILE};
+use super::error::{Damage, EngineError, FILE, InUse};
 
 /// Locks the database in `folder`, and cuts each of its write-ahead logs at the first invalid
 /// record, where RocksDB would stop too. The lock lasts as long as the returned file.
@@ -22,7 +22,7 @@ use super::error::{Damage, EngineError, FILE};
 /// # Errors
 /// The database is open already, a file cannot be read or cut, or the manifest is damaged.
 pub(super) fn lock_and_check(folder: &Path) -> Result<File, EngineError> {
-    let lock = lock(folder).map_err(|error| EngineError::new("lock the database", error))?;
+    let lock = lock(folder)?;
     let failed = |error| EngineError::new("check the files of the database", error);
     // RocksDB reports a database whose manifest is not named or is missing.
     let current = fs::read_to_string(folder.join("CURRENT")).unwrap_or_default();
@@ -53,16 +53,18 @@ fn is_write_ahead_log(entry: &DirEntry) -> bool {
 }
 
 /// RocksDB takes its own lock too late for the check, and not at all to read.
-fn lock(folder: &Path) -> io::Result<File> {
-    let path = folder.join(FILE);
-    let file = File::options().append(true).create(true).open(path)?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::Error(error)) => Err(error),
-        Err(TryLockError::WouldBlock) => Err(io::Error::other(
-            "another process has it open; stop that process, or use another data folder",
-        )),
-    }
+fn lock(folder: &Path) -> Result<File, EngineError> {
+    const STEP: &str = "lock the database";
+    let file = File::options()
+        .append(true)
+        .create(true)
+        .open(folder.join(FILE));
+    let file = file.map_err(|error| EngineError::new(STEP, error))?;
+    file.try_lock().map_err(|error| match error {
+        TryLockError::Error(error) => EngineError::new(STEP, error),
+        TryLockError::WouldBlock => EngineError::new(STEP, InUse),
+    })?;
+    Ok(file)
 }
 
 /// Returns the position of the first invalid record that `counts`, which is given the rest of the
@@ -181,7 +183,7 @@ mod tests {
         let before = length(&log);
         flip_last_byte(&log);
         let refused = RocksEngine::open(folder.path()).err().unwrap();
-        assert!(refused.source.to_string().contains("another process"));
+        assert!(refused.is_in_use());
         assert_eq!(length(&log), before);
     }
 
