@@ -162,7 +162,11 @@ impl<'a> Reader<'a> {
     /// Like [`Self::setting`], but ignores older names and does not mark the key as known.
     pub(super) fn lookup(&self, key: &str) -> Option<Setting> {
         let suffix = variable_name(key);
-        for prefix in VARIABLE_PREFIXES {
+        // A variable that fits both names of a key sets the newer one.
+        let mut renamed = self.older.iter();
+        let is_taken =
+            renamed.any(|(newer, older)| *older == key && variable_name(newer) == suffix);
+        for prefix in VARIABLE_PREFIXES.iter().filter(|_| !is_taken) {
             let name = format!("{prefix}{suffix}");
             if let Some(text) = self.environment.variable(&name) {
                 let value = Tree::scalar(text).value;

@@ -57,6 +57,12 @@ fn notices(config: &Config) -> String {
 }
 
 #[test]
+fn the_variable_of_the_log_level_is_not_reported_as_a_former_name() {
+    let config = check_with(&[("HYDRASCALE_LOG_LEVEL", "debug")], MINIMAL).unwrap();
+    assert_eq!(notices(&config), notices(&check(MINIMAL).unwrap()));
+}
+
+#[test]
 fn the_tailnet_is_named_after_the_host_of_the_server_url() {
     let config = check(&MINIMAL.replace("example.org", "example.org:8443")).unwrap();
     assert_eq!(config.netmap().tailnet_name, "hs.example.org");
