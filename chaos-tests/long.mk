@@ -126,7 +126,8 @@ frozen: test-build
 	@$(STAGE) frozen .ci/frozen
 
 # Only our packages get counters, so the build of the dependencies is shared with the tests. A failed test does not
-# stop the command, and lowers the figures. The compiler must use LLVM 22, as Rust 1.95 does.
+# stop the command, and lowers the figures. A process that starts with an empty environment is not counted.
+# The compiler must use LLVM 22, as Rust 1.95 does.
 COVERAGE := $(HYDRASCALE_TEST_CACHE)/coverage
 COUNTED := env RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/instrument-lines CARGO_INCREMENTAL=0 \
   LLVM_PROFILE_FILE=$(COVERAGE)/counters/%m%c.profraw
@@ -135,6 +136,7 @@ coverage: setup-build
 	@rm -rf $(COVERAGE) && mkdir -p $(COVERAGE)
 	@$(COUNTED) $(TEST_BUILD) --tests --message-format json-render-diagnostics >$(COVERAGE)/build.json
 	-@$(COUNTED) $(STAGE) coverage .ci/test unit,test,ci
+	@rm -f {.,chaos-tests}/default_*.profraw
 	@.ci/coverage $(COVERAGE)
 
 report:
