@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use hydrascale_kit::cluster::{Cluster, Replica};
 use hydrascale_kit::costs::{Event, SmallTailnet};
-use hydrascale_kit::load::{Activity, Figure};
+use hydrascale_kit::load::{Activity, Figure, written_bytes};
 
 use crate::bench::{Bench, Side, VERSIONS};
 use crate::storm::OPTIONS;
@@ -14,6 +14,7 @@ use crate::storm::OPTIONS;
 pub(crate) const NODES: usize = 20;
 const SECONDS: Duration = Duration::from_secs(20);
 const PAIRS: usize = 3;
+const SECONDS_PER_DAY: f64 = 86_400.0;
 const MIB: f64 = 1024.0 * 1024.0;
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
@@ -31,7 +32,19 @@ async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result
     let mut tailnet = SmallTailnet::start(&cluster, n, 0).await?;
     let (pids, seconds) = (cluster.pids(), bench.seconds(SECONDS).as_secs());
     let work = Activity::during(&pids, tailnet.run(Event::IdleSecond, seconds.try_into()?));
-    idle_figures(&cluster, &bench.profiled("small", &pids, work).await??)
+    let written = || -> Result<Vec<u64>> { pids.iter().copied().map(written_bytes).collect() };
+    let before = written()?;
+    let idle = bench.profiled("small", &pids, work).await??;
+    let rates = written()?.into_iter().zip(before).zip(&idle);
+    let rates = rates.map(|((after, before), it)| (after - before) as f64 / it.wall.as_secs_f64());
+    let most = rates.fold(0.0, f64::max) * SECONDS_PER_DAY / 1e6;
+    let mut figures = idle_figures(&cluster, &idle)?;
+    figures.push(Figure::new(
+        "idle writes to the busiest disk",
+        most,
+        "MB/day",
+    ));
+    Ok(figures)
 }
 
 /// Returns the idle work of all replicas together, and their mean memory.

@@ -9,7 +9,7 @@ mod threads;
 pub use figure::Figure;
 pub use process::{
     cpu_time, peak_resident_bytes, raise_open_files_limit, reset_peak_resident_bytes,
-    resident_bytes, thread_cpu_time,
+    resident_bytes, thread_cpu_time, written_bytes,
 };
 pub use statistics::{millis, quantile};
 pub use streams::Streams;

@@ -1,10 +1,8 @@
 //! Output of replicas to their disks and TCP connections, as the kernel counts it.
 
-use std::fs;
-
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::address::{CLIENT_PORT, PEER_PORT};
-use hydrascale_kit::load::Figure;
+use hydrascale_kit::load::{Figure, written_bytes};
 use tokio::process::Command;
 
 /// Returns the output of each process since its start, without connections that are closed.
@@ -26,8 +24,6 @@ pub(super) async fn totals(pids: &[u32]) -> Result<Vec<Vec<Figure>>> {
             all.filter_map(|(_, statistics)| number_after(statistics, label))
                 .sum()
         };
-        let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
-        let written = number_after(&io, "\nwrite_bytes:").context("the kernel counts no writes")?;
         Ok(vec![
             Figure::new(
                 "messages to replicas",
@@ -36,7 +32,7 @@ pub(super) async fn totals(pids: &[u32]) -> Result<Vec<Vec<Figure>>> {
             ),
             Figure::new("bytes to replicas", sent(PEER_PORT, "bytes_sent:"), "B"),
             Figure::new("bytes to clients", sent(CLIENT_PORT, "bytes_sent:"), "B"),
-            Figure::new("bytes to disk", written, "B"),
+            Figure::new("bytes to disk", written_bytes(*pid)? as f64, "B"),
         ])
     });
     totals.collect()

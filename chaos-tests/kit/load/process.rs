@@ -31,10 +31,20 @@ pub fn resident_bytes(pids: &[u32]) -> Result<u64> {
     Ok(1024 * pids.iter().map(kib).sum::<Result<u64>>()?)
 }
 
+/// Returns the bytes that a process has caused to be written to disks, in whole pages.
+pub fn written_bytes(pid: u32) -> Result<u64> {
+    read(&format!("/proc/{pid}/io"), |io| {
+        number_after(io, "\nwrite_bytes:")
+    })
+}
+
 /// Returns the highest resident memory of this process in bytes, since its start or the last
 /// [`reset_peak_resident_bytes`].
 pub fn peak_resident_bytes() -> Result<u64> {
-    Ok(1024 * read("/proc/self/status", |status| kib_of(status, "\nVmHWM:"))?)
+    Ok(1024
+        * read("/proc/self/status", |status| {
+            number_after(status, "\nVmHWM:")
+        })?)
 }
 
 /// Lowers the peak of this process's resident memory to the current value.
@@ -65,11 +75,11 @@ fn cpu_ticks(stat: &str) -> Option<u32> {
 }
 
 fn resident_kib(status: &str) -> Option<u64> {
-    kib_of(status, "\nVmRSS:")
+    number_after(status, "\nVmRSS:")
 }
 
-fn kib_of(status: &str, label: &str) -> Option<u64> {
-    let (_, rest) = status.split_once(label)?;
+fn number_after(text: &str, label: &str) -> Option<u64> {
+    let (_, rest) = text.split_once(label)?;
     rest.split_whitespace().next()?.parse().ok()
 }
 
