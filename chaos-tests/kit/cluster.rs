@@ -3,7 +3,9 @@
 mod clock;
 mod config;
 mod folder;
+mod leap;
 mod members;
+mod preload;
 mod replica;
 mod slow_sync;
 mod state;
@@ -23,6 +25,7 @@ use tokio::time::sleep;
 pub use clock::{CLOCK_DELAY, Skew, TIME_TOLERANCE, ms_ahead, time_of};
 pub use config::{Options, TIMING_MULTIPLIER, Tls};
 pub use folder::{CopyOf, FolderCopy};
+pub use leap::Leap;
 pub use members::Exit;
 pub use replica::{Replica, sum_of};
 pub use slow_sync::SlowSync;

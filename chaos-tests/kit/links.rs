@@ -26,6 +26,46 @@ use crate::{
 /// Ordered pairs (from, to) of replicas between which the network is blocked.
 pub type BlockedPairs = BTreeSet<(usize, usize)>;
 
+/// Fault of all links of one replica that lets some of its messages pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    /// Its packets of more than 1,400 bytes are dropped.
+    LargePackets,
+    /// Its port is blocked. The connections that it opens work.
+    Inbound,
+    /// The connections that it opens are blocked. Its port works.
+    Outbound,
+    /// 30 % of the packets from and to it are lost.
+    Loss,
+}
+
+impl Defect {
+    /// All kinds.
+    pub const ALL: [Self; 4] = [
+        Self::LargePackets,
+        Self::Inbound,
+        Self::Outbound,
+        Self::Loss,
+    ];
+
+    /// Returns the modes of the connections that the replica opens, or else of those that it accepts.
+    fn modes(self, opens: bool) -> Modes {
+        const SMALL: Flow = Flow::DropAbove(1400);
+        let (to_target, from_target) = match (self, opens) {
+            (Self::LargePackets, true) => (SMALL, Flow::Pass),
+            (Self::LargePackets, false) => (Flow::Pass, SMALL),
+            (Self::Inbound, true) | (Self::Outbound, false) => (Flow::Pass, Flow::Pass),
+            (Self::Inbound, false) | (Self::Outbound, true) => (Flow::Block, Flow::Block),
+            (Self::Loss, _) => (Flow::Lossy(30), Flow::Lossy(30)),
+        };
+        Modes {
+            to_target,
+            from_target,
+            reset: false,
+        }
+    }
+}
+
 /// Links of a cluster.
 pub struct Links {
     proxies: BTreeMap<(usize, usize), Proxy>,
@@ -72,6 +112,15 @@ impl Links {
         for ((from, to), proxy) in &self.proxies {
             if [*from, *to].contains(&replica) {
                 proxy.set(modes);
+            }
+        }
+    }
+
+    /// Gives all links of a replica to others a defect.
+    pub fn impair(&self, replica: usize, defect: Defect) {
+        for ((from, to), proxy) in &self.proxies {
+            if [*from, *to].contains(&replica) {
+                proxy.set(defect.modes(*from == replica));
             }
         }
     }

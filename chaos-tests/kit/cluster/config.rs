@@ -94,6 +94,8 @@ pub struct Options {
     pub own_clock: bool,
     /// True if the syncs of each replica can be delayed. Requires `proxied`.
     pub slow_sync: bool,
+    /// True if the monotonic clock of each replica can leap. Requires `proxied`.
+    pub leap: bool,
     /// Number of replicas that form the cluster by themselves; `None` if they join with tokens.
     pub expect: Option<usize>,
     /// Size in MiB of a separate disk for each data folder; `None` for a plain folder.
@@ -118,6 +120,7 @@ impl Options {
         proxied: false,
         own_clock: false,
         slow_sync: false,
+        leap: false,
         expect: None,
         disk_mib: None,
     };

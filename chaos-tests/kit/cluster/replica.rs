@@ -15,6 +15,7 @@ use tokio::process::Command;
 use super::{
     clock::Skew,
     config::{self, Options},
+    leap::Leap,
     slow_sync::SlowSync,
 };
 use crate::{
@@ -52,6 +53,7 @@ pub struct Replica {
     /// File that controls the replica's wall clock; `None` if it uses the system clock.
     clock: Option<PathBuf>,
     slow_sync: Option<SlowSync>,
+    leap: Option<Leap>,
 }
 
 /// Names of the replicas.
@@ -105,12 +107,14 @@ impl Replica {
             netns::mount_small(&data, mib)?;
         }
         let slow_sync = options.slow_sync.then(|| SlowSync::prepare(&folder));
+        let leap = options.leap.then(|| Leap::prepare(&folder));
         let replica = Self {
             index,
             name: (*name).to_owned(),
             hosts,
             clock,
             slow_sync: slow_sync.transpose()?,
+            leap: leap.transpose()?,
             folder,
             executable: executable.to_owned(),
             process: None,
@@ -165,6 +169,11 @@ impl Replica {
     /// Returns the delay of the replica's syncs.
     pub fn slow_sync(&self) -> Result<&SlowSync> {
         self.slow_sync.as_ref().context("set `Options::slow_sync`")
+    }
+
+    /// Returns the offset of the replica's monotonic clock.
+    pub fn leap(&self) -> Result<&Leap> {
+        self.leap.as_ref().context("set `Options::leap`")
     }
 
     /// Configures the replica to join with this token when it starts without data. The first
@@ -301,6 +310,10 @@ impl Replica {
         }
         if let Some(SlowSync { library, file }) = &self.slow_sync {
             command.env("SLOW_SYNC_FILE", file);
+            libraries.push(library.display().to_string());
+        }
+        if let Some(Leap { library, file }) = &self.leap {
+            command.env("LEAP_FILE", file);
             libraries.push(library.display().to_string());
         }
         if self.clock.is_none() {

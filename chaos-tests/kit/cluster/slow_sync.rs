@@ -3,12 +3,12 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Command,
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::Result;
 
+use super::preload;
 use crate::wait;
 
 const SOURCE: &str = include_str!("slow_sync.c");
@@ -24,27 +24,30 @@ pub struct SlowSync {
 }
 
 impl SlowSync {
+    /// Delay that lasts until [`Self::end`].
+    pub const HUNG: Duration = Duration::from_secs(24 * 3600);
+
     /// Compiles the library in the folder of a replica.
     pub(super) fn prepare(folder: &Path) -> Result<Self> {
-        let (source, library) = (folder.join("slow_sync.c"), folder.join("slow_sync.so"));
-        fs::write(&source, SOURCE)?;
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-o"]);
-        let status = compiler.args([&library, &source]).status();
-        ensure!(status.context("run cc")?.success(), "cc has failed");
+        let library = preload::compile(folder, "slow_sync", SOURCE)?;
         let file = folder.join("sync-delay");
         Ok(Self { library, file })
     }
 
-    /// Delays all further syncs, and waits until the replica has begun one.
+    /// Delays all further syncs.
+    pub fn set(&self, delay: Duration) -> Result<()> {
+        Ok(fs::write(&self.file, format!("{}\n", delay.as_millis()))?)
+    }
+
+    /// Like [`Self::set`], and waits until the replica has begun a sync.
     pub async fn begin(&self, delay: Duration) -> Result<()> {
-        fs::write(&self.file, format!("{}\n", delay.as_millis()))?;
+        self.set(delay)?;
         let delayed = async || self.count().ok().filter(|count| *count > 0);
         wait::until("a sync is delayed", SYNC_LIMIT, delayed).await?;
         Ok(())
     }
 
-    /// Ends the delay. Returns the number of delayed syncs.
+    /// Ends the delay, also of syncs that have begun. Returns the number of delayed syncs.
     pub fn end(&self) -> Result<usize> {
         let count = self.count()?;
         fs::remove_file(&self.file)?;

@@ -18,6 +18,10 @@ const PIECE_BYTES: usize = 16 * 1024;
 const PIECES_MAX: usize = 64;
 /// Number of writes per second in a throttled direction.
 const THROTTLE_STEPS: u32 = 20;
+/// Shortest retransmission timeout of Linux. It doubles with each loss of the same packet.
+const RETRANSMISSION: Duration = Duration::from_millis(200);
+/// Maximum number of losses of one packet, which together take 6.2 s.
+const LOSSES_MAX: usize = 5;
 
 /// Mode of one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +39,17 @@ pub enum Flow {
     Throttle(u32),
     /// Resets the connection after this number of bytes.
     CutAfter(u64),
+    /// Retains a message of more than this number of bytes, and all data after it, until the mode
+    /// changes. TCP does the same on a path that drops large packets.
+    DropAbove(usize),
+    /// Delays data as TCP does on a link that loses this percentage of the packets.
+    Lossy(u32),
+}
+
+/// Chooses the time that TCP needs to deliver a packet over a link with this loss.
+pub(super) fn draw_retransmissions(percent: u32, random: &mut impl Rng) -> Duration {
+    let losses = (0..LOSSES_MAX).take_while(|_| random.random_ratio(percent, 100));
+    losses.map(|earlier| RETRANSMISSION * (1 << earlier)).sum()
 }
 
 /// Delays of one direction of a long-distance link. A message is the data of one read. Messages stay
@@ -134,6 +149,7 @@ pub(super) async fn forward_direction(
         flow,
         last: Flow::Pass,
         forwarded: 0,
+        retransmitted: Instant::now(),
     };
     let write = async move {
         while let Some((read_at, piece)) = queued.recv().await {
@@ -155,6 +171,8 @@ struct DirectionWriter<W> {
     last: Flow,
     /// Number of bytes forwarded since the last change of the mode.
     forwarded: u64,
+    /// Time at which the last lost packet arrived.
+    retransmitted: Instant,
 }
 
 impl<W: AsyncWrite + Unpin> DirectionWriter<W> {
@@ -180,8 +198,24 @@ impl<W: AsyncWrite + Unpin> DirectionWriter<W> {
             }
             Flow::Throttle(rate) => self.throttle(rate, piece).await?,
             Flow::CutAfter(limit) => self.forward_until(limit, piece).await?,
+            Flow::DropAbove(limit) => self.forward_up_to(limit, piece).await?,
+            Flow::Lossy(percent) => {
+                // Data that has waited behind a lost packet is sent together with it.
+                if read_at >= self.retransmitted {
+                    self.retransmitted = read_at + draw_retransmissions(percent, &mut rand::rng());
+                }
+                self.forward_at(self.retransmitted, piece).await?;
+            }
         }
         Ok(())
+    }
+
+    async fn forward_up_to(&mut self, limit: usize, piece: &[u8]) -> Result<(), ResetConnection> {
+        let flow = self.flow;
+        let passes = |modes: &Modes| piece.len() <= limit || flow(modes) != Flow::DropAbove(limit);
+        let passed = self.modes.wait_for(passes).await.map(drop);
+        passed.map_err(|_| ResetConnection)?;
+        self.forward_at(Instant::now(), piece).await
     }
 
     async fn forward_at(&mut self, due: Instant, piece: &[u8]) -> Result<(), ResetConnection> {

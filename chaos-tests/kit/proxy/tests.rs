@@ -190,3 +190,29 @@ fn a_link_between_regions_stalls_one_message_in_a_hundred() {
     assert!(stalled.iter().all(|ms| (465..=485).contains(ms)));
     assert!(usual.iter().all(|ms| (65..=85).contains(ms)));
 }
+
+#[tokio::test]
+async fn a_large_message_stalls_its_connection_until_the_link_is_healed() {
+    let mut pair = Pair::new().await;
+    pair.set_to_target(Flow::DropAbove(5));
+    pair.client.write_all(b"small").await.unwrap();
+    expect(&mut pair.server, "small").await;
+    pair.client.write_all(b"too large").await.unwrap();
+    expect_silence(&mut pair.server).await;
+    pair.client.write_all(b"!").await.unwrap();
+    expect_silence(&mut pair.server).await;
+    pair.set_to_target(Flow::Pass);
+    expect(&mut pair.server, "too large!").await;
+}
+
+#[test]
+fn each_loss_of_a_packet_doubles_the_wait_for_the_next_attempt() {
+    let mut random = StdRng::seed_from_u64(1);
+    let draw = |_| flow::draw_retransmissions(30, &mut random).as_millis();
+    let mut delays: Vec<_> = (0..5000).map(draw).collect();
+    let undelayed = delays.iter().filter(|ms| **ms == 0).count();
+    assert!((3400..3600).contains(&undelayed), "{undelayed}");
+    delays.sort_unstable();
+    delays.dedup();
+    assert_eq!(delays, [0, 200, 600, 1400, 3000, 6200]);
+}
