@@ -49,6 +49,8 @@ const DEAD_HOST: Duration = Duration::from_secs(25);
 const LONG_PARTITION: Duration = Duration::from_secs(56);
 /// Duration of a slow disk: long enough for several of the slowest syncs.
 const SLOW_DISK: Duration = Duration::from_secs(10);
+/// Duration of a defect of links: twice the time in which the cluster must exclude the replica.
+const HALF_BROKEN: Duration = Duration::from_secs(20);
 /// Longest pause between two faults.
 const REST_MAX: Duration = Duration::from_secs(2);
 /// Time limit after the last fault until all replicas have the same state.
@@ -264,6 +266,7 @@ fn length(nemesis: Nemesis) -> Range<Duration> {
         (Nemesis::DeadHost, about(DEAD_HOST)),
         (Nemesis::LongPartition, about(LONG_PARTITION)),
         (Nemesis::SlowDisk, about(SLOW_DISK)),
+        (Nemesis::HalfBroken, about(HALF_BROKEN)),
     ];
     let own = long.into_iter().find(|(one, _)| *one == nemesis);
     own.map_or(FAULT_MIN..FAULT_MAX, |(_, length)| length)

@@ -72,6 +72,7 @@ impl<'a> Executor<'a> {
                 }
                 Fault::Partition(blocked) => self.links.block(blocked),
                 Fault::Link(replica, modes) => self.links.set(*replica, *modes),
+                Fault::Defect(replica, defect) => self.links.impair(*replica, *defect),
                 Fault::AllLinks(modes) => self.links.set_all(*modes),
                 Fault::ClientLink(replica, modes) => self.links.set_client_link(*replica, *modes),
                 Fault::Clock(victim, skew) => self.set_clock(*victim, *skew)?,
@@ -111,6 +112,7 @@ impl<'a> Executor<'a> {
             | Fault::SlowDisk(_, _)
             | Fault::Partition(_)
             | Fault::Link(_, _)
+            | Fault::Defect(_, _)
             | Fault::AllLinks(_)
             | Fault::ClientLink(_, _)
             | Fault::Clock(_, _)
@@ -147,6 +149,7 @@ impl<'a> Executor<'a> {
                 }
                 Fault::Partition(_)
                 | Fault::Link(_, _)
+                | Fault::Defect(_, _)
                 | Fault::AllLinks(_)
                 | Fault::ClientLink(_, _) => self.links.heal(),
                 Fault::Clock(victim, _) | Fault::ClockSteps(victim, _) => {

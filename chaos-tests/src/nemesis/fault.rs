@@ -4,8 +4,8 @@
 use std::{array, fmt, slice, time::Duration};
 
 use hydrascale_kit::{
-    cluster::{CopyOf, Skew},
-    links::BlockedPairs,
+    cluster::{CopyOf, Skew, SlowSync},
+    links::{BlockedPairs, Defect},
     proxy::{Flow, Latency, Modes},
 };
 use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
@@ -27,6 +27,8 @@ pub enum Fault {
     Partition(BlockedPairs),
     /// All links of this replica to other replicas have these modes.
     Link(usize, Modes),
+    /// All links of this replica to other replicas have this defect.
+    Defect(usize, Defect),
     /// All links between replicas have these modes.
     AllLinks(Modes),
     /// The link between clients and this replica has these modes.
@@ -167,10 +169,14 @@ impl Nemesis {
             }
             Self::SlowDisk => {
                 let victim = if random.random() { leader } else { serving };
-                Fault::SlowDisk(
-                    victim,
-                    Duration::from_millis(random.random_range(100..2000)),
-                )
+                let delay = Duration::from_millis(random.random_range(100..2000));
+                let hangs = random.random_ratio(1, 3);
+                Fault::SlowDisk(victim, if hangs { SlowSync::HUNG } else { delay })
+            }
+            Self::HalfBroken => {
+                let victim = if random.random() { leader } else { serving };
+                let defect = Defect::ALL.get(random.random_range(0..Defect::ALL.len()));
+                Fault::Defect(victim, defect.copied().unwrap_or(Defect::Loss))
             }
         }
     }
@@ -335,6 +341,7 @@ impl fmt::Display for Fault {
             Self::SlowDisk(victim, delay) => write!(f, "delay each sync of {victim} by {delay:?}"),
             Self::Partition(blocked) => write!(f, "network blocked between {blocked:?}"),
             Self::Link(replica, modes) => write!(f, "links of {replica}: {}", text(modes)),
+            Self::Defect(replica, defect) => write!(f, "links of {replica}: {defect:?}"),
             Self::AllLinks(modes) => write!(f, "all links: {}", text(modes)),
             Self::ClientLink(replica, modes) => {
                 write!(f, "clients' link to {replica}: {}", text(modes))
@@ -413,7 +420,7 @@ mod tests {
                 !all.is_empty() && all.iter().all(|one| *one < size)
             }
             Fault::Pause(one) | Fault::Churn(one, _) | Fault::FillDisk(one) => *one < size,
-            Fault::DeadHost(one) | Fault::SlowDisk(one, _) => *one < size,
+            Fault::DeadHost(one) | Fault::SlowDisk(one, _) | Fault::Defect(one, _) => *one < size,
             Fault::Damage(one, damage) => {
                 *one < size && !matches!(damage.kind, DamageKind::Flip(0) | DamageKind::Cut(0))
             }

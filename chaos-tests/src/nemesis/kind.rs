@@ -62,8 +62,11 @@ pub enum Nemesis {
     /// Separates a replica that serves clients from the majority or from the leader, for longer
     /// than it keeps its clients.
     LongPartition,
-    /// Delays every sync of a replica's disk.
+    /// Delays every sync of a replica's disk, or lets it hang.
     SlowDisk,
+    /// Drops the large packets of a replica, loses some of its packets, or blocks one direction of
+    /// connecting.
+    HalfBroken,
 }
 
 /// Worst effect of a nemesis on clients: a row of the time limits in `deploy/docs/OPERATIONS.md`.
@@ -79,7 +82,7 @@ pub enum Failure {
 
 impl Nemesis {
     /// All kinds.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::Kill,
         Self::KillLeader,
         Self::Pause,
@@ -109,6 +112,7 @@ impl Nemesis {
         Self::DeadHost,
         Self::LongPartition,
         Self::SlowDisk,
+        Self::HalfBroken,
     ];
 
     /// Returns the name in commands and histories.
@@ -143,6 +147,7 @@ impl Nemesis {
             Self::DeadHost => "dead-host",
             Self::LongPartition => "long-partition",
             Self::SlowDisk => "slow-disk",
+            Self::HalfBroken => "half-broken",
         }
     }
 
@@ -184,7 +189,8 @@ impl Nemesis {
             | Self::Freeze
             | Self::DeadHost
             | Self::LongPartition
-            | Self::SlowDisk => false,
+            | Self::SlowDisk
+            | Self::HalfBroken => false,
         }
     }
 
@@ -219,6 +225,7 @@ impl Nemesis {
             | Self::Cut
             | Self::Reset
             | Self::Snapshot
+            | Self::HalfBroken
             | Self::Combined => Failure::CutOff,
         }
     }
@@ -227,7 +234,7 @@ impl Nemesis {
     pub const fn aims_at_clients(self) -> bool {
         matches!(
             self,
-            Self::Freeze | Self::DeadHost | Self::LongPartition | Self::SlowDisk
+            Self::Freeze | Self::DeadHost | Self::LongPartition | Self::SlowDisk | Self::HalfBroken
         )
     }
 
