@@ -92,7 +92,7 @@ fn check(findings: &str, texts: &[&str]) -> Result<()> {
 
 /// Returns the exit code and the findings. The check of the configuration is left out, because it
 /// warns that the small disks are in main memory.
-async fn doctor(replica: &Replica, args: &[&str]) -> Result<(i32, String)> {
+pub(crate) async fn doctor(replica: &Replica, args: &[&str]) -> Result<(i32, String)> {
     let mut command = Command::new(Program::Server.path());
     command.args([
         "doctor",

@@ -4,7 +4,7 @@
 mod connections;
 mod followers;
 mod minority;
-mod observe;
+pub(crate) mod observe;
 mod restore;
 mod silent;
 

@@ -12,6 +12,7 @@ mod failover;
 mod faults;
 mod frozen;
 mod guides;
+mod half_broken;
 mod harness;
 mod headscale;
 mod keycloak;
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         faults::group(),
         frozen::group(),
         guides::group(),
+        half_broken::group(),
         harness::group(),
         headscale::group(),
         keycloak::group(),
