@@ -6,9 +6,9 @@
 
 mod estimate;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rustls::time_provider::TimeProvider;
 use rustls_pki_types::UnixTime;
 
@@ -44,33 +44,45 @@ impl ClusterTime {
     /// Returns the time in milliseconds since the Unix epoch. A replica without any state has
     /// nothing but its own clock.
     pub(crate) fn now_ms(&self) -> i64 {
-        let estimated = self.estimate.lock().time_ms(now());
-        estimated.unwrap_or_else(|| self.wall.now_ms())
+        let (estimate, now) = self.estimate();
+        estimate.time_ms(now).unwrap_or_else(|| self.wall.now_ms())
     }
 
     /// Returns the time for a command or another replica; `None` until clocks have been compared.
     pub(crate) fn stamp(&self) -> Option<ReplicatedTime> {
-        self.estimate.lock().stamp(now())
+        let (estimate, now) = self.estimate();
+        estimate.stamp(now)
     }
 
     /// Returns the time of the clocks on which a majority of the voters agrees, if there is one.
     pub(crate) fn majority_ms(&self) -> Option<i64> {
-        self.estimate.lock().majority_ms(now())
+        let (estimate, now) = self.estimate();
+        estimate.majority_ms(now)
     }
 
     /// Returns the relation between the time and the clocks at the last comparison.
     pub(crate) fn state(&self) -> TimeState {
-        self.estimate.lock().state()
+        self.estimate().0.state()
     }
 
     /// Records the replicated time. Must be called before readers see the state of that time.
     pub(crate) fn note_replicated(&self, replicated: ReplicatedTime) {
-        self.estimate.lock().note_replicated(replicated, now());
+        let (mut estimate, now) = self.estimate();
+        estimate.note_replicated(replicated, now);
     }
 
     /// Compares the time with the clocks of the voters.
     pub(crate) fn compare(&self, evidence: &Evidence) {
-        self.estimate.lock().compare(evidence, now());
+        let (mut estimate, now) = self.estimate();
+        estimate.compare(evidence, now);
+    }
+
+    /// Returns the estimate, and the instant for which it has excluded a leap.
+    fn estimate(&self) -> (MutexGuard<'_, Estimate>, Instant) {
+        let mut estimate = self.estimate.lock();
+        let now = now();
+        estimate.note_use(now);
+        (estimate, now)
     }
 }
 

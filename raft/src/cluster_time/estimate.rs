@@ -7,6 +7,7 @@
 //! | either of these is far behind the replicated time | continues with the monotonic clock |
 //! | no agreement, or a leap | continues with the monotonic clock |
 //! | no agreement after all replicas were stopped | the earliest clock that can be right |
+//! | the monotonic clock leaps, or the process was frozen | as after a stop, but at most that much later |
 
 use std::time::{Duration, Instant};
 
@@ -77,6 +78,10 @@ pub(super) struct Estimate {
     /// Time of the agreeing majority at the last comparison.
     majority: Option<Reading>,
     state: TimeState,
+    /// Last instant at which the estimate was used.
+    used_at: Instant,
+    /// Time that only the monotonic clock says has passed; zero once clocks have been compared.
+    gap: Duration,
 }
 
 impl Estimate {
@@ -88,6 +93,22 @@ impl Estimate {
             accepted: None,
             majority: None,
             state: TimeState::Unknown,
+            used_at: now,
+            gap: Duration::ZERO,
+        }
+    }
+
+    /// Records a use at `now`. A running replica uses the estimate all the time, so a long gap is a
+    /// freeze of the process or a leap of the monotonic clock. Only other clocks can tell which, and
+    /// until they are compared, no time has passed.
+    pub(super) fn note_use(&mut self, now: Instant) {
+        let gap = now.saturating_duration_since(self.used_at);
+        self.used_at = self.used_at.max(now);
+        if gap > CLOCK_TOLERANCE {
+            let skip = |it: Reading| reading(it.ms, it.at.checked_add(gap).unwrap_or(now));
+            (self.time, self.accepted) = (skip(self.time), self.accepted.map(skip));
+            (self.majority, self.state) = (None, TimeState::Unknown);
+            self.gap = self.gap.saturating_add(gap);
         }
     }
 
@@ -100,7 +121,8 @@ impl Estimate {
     /// Returns the cluster time with its epoch, once clocks have been compared. Before that it lacks
     /// the time for which the replica was stopped.
     pub(super) fn stamp(&self, now: Instant) -> Option<ReplicatedTime> {
-        self.accepted.map(|_| ReplicatedTime {
+        let compared = self.accepted.filter(|_| self.gap.is_zero());
+        compared.map(|_| ReplicatedTime {
             ms: self.continued_ms(now),
             epoch: self.replicated.epoch,
         })
@@ -128,7 +150,10 @@ impl Estimate {
         let quorum = evidence.voters / 2 + 1;
         let reached = reached_by(quorum, &evidence.clocks);
         let is_trusted = |ms: &i64| match evidence.voters {
-            1 => self.accepted.is_none_or(|it| agree(it.ms_at(now), *ms)),
+            1 => self.accepted.is_none_or(|it| {
+                let earliest = it.ms_at(now);
+                agree((*ms).clamp(earliest, self.after_gap(earliest)), *ms)
+            }),
             _ => evidence.clocks.iter().filter(|it| agree(**it, *ms)).count() >= quorum,
         };
         let trusted = reached.filter(is_trusted);
@@ -148,7 +173,10 @@ impl Estimate {
     fn follow(&mut self, ms: i64, is_alone: bool, now: Instant) {
         self.time = reading(ms, now);
         let is_recent = |it: &Reading| now.saturating_duration_since(it.at) < ACCEPT_STEPS_INTERVAL;
-        let kept = self.accepted.filter(|it| is_alone && is_recent(it));
+        let had_gap = !std::mem::take(&mut self.gap).is_zero();
+        let kept = self
+            .accepted
+            .filter(|it| is_alone && !had_gap && is_recent(it));
         self.accepted = kept.or(Some(self.time));
     }
 
@@ -157,12 +185,20 @@ impl Estimate {
     fn continue_without_clocks(&mut self, evidence: &Evidence, reached: Option<i64>, now: Instant) {
         let times = evidence.times.iter();
         let of_others = times.filter(|it| it.epoch == self.replicated.epoch);
-        let first = reached.filter(|_| self.accepted.is_none());
-        let first = first.map(|ms| self.first_ms(ms, &evidence.clocks));
+        let first = reached.map(|ms| self.first_ms(ms, &evidence.clocks));
+        let first = match self.accepted {
+            None => first,
+            Some(_) if self.gap.is_zero() => None,
+            Some(_) => first.map(|ms| ms.min(self.after_gap(self.time.ms_at(now)))),
+        };
         if let Some(ms) = of_others.map(|it| it.ms).max().or(first) {
             self.advance_to(ms, now);
-            self.accepted = Some(self.time);
+            (self.accepted, self.gap) = (Some(self.time), Duration::ZERO);
         }
+    }
+
+    fn after_gap(&self, ms: i64) -> i64 {
+        ms.saturating_add(i64::try_from(self.gap.as_millis()).unwrap_or(i64::MAX))
     }
 
     /// Returns the time at which a cluster continues if its clocks disagree at its start: `reached`,

@@ -155,3 +155,48 @@ proptest! {
         }
     }
 }
+
+/// Returns the step of the cluster time after a gap of the monotonic clock of 200 days: before the
+/// next comparison, and after one with clocks that have made these steps.
+fn steps_after_gap(voters: usize, steps: &[i64]) -> (i64, i64) {
+    let mut host = Host::start(0);
+    host.step(voters, &vec![0; voters]);
+    host.estimate.note_use(host.now());
+    let (before, now) = (START_MS + host.passed_ms, host.now() + GAP);
+    host.estimate.note_use(now);
+    assert_eq!(host.estimate.stamp(now), None);
+    let at_once = host.estimate.time_ms(now).unwrap() - before;
+    let evidence = Evidence {
+        voters,
+        clocks: steps.iter().map(|step| before + step).collect(),
+        times: Vec::new(),
+    };
+    host.estimate.compare(&evidence, now);
+    (at_once, host.estimate.stamp(now).unwrap().ms - before)
+}
+
+const GAP_MS: i64 = 200 * 24 * 3600 * 1000;
+const GAP: Duration = Duration::from_millis(GAP_MS.unsigned_abs());
+
+#[test]
+fn a_leap_of_the_monotonic_clock_does_not_move_the_time() {
+    assert_eq!(steps_after_gap(1, &[0]), (0, 0));
+    assert_eq!(steps_after_gap(3, &[0, 0, 0]), (0, 0));
+    assert_eq!(
+        steps_after_gap(3, &[GAP_MS, 0, 0]),
+        (0, 0),
+        "both clocks of a host"
+    );
+    assert_eq!(
+        steps_after_gap(3, &[GAP_MS, 0]),
+        (0, 0),
+        "and a voter is down"
+    );
+}
+
+#[test]
+fn the_time_of_a_freeze_counts_once_the_wall_clocks_confirm_it() {
+    assert_eq!(steps_after_gap(1, &[GAP_MS]), (0, GAP_MS));
+    assert_eq!(steps_after_gap(3, &[GAP_MS; 3]), (0, GAP_MS));
+    assert_eq!(steps_after_gap(1, &[YEAR_MS]), (0, GAP_MS));
+}
