@@ -32,10 +32,10 @@ tests:
         exp_samples: [{labels: '{job="bad"}', value: 1}]
   - interval: 1m
     input_series:
-      - {series: 'hydrascale_raft_has_leader{job="bad",instance="a"}', values: 0x60}
-      - {series: 'hydrascale_raft_has_leader{job="good",instance="a"}', values: 1x28 0 1x30}
+      - {series: 'hydrascale_raft_commits{job="bad",instance="a"}', values: 0x60}
+      - {series: 'hydrascale_raft_commits{job="good",instance="a"}', values: 1x28 0 1x30}
     promql_expr_test:
-      - expr: count by (job) (ALERTS{alertname="HydrascaleNoLeader",alertstate="firing"})
+      - expr: count by (job) (ALERTS{alertname="HydrascaleReplicaDoesNotCommit",alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{job="bad"}', value: 1}]
   - interval: 1m

@@ -16,12 +16,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No replica answers. Start a majority of them.
-      - alert: HydrascaleNoLeader
-        expr: hydrascale_raft_has_leader == 0
+      - alert: HydrascaleReplicaDoesNotCommit
+        expr: hydrascale_raft_commits == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The replica has no leader and refuses changes. Check the other replicas and the network.
+          summary: Changes through the replica do not commit. `hydrascale cluster status` names the disk or the link.
       - alert: HydrascaleNoFailureTolerated
         expr: hydrascale_raft_tolerated_failures == 0 and hydrascale_raft_is_leader == 1
         for: 10m

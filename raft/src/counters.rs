@@ -86,6 +86,8 @@ counters! {
     leaderships,
     /// Attempts of this replica to transfer leadership because its clock was off.
     clock_handovers,
+    /// Times that this replica gave up leadership because another one commits, or does so better.
+    health_handovers,
     /// Attempts of this replica to become leader because the leader's process had ended or did not
     /// respond.
     successions,

@@ -6,6 +6,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `trust` | identity, certificates, join tokens, sealing keys |
+//! | `health` | whether a write commits, and which replica should lead |
 //! | `log` | the stored log, state, snapshots and cluster records |
 //! | `replication` | proposals, reads, leadership, calls to other replicas |
 //! | `membership` | joining, voting, leaving, certificates, feature levels |
@@ -27,6 +28,7 @@ mod fatal;
 mod fatal_slot;
 #[cfg(feature = "testing")]
 mod fuzz;
+mod health;
 mod log;
 mod membership;
 mod planted;
@@ -62,9 +64,11 @@ pub use self::error::{AdminError, Fatal, JoinError, ProposeError, ReadError, Sta
 pub use self::fatal::EXIT_IO_ERROR;
 #[cfg(feature = "testing")]
 pub use self::fuzz::fuzz;
+pub use self::health::{Outage, Scope};
 pub use self::log::disk::FreeSpace;
 pub use self::membership::bootstrap::{BootstrapError, BootstrapOutcome};
 pub use self::replica::Replica;
+pub use self::replication::core::health::broken_link;
 pub use self::replication::core::propose::{COMMAND_BYTES_MAX, Proposed};
 pub use self::replication::messages::{MessageHandler, MessageSink, SendMessagesError};
 pub use self::status::{

@@ -9,6 +9,7 @@ mod due_changes;
 pub(crate) mod init;
 pub(crate) mod invite;
 pub(crate) mod join;
+pub(crate) mod leadership;
 pub(crate) mod level;
 pub(crate) mod members;
 pub(crate) mod reconcile;

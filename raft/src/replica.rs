@@ -194,10 +194,16 @@ impl Replica {
         self.inner.core.time_without_leader()
     }
 
-    /// Returns the time since the last proof of a working leader if it exceeds the duration of
-    /// elections (3 s times the timing multiplier). Proposals are then rejected at once.
-    pub fn lacks_leader(&self) -> Option<Duration> {
-        self.inner.core.lacks_leader()
+    /// Returns the outage if a write through this replica does not commit now. Readiness, the
+    /// hand-off of clients and the status all follow from it.
+    pub fn outage(&self) -> Option<crate::Outage> {
+        self.inner.core.outage()
+    }
+
+    /// Returns the reason for which proposals and reads fail at once
+    /// ([`crate::Outage::refuses_requests`]). It is cheap enough for each request.
+    pub fn refusal(&self) -> Option<String> {
+        self.inner.core.refusal()
     }
 
     /// Returns the cluster time: the time by which expiries must be judged. A step of one clock does

@@ -47,9 +47,7 @@ pub struct Status<M = MemberStatus> {
     /// proof is the last acknowledgement of a quorum on the leader, and the last message from the
     /// leader on other replicas.
     pub leaderless_ms: u64,
-    /// True if there are other replicas and none of them has responded to this one recently.
-    pub cut_off: bool,
-    /// True if enough voters are reachable from this replica to commit.
+    /// True if writes commit through a majority of the voters.
     pub quorum: bool,
     /// Number of further voters that may fail before the cluster cannot commit.
     pub tolerated_failures: usize,
@@ -75,6 +73,8 @@ pub struct Status<M = MemberStatus> {
     pub time_state: TimeState,
     /// Longest round trip between replicas that the timing of this replica allows, milliseconds.
     pub round_trip_limit_ms: u64,
+    /// Delay of a disk or a link that counts as slow by the timing of this replica, milliseconds.
+    pub slow_ms: u64,
     /// Reason and remedy if this replica has stopped serving because its state differs from the
     /// state of a majority.
     pub halted: Option<String>,
@@ -150,9 +150,16 @@ pub struct MemberStatus {
     pub state_differs: bool,
     /// True if it has stopped serving because its state differs from the state of a majority.
     pub halted: bool,
-    /// True if it responds, but has been behind without applying anything for 10 s times the timing
-    /// multiplier.
-    pub stalled: bool,
+    /// Reason why a write through it does not commit, and what to check; `None` if it commits.
+    pub fault: Option<String>,
+    /// Milliseconds for which it has had a fault while this replica had none.
+    pub down_ms: Option<u64>,
+    /// Median duration of the last syncs of its disk in milliseconds, while it responds.
+    pub sync_ms: Option<u64>,
+    /// Median duration of the last large messages from this replica to it, in milliseconds.
+    pub link_ms: Option<u64>,
+    /// Replicas that respond, but that it cannot connect to or send large messages to.
+    pub broken_links: Vec<ReplicaId>,
     /// True if it is not reachable and its last start was refused, because its data folder went
     /// back in time.
     pub went_back: bool,
@@ -222,6 +229,11 @@ impl Status {
         self.members.iter().find(|member| member.id == id)
     }
 
+    /// Returns the reason why a write through this replica does not commit.
+    pub fn fault(&self) -> Option<&str> {
+        self.member(self.replica_id)?.fault.as_deref()
+    }
+
     /// Returns true if this replica leads.
     pub fn is_leader(&self) -> bool {
         self.role == Role::Leader
@@ -234,25 +246,6 @@ impl Status {
         let is_far = |ms: &i64| Duration::from_millis(ms.unsigned_abs()) > CLOCK_TOLERANCE;
         let offset_ms = self.member(id)?.clock_offset_ms;
         offset_ms.filter(|ms| has_majority && is_far(ms))
-    }
-
-    /// Sets the fields that follow from the reachability of the members.
-    pub(crate) fn with_health(mut self) -> Self {
-        let mut others = self
-            .members
-            .iter()
-            .filter(|member| member.id != self.replica_id)
-            .peekable();
-        self.cut_off = others.peek().is_some() && !others.any(|other| other.reachable);
-        let voters = self.members.iter().filter(|member| member.voter);
-        let reachable = voters
-            .clone()
-            .filter(|it| it.reachable && !it.halted)
-            .count();
-        let needed = voters.count() / 2 + 1;
-        self.quorum = reachable >= needed;
-        self.tolerated_failures = reachable.saturating_sub(needed);
-        self
     }
 }
 
@@ -271,7 +264,6 @@ impl<M> Status<M> {
             committed_index: self.committed_index,
             applied_index: self.applied_index,
             leaderless_ms: self.leaderless_ms,
-            cut_off: self.cut_off,
             quorum: self.quorum,
             tolerated_failures: self.tolerated_failures,
             membership_index: self.membership_index,
@@ -284,6 +276,7 @@ impl<M> Status<M> {
             time: self.time,
             time_state: self.time_state,
             round_trip_limit_ms: self.round_trip_limit_ms,
+            slow_ms: self.slow_ms,
             halted: self.halted,
         }
     }
@@ -303,44 +296,6 @@ fn deserialize_hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Returns the status of replica 1 with further voters, which are reachable or not.
-    fn status(others: &[bool]) -> Status {
-        let member = |(id, reachable)| MemberStatus {
-            id: ReplicaId(id),
-            voter: true,
-            reachable,
-            ..MemberStatus::default()
-        };
-        let others = (2..).zip(others.iter().copied());
-        let members = std::iter::once((1, true)).chain(others).map(member);
-        let status = Status {
-            replica_id: ReplicaId(1),
-            members: members.collect(),
-            ..Status::default()
-        };
-        status.with_health()
-    }
-
-    #[test]
-    fn three_reachable_voters_tolerate_one_failure_and_two_tolerate_none() {
-        let all = status(&[true, true]);
-        assert_eq!((all.quorum, all.tolerated_failures), (true, 1));
-        let one_silent = status(&[true, false]);
-        assert_eq!(
-            (one_silent.quorum, one_silent.tolerated_failures),
-            (true, 0)
-        );
-        assert!(!status(&[false, false]).quorum);
-    }
-
-    #[test]
-    fn a_replica_without_responses_is_cut_off_and_a_single_one_is_not() {
-        assert!(status(&[false, false]).cut_off);
-        assert!(!status(&[false, true]).cut_off);
-        let single = status(&[]);
-        assert!(single.quorum && !single.cut_off);
-    }
 
     #[test]
     fn the_status_of_an_older_replica_is_decoded_without_its_missing_fields() {

@@ -12,6 +12,11 @@ pub(crate) fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
+/// Returns a duration in whole milliseconds.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Accepted multipliers. With a larger one, a failover would take longer than clients wait.
 pub(crate) const MULTIPLIERS: std::ops::RangeInclusive<u32> = 1..=10;
 
@@ -114,9 +119,26 @@ impl Timing {
         self.ms(3000)
     }
 
-    /// Time after which a replica that is behind and applies nothing counts as stalled.
-    pub(crate) fn stalled_after(self) -> Duration {
-        self.ms(10_000)
+    /// Interval between checks of a disk or a link that works as usual.
+    pub(crate) fn check(self) -> Duration {
+        self.ms(2000)
+    }
+
+    /// Time for which a step of a write may wait before that is a fault.
+    pub(crate) fn patience(self) -> Duration {
+        self.ms(2000)
+    }
+
+    /// Difference between two durations of a step from which it matters.
+    pub(crate) fn slow(self) -> Duration {
+        self.ms(80)
+    }
+
+    /// Time that an append of this size gets in addition to [`Self::append_answer`]: the same again
+    /// for each full MiB.
+    pub(crate) fn transfer_time(self, bytes: usize) -> Duration {
+        let mebibytes = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
+        self.append_answer().saturating_mul(mebibytes)
     }
 
     /// Interval between the leader's checks of memberships and clocks.

@@ -86,6 +86,8 @@ struct Member {
     non_voting: bool,
     leaving: bool,
     reachable: bool,
+    /// Reason why a write through it does not commit; null if it commits.
+    fault: Option<String>,
     applied_index: Option<u64>,
     announced: Option<Announcement>,
     certificate: Option<PeerCertificate>,
@@ -98,8 +100,6 @@ struct Member {
     state_differs: bool,
     /// True if it has stopped serving, because its state differs from the state of a majority.
     halted: bool,
-    /// True if it responds, but is behind and has applied nothing for 10 s or more.
-    stalled: bool,
     /// True if its last start was refused, because its data folder went back in time.
     went_back: bool,
 }

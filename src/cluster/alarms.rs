@@ -34,7 +34,7 @@ impl Cluster {
     /// also clears the alarms of removed replicas.
     pub async fn set_replica_alarm(&self, prefix: &str, text: Option<&str>) {
         let (state, status) = (self.state(), self.status());
-        if self.lacks_leader().is_some() {
+        if self.refuses_requests() {
             return;
         }
         let own = format!("{prefix}{}", self.replica_id());

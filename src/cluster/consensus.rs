@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use hydrascale_raft::{BackupError, JoinTokenStatus, KeyId, SealingKeys, Status};
+use hydrascale_raft::{BackupError, JoinTokenStatus, KeyId, Outage, SealingKeys, Status};
 use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::error::{ProposeError, ReadError};
@@ -35,9 +35,14 @@ pub trait Consensus: Send + Sync + 'static {
         Duration::from_millis(self.status().leaderless_ms)
     }
 
-    /// Returns the time since the last proof of a working leader once it exceeds the duration of an
-    /// election, measured at this call.
-    fn lacks_leader(&self) -> Option<Duration>;
+    /// Returns the outage if a write through this replica does not commit now.
+    fn outage(&self) -> Option<Outage>;
+
+    /// Returns the reason for which proposals and reads fail at once.
+    fn refusal(&self) -> Option<String> {
+        let outage = self.outage().filter(|it| it.refuses_requests);
+        outage.map(|it| it.reason)
+    }
 
     /// Returns the cluster time.
     fn now(&self) -> Timestamp;

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::reloadable::Reloadable;
@@ -10,7 +9,7 @@ use hydrascale_net::tasks::Tasks;
 use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Status;
+use hydrascale_raft::{Outage, Status};
 use hydrascale_state::{MapStreamNo, State};
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use tokio::sync::broadcast;
@@ -150,10 +149,15 @@ impl Cluster {
             .await;
     }
 
-    /// Returns the time since the last proof of a working leader once it exceeds the duration of an
-    /// election; from then on proposals are refused.
-    pub fn lacks_leader(&self) -> Option<Duration> {
-        self.inner.consensus.lacks_leader()
+    /// Returns the outage if a write through this replica does not commit now.
+    pub fn outage(&self) -> Option<Outage> {
+        self.inner.consensus.outage()
+    }
+
+    /// Returns true while proposals and linearizable reads fail at once: this replica has no
+    /// leader, or has an outage that others do not have.
+    pub fn refuses_requests(&self) -> bool {
+        self.inner.consensus.refusal().is_some()
     }
 
     /// Returns the cluster time, by which every expiry is judged. A wrong clock of this host does
@@ -189,9 +193,7 @@ impl Cluster {
     /// If the future is dropped, a queued command is discarded; a command already sent to the log
     /// continues.
     pub async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
-        if let Some(without) = self.lacks_leader() {
-            let no_leader = || format!("no leader for {:.1} s", without.as_secs_f64());
-            let reason = self.halted().map_or_else(no_leader, str::to_owned);
+        if let Some(reason) = self.inner.consensus.refusal() {
             return Err(ProposeError::Unavailable { reason });
         }
         let op = if is_planted(Bug::AddressByProposer) {

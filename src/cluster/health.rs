@@ -1,13 +1,15 @@
-//! Warnings about the hosts of the replicas: states that differ, clocks, round trips and disks.
+//! Warnings about the hosts of the replicas: faults, states that differ, clocks, links and disks.
 
-use hydrascale_raft::{MemberStatus, Status, TimeState};
+use hydrascale_raft::{MemberStatus, Status, TimeState, broken_link};
 
 /// Offset of a clock, in milliseconds, from which an operator should check its time service.
 const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
 pub(super) fn warnings(status: &Status) -> Vec<String> {
-    let checks = [state, stall, folder, conflict, clock, round_trip, disk];
+    let checks = [
+        state, fault, link, folder, conflict, clock, round_trip, slow_link, slow_disk, disk,
+    ];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();
         members.filter_map(move |member| check(status, member))
@@ -54,15 +56,46 @@ fn state(status: &Status, member: &MemberStatus) -> Option<String> {
     }
 }
 
-fn stall(_: &Status, member: &MemberStatus) -> Option<String> {
+/// A member that does not respond is shown as such, and counts as dead later.
+fn fault(_: &Status, member: &MemberStatus) -> Option<String> {
     let MemberStatus { id, name, .. } = member;
-    (member.stalled && !member.halted).then(|| {
-        format!(
-            "replica {id} ({name}) answers, but applies no changes, so it is not ready: unless it \
-             is receiving a snapshot, check its disk and whether large packets of the leader reach \
-             it, or restart it"
-        )
-    })
+    let is_known = member.sync_ms.is_some() && !member.halted;
+    let fault = member.fault.as_ref().filter(|_| is_known)?;
+    Some(format!(
+        "replica {id} ({name}) is not ready, because {fault}"
+    ))
+}
+
+fn link(status: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    let mut links = member.broken_links.iter().map(|to| broken_link(id.0, to.0));
+    let faults = || status.members.iter().filter_map(|it| it.fault.as_ref());
+    let link = links.find(|link| faults().all(|fault| fault != link))?;
+    Some(format!("replica {id} ({name}): {link}"))
+}
+
+/// Lost packets delay large messages, but hardly the shortest round trip.
+fn slow_link(status: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    let limit_ms = member
+        .round_trip_ms?
+        .saturating_mul(2)
+        .saturating_add(status.slow_ms);
+    let ms = member.link_ms.filter(|ms| *ms > limit_ms)?;
+    Some(format!(
+        "the link from replica {} to replica {id} ({name}) is slow: large messages take {ms} ms; \
+         check it for lost packets, and both hosts for load",
+        status.replica_id
+    ))
+}
+
+fn slow_disk(status: &Status, member: &MemberStatus) -> Option<String> {
+    let MemberStatus { id, name, .. } = member;
+    let ms = member.sync_ms.filter(|ms| *ms > status.slow_ms)?;
+    Some(format!(
+        "the disk of replica {id} ({name}) is slow: a sync takes {ms} ms; check it, or move the \
+         data folder to a faster one"
+    ))
 }
 
 fn folder(_: &Status, member: &MemberStatus) -> Option<String> {
@@ -202,7 +235,22 @@ mod tests {
                 "keeps its name",
                 warnings_of(|it| it.conflict = Some("keeps its name".into())),
             ),
-            ("applies no changes", warnings_of(|it| it.stalled = true)),
+            (
+                "not ready, because no sync",
+                warnings_of(|it| (it.fault, it.sync_ms) = (Some("no sync".into()), Some(0))),
+            ),
+            (
+                "to replica 3 fails",
+                warnings_of(|it| it.broken_links = vec![ReplicaId(3)]),
+            ),
+            (
+                "messages take 400 ms",
+                warnings_of(|it| (it.link_ms, it.round_trip_ms) = (Some(400), Some(1))),
+            ),
+            (
+                "sync takes 150 ms",
+                warnings_of(|it| it.sync_ms = Some(150)),
+            ),
             ("went back", warnings_of(|it| it.went_back = true)),
         ];
         for (text, warnings) in cases {

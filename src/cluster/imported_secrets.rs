@@ -49,7 +49,7 @@ impl Cluster {
         else {
             return Ok(());
         };
-        if self.lacks_leader().is_some() {
+        if self.refuses_requests() {
             return Err(unavailable("there is no leader"));
         }
         let (text, hash) = (secret.clone(), imported.to_owned());

@@ -11,7 +11,7 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{
-    ApplyContext, FEATURE_LEVELS, JoinTokenStatus, MemberStatus, Role, StateMachine, Status,
+    ApplyContext, FEATURE_LEVELS, JoinTokenStatus, MemberStatus, Outage, Role, StateMachine, Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
@@ -29,6 +29,8 @@ struct Log {
     leader_lost_at: Option<Timestamp>,
     /// True if proposers get no outcome although their commands are applied.
     loses_outcomes: bool,
+    /// True if no replica gets answers from the others.
+    is_cut_off: bool,
     /// Number of committed entries that no replica has applied yet.
     behind: u64,
     /// Membership, leader and feature level.
@@ -147,6 +149,7 @@ impl LocalControl {
             now,
             leader_lost_at: None,
             loses_outcomes: false,
+            is_cut_off: false,
             behind: 0,
             status: Status {
                 cluster_id: "local".to_owned(),
@@ -217,7 +220,7 @@ impl LocalControl {
 
     /// Simulates that no replica gets answers from the others, while `cut_off` is true.
     pub fn set_cut_off(&self, cut_off: bool) {
-        self.log.lock().status.cut_off = cut_off;
+        self.log.lock().is_cut_off = cut_off;
     }
 
     /// Simulates that all replicas are this many entries behind a working leader; zero ends the
@@ -354,7 +357,7 @@ impl Consensus for LocalConsensus {
         status.quorum = has_leader;
         for member in &mut status.members {
             member.applied_index = Some(applied_index);
-            member.reachable = member.id == self.id || !status.cut_off;
+            member.reachable = member.id == self.id || !log.is_cut_off;
         }
         status
     }
@@ -363,9 +366,9 @@ impl Consensus for LocalConsensus {
         self.control.now()
     }
 
-    fn lacks_leader(&self) -> Option<Duration> {
+    fn outage(&self) -> Option<Outage> {
         let without = self.control.log.lock().time_without_leader();
-        (without > LEADERLESS_AFTER).then_some(without)
+        (without > LEADERLESS_AFTER).then(|| Outage::without_leader(without))
     }
 
     fn create_join_token(

@@ -9,8 +9,8 @@ use futures::{FutureExt, StreamExt};
 use hydrascale_config::telemetry::traceparent;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
-    AdminError, JoinTokenStatus, KeyId, ProposeError as RaftProposeError, Replica, SealingKeys,
-    Status,
+    AdminError, JoinTokenStatus, KeyId, Outage, ProposeError as RaftProposeError, Replica,
+    SealingKeys, Status,
 };
 use hydrascale_runtime::chain;
 use hydrascale_types::{ReplicaId, Timestamp};
@@ -47,8 +47,12 @@ impl Consensus for Replica {
         Self::time_without_leader(self)
     }
 
-    fn lacks_leader(&self) -> Option<Duration> {
-        Self::lacks_leader(self)
+    fn outage(&self) -> Option<Outage> {
+        Self::outage(self)
+    }
+
+    fn refusal(&self) -> Option<String> {
+        Self::refusal(self)
     }
 
     fn now(&self) -> Timestamp {

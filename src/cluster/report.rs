@@ -243,7 +243,7 @@ fn nodes_without_relays(state: &State) -> Option<String> {
 /// Returns a warning for a member that was declared dead.
 fn dead_member(member: &MemberReport) -> Option<String> {
     let MemberStatus { id, name, .. } = &member.status;
-    let has_other_warning = member.status.went_back || member.status.halted;
+    let has_other_warning = member.status.went_back || member.status.sync_ms.is_some();
     (member.is_dead() && !has_other_warning).then(|| {
         format!(
             "replica {id} ({name}) counts as dead: restart it, or replace it with a new one using \

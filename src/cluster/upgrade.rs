@@ -95,6 +95,9 @@ fn obstacle(status: &Status<MemberReport>, member: &MemberReport) -> Option<Stri
     if !member.status.reachable {
         return Some(format!("{label} does not answer"));
     }
+    if let Some(fault) = &member.status.fault {
+        return Some(format!("{label} is not ready, because {fault}"));
+    }
     let Some(announced) = member.announced.as_ref().filter(|known| !known.dead) else {
         return Some(format!(
             "{label} has started but does not serve clients yet"
@@ -230,7 +233,11 @@ mod tests {
         let usual = || status([1, 2, 3].map(|id| member(id, "1", 1)));
         assert_eq!(upgrade_status(&usual()).waits_for, [""; 0]);
         type Change = fn(&mut Status<MemberReport>);
-        let cases: [(Change, &str); 8] = [
+        let cases: [(Change, &str); 9] = [
+            (
+                |s| s.members[1].status.fault = Some("no sync".into()),
+                "because no sync",
+            ),
             (
                 |s| s.members[1].status.reachable = false,
                 "replica 2 (r2) does not answer",

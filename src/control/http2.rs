@@ -307,7 +307,8 @@ async fn respond_to(
 /// would never try a replica that can serve it.
 fn answered(session: &Session, route: Route, status: StatusCode) -> Event {
     let control = &session.control;
-    let is_cut_off = || control.cluster().lacks_leader() >= Some(RETRY_ELSEWHERE_AFTER);
+    let outage = || control.cluster().outage();
+    let is_cut_off = || outage().is_some_and(|it| it.should_move_clients(RETRY_ELSEWHERE_AFTER));
     let lags = || route == Route::Map && control.prefers_other_replicas(BARRIER_TIMEOUT);
     if status == StatusCode::SERVICE_UNAVAILABLE && (is_cut_off() || lags()) {
         Event::Unavailable

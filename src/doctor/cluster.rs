@@ -15,7 +15,18 @@ pub(crate) async fn fetch(client: ClientConfig) -> Result<ClusterReport, ClientE
 /// Adds the warnings, and the faults that `cluster status` shows in its headline and its table.
 pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
     let status = &cluster.status;
-    if !status.quorum || status.leader.is_none() {
+    let responding = status
+        .members
+        .iter()
+        .filter(|it| it.status.voter && it.status.sync_ms.is_some());
+    let voters = status.members.iter().filter(|it| it.status.voter).count();
+    if !status.quorum && responding.count() > voters / 2 {
+        report.error(
+            Cluster,
+            "most replicas run, but changes do not commit",
+            "mend the disks or links that the other findings name",
+        );
+    } else if !status.quorum {
         report.error(
             Cluster,
             "the cluster has no leader or no quorum, and rejects writes",
@@ -34,8 +45,7 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
             );
         }
     }
-    let voters = status.members.iter().filter(|it| it.status.voter);
-    if voters.count() == 2 {
+    if voters == 2 {
         report.warn(
             Cluster,
             "the cluster has two voters, and rejects writes if either of them fails",
@@ -43,6 +53,14 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
         );
     }
     for warning in &cluster.warnings {
-        report.quote(Cluster, Severity::Warning, warning);
+        let mut faults = status
+            .members
+            .iter()
+            .filter_map(|it| it.status.fault.as_ref());
+        let severity = match faults.any(|fault| warning.ends_with(fault)) {
+            true => Severity::Error,
+            false => Severity::Warning,
+        };
+        report.quote(Cluster, severity, warning);
     }
 }

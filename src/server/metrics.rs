@@ -255,6 +255,11 @@ fn collect_status(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
     )?;
     let help = "1 if this replica knows the leader, else 0";
     scrape.gauge("raft_has_leader", help, u64::from(status.leader.is_some()))?;
+    let help = "1 if a write through this replica commits, else 0";
+    let commits = status
+        .member(status.replica_id)
+        .is_some_and(|it| it.fault.is_none());
+    scrape.gauge("raft_commits", help, u64::from(commits))?;
     let help = "Voters that may fail before the cluster loses its quorum";
     scrape.gauge("raft_tolerated_failures", help, status.tolerated_failures)
 }

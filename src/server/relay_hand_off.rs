@@ -1,4 +1,4 @@
-//! Moves the clients of a relay behind a load balancer away from a replica that has no leader.
+//! Moves the clients of a relay behind a load balancer away from a replica that does not commit.
 //!
 //! The balancer spreads the connections of clients over the relays, so most packets pass from one
 //! relay to another. A replica that is cut off cannot forward them, and the balancer leaves its
@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, PublicAddress, RelayPortKind};
+use hydrascale_raft::Outage;
 use hydrascale_relay::derp::{Hub, RelayHandle};
 use hydrascale_runtime::timers::next_tick;
 use tokio::task::JoinSet;
 
-/// Time without a leader after which the connections are closed: longer than an election, and than
-/// a balancer needs to notice that the replica is not ready.
+/// Time without news of a majority after which the connections are closed: longer than an election.
 const HAND_OFF_AFTER: Duration = Duration::from_secs(10);
 /// Duration over which they are closed one after another.
-const CLOSE_DURATION: Duration = Duration::from_secs(5);
+const CLOSE_DURATION: Duration = Duration::from_secs(1);
 /// Interval at which the leader is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -30,7 +30,7 @@ pub(super) fn spawn(
 ) {
     if has_shared_address(config) {
         tasks.spawn(use_leader_as_hub(cluster.clone(), relay.clone()));
-        tasks.spawn(hand_off(move || cluster.lacks_leader(), relay));
+        tasks.spawn(hand_off(move || cluster.outage(), relay));
     }
 }
 
@@ -48,7 +48,7 @@ fn has_shared_address(config: &Config) -> bool {
 
 async fn use_leader_as_hub(cluster: Cluster, relay: RelayHandle) {
     loop {
-        let has_leader = cluster.lacks_leader().is_none();
+        let has_leader = !cluster.refuses_requests();
         relay.set_hub(match cluster.status().leader.filter(|_| has_leader) {
             Some(leader) if leader == cluster.replica_id() => Hub::This,
             Some(leader) => Hub::Other(leader),
@@ -58,11 +58,11 @@ async fn use_leader_as_hub(cluster: Cluster, relay: RelayHandle) {
     }
 }
 
-/// Closes the connections once per loss of the leader. A client that returns found no better relay.
-async fn hand_off(lacks_leader: impl Fn() -> Option<Duration>, relay: RelayHandle) {
+/// Closes the connections once per outage. A client that returns found no better relay.
+async fn hand_off(outage: impl Fn() -> Option<Outage>, relay: RelayHandle) {
     let mut was_cut_off = false;
     loop {
-        let is_cut_off = lacks_leader().is_some_and(|time| time >= HAND_OFF_AFTER);
+        let is_cut_off = outage().is_some_and(|it| it.should_move_clients(HAND_OFF_AFTER));
         if is_cut_off && !was_cut_off {
             relay.close_gradually(CLOSE_DURATION).await;
         }
@@ -88,7 +88,10 @@ mod tests {
             tokio::task::yield_now().await;
         }
         let mut tasks = JoinSet::new();
-        tasks.spawn(hand_off(|| Some(HAND_OFF_AFTER), relay.handle.clone()));
+        tasks.spawn(hand_off(
+            || Some(Outage::without_leader(HAND_OFF_AFTER)),
+            relay.handle.clone(),
+        ));
         closed.await;
     }
 

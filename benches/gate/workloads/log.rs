@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use hydrascale_cluster::{Consensus, Machine, ProposeError, ReadError};
-use hydrascale_raft::{ApplyContext, FEATURE_LEVELS, Row, RowWrite, StateMachine, Status};
+use hydrascale_raft::{ApplyContext, FEATURE_LEVELS, Outage, Row, RowWrite, StateMachine, Status};
 use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
 
@@ -81,7 +81,7 @@ impl Consensus for Log {
         NOW
     }
 
-    fn lacks_leader(&self) -> Option<Duration> {
+    fn outage(&self) -> Option<Outage> {
         None
     }
 }

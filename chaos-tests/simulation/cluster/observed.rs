@@ -4,13 +4,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hydrascale_cluster::{Consensus, Machine, MemberChange, ProposeError, ReadError};
 use hydrascale_raft::{
-    ApplyContext, Effects, MachineError, Replica, Row, SealingKeys, StateMachine, Status,
+    ApplyContext, Effects, MachineError, Outage, Replica, Row, SealingKeys, StateMachine, Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
@@ -111,8 +110,12 @@ impl Consensus for ObservedConsensus {
         Consensus::status(&self.replica)
     }
 
-    fn lacks_leader(&self) -> Option<Duration> {
-        self.replica.lacks_leader()
+    fn outage(&self) -> Option<Outage> {
+        self.replica.outage()
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.replica.refusal()
     }
 
     fn now(&self) -> Timestamp {

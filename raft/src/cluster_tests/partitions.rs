@@ -35,10 +35,12 @@ async fn a_leader_cut_off_from_all_others_acknowledges_nothing_and_they_go_on() 
     };
     let read = isolated.replica().read_index().await.unwrap_err();
     assert!(matches!(read, ReadError::Unavailable { .. }), "{read}");
-    let cut_off = isolated.until("being cut off", |now| now.cut_off).await;
+    let cut_off = isolated
+        .until("being cut off", |now| !now.quorum && now.fault().is_some())
+        .await;
     assert!(cut_off.leaderless_ms > 1000);
     // Now the replica knows that it lacks a leader and rejects proposals at once.
-    assert!(isolated.replica().lacks_leader().is_some());
+    assert!(isolated.replica().refusal().is_some());
     let started = Instant::now();
     let refused = isolated.replica().propose(add("k", 1000)).await;
     assert!(matches!(refused, Err(ProposeError::NotProposed { .. })));
@@ -84,7 +86,7 @@ async fn a_follower_that_was_cut_off_does_not_disturb_the_leader_when_it_is_back
     let before = cluster.replicas[leader].replica().status().borrow().term;
     links.isolate(follower);
     cluster.replicas[follower]
-        .until("being cut off", |now| now.cut_off)
+        .until("being cut off", |now| !now.quorum && now.fault().is_some())
         .await;
     cluster.replicas[leader].add("k", 1).await;
     links.heal();

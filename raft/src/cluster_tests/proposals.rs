@@ -155,7 +155,7 @@ async fn without_a_majority_nothing_is_acknowledged() {
     let read = survivor.replica().read_index().await.unwrap_err();
     assert!(matches!(read, ReadError::Unavailable { .. }), "{read}");
     let cut_off = survivor
-        .until("being cut off", |now| now.cut_off && !now.quorum)
+        .until("being cut off", |now| !now.quorum && now.fault().is_some())
         .await;
     assert!(cut_off.leaderless_ms > 1000);
     assert_eq!(survivor.sums.get("k"), 0);

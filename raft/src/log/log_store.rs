@@ -29,7 +29,7 @@ use crate::log::engine::{Engine, EngineError, Table, WriteBatch};
 use crate::log::meta::{self, MetaError};
 use crate::log::type_config::TypeConfig;
 
-/// Implementation of openraft's log storage. openraft's core has the only handle that writes.
+/// Implementation of openraft's log storage. Only openraft's core writes the log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     reader: LogReader,
@@ -70,6 +70,16 @@ impl LogStore {
             fatal,
             sync_append,
         })
+    }
+
+    /// Waits for a sync of the disk. With `writes` that sync has data, even if the log is idle.
+    pub(crate) async fn check_disk(&self, writes: bool) -> io::Result<()> {
+        if writes {
+            let mut batch = WriteBatch::new();
+            batch.put(Table::Meta, meta::DISK_CHECK, Vec::new());
+            self.write("check the disk", batch)?;
+        }
+        self.queue.wait_synced().await
     }
 
     /// Writes a batch. An error ends the process.

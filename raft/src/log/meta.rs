@@ -19,6 +19,8 @@ pub(crate) const START_PREFIX: &[u8] = b"start/";
 pub(crate) const SEEN_PREFIX: &[u8] = b"seen/";
 /// Reason for which this folder must never start again, UTF-8.
 pub(crate) const REFUSED: &[u8] = b"refused";
+/// Empty row that is written to check the disk.
+pub(crate) const DISK_CHECK: &[u8] = b"disk_check";
 /// Newest vote, protobuf.
 pub(crate) const VOTE: &[u8] = b"vote";
 /// Newest committed log id known here, protobuf.

@@ -342,6 +342,11 @@ impl Core {
                 ManageResult::Unavailable("no other voter is up to date and reachable".to_owned())
             })?,
         };
+        self.transfer_to(to).await
+    }
+
+    /// Transfers leadership without a check of the successor. Returns the new leader.
+    pub(super) async fn transfer_to(&self, to: u64) -> Result<u64, ManageResult> {
         let triggered = self.raft.trigger().transfer_leader(to).await;
         triggered.map_err(|fatal| ManageResult::Unknown(fatal.to_string()))?;
         let own = self.id();
@@ -366,6 +371,11 @@ impl Core {
             return Err(ManageResult::Refused(format!(
                 "replica {to} is about to lose its vote and would transfer leadership again at once"
             )));
+        }
+        let fault = self.view().reports.remove(&to).filter(|it| it.is_stuck);
+        if let Some(fault) = fault.and_then(|it| it.fault) {
+            let reason = format!("replica {to} cannot lead: {fault}");
+            return Err(ManageResult::Refused(reason));
         }
         if !self.answers(to).await {
             return Err(ManageResult::Refused(format!(
@@ -397,15 +407,13 @@ impl Core {
             .iter()
             .filter(|id| **id != self.id() && responsive.contains(id));
         let wanted = others.filter(|id| !avoid.contains(id) && !records.must_not_vote(**id));
-        wanted
-            .max_by_key(|id| {
-                replication
-                    .get(*id)
-                    .copied()
-                    .flatten()
-                    .map(|log| log.index())
-            })
-            .copied()
+        let view = self.view();
+        let rank = |id: &&u64| {
+            let matched = replication.get(*id).copied().flatten();
+            let health = (view.can_lead(**id), view.should_lead(**id));
+            (health, matched.map(|log| log.index()))
+        };
+        wanted.max_by_key(rank).copied()
     }
 }
 

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use hydrascale_proto::raft::v1::{Admin, InitCluster, admin};
 use openraft::RaftMetrics;
@@ -16,20 +15,14 @@ use crate::log::type_config::TypeConfig;
 use crate::membership::members::ManageResult;
 use crate::replication::core::Core;
 use crate::replication::core::clock::CLOCK_OFF_MS;
-use crate::timing::now;
 use crate::{Fatal, UnsealError, blocking};
 
 /// Distance to the leader's last log entry up to which a learner counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 100;
 
-/// Interval between attempts to transfer leadership because of a full disk: the other disks may be
-/// full, too.
-const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
-
 /// Runs the periodic work until the replica stops.
 pub(crate) async fn reconcile(core: Arc<Core>) {
     let mut ticks = core.activity.checks(core.timing.reconcile());
-    let mut handed_over: Option<Instant> = None;
     let mut clock_attempts = 0;
     let mut known_term = None;
     let mut raise_timer = RaiseTimer::default();
@@ -42,13 +35,6 @@ pub(crate) async fn reconcile(core: Arc<Core>) {
         }
         if core.leader() != Some(core.id()) {
             raise_timer = RaiseTimer::default();
-            continue;
-        }
-        let rested =
-            handed_over.is_none_or(|at| now().saturating_duration_since(at) > FULL_DISK_INTERVAL);
-        if core.disk.is_low() && rested {
-            handed_over = Some(now());
-            core.step_back_from_full_disk().await;
             continue;
         }
         let term = core.metrics().current_term;
@@ -70,15 +56,6 @@ pub(crate) async fn reconcile(core: Arc<Core>) {
 }
 
 impl Core {
-    async fn step_back_from_full_disk(&self) {
-        match self.move_leadership(None, &[]).await {
-            Ok(leader) => tracing::warn!(raft.leader = leader, "disk full, leadership transferred"),
-            Err(managed) => {
-                tracing::warn!(reason = %managed, "disk full, but leadership transfer failed")
-            }
-        }
-    }
-
     /// Runs one step. `clock_attempts` counts failed attempts to transfer leadership because of the
     /// clock; `raise_timer` measures how long the feature level could have been raised.
     async fn step(&self, clock_attempts: &mut usize, raise_timer: &mut RaiseTimer) {

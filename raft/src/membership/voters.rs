@@ -156,8 +156,10 @@ impl Core {
         let others = next.iter().copied().filter(|id| *id != self.id());
         let asked = others.map(|id| async move { (id, self.answers(id).await) });
         let silent = join_all(asked).await.into_iter();
+        // A voter that responds but stores nothing is of no more use than a silent one.
+        let view = self.view();
         let silent: BTreeSet<u64> = silent
-            .filter(|(_, answers)| !answers)
+            .filter(|(id, answers)| !answers || view.store_time(self.id(), *id).is_none())
             .map(|(id, _)| id)
             .collect();
         let records = self.records.load();

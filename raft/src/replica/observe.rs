@@ -10,10 +10,11 @@ use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
+use crate::health::View;
 use crate::log::type_config::TypeConfig;
 use crate::replication::core::Core;
 use crate::replication::core::probe::ProbeAnswer;
-use crate::timing::now;
+use crate::timing::{millis, now};
 use crate::trust::identity::Identity;
 use crate::{
     CertificateStatus, Fatal, MemberStatus, ROUND_TRIP_MAX, ReplicaId, Role, Status, TimeState,
@@ -103,7 +104,11 @@ impl Core {
         // Read once and released before anything else is borrowed: a waiting writer blocks a second
         // reader.
         let applied = *self.applied.borrow();
-        let status = Status {
+        let view = self.view();
+        let tolerated_failures = view.tolerated_failures();
+        Status {
+            quorum: tolerated_failures.is_some(),
+            tolerated_failures: tolerated_failures.unwrap_or(0),
             cluster_id: self.identity.cluster_id.clone(),
             replica_id: ReplicaId(self.id()),
             incarnation: self.incarnation,
@@ -120,7 +125,7 @@ impl Core {
                 .max(metrics.local_committed)
                 .map_or(0, |log| log.index()),
             applied_index: applied,
-            members: self.member_statuses(metrics, applied),
+            members: self.member_statuses(metrics, applied, &view),
             membership_index: metrics
                 .membership_config
                 .log_id()
@@ -145,13 +150,12 @@ impl Core {
             time: Timestamp::from_unix_ms(self.time.now_ms()),
             time_state: self.time.state(),
             round_trip_limit_ms: millis(ROUND_TRIP_MAX * self.config.timing_multiplier),
+            slow_ms: millis(self.timing.slow()),
             halted,
-            ..Status::default()
-        };
-        status.with_health()
+        }
     }
 
-    fn member_statuses(&self, metrics: &Metrics, applied: u64) -> Vec<MemberStatus> {
+    fn member_statuses(&self, metrics: &Metrics, applied: u64, view: &View) -> Vec<MemberStatus> {
         let stored: &StoredMembershipOf<TypeConfig> = &metrics.membership_config;
         let leading = metrics.state == ServerState::Leader;
         let heartbeat = metrics.heartbeat.as_ref().filter(|_| leading);
@@ -179,7 +183,9 @@ impl Core {
                     .map(ReplicaId),
                 last_contact_ms: contact.filter(|_| !own).map(|at| millis(at.elapsed())),
                 matched_index: matched.map(|log| log.index()),
-                ..self.probed_status(*id, applied, records.renewal_of(*id))
+                down_ms: self.down_for(*id).map(millis),
+                link_ms: self.usual_link(*id).map(millis),
+                ..self.probed_status(*id, applied, records.renewal_of(*id), view)
             }
         });
         members.collect()
@@ -187,7 +193,7 @@ impl Core {
 
     /// Returns the fields of a member's status that come from its last response to a probe.
     /// `renewal` is the log index of the last request to renew its certificate.
-    fn probed_status(&self, id: u64, applied: u64, renewal: u64) -> MemberStatus {
+    fn probed_status(&self, id: u64, applied: u64, renewal: u64, view: &View) -> MemberStatus {
         let own = id == self.id();
         let answer = match own {
             true => Some(ProbeAnswer::new(&self.identify(), Duration::ZERO)),
@@ -203,6 +209,8 @@ impl Core {
         };
         let reference_ms = self.time.majority_ms();
         let reference_ms = reference_ms.unwrap_or_else(|| self.time.now_ms());
+        let report = view.reports.get(&id);
+        let silent = || Some(format!("replica {id} does not respond"));
         let disk = answer.and_then(|answer| answer.disk);
         MemberStatus {
             applied_index: answer.map(|it| if own { applied } else { it.applied_index }),
@@ -217,7 +225,9 @@ impl Core {
             disk_size_bytes: disk.map(|disk| disk.total),
             state_differs: self.divergence.differs(id),
             halted: answer.is_some_and(|answer| answer.halted),
-            stalled: self.stalled_for(id).is_some(),
+            fault: report.map_or_else(silent, |it| it.fault.clone()),
+            sync_ms: report.map(|it| millis(it.usual_sync)),
+            broken_links: view.broken_links(id).map(ReplicaId).collect(),
             went_back: recent.is_none() && self.lanes.incarnations().is_rejected(id),
             ..MemberStatus::default()
         }
@@ -262,10 +272,6 @@ fn log_clock_change(before: &Status, now: &Status) {
         }
         (_, TimeState::Unknown | TimeState::Confirmed) => {}
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn role_of(state: ServerState) -> Role {

@@ -26,6 +26,7 @@ use crate::replication::network::message::{
 };
 use crate::replication::network::snapshot;
 use crate::replication::network::{Caller, Refusal};
+use crate::timing::now;
 
 /// Maximum number of forwarded commands in flight on this replica: the full windows of a few
 /// replicas.
@@ -301,6 +302,14 @@ impl Peer for PeerService {
         }))
     }
 
+    async fn check_link(
+        &self,
+        request: Request<pb::CheckLinkRequest>,
+    ) -> Result<Response<pb::CheckLinkReply>, Status> {
+        self.core.guard.admit(&request)?;
+        Ok(Response::new(pb::CheckLinkReply {}))
+    }
+
     async fn carry(
         &self,
         request: Request<Streaming<pb::ApplicationMessage>>,
@@ -314,11 +323,15 @@ impl Peer for PeerService {
         &self,
         request: Request<pb::IdentifyRequest>,
     ) -> Result<Response<pb::IdentifyReply>, Status> {
-        self.core.guard.admit(&request)?;
+        let Caller { replica_id } = self.core.guard.admit(&request)?;
         let request = request.into_inner();
+        if let Some(report) = request.health {
+            self.core.note_report(replica_id, report, now());
+        }
         let suspect_is_gone = request.suspect != 0 && self.core.misses(request.suspect).await;
         Ok(Response::new(pb::IdentifyReply {
             suspect_is_gone,
+            health: self.core.own_report(),
             digest: self.core.digests.at(request.digest_index),
             ..self.core.identify()
         }))
@@ -457,6 +470,7 @@ impl Core {
             application_counter: self.message_handler.get().map_or(0, |it| it.counter()),
             suspect_is_gone: false,
             digest: None,
+            health: None,
         }
     }
 }

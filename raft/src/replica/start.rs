@@ -23,10 +23,11 @@ use crate::log::storage::{OpenError, Storage, StorageConfig};
 use crate::membership::admission::request_admission;
 use crate::membership::certificates::certify;
 use crate::membership::invite::JoinService;
+use crate::membership::leadership::keep_best_leader;
 use crate::membership::reconcile::reconcile;
 use crate::replication::core::{
     Activity, Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window,
-    keep_heartbeats, probe, search_members, serve_reads, watch_disk, watch_leader,
+    check_health, keep_heartbeats, probe, search_members, serve_reads, watch_disk, watch_leader,
 };
 use crate::replication::network::{
     AddressBook, Dialer, Guard, Inbound, Incarnations, Lanes, LeaderContact, NetworkFactory,
@@ -263,6 +264,7 @@ async fn build_core(
         inbound: Inbound::default(),
         activity: Activity::new(timing),
         probes: Probes::default(),
+        health: Default::default(),
         disk: Disk::default(),
         window: Window::default(),
         membership: tokio::sync::Mutex::new(()),
@@ -363,6 +365,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
         tasks,
         read_requests,
     } = prepared;
+    let log = storage.log_store();
     let inner = Inner::new(core, storage, tasks, stops);
     let core = &inner.core;
     core.raft.run();
@@ -371,6 +374,8 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
     let tasks = &inner.tasks;
     spawn(tasks, stopping, observe(Arc::clone(core)));
     spawn(tasks, stopping, probe(Arc::clone(core)));
+    spawn(tasks, stopping, check_health(Arc::clone(core), log));
+    spawn(tasks, stopping, keep_best_leader(Arc::clone(core)));
     spawn(tasks, stopping, search_members(Arc::clone(core)));
     spawn(tasks, stopping, watch_disk(Arc::clone(core)));
     spawn(tasks, stopping, reconcile(Arc::clone(core)));

@@ -1,17 +1,18 @@
 //! State and functions shared by all parts of a running replica.
 
 mod activity;
+mod checks;
 pub(crate) mod clock;
 mod disk;
 mod divergence;
 mod failover;
+pub(crate) mod health;
 mod heartbeats;
 mod outages;
 pub(crate) mod probe;
 pub(crate) mod propose;
 pub(crate) mod read;
 mod search;
-mod stalls;
 mod window;
 
 use std::sync::{Arc, OnceLock};
@@ -27,6 +28,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::activity::Activity;
+pub(crate) use self::checks::check_health;
 pub(crate) use self::disk::{Disk, watch_disk};
 pub(crate) use self::divergence::{Divergence, VERSION};
 pub(crate) use self::failover::watch_leader;
@@ -85,6 +87,7 @@ pub(crate) struct Core {
     pub(crate) inbound: Inbound,
     pub(crate) activity: Activity,
     pub(crate) probes: Probes,
+    pub(crate) health: parking_lot::Mutex<health::Health>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) fatal: FatalSlot,
     pub(crate) status: watch::Sender<Status>,
@@ -210,31 +213,11 @@ impl Core {
     }
 
     /// Returns the time since the last proof of a working leader if it exceeds the duration of an
-    /// election. A leader whose entries this replica does not apply is not a working one.
+    /// election.
     pub(crate) fn lacks_leader(&self) -> Option<Duration> {
         let without = self.time_without_leader();
         let is_halted = self.divergence.halted().is_some();
-        let lacks = (without > self.timing.leaderless_after() || is_halted).then_some(without);
-        lacks.max(self.stalled_for(self.id()))
-    }
-
-    /// Returns the reason for which requests that need a leader fail at once, so that the caller
-    /// can try another replica.
-    pub(crate) fn no_leader(&self) -> Option<String> {
-        if let Some(reason) = self.divergence.halted() {
-            return Some(reason.to_owned());
-        }
-        if let Some(time) = self.stalled_for(self.id()) {
-            return Some(format!(
-                "this replica has applied none of the leader's changes for {} s",
-                time.as_secs()
-            ));
-        }
-        let without = self.lacks_leader()?;
-        Some(format!(
-            "no leader for {:.1} s: too few replicas are running, or this one cannot reach them",
-            without.as_secs_f64()
-        ))
+        (without > self.timing.leaderless_after() || is_halted).then_some(without)
     }
 
     /// Returns the time of the last proof of a working leader.

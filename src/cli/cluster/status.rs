@@ -34,12 +34,18 @@ fn headline(report: &ClusterReport) -> String {
         None => format!("NO LEADER for {} s", status.leaderless_ms / 1000),
     };
     let health = match status.tolerated_failures {
-        _ if !status.quorum => {
-            "NO QUORUM: rejects writes, because too few voters are reachable".to_owned()
-        }
+        _ if !status.quorum => "NO QUORUM: rejects writes, because too few voters work".to_owned(),
         0 => "accepts writes, tolerates no failure".to_owned(),
         1 => "accepts writes, tolerates 1 failure".to_owned(),
         count => format!("accepts writes, tolerates {count} failures"),
+    };
+    let own = status
+        .members
+        .iter()
+        .find(|it| it.status.id == status.replica_id);
+    let own = match own.is_some_and(|it| it.status.fault.is_some()) && status.quorum {
+        true => "; THIS REPLICA IS NOT READY",
+        false => "",
     };
     let change = match status.joint {
         true => "; membership change in progress",
@@ -47,7 +53,7 @@ fn headline(report: &ClusterReport) -> String {
     };
     format!(
         "Cluster {}, status of replica {}: {leader}, term {}, applied {} of {}, feature level {}; \
-         {health}{change}",
+         {health}{own}{change}",
         status.cluster_id,
         status.replica_id,
         status.term,
@@ -108,6 +114,8 @@ fn role(report: &ClusterReport, member: &MemberReport) -> String {
     let role = if status.voter { "voter" } else { "learner" };
     if status.halted {
         format!("{role}, halted")
+    } else if status.fault.is_some() && status.sync_ms.is_some() && status.voter {
+        format!("{role}, not ready")
     } else if status.leaving {
         format!("{role}, leaving")
     } else if status.voter && status.non_voting {

@@ -1,6 +1,6 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hydrascale_raft::Status;
+use hydrascale_raft::{Outage, Status};
 use hydrascale_state::testing::op;
 use hydrascale_types::ReplicaId;
 use parking_lot::Mutex;
@@ -70,8 +70,8 @@ impl Consensus for Gated {
         Default::default()
     }
 
-    fn lacks_leader(&self) -> Option<Duration> {
-        *self.without_leader.lock()
+    fn outage(&self) -> Option<Outage> {
+        self.without_leader.lock().map(Outage::without_leader)
     }
 }
 

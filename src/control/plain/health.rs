@@ -53,26 +53,14 @@ pub(super) fn not_ready(control: &Control) -> Option<String> {
         return Some(error.to_string());
     }
     let status = control.cluster().status();
-    if let Some(reason) = status.halted {
-        return Some(reason);
+    if let Some(outage) = control.cluster().outage() {
+        return Some(outage.reason);
     }
     if let Some(offset_ms) = status.wrong_clock_ms(status.replica_id) {
         return Some(format!(
             "the clock of this replica is {} compared with the other replicas; correct it, and \
              check the time service of this host",
             describe_offset(offset_ms)
-        ));
-    }
-    if status
-        .member(status.replica_id)
-        .is_some_and(|own| own.stalled)
-    {
-        return Some("this replica hears the leader, but applies none of its changes".to_owned());
-    }
-    if let Some(without) = control.cluster().lacks_leader() {
-        return Some(format!(
-            "no leader for {:.1} s: too few replicas are running, or this one cannot reach them",
-            without.as_secs_f64()
         ));
     }
     if !control.cluster().has_caught_up() {

@@ -88,7 +88,7 @@ impl Sso {
     }
 
     pub(super) fn is_leader(&self) -> bool {
-        self.cluster.status().role == Role::Leader && self.cluster.lacks_leader().is_none()
+        self.cluster.status().role == Role::Leader && !self.cluster.refuses_requests()
     }
 
     pub(super) fn provider(&self, name: &str) -> Result<Arc<Provider>, Failure> {

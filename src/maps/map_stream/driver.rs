@@ -31,8 +31,10 @@ use crate::c2n::{C2n, Inbox};
 /// Idle time before a keep-alive, in seconds; clients give up after 120 s. It is random, so that
 /// streams opened together send keep-alives at different times.
 const KEEP_ALIVE_SECONDS: RangeInclusive<u64> = 51..=60;
-/// Period over which streams leave a cut-off or drained replica, each at a random moment.
-const HAND_OFF_SPREAD: Duration = Duration::from_secs(15);
+/// Period over which streams leave a drained replica, each at a random moment.
+const DRAINED_SPREAD: Duration = Duration::from_secs(15);
+/// The same for a replica that is cut off, whose streams miss revocations.
+const CUT_OFF_SPREAD: Duration = Duration::from_secs(1);
 /// Time after which a client is made to store a wider packet filter. That costs it a rebuild of its
 /// netmap, which all joins of this time share.
 pub(super) const STORE_FILTER_AFTER: Duration = Duration::from_secs(5 * 60);
@@ -129,8 +131,9 @@ impl<'a> Driver<'a> {
         // Not earlier: a router that waits for its first map must not fail a probe.
         self.requests.open();
         // A client that connects to a cut-off replica found no other one.
-        let drained = *self.service.borrow() == ServiceState::Drained;
-        self.schedule_leave(drained);
+        if *self.service.borrow() == ServiceState::Drained {
+            self.schedule_leave(ServiceState::Drained);
+        }
         let mut timer = pin!(sleep_until(self.keep_alive_at));
         loop {
             let event = self.next_event(sink, timer.as_mut()).await;
@@ -191,7 +194,7 @@ impl<'a> Driver<'a> {
             Event::Item(Err(RecvError::Closed)) => return Err(StreamEnd::Stopped),
             Event::ServiceState => {
                 let service = *self.service.borrow_and_update();
-                self.schedule_leave(service.should_move_clients());
+                self.schedule_leave(service);
                 self.stream.service(service)
             }
             Event::Warnings => self.stream.warnings(),
@@ -276,10 +279,15 @@ impl<'a> Driver<'a> {
     }
 
     /// Selects the random moment at which the stream leaves this replica, if it must. A selected
-    /// moment does not change.
-    fn schedule_leave(&mut self, must: bool) {
-        let random = || Instant::now() + HAND_OFF_SPREAD.mul_f64(rand::rng().random());
-        self.leave_at = must.then(|| self.leave_at.unwrap_or_else(random));
+    /// moment is not postponed.
+    fn schedule_leave(&mut self, service: ServiceState) {
+        let spread = match service {
+            ServiceState::Normal | ServiceState::Degraded => None,
+            ServiceState::Drained => Some(DRAINED_SPREAD),
+            ServiceState::CutOff => Some(CUT_OFF_SPREAD),
+        };
+        let at = spread.map(|it| Instant::now() + it.mul_f64(rand::rng().random()));
+        self.leave_at = at.map(|at| self.leave_at.map_or(at, |before| before.min(at)));
     }
 
     /// Sends a full map of the newest state.

@@ -431,14 +431,14 @@ async fn watch_cluster(
     reports: watch::Sender<Reports>,
 ) {
     loop {
-        let lacks_leader = cluster.lacks_leader();
-        let state = ServiceState::of(&cluster.status(), lacks_leader, cluster.is_drained());
+        let outage = cluster.outage();
+        let state = ServiceState::of(outage.as_ref(), cluster.is_drained());
         let before = *service.borrow();
         if before != state {
             service.send_replace(state);
             state.log();
         }
-        if lacks_leader.is_some() || !reports.borrow().is_empty() {
+        if outage.is_some() || !reports.borrow().is_empty() {
             let pending = cluster.pending_reports();
             if pending != **reports.borrow() {
                 reports.send_replace(Arc::new(pending));

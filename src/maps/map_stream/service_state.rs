@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_raft::Status;
+use hydrascale_raft::Outage;
 use hydrascale_types::tailcfg::{DisplayMessage, MapResponse, Severity};
 
-/// Time without a leader after which clients are sent to other replicas, which may have one.
+/// Time without news of a majority after which clients are sent to other replicas, which may commit.
 const HAND_OFF_AFTER: Duration = Duration::from_secs(30);
+
+/// Time after which clients are warned of an outage in which writes are still tried.
+const WARN_AFTER: Duration = Duration::from_secs(10);
 /// Time for which a replica without a leader starts new map streams; after a longer time its state
 /// would miss too many changes by administrators. Open streams continue.
 pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
@@ -25,27 +28,23 @@ pub enum ServiceState {
     /// Fully operational.
     #[default]
     Normal,
-    /// There is no leader: netmaps may be outdated.
+    /// Writes do not commit: netmaps may be outdated.
     Degraded,
-    /// No leader has reached this replica for a while, or it has halted: clients should use another
-    /// replica.
+    /// Writes do not commit here, but they do or may elsewhere: clients should use another replica.
     CutOff,
     /// Clients should move to other replicas, which are available.
     Drained,
 }
 
 impl ServiceState {
-    /// Computes the service state from this replica's cluster status. `lacks_leader` is the time
-    /// without a leader, if it exceeds the duration of an election; `drained` is true if clients
-    /// should move to other replicas.
-    pub fn of(status: &Status, lacks_leader: Option<Duration>, drained: bool) -> Self {
-        match lacks_leader {
-            _ if status.halted.is_some() => Self::CutOff,
-            Some(without) if without >= HAND_OFF_AFTER => Self::CutOff,
-            // Also when drained: the other replicas may have no leader either.
-            Some(_) => Self::Degraded,
-            None if drained => Self::Drained,
-            None => Self::Normal,
+    /// Computes the service state. `drained` is true if clients should move to other replicas.
+    pub fn of(outage: Option<&Outage>, drained: bool) -> Self {
+        match outage {
+            Some(it) if it.should_move_clients(HAND_OFF_AFTER) => Self::CutOff,
+            // Also when drained: the other replicas may not commit either.
+            Some(it) if it.refuses_requests || it.duration >= WARN_AFTER => Self::Degraded,
+            Some(_) | None if drained => Self::Drained,
+            Some(_) | None => Self::Normal,
         }
     }
 
@@ -53,7 +52,9 @@ impl ServiceState {
     pub(super) fn log(self) {
         match self {
             Self::Normal => tracing::info!("serving clients normally again"),
-            Self::Degraded => tracing::warn!("no leader; serving clients from the last state"),
+            Self::Degraded => {
+                tracing::warn!("writes do not commit; serving clients from the last state")
+            }
             Self::CutOff => tracing::warn!("cut off from the cluster; moving clients away"),
             Self::Drained => tracing::info!("replica drained; moving clients away"),
         }
@@ -99,34 +100,25 @@ impl ServiceState {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_raft::Scope;
+
     use super::*;
 
     #[test]
-    fn a_replica_sends_its_clients_away_only_after_a_long_time_without_a_leader() {
-        let long = Some(Duration::from_secs(40));
-        let alone = Status {
-            cut_off: true,
-            ..Default::default()
+    fn clients_leave_only_if_another_replica_commits_or_may_commit() {
+        let state = |scope, seconds, drained| {
+            let outage = Outage {
+                scope,
+                ..Outage::without_leader(Duration::from_secs(seconds))
+            };
+            ServiceState::of(Some(&outage), drained)
         };
-        assert_eq!(ServiceState::of(&alone, long, false), ServiceState::CutOff);
-        let soon = Some(Duration::from_secs(4));
-        assert_eq!(
-            ServiceState::of(&alone, soon, false),
-            ServiceState::Degraded
-        );
-        let no_quorum = Status::default();
-        assert_eq!(
-            ServiceState::of(&no_quorum, soon, true),
-            ServiceState::Degraded
-        );
-        assert_eq!(ServiceState::of(&alone, None, false), ServiceState::Normal);
-        assert_eq!(ServiceState::of(&alone, None, true), ServiceState::Drained);
-    }
-
-    #[test]
-    fn a_minority_of_several_replicas_does_not_keep_revocations_from_its_clients() {
-        let without = Some(HAND_OFF_AFTER);
-        assert!(ServiceState::of(&Status::default(), without, false).should_move_clients());
+        assert_eq!(state(Scope::Own, 1, false), ServiceState::CutOff);
+        assert_eq!(state(Scope::Shared, 3600, true), ServiceState::Degraded);
+        assert_eq!(state(Scope::Unknown, 4, false), ServiceState::Degraded);
+        assert_eq!(state(Scope::Unknown, 30, false), ServiceState::CutOff);
+        assert_eq!(ServiceState::of(None, false), ServiceState::Normal);
+        assert_eq!(ServiceState::of(None, true), ServiceState::Drained);
     }
 
     #[test]

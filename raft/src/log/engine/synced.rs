@@ -72,7 +72,10 @@ impl SyncedMark {
 
     /// Records that all writes up to `synced` survive a power loss.
     pub(crate) fn note(&self, synced: u64) -> Result<(), EngineError> {
-        self.noted.fetch_max(synced, Ordering::AcqRel);
+        // A sync that only checks the disk must not write.
+        if self.noted.fetch_max(synced, Ordering::AcqRel) == synced {
+            return Ok(());
+        }
         let written = self.file.write_all_at(&encode(synced), 0);
         written.map_err(|error| EngineError::new("write the synced mark", error))
     }

@@ -30,13 +30,15 @@ impl Core {
         if voters.contains(&self.id()) {
             evidence.clocks.push(self.config.clock.now_ms());
         }
+        // Read first: if the monotonic clock leaps later, no response counts as recent.
+        let now = now();
         for (id, answer) in self.probes.recent(self.timing.reachable_within()) {
-            let time = answer.time_at(now());
+            let time = answer.time_at(now);
             evidence.times.extend(time);
             // The only voter judges its clock itself, and its learners follow the result.
             let clock_ms = match voters.len() {
                 1 => time.map(|time| time.ms),
-                _ => Some(answer.clock.ms_at(now())),
+                _ => Some(answer.clock.ms_at(now)),
             };
             let clock_ms = clock_ms.filter(|_| voters.contains(&id));
             evidence.clocks.extend(clock_ms);
@@ -56,8 +58,10 @@ impl Core {
     pub(crate) fn better_clocks(&self, off_ms: i64) -> Vec<u64> {
         let (ahead, voters) = self.clocks();
         let mut successors = clock_successors(&ahead, voters, off_ms);
-        let records = self.records.load();
-        successors.retain(|id| !records.must_not_vote(*id));
+        if !successors.is_empty() {
+            let (view, records) = (self.view(), self.records.load());
+            successors.retain(|id| view.should_lead(*id) && !records.must_not_vote(*id));
+        }
         successors
     }
 

@@ -148,12 +148,14 @@ impl Core {
     }
 
     /// Returns the absence after which this replica acts. The remaining voter with the lowest id
-    /// acts first and each further one waits longer: two at once would split the votes.
+    /// acts first and each further one waits longer: two at once would split the votes. Those
+    /// that have given up leadership recently act last.
     fn absence_before_failover(&self, leader: u64) -> Duration {
         let stored = self.effective_membership();
-        let rivals = stored
-            .voter_ids()
-            .filter(|id| *id != leader && *id < self.id());
+        let view = self.view();
+        let place = |id: u64| (view.reports.get(&id).is_some_and(|it| it.rests), id);
+        let is_earlier = |id: &u64| *id != leader && place(*id) < place(self.id());
+        let rivals = stored.voter_ids().filter(is_earlier);
         let before_me = u32::try_from(rivals.count()).unwrap_or(u32::MAX);
         // A distant voter notices the absence later.
         self.timing.failover_turn().saturating_mul(before_me) + self.round_trip_to(leader)
@@ -167,9 +169,7 @@ impl Core {
     async fn is_gone_for_a_majority(&self, leader: u64) -> bool {
         let stored = self.effective_membership();
         let voters: Vec<u64> = stored.voter_ids().collect();
-        let records = self.records.load_full();
-        let fit = voters.contains(&self.id()) && !records.must_not_vote(self.id());
-        if !fit || self.disk.is_low() || !self.misses(leader).await {
+        if !self.view().can_lead(self.id()) || !self.misses(leader).await {
             return false;
         }
         let others = voters

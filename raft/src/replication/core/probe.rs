@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 
 use super::Core;
 use super::outages::Outages;
-use super::stalls::Stalls;
 use crate::cluster_time::{Reading, ReplicatedTime};
 use crate::log::type_config::Member;
 use crate::replication::network::CallError;
@@ -29,7 +28,6 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15 * 60);
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     answers: Mutex<BTreeMap<u64, ProbeAnswer>>,
-    stalls: Mutex<Stalls>,
 }
 
 /// Response to a probe.
@@ -174,7 +172,6 @@ pub(crate) async fn probe(core: Arc<Core>) {
             core.activity.note();
         }
         outages.log(&results, now());
-        core.note_stalls(&results);
         core.compare_digests(digest, &results).await;
         if now() >= snapshot_due {
             snapshot_due = now() + SNAPSHOT_INTERVAL;
@@ -200,25 +197,6 @@ impl Core {
         others
     }
 
-    /// Returns the time for which a replica has been behind without applying anything, once that
-    /// is longer than a slow disk explains.
-    pub(crate) fn stalled_for(&self, replica: u64) -> Option<Duration> {
-        let time = self.probes.stalls.lock().of(replica, now());
-        time.filter(|time| *time > self.timing.stalled_after())
-    }
-
-    fn note_stalls(&self, results: &BTreeMap<u64, ProbeResult>) {
-        let own = (self.id(), *self.applied.borrow());
-        let answered = results.iter();
-        let answered = answered.filter_map(|(id, it)| Some((*id, it.as_ref().ok()?.applied_index)));
-        // Without a leader no replica can catch up.
-        let applied = match self.time_without_leader() > self.timing.leaderless_after() {
-            true => Vec::new(),
-            false => answered.chain([own]).collect(),
-        };
-        self.probes.stalls.lock().observe(&applied, now());
-    }
-
     /// Probes replicas concurrently; each has `timeout` to respond.
     pub(crate) async fn probe_all(&self, replicas: &[u64], timeout: Duration) {
         join_all(replicas.iter().map(|id| self.probe_one(*id, 0, timeout))).await;
@@ -228,6 +206,7 @@ impl Core {
         let ask = async || {
             let request = IdentifyRequest {
                 digest_index,
+                health: self.own_report(),
                 ..IdentifyRequest::default()
             };
             let asked = now();
@@ -239,12 +218,16 @@ impl Core {
                 false => Ok((reply, round_trip)),
             }
         };
-        let (reply, round_trip) = match ask().await {
+        let (mut reply, round_trip) = match ask().await {
             // The first request of a start is refused, with the progress that it must check.
             Err(CallError::Refused { .. }) if self.probes.last(replica).is_none() => ask().await?,
             answered => answered?,
         };
         let answer = ProbeAnswer::new(&reply, round_trip);
+        if let Some(report) = reply.health.take() {
+            let asked = answer.at.checked_sub(round_trip).unwrap_or(answer.at);
+            self.note_report(replica, report, asked);
+        }
         self.probes.note(replica, answer);
         self.check_cluster_level(reply.level);
         Ok(reply)

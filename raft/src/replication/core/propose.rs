@@ -92,7 +92,7 @@ impl Core {
             if self.stopping.is_cancelled() {
                 return Err(attempts.stopped());
             }
-            if let Some(reason) = self.no_leader()
+            if let Some(reason) = self.refusal()
                 && attempts.doubt.is_none()
             {
                 return Err(ProposeError::NotProposed { reason });
@@ -170,6 +170,7 @@ impl Core {
             return Appended::NotTaken(reason.to_owned());
         };
         (proposal.stamped_ms, proposal.time_epoch) = (stamp.ms, stamp.epoch);
+        self.expect_transfer(proposal.encoded_len());
         let writing = self.raft.client_write(Command(proposal));
         let Ok(written) = tokio::time::timeout(timeout, writing).await else {
             return Appended::Unknown(format!("not committed within {timeout:?}"));

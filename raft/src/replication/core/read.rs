@@ -54,7 +54,7 @@ impl Core {
     }
 
     async fn confirmed_and_applied(&self) -> Result<u64, ReadError> {
-        if let Some(reason) = self.no_leader() {
+        if let Some(reason) = self.refusal() {
             return Err(ReadError::Unavailable { reason });
         }
         let deadline = Instant::now() + self.config.request_timeout;

@@ -43,6 +43,11 @@ impl LeaderContact {
         self.after_ms.fetch_max(after, Ordering::Relaxed);
     }
 
+    /// Returns true once there was a contact.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.after_ms.load(Ordering::Relaxed) > 0
+    }
+
     /// Returns the time since the last message.
     pub(crate) fn silence(&self) -> Duration {
         now().saturating_duration_since(self.last())

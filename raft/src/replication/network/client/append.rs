@@ -37,7 +37,8 @@ impl PeerNetwork {
         let Some(first) = input.next().await else {
             return Ok(Box::pin(stream::empty()));
         };
-        let timeout = self.factory.timing.append_answer();
+        let timing = self.factory.timing;
+        let timeout = timing.append_answer();
         let pending = Arc::new(PendingRequests::default());
         let sent = Arc::clone(&pending);
         let stalled = Arc::new(AtomicBool::new(false));
@@ -51,7 +52,7 @@ impl PeerNetwork {
             })
             .map(move |request| {
                 let message = append_to_proto(&request);
-                sent.sent(transfer_time(message.encoded_len(), timeout));
+                sent.sent(timing.transfer_time(message.encoded_len()));
                 message
             });
         let request = self.lanes().request(self.target, outbound);
@@ -81,12 +82,6 @@ impl PeerNetwork {
         };
         Ok(Box::pin(stream::unfold(answers, AppendResponses::next)))
     }
-}
-
-/// Returns the time that a request of this size gets in addition to `timeout`: the same again for
-/// each full MiB.
-fn transfer_time(bytes: usize, timeout: Duration) -> Duration {
-    timeout.saturating_mul(u32::try_from(bytes >> 20).unwrap_or(u32::MAX))
 }
 
 /// Times at which the timeouts start, for the requests of an append stream that have no response
@@ -269,10 +264,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_large_request_and_those_behind_it_get_time_for_the_transfer() {
-        let timeout = Duration::from_secs(1);
+        let timing = Timing::new(1);
+        let timeout = timing.append_answer();
         let pending = PendingRequests::default();
         for bytes in [100, 4 << 20, 100] {
-            pending.sent(transfer_time(bytes, timeout));
+            pending.sent(timing.transfer_time(bytes));
         }
         tokio::time::advance(5 * timeout).await;
         for waited in [5 * timeout, timeout, timeout] {

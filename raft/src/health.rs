@@ -1,0 +1,14 @@
+//! Health: whether a write through a replica commits, and which replica should lead. Pure code; the
+//! checks that feed it are in `replication/core/checks.rs`.
+
+mod outage;
+mod rest;
+mod step;
+#[cfg(test)]
+mod tests;
+mod view;
+
+pub use self::outage::{Outage, Scope};
+pub(crate) use self::rest::Rest;
+pub(crate) use self::step::{Progress, Step};
+pub(crate) use self::view::{Report, Shortfall, View};

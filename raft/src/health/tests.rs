@@ -1,0 +1,165 @@
+use std::time::{Duration, Instant};
+
+use proptest::prelude::*;
+
+use super::*;
+
+const MARGIN: Duration = ms(80);
+
+const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+/// Returns the view of sound voters with the ids from 1, except for the `broken` links.
+fn view(voters: u64, broken: &[(u64, u64)]) -> View {
+    let report = |from| {
+        let link = |to| (to, (!broken.contains(&(from, to))).then_some(ms(1)));
+        let links = (1..=voters).filter(|to| *to != from).map(link).collect();
+        let report = Report {
+            links,
+            ..Report::default()
+        };
+        (from, report)
+    };
+    View {
+        voters: (1..=voters).collect(),
+        reports: (1..=voters).map(report).collect(),
+    }
+}
+
+fn changed(mut view: View, ids: &[u64], change: impl Fn(&mut Report)) -> View {
+    for id in ids {
+        change(view.reports.get_mut(id).unwrap());
+    }
+    view
+}
+
+fn shortfall(view: &View) -> Option<Shortfall> {
+    view.successor(1, MARGIN).map(|(_, shortfall)| shortfall)
+}
+
+#[test]
+fn a_leader_with_broken_links_in_either_direction_hands_over_and_does_not_stand() {
+    for broken in [[(1, 2), (1, 3)], [(2, 1), (3, 1)], [(1, 2), (3, 1)]] {
+        let view = view(3, &broken);
+        assert_eq!(shortfall(&view), Some(Shortfall::Fails));
+        assert!(!view.stands(1) && view.stands(2) && view.stands(3));
+    }
+}
+
+#[test]
+fn a_leader_that_misses_one_voter_hands_over_to_the_one_that_reaches_both() {
+    let view = view(3, &[(1, 2)]);
+    assert_eq!(view.successor(1, MARGIN), Some((3, Shortfall::FewerVoters)));
+    assert_eq!(view.successor(3, MARGIN), None);
+    assert_eq!(view.tolerated_failures(), Some(0));
+}
+
+#[test]
+fn a_fault_that_all_replicas_share_moves_no_leadership_and_stops_no_election() {
+    let slow = changed(view(3, &[]), &[1, 2, 3], |it| it.sync = ms(900));
+    let hung = changed(view(3, &[]), &[1, 2, 3], |it| it.is_stuck = true);
+    for view in [slow, hung] {
+        assert_eq!(shortfall(&view), None);
+        assert!(view.stands(1));
+    }
+}
+
+#[test]
+fn a_slow_leader_hands_over_only_to_a_much_faster_replica_that_does_not_rest() {
+    let with = |own, others, rests| {
+        let view = changed(view(3, &[]), &[1], |it| it.sync = ms(own));
+        shortfall(&changed(view, &[2, 3], |it| {
+            (it.sync, it.rests) = (ms(others), rests);
+        }))
+    };
+    assert_eq!(with(150, 5, false), Some(Shortfall::Slow));
+    assert_eq!(with(150, 5, true), None);
+    assert_eq!(with(50, 1, false), None);
+    assert_eq!(with(400, 250, false), None);
+}
+
+#[test]
+fn a_leader_that_fails_hands_over_even_to_a_replica_that_rests() {
+    let view = changed(view(3, &[]), &[2, 3], |it| it.rests = true);
+    let view = changed(view, &[1], |it| it.is_stuck = true);
+    assert_eq!(shortfall(&view), Some(Shortfall::Fails));
+}
+
+#[test]
+fn only_voters_that_commit_count_for_the_tolerance() {
+    let tolerated = |voters, failing: &[u64]| {
+        changed(view(voters, &[]), failing, |it| {
+            it.fault = Some("disk".into())
+        })
+        .tolerated_failures()
+    };
+    assert_eq!(
+        [1, 2, 3, 5].map(|n| tolerated(n, &[])),
+        [0, 0, 1, 2].map(Some)
+    );
+    assert_eq!((tolerated(3, &[1]), tolerated(3, &[1, 2])), (Some(0), None));
+}
+
+proptest! {
+    #[test]
+    fn after_any_tolerated_failures_some_voter_can_lead(
+        broken in prop::collection::vec((1..=5_u64, 1..=5_u64), 0..8),
+        order in Just(vec![1_u64, 2, 3, 4, 5]).prop_shuffle(),
+    ) {
+        let view = view(5, &broken);
+        if let Some(count) = view.tolerated_failures() {
+            let view = changed(view, &order[..count], |it| it.is_stuck = true);
+            prop_assert!(order.iter().any(|id| view.can_lead(*id)));
+        }
+    }
+
+    #[test]
+    fn leadership_never_moves_in_a_circle(
+        broken in prop::collection::vec((1..=5_u64, 1..=5_u64), 0..8),
+        syncs in prop::array::uniform5(0..1000_u64),
+    ) {
+        let mut view = view(5, &broken);
+        view.reports.values_mut().zip(syncs).for_each(|(it, sync)| it.sync = ms(sync));
+        let leaders = std::iter::successors(Some(1), |id| Some(view.successor(*id, MARGIN)?.0));
+        prop_assert!(leaders.take(6).count() <= 5);
+    }
+}
+
+#[test]
+fn a_step_waits_across_failed_attempts_until_one_succeeds() {
+    let (mut step, start) = (Step::default(), Instant::now());
+    assert!(step.begin(start, ms(500)));
+    assert!(!step.begin(start + ms(600), ms(500)), "one is running");
+    step.advance(ms(700));
+    step.end(None);
+    assert!(step.begin(start + ms(700), ms(500)));
+    step.advance(ms(100));
+    assert_eq!((step.waited(), step.proven_at()), (ms(800), None));
+    step.end(Some(ms(100)));
+    assert_eq!(step.proven_at(), Some(start + ms(700)));
+    assert_eq!(
+        [step.waited(), step.usual(), step.expected()],
+        [0, 0, 800].map(ms)
+    );
+}
+
+#[test]
+fn only_an_index_that_is_behind_and_does_not_move_waits() {
+    let waited = |reached: fn(u64) -> u64| {
+        let mut progress = Progress::default();
+        (0..=10).for_each(|tick| progress.observe(reached(tick), 100, ms(100)));
+        progress.waited()
+    };
+    assert_eq!(waited(|_| 99), ms(1000));
+    assert_eq!([waited(|_| 100), waited(|tick| tick)], [ms(0); 2]);
+}
+
+#[test]
+fn each_rest_is_twice_as_long_until_there_was_none_for_an_hour() {
+    let (mut rest, start) = (Rest::default(), Instant::now());
+    let at = |seconds| start + Duration::from_secs(seconds);
+    let lengths = [0, 40, 200, 5000].map(|seconds| rest.begin(at(seconds)).as_secs());
+    assert_eq!(lengths, [30, 60, 120, 30]);
+    assert!(rest.lasts(at(5029)) && !rest.lasts(at(5030)));
+}

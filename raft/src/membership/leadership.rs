@@ -1,0 +1,104 @@
+//! Hands leadership to a replica that commits when this one does not, or that does so much better.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use openraft::raft::VoteRequest;
+use tokio::time::timeout;
+
+use crate::health::Shortfall;
+use crate::log::codec::{LogId, Vote};
+use crate::replication::core::Core;
+use crate::timing::now;
+
+/// Compares this leader with the other voters, until the replica stops.
+pub(crate) async fn keep_best_leader(core: Arc<Core>) {
+    let mut ticks = core.activity.checks(core.timing.reconcile());
+    let mut worse_since: Option<Instant> = None;
+    let mut ignored_since: Option<Instant> = None;
+    let mut compared_at = now();
+    loop {
+        ticks.tick().await;
+        let pause = now().saturating_duration_since(std::mem::replace(&mut compared_at, now()));
+        if core.leader() != Some(core.id()) {
+            (worse_since, ignored_since) = (None, None);
+            continue;
+        }
+        let view = core.view();
+        let Some((successor, shortfall)) = view.successor(core.id(), core.timing.slow()) else {
+            worse_since = None;
+            // Only an unfinished transfer keeps a connected leader from its followers.
+            let is_ignored = core.lacks_leader().is_some() && view.can_lead(core.id());
+            let since = *ignored_since.get_or_insert_with(now);
+            if !is_ignored {
+                ignored_since = None;
+            } else if now().saturating_duration_since(since) > core.timing.leaderless_after() {
+                core.step_down().await;
+            }
+            continue;
+        };
+        core.activity.note();
+        // A process that waits for the processor finds everything slow, and so would the next leader.
+        let is_starved = pause > core.timing.reconcile().saturating_add(core.timing.slow());
+        if is_starved && shortfall != Shortfall::Fails {
+            worse_since = None;
+        }
+        let since = *worse_since.get_or_insert_with(now);
+        let has_lasted = now().saturating_duration_since(since) >= core.settling_time(shortfall);
+        if has_lasted && view.has_checked(successor, since) {
+            core.hand_over(successor, shortfall).await;
+            worse_since = None;
+        }
+    }
+}
+
+impl Core {
+    /// Returns the time for which another replica must be the better leader before it takes over.
+    fn settling_time(&self, shortfall: Shortfall) -> Duration {
+        let time = match shortfall {
+            Shortfall::Fails => self.timing.probe(),
+            Shortfall::Slow => self.timing.leaderless_after(),
+            // Links recover one after another, each once its dead connection is noticed.
+            Shortfall::FewerVoters => self.timing.check().saturating_mul(4),
+        };
+        time.saturating_add(self.transfer_time())
+    }
+
+    async fn hand_over(&self, successor: u64, shortfall: Shortfall) {
+        let reason = match shortfall {
+            Shortfall::Fails => self.outage().map(|it| it.reason).unwrap_or_default(),
+            Shortfall::Slow => "its disk or its links are much slower".to_owned(),
+            Shortfall::FewerVoters => "it is connected with fewer voters".to_owned(),
+        };
+        let rest_s = self.health.lock().rest.begin(now()).as_secs();
+        tracing::warn!(
+            replica.id = successor,
+            reason,
+            rest_s,
+            "this replica gives up leadership"
+        );
+        self.counters.health_handovers.add_one();
+        // The successor may lack entries that cannot reach it. Then the others hold an election.
+        if let Err(managed) = self.transfer_to(successor).await {
+            tracing::debug!(reason = %managed, "leadership not transferred");
+            self.step_down().await;
+        }
+    }
+
+    /// Ends this replica's term. openraft has no call for that, so the replica votes for the id 0,
+    /// which no replica has, in the next term. Every real candidate of that term ranks higher.
+    async fn step_down(&self) {
+        let metrics = self.metrics();
+        if metrics.current_leader != Some(self.id()) {
+            return;
+        }
+        let vote = Vote::new(metrics.current_term.saturating_add(1), 0);
+        let request = VoteRequest {
+            vote,
+            last_log_id: Some(LogId::new(vote.leader_id, 0)),
+            leadership_transfer: true,
+        };
+        // A disk that hangs does not store the vote.
+        let _ = timeout(self.timing.transfer(), self.raft.vote(request)).await;
+    }
+}

@@ -1,0 +1,371 @@
+//! The health of this replica, from its own checks and the reports of the others.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use hydrascale_proto::raft::v1 as pb;
+use openraft::async_runtime::watch::WatchReceiver;
+
+use super::Core;
+use crate::health::{Outage, Progress, Report, Rest, Scope, Step, View};
+use crate::timing::{millis, now};
+
+/// Timers and reports from which the health follows.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    pub(super) disk: Step,
+    pub(super) links: BTreeMap<u64, Step>,
+    /// The applied index follows the log of the leader.
+    pub(super) log: Progress,
+    /// The applied index follows the entries that are here and committed.
+    apply: Progress,
+    pub(crate) rest: Rest,
+    /// Additional patience with the entries that this leader has not committed yet.
+    transfer_time: Duration,
+    received: BTreeMap<u64, Received>,
+    advanced_at: Option<Instant>,
+    /// Start of this replica's fault.
+    failing_since: Option<Instant>,
+    /// Time for which another replica has been known to commit during that fault.
+    outdone_for: Duration,
+    /// Time for which each other member has not committed while this replica did.
+    down_for: BTreeMap<u64, Duration>,
+    /// True while this replica requests no votes.
+    abstains: bool,
+}
+
+#[derive(Debug)]
+struct Received {
+    at: Instant,
+    incarnation: u64,
+    report: Report,
+}
+
+impl Core {
+    /// Returns the outage if a write through this replica does not commit now.
+    pub(crate) fn outage(&self) -> Option<Outage> {
+        self.outage_in(&self.view())
+    }
+
+    /// Returns the reason for which proposals and reads fail at once.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        let has_failed = self.health.lock().failing_since.is_some();
+        // Spares each request the complete view.
+        if !has_failed && self.lacks_leader().is_none() {
+            return None;
+        }
+        let outage = self.outage().filter(|it| it.refuses_requests);
+        outage.map(|it| it.reason)
+    }
+
+    /// Returns the outage according to `view`.
+    pub(crate) fn outage_in(&self, view: &View) -> Option<Outage> {
+        let reason = view.reports.get(&self.id())?.fault.clone()?;
+        let lacks_leader = self.lacks_leader();
+        let health = self.health.lock();
+        let responding = view
+            .voters
+            .iter()
+            .filter(|id| view.reports.contains_key(id));
+        let scope = if health.outdone_for >= self.timing.answer() || self.is_halted() {
+            Scope::Own
+        } else if responding.count() >= view.quorum() {
+            Scope::Shared
+        } else {
+            Scope::Unknown
+        };
+        let since = health.failing_since;
+        let duration = since.map(|at| now().saturating_duration_since(at));
+        Some(Outage {
+            reason,
+            duration: duration.max(lacks_leader).unwrap_or_default(),
+            scope,
+            refuses_requests: scope == Scope::Own || lacks_leader.is_some(),
+        })
+    }
+
+    /// Returns the recent reports of the other replicas, and the current one of this replica.
+    pub(crate) fn view(&self) -> View {
+        let mut view = View {
+            voters: self.effective_membership().voter_ids().collect(),
+            reports: self.recent_reports(),
+        };
+        view.reports.insert(self.id(), self.measurements());
+        let fault = self.fault(&view);
+        view.reports.entry(self.id()).or_default().fault = fault;
+        view
+    }
+
+    fn recent_reports(&self) -> BTreeMap<u64, Report> {
+        let (now, within) = (now(), self.timing.reachable_within());
+        let health = self.health.lock();
+        let received = health.received.iter();
+        let recent = received.filter(|(_, it)| now.saturating_duration_since(it.at) <= within);
+        recent.map(|(id, it)| (*id, it.report.clone())).collect()
+    }
+
+    /// Returns the report of this replica without its fault.
+    fn measurements(&self) -> Report {
+        let last_log_index = self.raft.metrics().borrow_watched().last_log_index;
+        let patience = self.timing.patience();
+        let health = self.health.lock();
+        let works = |step: &&Step| step.waited() <= patience;
+        let working = health.links.values().filter(works).chain([&health.disk]);
+        let link = |step| Some(step).filter(works).map(Step::expected);
+        Report {
+            fault: None,
+            is_stuck: self.is_halted()
+                || health.disk.waited().max(health.apply.waited()) > patience,
+            declines: self.disk.is_low() || self.records.load().must_not_vote(self.id()),
+            rests: health.rest.lasts(now()),
+            sync: health.disk.expected(),
+            usual_sync: health.disk.usual(),
+            links: health
+                .links
+                .iter()
+                .map(|(id, it)| (*id, link(it)))
+                .collect(),
+            proven_at: working.map(Step::proven_at).min().flatten(),
+            last_log_index: last_log_index.unwrap_or(0),
+        }
+    }
+
+    /// Returns the first step at which a write through this replica would stop.
+    fn fault(&self, view: &View) -> Option<String> {
+        let (id, patience) = (self.id(), self.timing.patience());
+        let [disk, apply, log] = {
+            let health = self.health.lock();
+            let log = health.log.waited().saturating_sub(health.transfer_time);
+            [health.disk.waited(), health.apply.waited(), log].map(|it| it > patience)
+        };
+        if let Some(reason) = self.divergence.halted() {
+            Some(reason.to_owned())
+        } else if disk {
+            Some(format!(
+                "the disk of replica {id} completes no sync: check or replace it"
+            ))
+        } else if let Some(fault) = self.leader_fault(view) {
+            Some(fault)
+        } else if apply {
+            Some(format!(
+                "replica {id} applies no entries: unless it is installing a snapshot, check its disk \
+                 and its processor"
+            ))
+        } else {
+            log.then(|| {
+                format!(
+                    "the leader's entries are not committed on replica {id}: unless it is receiving \
+                     a snapshot, see the logs of both"
+                )
+            })
+        }
+    }
+
+    /// Returns the reason why this replica has no leader that takes its writes.
+    fn leader_fault(&self, view: &View) -> Option<String> {
+        let (id, leader) = (self.id(), self.leader());
+        let lacks_leader = self
+            .lacks_leader()
+            .map(|it| Outage::without_leader(it).reason);
+        if leader == Some(id) && self.disk.is_low() {
+            return Some(format!(
+                "the disk of replica {id} is nearly full: free some space"
+            ));
+        }
+        let needed = match leader.filter(|it| *it != id) {
+            Some(leader) => vec![leader],
+            None if view.followers(id) < view.quorum() => view.voters.clone(),
+            None => Vec::new(),
+        };
+        // A replica that has stopped explains its links.
+        let is_explained = |it: &u64| lacks_leader.is_some() && !view.reports.contains_key(it);
+        let needed = needed.into_iter().filter(|it| !is_explained(it));
+        let mut links = needed.flat_map(|other| [(id, other), (other, id)]);
+        if let Some((from, to)) = links.find(|(from, to)| view.link(*from, *to).is_none()) {
+            return Some(broken_link(from, to));
+        }
+        if lacks_leader.is_some() {
+            return lacks_leader;
+        }
+        match leader {
+            Some(leader) if leader == id => (view.followers(id) < view.quorum())
+                .then(|| "too few voters store entries: check the disks of the others".to_owned()),
+            _ if !self.contact.has_begun() => Some(format!(
+                "replica {id} has not heard a leader since it started"
+            )),
+            leader => {
+                let fault = view.reports.get(&leader?)?.fault.as_ref()?;
+                // The leader may have followed this replica when it wrote its report.
+                (!fault.starts_with(LEADER_FAILS)).then(|| format!("{LEADER_FAILS}{fault}"))
+            }
+        }
+    }
+
+    fn is_halted(&self) -> bool {
+        self.divergence.halted().is_some()
+    }
+
+    /// Advances the timers, and allows or forbids elections. Returns true if some replica reports a
+    /// fault, so that all must find out soon whether they share it.
+    pub(super) fn advance_health(&self) -> bool {
+        let passed = self.advance_steps();
+        let (view, others, now) = (self.view(), self.others(), now());
+        let fault = view
+            .reports
+            .get(&self.id())
+            .and_then(|it| it.fault.as_ref());
+        let has_leader = self.lacks_leader().is_none();
+        let health = &mut *self.health.lock();
+        // A change of the leader is logged anyway.
+        match (fault, health.failing_since) {
+            (Some(reason), None) if self.contact.has_begun() => {
+                tracing::warn!(reason, "writes through this replica do not commit");
+            }
+            (None, Some(_)) => tracing::info!("writes through this replica commit"),
+            _ => {}
+        }
+        health.failing_since = fault.map(|_| health.failing_since.unwrap_or(now));
+        let outdoes = |id: &u64, since| view.commits(*id) && view.has_checked(*id, since);
+        let is_outdone = |since| others.iter().any(|id| outdoes(id, since));
+        health.outdone_for = match health.failing_since.is_some_and(is_outdone) {
+            true => health.outdone_for.saturating_add(passed),
+            false => Duration::ZERO,
+        };
+        health.received.retain(|id, _| others.contains(id));
+        let counted = if fault.is_none() {
+            passed
+        } else {
+            Duration::ZERO
+        };
+        let down = others.iter().filter(|id| !view.commits(**id)).map(|id| {
+            let before = health.down_for.get(id).copied().unwrap_or_default();
+            (*id, before.saturating_add(counted))
+        });
+        health.down_for = down.collect();
+        let abstains = !view.stands(self.id()) || (has_leader && health.rest.lasts(now));
+        if std::mem::replace(&mut health.abstains, abstains) != abstains {
+            self.raft.runtime_config().elect(!abstains);
+        }
+        let is_urgent = view.reports.values().any(|it| it.fault.is_some());
+        let mut steps = health.links.values().chain([&health.disk]);
+        if is_urgent || steps.any(|it| it.is_changing(self.timing.slow())) {
+            self.activity.note();
+        }
+        is_urgent
+    }
+
+    /// Advances the timers of the steps. Returns the time since the last call, in which a freeze of
+    /// this process counts as one interval.
+    fn advance_steps(&self) -> Duration {
+        let (metrics, applied, now) = (self.metrics(), *self.applied.borrow(), now());
+        let leader = self.leader().filter(|_| self.lacks_leader().is_none());
+        let health = &mut *self.health.lock();
+        let before = health.advanced_at.replace(now).unwrap_or(now);
+        let passed = now.saturating_duration_since(before);
+        let passed = passed.min(self.timing.idle_check());
+        let steps = health.links.values_mut().chain([&mut health.disk]);
+        steps.for_each(|step| step.advance(passed));
+        let committed = metrics.local_committed.map_or(0, |log| log.index());
+        health.apply.observe(applied, committed, passed);
+        let appended = match leader {
+            Some(leader) if leader == self.id() => metrics.last_log_index,
+            leader => leader.and_then(|id| Some(health.received.get(&id)?.report.last_log_index)),
+        };
+        health.log.observe(applied, appended.unwrap_or(0), passed);
+        if appended <= Some(applied) || leader != Some(self.id()) {
+            health.transfer_time = Duration::ZERO;
+        }
+        passed
+    }
+
+    /// Gives an entry of this size, which this leader appends, the time to reach its followers.
+    pub(super) fn expect_transfer(&self, bytes: usize) {
+        let time = self.timing.transfer_time(bytes);
+        if !time.is_zero() {
+            let mut health = self.health.lock();
+            health.transfer_time = health.transfer_time.max(time);
+        }
+    }
+
+    /// Returns the additional time that this leader's uncommitted entries need to be sent.
+    pub(crate) fn transfer_time(&self) -> Duration {
+        self.health.lock().transfer_time
+    }
+
+    /// Returns the time for which another member has not committed while this replica did.
+    pub(crate) fn down_for(&self, id: u64) -> Option<Duration> {
+        self.health.lock().down_for.get(&id).copied()
+    }
+
+    /// Returns the median duration of a large message to another member.
+    pub(crate) fn usual_link(&self, id: u64) -> Option<Duration> {
+        self.health.lock().links.get(&id).map(Step::usual)
+    }
+
+    /// Returns the report of this replica, for a probe or its response.
+    pub(crate) fn own_report(&self) -> Option<pb::HealthReport> {
+        let report = self.view().reports.remove(&self.id())?;
+        let age = |at| millis(now().saturating_duration_since(at));
+        let link = |(to, time): (u64, Option<Duration>)| pb::LinkReport {
+            to,
+            ms: time.map(millis),
+        };
+        Some(pb::HealthReport {
+            incarnation: self.incarnation,
+            fault: report.fault,
+            stuck: report.is_stuck,
+            declines: report.declines,
+            rests: report.rests,
+            sync_ms: millis(report.sync),
+            usual_sync_ms: millis(report.usual_sync),
+            links: report.links.into_iter().map(link).collect(),
+            proof_age_ms: report.proven_at.map(age),
+            last_log_index: report.last_log_index,
+        })
+    }
+
+    /// Stores the report of another replica, which it wrote at `written_at` or later.
+    pub(crate) fn note_report(&self, from: u64, report: pb::HealthReport, written_at: Instant) {
+        let (ms, incarnation) = (Duration::from_millis, report.incarnation);
+        let links = report.links.iter().take(LINKS_MAX);
+        let report = Report {
+            fault: report.fault.map(|it| format!("{it:.FAULT_CHARS_MAX$}")),
+            is_stuck: report.stuck,
+            declines: report.declines,
+            rests: report.rests,
+            sync: ms(report.sync_ms),
+            usual_sync: ms(report.usual_sync_ms),
+            links: links.map(|it| (it.to, it.ms.map(ms))).collect(),
+            proven_at: (report.proof_age_ms).and_then(|age| written_at.checked_sub(ms(age))),
+            last_log_index: report.last_log_index,
+        };
+        if report.fault.is_some() {
+            self.activity.note();
+        }
+        let received = Received {
+            at: now(),
+            incarnation,
+            report,
+        };
+        let health = &mut *self.health.lock();
+        let before = health.received.insert(from, received);
+        if before.is_none_or(|it| it.incarnation != incarnation) {
+            health.down_for.remove(&from);
+            health.links.entry(from).or_default().forgive();
+        }
+    }
+}
+
+/// Returns the text for a link on which large messages do not arrive.
+pub fn broken_link(from: u64, to: u64) -> String {
+    format!(
+        "the link from replica {from} to replica {to} fails: check that {to} runs, that {from} can \
+         connect to its peer port, and that the path carries packets of full size (MTU)"
+    )
+}
+
+const LEADER_FAILS: &str = "the leader does not commit: ";
+
+/// Limits of a received report, far above what a replica sends.
+const LINKS_MAX: usize = 256;
+const FAULT_CHARS_MAX: usize = 512;
