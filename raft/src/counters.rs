@@ -107,6 +107,8 @@ counters! {
     snapshots_built,
     /// Snapshots postponed because another one was being built or the disk was nearly full.
     snapshots_put_off,
+    /// Times that the current snapshot file was found damaged, and was built again.
+    snapshots_damaged,
     /// Snapshots installed.
     snapshots_installed,
 }

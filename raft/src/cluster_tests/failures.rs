@@ -99,6 +99,30 @@ async fn a_replica_too_far_behind_catches_up_from_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_snapshot_is_built_again_and_then_sent() {
+    let mut cluster = TestCluster::three_with(|config| config.log_kept = 1).await;
+    let leader = cluster.lasting_leader().await;
+    let away = (leader + 1) % 3;
+    cluster.replicas[away].kill().await;
+    let missed = cluster.replicas[leader].add("k", 1).await.index;
+    let last = cluster.purge(missed).await;
+    for replica in cluster.running() {
+        let store = replica.replica().core().snapshots.load_full().unwrap();
+        let path = store.current().unwrap().path().to_owned();
+        let mut bytes = std::fs::read(&path).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        std::fs::write(path, bytes).unwrap();
+    }
+    cluster.replicas[away].start().await;
+    cluster.applied(last).await;
+    let damaged = cluster
+        .running()
+        .map(|it| it.replica().metrics().snapshots_damaged);
+    assert!(damaged.sum::<u64>() > 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_stops_hands_over_first() {
     // Without a transfer there is no election within 5 s.
     let mut cluster = TestCluster::three_with(|config| config.timing_multiplier = 10).await;

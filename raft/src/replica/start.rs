@@ -27,7 +27,8 @@ use crate::membership::leadership::keep_best_leader;
 use crate::membership::reconcile::reconcile;
 use crate::replication::core::{
     Activity, Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window,
-    check_health, keep_heartbeats, probe, search_members, serve_reads, watch_disk, watch_leader,
+    check_health, keep_heartbeats, probe, search_members, serve_reads, verify_snapshots,
+    watch_disk, watch_leader,
 };
 use crate::replication::network::{
     AddressBook, Dialer, Guard, Inbound, Incarnations, Lanes, LeaderContact, NetworkFactory,
@@ -247,7 +248,13 @@ async fn build_core(
     } = parts;
     let timing = Timing::new(config.timing_multiplier);
     let incarnation = storage.incarnation();
-    let factory = NetworkFactory::new(lanes.clone(), timing, Arc::clone(&counters));
+    let snapshot_failed = Arc::default();
+    let factory = NetworkFactory::new(
+        lanes.clone(),
+        timing,
+        Arc::clone(&counters),
+        Arc::clone(&snapshot_failed),
+    );
     let raft = build_consensus(&config, &identity, timing, factory, storage).await?;
     Ok(Core {
         status: initial_status(&identity, incarnation),
@@ -265,6 +272,7 @@ async fn build_core(
         activity: Activity::new(timing),
         probes: Probes::default(),
         health: Default::default(),
+        snapshot_failed,
         disk: Disk::default(),
         window: Window::default(),
         membership: tokio::sync::Mutex::new(()),
@@ -376,6 +384,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
     spawn(tasks, stopping, probe(Arc::clone(core)));
     spawn(tasks, stopping, check_health(Arc::clone(core), log));
     spawn(tasks, stopping, keep_best_leader(Arc::clone(core)));
+    spawn(tasks, stopping, verify_snapshots(Arc::clone(core)));
     spawn(tasks, stopping, search_members(Arc::clone(core)));
     spawn(tasks, stopping, watch_disk(Arc::clone(core)));
     spawn(tasks, stopping, reconcile(Arc::clone(core)));

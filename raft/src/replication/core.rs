@@ -13,6 +13,7 @@ pub(crate) mod probe;
 pub(crate) mod propose;
 pub(crate) mod read;
 mod search;
+mod snapshots;
 mod window;
 
 use std::sync::{Arc, OnceLock};
@@ -24,7 +25,7 @@ use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use openraft::{Raft, ServerState, TokioInstant};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::activity::Activity;
@@ -37,6 +38,7 @@ pub(crate) use self::probe::{Probes, probe};
 pub(crate) use self::propose::{AdminDenied, Appended};
 pub(crate) use self::read::{QUEUE as READ_QUEUE, ReadIndexResult, ReadRequest, serve_reads};
 pub(crate) use self::search::search_members;
+pub(crate) use self::snapshots::verify_snapshots;
 pub(crate) use self::window::{IN_FLIGHT_MAX, Window};
 use crate::cluster_time::ClusterTime;
 use crate::counters::Counters;
@@ -75,6 +77,8 @@ pub(crate) struct Core {
     pub(crate) starts: Arc<Starts>,
     /// Emptied when the replica stops, so that the database can be closed.
     pub(crate) snapshots: ArcSwapOption<SnapshotStore>,
+    /// Notified when another replica has not accepted the current snapshot.
+    pub(crate) snapshot_failed: Arc<Notify>,
     /// TLS configuration of new connections, in both directions.
     pub(crate) tls: Tls,
     pub(crate) credentials: ArcSwap<Credentials>,

@@ -90,6 +90,8 @@ fn build_at(
         level: level_of(view)?,
     };
     let began = Instant::now();
+    std::fs::create_dir_all(store.dir())
+        .map_err(SnapshotError::io("create the snapshot folder"))?;
     let temp = TempFile::new(store.dir(), "tmp");
     let mut writer = SnapshotWriter::new(temp.writer()?, &header)?;
     for table in TABLES {

@@ -76,6 +76,22 @@ impl SnapshotStore {
         self.current.lock().clone()
     }
 
+    /// Reads the current snapshot to its end. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The file is missing or damaged.
+    pub(crate) fn verify_current(&self) -> Result<(), SnapshotError> {
+        let Some(file) = self.current() else {
+            return Ok(());
+        };
+        let verified = SnapshotReader::open(file.path()).and_then(SnapshotReader::verify);
+        // A newer snapshot may have replaced the file meanwhile.
+        match self.current().is_some_and(|it| it.path() == file.path()) {
+            true => verified.map(drop),
+            false => Ok(()),
+        }
+    }
+
     /// Returns a permit for a build that can wait; `None` while another build has it. It is free
     /// again when it is dropped, also if the build panics.
     pub(super) fn build_turn(&self) -> Option<OwnedSemaphorePermit> {

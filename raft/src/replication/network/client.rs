@@ -18,6 +18,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
     StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use tokio::sync::Notify;
 use tonic::{Request, Response, Status};
 
 use super::lanes::{CallError, Lane, Lanes, PeerChannel};
@@ -40,15 +41,23 @@ pub(crate) struct NetworkFactory {
     lanes: Lanes,
     timing: Timing,
     counters: Arc<Counters>,
+    snapshot_failed: Arc<Notify>,
 }
 
 impl NetworkFactory {
-    /// Creates a factory of clients on `lanes`.
-    pub(crate) fn new(lanes: Lanes, timing: Timing, counters: Arc<Counters>) -> Self {
+    /// Creates a factory of clients on `lanes`. It notifies `snapshot_failed` if the transfer of a
+    /// snapshot fails although the other replica was reached.
+    pub(crate) fn new(
+        lanes: Lanes,
+        timing: Timing,
+        counters: Arc<Counters>,
+        snapshot_failed: Arc<Notify>,
+    ) -> Self {
         Self {
             lanes,
             timing,
             counters,
+            snapshot_failed,
         }
     }
 
@@ -171,6 +180,12 @@ impl RaftNetworkV2<C> for PeerNetwork {
             closed = cancel => return Err(closed.into()),
             sent = sending => sent,
         };
+        if matches!(
+            sent,
+            Err(CallError::Failed { .. } | CallError::Refused { .. })
+        ) {
+            self.factory.snapshot_failed.notify_one();
+        }
         let reply = sent.map_err(|error| self.rpc_error(&error, RPCTypes::InstallSnapshot))?;
         let vote = reply.vote.ok_or(CodecError::Missing("snapshot_reply.vote"));
         let vote = vote.map_err(|error| StreamingError::from(malformed(&error)))?;

@@ -209,7 +209,8 @@ mod tests {
                 FatalSlot::new(),
                 Arc::default(),
             );
-            let factory = NetworkFactory::new(lanes, Timing::new(1), Arc::default());
+            let factory =
+                NetworkFactory::new(lanes, Timing::new(1), Arc::default(), Arc::default());
             factory.client(2, &Member::default(), true)
         }
     }
