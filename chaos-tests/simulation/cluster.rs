@@ -6,7 +6,9 @@ mod child;
 mod entropy;
 mod faults;
 mod hosts;
+mod lasting;
 mod ledger;
+mod liveness;
 mod network;
 mod observed;
 mod plan;
@@ -25,11 +27,23 @@ use hydrascale_machine::Bug;
 use self::child::simulate;
 use self::plan::{Kind, Plan};
 pub(crate) use self::replicas::Replicas;
-use crate::series::Report;
+use crate::series::{Report, Tier};
 
 /// Runs the simulation of a seed.
-pub(crate) fn run(seed: u64, planted: Option<Bug>) -> Report {
-    simulate(&Plan::of(seed), planted)
+pub(crate) fn run(tier: Tier, seed: u64, planted: Option<Bug>) -> Report {
+    simulate(&plan(tier, seed), planted)
+}
+
+fn plan(tier: Tier, seed: u64) -> Plan {
+    match tier {
+        Tier::Liveness => Plan::of_liveness(seed),
+        Tier::Log | Tier::Cluster => Plan::of(seed),
+    }
+}
+
+/// Returns the names of the counts that must not be zero in a series of the liveness tier.
+pub(crate) fn lasting_counts() -> Vec<String> {
+    lasting::KINDS.map(lasting::figure).into()
 }
 
 /// Returns the names of the counts that must not be zero in a series of seeds.
@@ -46,9 +60,9 @@ pub(crate) fn required_counts() -> Vec<String> {
 }
 
 /// Reduces the plan of a failed seed and saves it. Returns a text with the plan and its path.
-pub(crate) fn shrink_and_save(failed: &Report, planted: Option<Bug>) -> String {
+pub(crate) fn shrink_and_save(tier: Tier, failed: &Report, planted: Option<Bug>) -> String {
     let fails = |plan: &Plan| simulate(plan, planted).invariant() == failed.invariant();
-    let plan = shrink::shrink(Plan::of(failed.seed), fails);
+    let plan = shrink::shrink(plan(tier, failed.seed), fails);
     format!(
         "{}\nwith the smaller plan {plan:?}\nTo keep it as a test, move {} to \
          chaos-tests/simulation/cluster/regressions/.",

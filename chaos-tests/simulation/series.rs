@@ -60,6 +60,8 @@ impl fmt::Display for Report {
 pub(crate) enum Tier {
     Log,
     Cluster,
+    /// Complete replicas under faults that never end.
+    Liveness,
 }
 
 impl Tier {
@@ -67,13 +69,14 @@ impl Tier {
         match self {
             Self::Log => "log",
             Self::Cluster => "cluster",
+            Self::Liveness => "liveness",
         }
     }
 
     /// Runs one seed.
     pub(crate) fn run(self, seed: u64, planted: Option<Bug>) -> Report {
-        if self == Self::Cluster {
-            return cluster::run(seed, planted);
+        if self != Self::Log {
+            return cluster::run(self, seed, planted);
         }
         plant(planted);
         let report = log::run(seed);
@@ -88,8 +91,8 @@ impl Tier {
     }
 
     fn shrink_and_save(self, failed: &Report, planted: Option<Bug>) -> String {
-        if self == Self::Cluster {
-            return cluster::shrink_and_save(failed, planted);
+        if self != Self::Log {
+            return cluster::shrink_and_save(self, failed, planted);
         }
         plant(planted);
         let name = format!("log-seed-{}", failed.seed);
@@ -165,7 +168,7 @@ impl Series {
     }
 
     fn add(&mut self, time: Duration, report: Report) {
-        if self.tier == Tier::Cluster || !report.violations.is_empty() {
+        if self.tier != Tier::Log || !report.violations.is_empty() {
             println!("{report}");
         }
         if let Some(journal) = &mut self.journal {
@@ -215,14 +218,21 @@ impl Series {
             return void;
         }
         let (counts, coverage) = self.totals();
+        let zero = |required: Vec<String>| {
+            let zero = required
+                .into_iter()
+                .filter(|name| !counts.contains_key(name.as_str()));
+            zero.map(|name| format!("no {name}"))
+        };
+        if self.tier == Tier::Liveness {
+            return zero(cluster::lasting_counts()).collect();
+        }
         let never = coverage.never_applied().into_iter();
         void.extend(never.map(|name| format!("{name} never succeeded")));
         if self.tier == Tier::Cluster {
             let never = coverage.never_in_flight().into_iter();
             void.extend(never.map(|name| format!("{name} was never in flight during a fault")));
-            let required = cluster::required_counts().into_iter();
-            let zero = required.filter(|name| !counts.contains_key(name.as_str()));
-            void.extend(zero.map(|name| format!("no {name}")));
+            void.extend(zero(cluster::required_counts()));
         }
         void
     }
@@ -316,4 +326,10 @@ fn chosen_seeds_of_the_log_tier() {
 #[ignore = "run by `make simulate`"]
 fn chosen_seeds_of_the_cluster_tier() {
     run_chosen(Tier::Cluster);
+}
+
+#[test]
+#[ignore = "run by `make simulate`"]
+fn chosen_seeds_of_the_liveness_tier() {
+    run_chosen(Tier::Liveness);
 }

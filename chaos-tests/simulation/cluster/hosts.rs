@@ -80,6 +80,7 @@ impl Process {
             return;
         }
         world::set_disk(disk);
+        self.missed += replicas.with(self.id, |host| std::mem::take(&mut host.leap));
         if !self.missed.is_zero() {
             let missed = std::mem::take(&mut self.missed);
             self.runtime.block_on(advance(missed));

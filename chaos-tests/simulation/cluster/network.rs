@@ -24,6 +24,19 @@ const CONNECT_RETRY: Duration = Duration::from_millis(200);
 /// Link from one replica to another.
 pub(super) type Link = (u64, u64);
 
+/// Lasting defect of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Defect {
+    /// No segment arrives.
+    Cut,
+    /// A firewall drops everything of the connections that the first replica opens.
+    Drops,
+    /// A firewall resets these connections.
+    Refuses,
+    /// A segment of more bytes never arrives, and so neither do those behind it.
+    Mtu(usize),
+}
+
 /// All links between replicas.
 #[derive(Clone)]
 pub(super) struct Network {
@@ -39,6 +52,7 @@ struct State {
     cut: Vec<Link>,
     /// Additional delays of the links of replicas, in milliseconds.
     slow: BTreeMap<u64, Range<u64>>,
+    defects: Vec<(Link, Defect)>,
     /// Hosts without power.
     off: BTreeSet<u64>,
     listeners: BTreeMap<u64, mpsc::Sender<(u64, Wire)>>,
@@ -53,8 +67,15 @@ impl Links for State {
         usual + slow.cloned().map_or(Duration::ZERO, millis)
     }
 
-    fn is_open(&self, from: u64, to: u64) -> bool {
-        !self.cut.contains(&(from, to)) && !self.off.contains(&from) && !self.off.contains(&to)
+    fn passes(&self, (from, to): Link, opened: Link, bytes: usize) -> bool {
+        let stops = |(link, defect): &(Link, Defect)| match defect {
+            Defect::Cut => *link == (from, to),
+            Defect::Drops => *link == opened,
+            Defect::Refuses => false,
+            Defect::Mtu(most) => *link == (from, to) && bytes > *most,
+        };
+        let is_off = self.off.contains(&from) || self.off.contains(&to);
+        !is_off && !self.cut.contains(&(from, to)) && !self.defects.iter().any(stops)
     }
 }
 
@@ -99,6 +120,17 @@ impl Network {
             if loses && is_lost {
                 one.silence();
                 two.silence();
+            }
+        });
+    }
+
+    /// Damages a link for good.
+    pub(super) fn damage(&self, link: Link, defect: Defect) {
+        let mut state = self.state.lock();
+        state.defects.push((link, defect));
+        state.each_connection(|Connection { ends }| {
+            if defect == Defect::Refuses && (ends[0].replica, ends[1].replica) == link {
+                ends.iter_mut().for_each(super::wire::End::reset);
             }
         });
     }
@@ -156,10 +188,10 @@ impl Network {
     }
 
     /// Waits until a packet of a handshake has arrived.
-    async fn travel(&self, from: u64, to: u64) {
+    async fn travel(&self, (from, to): Link, opened: Link) {
         let delay = self.state.lock().delay(from, to);
         sleep(delay).await;
-        while !self.state.lock().is_open(from, to) {
+        while !self.state.lock().passes((from, to), opened, 0) {
             sleep(CONNECT_RETRY).await;
         }
     }
@@ -176,9 +208,11 @@ impl simulation::Network for Interface {
     fn connect(&self, to: u64) -> BoxFuture<'_, io::Result<simulation::Wire>> {
         Box::pin(async move {
             let (network, from) = (&self.network, self.replica);
-            network.travel(from, to).await;
+            network.travel((from, to), (from, to)).await;
             let listener = network.state.lock().listeners.get(&to).cloned();
-            network.travel(to, from).await;
+            network.travel((to, from), (from, to)).await;
+            let refusal = ((from, to), Defect::Refuses);
+            let listener = listener.filter(|_| !network.state.lock().defects.contains(&refusal));
             let listener = listener.ok_or(ErrorKind::ConnectionRefused)?;
             note(&[5, from, to]);
             let (connection, [own, other]) = Wire::pair([from, to], &network.busy);

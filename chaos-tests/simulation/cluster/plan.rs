@@ -28,6 +28,9 @@ pub(super) struct Plan {
     /// The only replica whose clock may be wrong and that may lose its vote.
     pub(super) odd_one: u64,
     pub(super) faults: Vec<Fault>,
+    /// Seed of the faults that follow these and never end.
+    #[serde(default)]
+    pub(super) lasting: Option<u64>,
 }
 
 /// One fault of a plan.
@@ -130,6 +133,23 @@ impl Plan {
             loses_power: dice.chance(75),
             odd_one: dice.random(1..voters + 1),
             faults,
+            lasting: None,
+        }
+    }
+
+    /// Returns the plan of a seed that ends with lasting faults. It has few other faults and a low
+    /// load or none, so that many seeds can run.
+    pub(super) fn of_liveness(seed: u64) -> Self {
+        let (mut plan, dice) = (Self::of(seed), &mut Dice(mix(seed, 4)));
+        plan.faults.retain(|it| it.kind != Kind::LongAbsence);
+        plan.faults.truncate(1 + usize::from(dice.chance(50)));
+        Self {
+            writers: dice.random(0..3).min(1),
+            pause_ms: 700,
+            has_clients: false,
+            loses_power: false,
+            lasting: Some(dice.random(0..u64::MAX)),
+            ..plan
         }
     }
 }

@@ -47,6 +47,8 @@ pub(super) struct Host {
     pub(super) skew_ms: i64,
     /// Additional offset while its wall clock is wrong.
     pub(super) error_ms: i64,
+    /// Leap that its monotonic clock makes before the next step.
+    pub(super) leap: Duration,
     /// Number of starts.
     pub(super) starts: u64,
     /// True if it runs a process, or is about to.

@@ -32,7 +32,8 @@ const ANSWERS_MIN: u64 = 30;
 pub(super) fn run(plan: &Plan, folder: &Path) -> (Report, Option<Vec<Entry>>) {
     let replicas = Replicas::create(plan, folder);
     hosts::run(&replicas, observe(Arc::clone(&replicas)));
-    if !world::has_violation() && plan.seed.is_multiple_of(RESTORE_EVERY) {
+    if !world::has_violation() && plan.lasting.is_none() && plan.seed.is_multiple_of(RESTORE_EVERY)
+    {
         check_restore(&replicas, folder);
     }
     let mut counts = world::counts();
@@ -40,7 +41,9 @@ pub(super) fn run(plan: &Plan, folder: &Path) -> (Report, Option<Vec<Entry>>) {
     let mut ledger = replicas.ledger.lock();
     let report = Report {
         seed: plan.seed,
-        void: void(&counts).map(str::to_owned),
+        void: void(&counts)
+            .filter(|_| plan.lasting.is_none())
+            .map(str::to_owned),
         counts,
         coverage: std::mem::take(&mut ledger.coverage),
         trace: world::trace(),
@@ -84,6 +87,9 @@ async fn observe(replicas: Arc<Replicas>) {
     writers.check_failed();
     if let Some(clients) = clients {
         clients.finish();
+    }
+    if let Some(seed) = replicas.plan.lasting {
+        super::liveness::check(&replicas, seed).await;
     }
 }
 

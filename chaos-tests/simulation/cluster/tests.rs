@@ -18,8 +18,14 @@ fn fixed_seeds_keep_the_invariants_and_cover_every_command_and_fault() {
 }
 
 #[test]
+fn a_sound_majority_commits_under_every_kind_of_lasting_fault() {
+    let series = Series::new(Tier::Liveness, 1..1 + FIXED_SEEDS).run();
+    series.extend_until_covered(2 * SEEDS_MAX).judge();
+}
+
+#[test]
 fn a_seed_repeats_itself() {
-    assert_eq!(run(7, None), run(7, None));
+    assert_eq!(run(Tier::Cluster, 7, None), run(Tier::Cluster, 7, None));
 }
 
 #[test]
@@ -32,6 +38,6 @@ fn regression_plans_keep_the_invariants() {
 
 #[test]
 fn a_replica_that_applies_differently_is_found_by_any_seed() {
-    let report = run(1, Some(Bug::ApplyNotDeterministic));
+    let report = run(Tier::Cluster, 1, Some(Bug::ApplyNotDeterministic));
     assert!(!report.violations.is_empty(), "{report}");
 }

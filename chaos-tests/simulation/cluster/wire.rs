@@ -14,9 +14,10 @@ use bytes::{Buf, BytesMut};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::network::Link;
 use super::world::{note, passed};
 
-/// Both ends of a connection.
+/// Both ends of a connection; the first one has opened it.
 pub(super) struct Connection {
     pub(super) ends: [End; 2],
 }
@@ -74,8 +75,9 @@ pub(super) trait Links {
     /// Returns the time that a segment takes.
     fn delay(&self, from: u64, to: u64) -> Duration;
 
-    /// Returns true if segments arrive now.
-    fn is_open(&self, from: u64, to: u64) -> bool;
+    /// Returns true if a segment of this size passes `link` now, in a connection that was opened
+    /// on the link `opened`.
+    fn passes(&self, link: Link, opened: Link, bytes: usize) -> bool;
 }
 
 impl Connection {
@@ -83,13 +85,14 @@ impl Connection {
     /// used again.
     pub(super) fn step(&mut self, links: &impl Links) -> bool {
         let [one, two] = &mut self.ends;
-        transmit(one, two, links);
-        transmit(two, one, links);
+        let opened = (one.replica, two.replica);
+        transmit(one, two, opened, links);
+        transmit(two, one, opened, links);
         one.is_sending() || two.is_sending()
     }
 }
 
-fn transmit(sender: &mut End, receiver: &mut End, links: &impl Links) {
+fn transmit(sender: &mut End, receiver: &mut End, opened: Link, links: &impl Links) {
     let (from, to) = (sender.replica, receiver.replica);
     let written = std::mem::take(&mut sender.written);
     if !written.is_empty() && !sender.is_silent {
@@ -101,7 +104,13 @@ fn transmit(sender: &mut End, receiver: &mut End, links: &impl Links) {
         let arrival = passed() + links.delay(from, to);
         sender.sent.push_back((arrival, Segment::Close));
     }
-    let is_due = |(arrival, _): &(Duration, _)| *arrival <= passed() && links.is_open(from, to);
+    let is_due = |(arrival, segment): &(Duration, Segment)| {
+        let bytes = match segment {
+            Segment::Data(bytes) => bytes.len(),
+            Segment::Close | Segment::Reset => 0,
+        };
+        *arrival <= passed() && links.passes((from, to), opened, bytes)
+    };
     while sender.sent.front().is_some_and(is_due)
         && let Some((_, segment)) = sender.sent.pop_front()
     {
