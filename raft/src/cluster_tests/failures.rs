@@ -100,7 +100,11 @@ async fn a_replica_too_far_behind_catches_up_from_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_is_built_again_and_then_sent() {
-    let mut cluster = TestCluster::three_with(|config| config.log_kept = 1).await;
+    let mut cluster = TestCluster::three_with(|config| {
+        config.snapshot_every = 40;
+        config.log_kept = 5;
+    })
+    .await;
     let leader = cluster.lasting_leader().await;
     let away = (leader + 1) % 3;
     cluster.replicas[away].kill().await;
