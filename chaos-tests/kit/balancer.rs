@@ -22,7 +22,7 @@ use crate::{
 const CONFIGURATION: &str = include_str!("../../deploy/haproxy.cfg");
 /// Environment variables of the configuration that take the replicas' addresses.
 const REPLICAS: [&str; 3] = ["REPLICA_A", "REPLICA_B", "REPLICA_C"];
-/// Time limit for the first health check of every replica; the check interval is half a second.
+/// Time limit for the first health check of every replica; the check interval is 1.5 s.
 const CHECK_LIMIT: Duration = Duration::from_secs(10);
 /// Time that official clients give port 80 before they try TLS.
 const PORT_80_LIMIT: Duration = Duration::from_millis(500);
@@ -195,7 +195,7 @@ impl Balancer {
     }
 }
 
-/// Returns the shipped configuration, with a line in both backends for each further replica.
+/// Returns the shipped configuration, with a line in each backend for each further replica.
 fn configuration_for(replicas: usize) -> String {
     let last = "    server c \"${REPLICA_C-192.0.2.13:8080}\" check\n";
     let line = |index| {

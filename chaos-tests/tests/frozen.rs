@@ -44,6 +44,7 @@ fn short_scenarios() -> Vec<Scenario> {
     let mut all = scenarios! {
         LIMIT, NEEDS;
         "a replica that is not ready keeps its connections until it freezes" => connections::not_ready,
+        "replicas that all pause keep their connections" => connections::shared_pause,
         "a stopping replica closes its sessions itself" => connections::stopping,
         "a restarted replica without a quorum gives no access back" => minority::restarted,
         "clients reach each other through the last relay" => minority::last_relay,

@@ -1,10 +1,12 @@
-//! HAProxy closes the connections of a replica only if the replica does not answer.
+//! HAProxy closes the connections of a replica only if the replica does not answer, and another one
+//! does.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use futures::future::select_all;
 use hydrascale_kit::address::balancer_address;
-use hydrascale_kit::cluster::Options;
+use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::tailnet::Tailnet;
 use hydrascale_kit::{Context, http};
@@ -50,6 +52,7 @@ pub(crate) async fn not_ready(context: Context) -> Result<()> {
     check_stays_open(&mut late).await?;
     ask_version(&mut early).await?;
 
+    tailnet.cluster.up(0).await?;
     let replica = tailnet.cluster.replica(OBSERVED)?;
     replica.signal(Signal::Stop).await?;
     let begin = Instant::now();
@@ -67,6 +70,32 @@ pub(crate) async fn not_ready(context: Context) -> Result<()> {
     };
     until("the replica gets connections again", answers).await?;
     Ok(())
+}
+
+/// A pause of all replicas stands for a CPU spike, in which no check completes its TLS handshake.
+pub(crate) async fn shared_pause(context: Context) -> Result<()> {
+    let options = Options {
+        tls: Tls::Replicas,
+        ..Options::default()
+    };
+    let tailnet = Tailnet::start_with(&context, options).await?;
+    let mut wires = Vec::new();
+    for _ in 0..PROBES {
+        wires.push(TcpStream::connect(balancer_address()).await?);
+    }
+    for replica in tailnet.cluster.replicas() {
+        replica.signal(Signal::Stop).await?;
+    }
+    let reads = wires.iter_mut().map(|wire| Box::pin(wire.read_u8()));
+    let is_open = timeout(CLOSE_LIMIT, select_all(reads)).await.is_err();
+    ensure!(
+        is_open,
+        "a connection was closed although no replica answers"
+    );
+    for replica in tailnet.cluster.replicas() {
+        replica.signal(Signal::Continue).await?;
+    }
+    tailnet.balancer.wait_checked().await
 }
 
 /// A request that is running at SIGTERM stands for the sessions, which the replica closes at random

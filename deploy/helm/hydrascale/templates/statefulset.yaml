@@ -75,6 +75,8 @@ spec:
           readinessProbe:
             httpGet: {path: /health/ready, port: client, scheme: {{ $scheme }}}
             periodSeconds: 2
+            # With the default of 1 s, which includes the TLS handshake, a CPU spike would take all pods out of the Service.
+            timeoutSeconds: 5
           # First the Service stops sending new connections. Then SIGTERM drains the replica: it moves its
           # clients and transfers leadership.
           lifecycle:
