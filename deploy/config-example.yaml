@@ -303,6 +303,11 @@ cluster:
   # it.
   # auto_upgrade: true
 
+  # true: clients reconnect to the public addresses of the replicas (`derp` below) instead of the
+  # host of server_url. Only for a cluster without a load balancer: nothing else moves clients away
+  # from a frozen replica. The replicas must terminate TLS on the port of server_url.
+  # dial_plan: false
+
   # Only if clients should reach each replica's relay directly instead of at server_url (RELAYS.md).
   # derp:
     # Host, addresses and ports at which clients reach this replica [default: those of server_url].

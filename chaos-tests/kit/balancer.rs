@@ -143,6 +143,17 @@ impl Balancer {
         Ok(())
     }
 
+    /// Closes all connections to a replica.
+    pub async fn close_connections(&self, replica: usize) -> Result<()> {
+        let server = ["a", "b", "c"].get(replica).context("no such replica")?;
+        for backend in ["ready", "any"] {
+            let command = format!("shutdown sessions server {backend}/{server}");
+            let error = self.admin(&command).await?;
+            ensure!(error.trim().is_empty(), "haproxy: {}", error.trim());
+        }
+        Ok(())
+    }
+
     /// Opens or closes port 80, through which an authority fetches HTTP-01 challenges.
     pub async fn set_redirect_open(&self, is_open: bool) -> Result<()> {
         let verb = if is_open { "enable" } else { "disable" };

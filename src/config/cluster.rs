@@ -64,6 +64,9 @@ pub struct ClusterConfig {
     /// True if the cluster's feature level rises automatically once all replicas support the next
     /// one (`auto_upgrade`). If false on any replica, only `cluster upgrade finalize` raises it.
     pub auto_upgrade: bool,
+    /// True if clients are told to dial the replicas' public addresses instead of the host of
+    /// `server_url` (`dial_plan`). They then bypass a load balancer.
+    pub dial_plan: bool,
     /// True if there is a `cluster:` block. Without one, an empty data folder becomes a new
     /// single-replica cluster, as users of headscale expect; with one, it must be initialized or
     /// joined.
@@ -118,6 +121,7 @@ impl ClusterConfig {
                 )
                 .unwrap_or(FEATURE_LEVELS.max),
             auto_upgrade: reader.bool("cluster.auto_upgrade").unwrap_or(true),
+            dial_plan: reader.bool("cluster.dial_plan").unwrap_or(false),
             explicit,
             standalone,
             sync_append: reader.bool("cluster.raft.sync_append").unwrap_or(false),

@@ -288,6 +288,7 @@ impl Config {
             dns: self.dns.clone(),
             features: self.features.clone(),
             replicas_serve_server_url: self.replicas_serve_server_url(),
+            lists_replicas: self.cluster.dial_plan,
             needs_acme: self.acme.is_some(),
         }
     }

@@ -124,6 +124,7 @@ impl Config {
             ("dns.extra_records_path", json!(self.extra_records_path.is_some())),
             ("dns.certificates.provider", json!(dns_provider)),
             ("dns.funnel_addresses", json!(self.funnel_addresses)),
+            ("cluster.dial_plan", json!(self.cluster.dial_plan)),
             ("derp.server.verify_clients", json!(self.derp.verify_clients)),
             ("derp.urls", json!(origins)),
             ("derp.paths", json!(paths.len())),

@@ -83,5 +83,6 @@ pub(super) fn config() -> NetmapConfig {
     let mut config = testing::config();
     config.dns.certificates = true;
     config.replicas_serve_server_url = true;
+    config.lists_replicas = true;
     config
 }

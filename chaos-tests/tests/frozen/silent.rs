@@ -1,5 +1,6 @@
 //! The leader stops answering while it has the map streams and the home relay of two clients without
-//! direct paths. An administrator then deletes a third node.
+//! direct paths. The clients have reconnected before, so they would follow a dial plan past the
+//! balancer. An administrator then deletes a third node.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use hydrascale_kit::address::CLIENT_PORT;
 use hydrascale_kit::balancer::Balancer;
 use hydrascale_kit::blocked::Blocked;
 use hydrascale_kit::certificate::HOSTED_NAME;
-use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::clients::{ClientOptions, Tailscaled, netmap_received, stream_opened};
 use hydrascale_kit::cluster::{Cluster, Options, Replica, Tls};
 use hydrascale_kit::log::Log;
 use hydrascale_kit::process::Signal;
@@ -39,13 +40,17 @@ pub(crate) enum Front {
 impl Front {
     const fn options(self) -> Options {
         let (tls, blocks) = match self {
-            Self::Haproxy => (Tls::Off, ""),
+            Self::Haproxy | Self::Direct => (Tls::Replicas, ""),
             Self::Proxy(_) => (Tls::Balancer, "trusted_proxies: [10.99.0.0/24]"),
-            Self::Direct => (Tls::Replicas, ""),
+        };
+        let cluster_lines = match self {
+            Self::Haproxy | Self::Proxy(_) => "",
+            Self::Direct => "\n  dial_plan: true",
         };
         Options {
             tls,
             blocks,
+            cluster_lines,
             ..Options::PRODUCTION
         }
     }
@@ -61,7 +66,7 @@ impl Front {
     /// the connections of a silent replica.
     const fn limits(self) -> Option<[Duration; 2]> {
         match self {
-            Self::Haproxy => Some([Duration::from_secs(10), Duration::from_secs(35)]),
+            Self::Haproxy => Some([Duration::from_secs(10), Duration::from_secs(15)]),
             Self::Proxy(ReverseProxy::Nginx | ReverseProxy::Caddy) => {
                 Some([Duration::from_secs(120); 2])
             }
@@ -82,7 +87,7 @@ pub(crate) async fn measure(context: Context, front: Front, fault: Fault) -> Res
     let mut cluster = Cluster::start_with(&context, 3, front.options()).await?;
     let (mut balancer, mut _proxy) = (None, None);
     match front {
-        Front::Haproxy => balancer = Some(Balancer::start(&context).await?),
+        Front::Haproxy => balancer = Some(Balancer::start_with(&context, Tls::Replicas).await?),
         Front::Proxy(proxy) => _proxy = Some(proxy.start(&context)?),
         Front::Direct => {
             for replica in cluster.replicas() {
@@ -91,7 +96,8 @@ pub(crate) async fn measure(context: Context, front: Front, fault: Fault) -> Res
         }
     }
     let leader = cluster.leader().await?;
-    let [laptop, server, lost] = join_at(&context, &cluster, leader, &front.url()).await?;
+    let [laptop, server, lost] =
+        join_at(&context, &cluster, leader, &front.url(), balancer.as_ref()).await?;
     let lost_id = lost.id().await?;
     drop(lost);
     if let Some(balancer) = &balancer {
@@ -130,7 +136,7 @@ pub(crate) async fn idle(context: Context, proxy: ReverseProxy) -> Result<()> {
     let front = Front::Proxy(proxy);
     let cluster = Cluster::start_with(&context, 3, front.options()).await?;
     let _proxy = proxy.start(&context)?;
-    let clients = join_at(&context, &cluster, 0, &front.url()).await?;
+    let clients = join_at(&context, &cluster, 0, &front.url(), None).await?;
     let logs = clients.each_ref().map(|client| client.process().log());
     let marks = logs.map(Log::mark);
     sleep(IDLE_TIME).await;
@@ -147,6 +153,7 @@ async fn join_at(
     cluster: &Cluster,
     index: usize,
     url: &str,
+    balancer: Option<&Balancer>,
 ) -> Result<[Tailscaled; 3]> {
     let replica = cluster.replica(index)?;
     let mut blocked = Blocked::default();
@@ -161,6 +168,22 @@ async fn join_at(
     let lost = join("lost").await?;
     let laptop = join("laptop").await?;
     let server = join("server").await?;
+    if let Some(balancer) = balancer {
+        let logs = [&lost, &laptop, &server].map(|client| (client.log(), client.log().mark()));
+        balancer.close_connections(index).await?;
+        let has_netmap = |(log, mark): &(&Log, _)| {
+            let opened = log.lines_since(*mark, stream_opened);
+            let netmaps = log.lines_since(*mark, netmap_received);
+            opened
+                .last()
+                .zip(netmaps.last())
+                .is_some_and(|(opened, netmap)| opened.at <= netmap.at)
+        };
+        until("the clients have reconnected", async || {
+            logs.iter().all(has_netmap)
+        })
+        .await?;
+    }
     for (viewer, other) in [(&laptop, "server"), (&server, "laptop")] {
         wait_home(viewer, other, replica.name()).await?;
         ensure!(peer(viewer, "lost").await?.is_object(), "a peer is missing");

@@ -82,3 +82,13 @@ fn a_separate_port_is_not_announced_at_the_random_hostname_of_a_single_container
     let member = check_with(&port, &member).unwrap();
     assert_eq!(announced(&member), "r1.example.org:9443 /");
 }
+
+#[test]
+fn a_public_address_alone_does_not_lead_clients_past_the_balancer() {
+    let lists_replicas = |more: &str| {
+        let cluster = format!("cluster: {{derp: {{public_ipv4: 192.0.2.1}}{more}}}");
+        with(&format!("{ACME}{cluster}")).netmap().lists_replicas
+    };
+    assert!(!lists_replicas(""));
+    assert!(lists_replicas(", dial_plan: true"));
+}

@@ -14,8 +14,8 @@ const DIAL_TIMEOUT_SEC: f64 = 5.0;
 const REPLICAS_MAX: usize = 5;
 
 /// Returns the public addresses of the replicas that are up. Returns `None` if clients do not reach
-/// the configured URL there. With fewer than two replicas the plan is empty, which withdraws an
-/// earlier one.
+/// the configured URL there. The plan is empty unless the operator has asked for it and there are two
+/// replicas; an empty plan withdraws an earlier one.
 ///
 /// The first replica to answer wins, so all clients can get the same plan.
 pub(super) fn dial_plan(state: &State, config: &NetmapConfig) -> Option<ControlDialPlan> {
@@ -31,7 +31,8 @@ pub(super) fn dial_plan(state: &State, config: &NetmapConfig) -> Option<ControlD
         .filter(|addresses| !addresses.is_empty())
         .take(REPLICAS_MAX)
         .collect();
-    if replicas.len() < 2 || (config.needs_acme && state.acme_certificate().is_none()) {
+    let lacks_certificate = config.needs_acme && state.acme_certificate().is_none();
+    if !config.lists_replicas || replicas.len() < 2 || lacks_certificate {
         return Some(ControlDialPlan::default());
     }
     let candidates = replicas.into_iter().flatten().map(candidate).collect();
@@ -69,7 +70,18 @@ mod tests {
         let mut net = Netmaps::new();
         net.start_replica(1);
         net.config.replicas_serve_server_url = true;
+        net.config.lists_replicas = true;
         // An absent plan would leave the earlier one in effect.
+        let plan = dial_plan(&net.state, &net.config).unwrap();
+        assert_eq!(plan.candidates, []);
+    }
+
+    #[test]
+    fn clients_do_not_bypass_the_balancer_unless_the_operator_asks_for_it() {
+        let mut net = Netmaps::new();
+        net.start_replica(1);
+        net.start_replica(2);
+        net.config.replicas_serve_server_url = true;
         let plan = dial_plan(&net.state, &net.config).unwrap();
         assert_eq!(plan.candidates, []);
     }

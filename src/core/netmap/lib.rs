@@ -82,6 +82,8 @@ pub struct NetmapConfig {
     /// of `server_url`; only then do they get a dial plan (`tailcfg.MapResponse.ControlDialPlan`).
     /// False behind a load balancer that listens on another port than the replicas.
     pub replicas_serve_server_url: bool,
+    /// True if the dial plan lists the replicas (`cluster.dial_plan`). Otherwise it is empty.
+    pub lists_replicas: bool,
     /// True if the replicas serve `server_url` only while they have a certificate by ACME.
     pub needs_acme: bool,
 }

@@ -214,6 +214,7 @@ fn a_dial_plan_lists_the_replicas_that_are_up_once_there_are_two() {
     let mut net = tailnet(1);
     assert_eq!(full(&net, FIRST).control_dial_plan, None);
     net.config.replicas_serve_server_url = true;
+    net.config.lists_replicas = true;
     net.start_replica(2);
     let delta = net.take_delta();
     let plan = message_for(&net, &delta, FIRST)
