@@ -84,6 +84,7 @@ commands! {
     RemoveReplica 1 remove_replica,
     DrainReplica 1 drain_replica,
     ReplicaStopping 1 replica_stopping,
+    SetRelaySilent 1 set_relay_silent,
     SetDerpSources 2 set_derp_sources,
 
     SetExtraRecords 1 set_extra_records,

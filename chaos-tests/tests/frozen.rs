@@ -5,6 +5,7 @@ mod connections;
 mod followers;
 mod minority;
 pub(crate) mod observe;
+mod relays;
 mod restore;
 mod silent;
 
@@ -14,6 +15,8 @@ use hydrascale_kit::program::Program;
 use hydrascale_kit::reverse_proxy::ReverseProxy::{Caddy, Nginx, Traefik};
 use hydrascale_kit::{Group, Scenario, scenarios};
 
+use self::relays::Failure;
+use self::relays::Victim::{Follower, Leader};
 use self::silent::Fault::{DeadHost, Frozen};
 use self::silent::Front::{Direct, Haproxy, Proxy};
 
@@ -54,6 +57,10 @@ fn short_scenarios() -> Vec<Scenario> {
         silent::measure;
         "clients leave a frozen replica: HAProxy" => Haproxy, Haproxy, Frozen;
     });
+    all.extend(table! {
+        relays::measure;
+        "another relay stands in for a frozen follower" => Haproxy, Failure::Frozen, Follower;
+    });
     all
 }
 
@@ -76,6 +83,14 @@ fn release_scenarios() -> Vec<Scenario> {
         "clients leave a dead host: Traefik" => Traefik, Proxy(Traefik), DeadHost;
         "clients leave a frozen replica: no balancer" => Server, Direct, Frozen;
         "clients leave a dead host: no balancer" => Server, Direct, DeadHost;
+    });
+    all.extend(table! {
+        relays::measure;
+        "another relay stands in for a frozen leader" => Haproxy, Failure::Frozen, Leader;
+        "another relay stands in for a killed follower" => Haproxy, Failure::Killed, Follower;
+        "another relay stands in for a killed leader" => Haproxy, Failure::Killed, Leader;
+        "another relay stands in for the dead host of a follower" => Haproxy, Failure::DeadHost, Follower;
+        "another relay stands in for the dead host of the leader" => Haproxy, Failure::DeadHost, Leader;
     });
     all.extend(table! {
         silent::idle;

@@ -1,5 +1,6 @@
 //! Handle of a running replica: proposals, reads, status, administration and shutdown.
 
+mod acknowledgements;
 pub(crate) mod connection;
 mod listener;
 mod observe;
@@ -26,6 +27,7 @@ use hydrascale_proto::raft::v1::{
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+pub use self::acknowledgements::Acknowledgements;
 use self::stop::Inner;
 use crate::counters::ReplicaMetrics;
 use crate::membership::bootstrap::{bootstrap, formed};

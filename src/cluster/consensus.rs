@@ -7,7 +7,9 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use hydrascale_raft::{BackupError, JoinTokenStatus, KeyId, Outage, SealingKeys, Status};
+use hydrascale_raft::{
+    Acknowledgements, BackupError, JoinTokenStatus, KeyId, Outage, SealingKeys, Status,
+};
 use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::error::{ProposeError, ReadError};
@@ -60,6 +62,16 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns the bytes that a replica has relayed since its start, as of its last response.
     fn relayed_bytes(&self, _of: ReplicaId) -> Option<u64> {
         None
+    }
+
+    /// Returns the newest heartbeats that the members have acknowledged, if this replica leads.
+    fn acknowledgements(&self) -> Option<Acknowledgements> {
+        None
+    }
+
+    /// Returns true if the host of a member refuses connections, because its process has ended.
+    fn is_refused_by(&self, _member: ReplicaId) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
     }
 
     /// Returns the sealing keys of this replica.

@@ -45,6 +45,7 @@ mod replicated;
 mod report;
 mod route_approval;
 mod sealing;
+mod silent_relays;
 mod soft;
 mod stopping;
 #[cfg(any(test, feature = "testing"))]
@@ -71,3 +72,4 @@ pub use self::noise_key::{NoiseKeyError, NoiseKeySource, raw_noise_key};
 pub use self::presence::spawn_presence;
 pub use self::route_approval::spawn_route_approval;
 pub use self::sealing::{seal_noise_key, seal_noise_key_under, unseal_noise_key};
+pub use self::silent_relays::spawn_silent_relays;

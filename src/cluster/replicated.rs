@@ -9,8 +9,8 @@ use futures::{FutureExt, StreamExt};
 use hydrascale_config::telemetry::traceparent;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
-    AdminError, JoinTokenStatus, KeyId, Outage, ProposeError as RaftProposeError, Replica,
-    SealingKeys, Status,
+    Acknowledgements, AdminError, JoinTokenStatus, KeyId, Outage, ProposeError as RaftProposeError,
+    Replica, SealingKeys, Status,
 };
 use hydrascale_runtime::chain;
 use hydrascale_types::{ReplicaId, Timestamp};
@@ -117,6 +117,14 @@ impl Consensus for Replica {
 
     fn relayed_bytes(&self, of: ReplicaId) -> Option<u64> {
         self.application_counter(of)
+    }
+
+    fn acknowledgements(&self) -> Option<Acknowledgements> {
+        Self::acknowledgements(self)
+    }
+
+    fn is_refused_by(&self, member: ReplicaId) -> BoxFuture<'_, bool> {
+        Box::pin(Self::is_refused_by(self, member))
     }
 
     fn sealing_keys(&self) -> Arc<SealingKeys> {

@@ -8,7 +8,7 @@ use hydrascale_api::audit_log::retention;
 use hydrascale_api::audit_log::syslog::Exporter;
 use hydrascale_cluster::{
     Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
-    spawn_membership_task, spawn_presence, spawn_route_approval,
+    spawn_membership_task, spawn_presence, spawn_route_approval, spawn_silent_relays,
 };
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
@@ -71,6 +71,7 @@ pub(super) fn spawn_cluster_tasks(
     let dns = reloader.select(|config| config.dns.clone());
     reserved_labels::spawn(dns, cluster.clone(), tasks);
     spawn_membership_task(cluster.clone(), tasks);
+    spawn_silent_relays(cluster.clone(), config.cluster.timing_multiplier, tasks);
     relay::spawn_check(config, cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
     super::relay_hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);

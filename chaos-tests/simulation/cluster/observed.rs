@@ -9,7 +9,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use hydrascale_cluster::{Consensus, Machine, MemberChange, ProposeError, ReadError};
 use hydrascale_raft::{
-    ApplyContext, Effects, MachineError, Outage, Replica, Row, SealingKeys, StateMachine, Status,
+    Acknowledgements, ApplyContext, Effects, MachineError, Outage, Replica, Row, SealingKeys,
+    StateMachine, Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
@@ -128,6 +129,14 @@ impl Consensus for ObservedConsensus {
 
     fn halted(&self) -> Option<&str> {
         self.replica.halted()
+    }
+
+    fn acknowledgements(&self) -> Option<Acknowledgements> {
+        self.replica.acknowledgements()
+    }
+
+    fn is_refused_by(&self, member: ReplicaId) -> BoxFuture<'_, bool> {
+        Box::pin(self.replica.is_refused_by(member))
     }
 
     fn sealing_keys(&self) -> Arc<SealingKeys> {

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use hydrascale_cluster::{
     Announcement, Cluster, InitCheck, Machine, spawn_announcer, spawn_membership_task,
-    spawn_presence, spawn_route_approval,
+    spawn_presence, spawn_route_approval, spawn_silent_relays,
 };
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
@@ -100,6 +100,7 @@ pub(super) async fn run_process(replicas: Arc<Replicas>, id: u64, start: u64) {
     spawn_presence(cluster.clone(), 1, &mut tasks);
     spawn_route_approval(cluster.clone(), &mut tasks);
     spawn_membership_task(cluster.clone(), &mut tasks);
+    spawn_silent_relays(cluster.clone(), 1, &mut tasks);
     let running = Running {
         services: Services::start(&cluster, &mut tasks),
         cluster: cluster.clone(),

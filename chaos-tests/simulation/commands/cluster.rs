@@ -204,6 +204,13 @@ impl<'a> Draw<'a> {
         })
     }
 
+    pub(super) fn set_relay_silent(&self) -> Drawn<v1::SetRelaySilent> {
+        Ok(v1::SetRelaySilent {
+            replica_id: self.replica_id()?,
+            silent: self.chance(60),
+        })
+    }
+
     pub(super) fn set_derp_sources(&self) -> Drawn<v1::SetDerpSources> {
         let region = |id: u16| {
             let host = self.text(&["a.relay.example", "b.relay.example"]);

@@ -81,10 +81,12 @@ impl Basis {
     /// Returns the DERP map: the regions of the state, with the additions and omissions of the
     /// policy.
     pub fn derp_map(&self) -> DerpMap {
-        let mut map = self.state.derp_map();
-        if let Some(regions) = &self.engine.document().derp_map {
-            regions.merge_into(&mut map);
-        }
+        let Some(of_policy) = &self.engine.document().derp_map else {
+            return self.state.derp_map();
+        };
+        let is_replaced = |id| of_policy.regions.contains_key(&id);
+        let mut map = self.state.derp_map_hiding(is_replaced);
+        of_policy.merge_into(&mut map);
         map
     }
 

@@ -217,6 +217,7 @@ impl Txn<'_> {
             Op::RemoveReplica(op) => self.remove_replica(op),
             Op::DrainReplica(op) => self.drain_replica(op),
             Op::ReplicaStopping(op) => self.replica_stopping(op),
+            Op::SetRelaySilent(op) => self.set_relay_silent(op),
             Op::SetAcmeMode(op) => self.set_acme_mode(op),
             Op::ImportRows(op) => self.import_rows(op),
             _ if self.state.tailnet.is_none() => Err(refuse(

@@ -253,6 +253,7 @@ pub(super) fn replica(row: v1::ReplicaRow) -> Result<Replica, RowError> {
         down_since: timestamp(row.down_since_ms),
         drained_since: timestamp(row.drained_since_ms),
         stopping: row.stopping,
+        relay_silent: row.relay_silent,
         retired_relay: relay("retired_relay", row.retired_relay)?,
         removed_at: timestamp(row.removed_at_ms),
         ended: ended

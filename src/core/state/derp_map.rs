@@ -1,13 +1,16 @@
 //! DERP map of the replicas' relays and of those outside the cluster. It is a pure function of the
 //! state, so every replica sends the same bytes.
 
+mod nodes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_proto::state::v1::DerpSource;
 use hydrascale_types::RegionId;
-use hydrascale_types::tailcfg::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
+use hydrascale_types::tailcfg::{DerpHomeParams, DerpMap, DerpRegion};
 
-use super::{Relay, Replica, State};
+use self::nodes::{dial_order, node_names, nodes};
+use super::{Replica, State};
 
 /// Latency factor of a region whose replica is down, drained or about to stop. It passes both
 /// hysteresis tests of the client's netcheck at any latency; clients that reach no other region
@@ -27,10 +30,18 @@ impl State {
     /// otherwise not reach that node. Clients neither measure nor choose such a region.
     /// The regions of [`Self::derp_sources`] are added.
     pub fn derp_map(&self) -> DerpMap {
+        self.derp_map_hiding(|_| false)
+    }
+
+    /// Like [`Self::derp_map`], for a caller that replaces or removes the regions that `is_hidden`
+    /// selects. No other region lists their relays.
+    pub fn derp_map_hiding(&self, is_hidden: impl Fn(RegionId) -> bool) -> DerpMap {
+        let mut ring = self.replicas_with_own_relay();
+        ring.retain(|replica| !replica.region_id.is_some_and(&is_hidden));
         let mut regions: BTreeMap<RegionId, DerpRegion> = self
             .replicas
             .values()
-            .filter_map(|replica| self.region(replica))
+            .filter_map(|replica| self.region(replica, &ring))
             .collect();
         let score = |replica: &Replica| match is_avoided(replica) {
             true => SCORE_DOWN,
@@ -89,7 +100,7 @@ impl State {
 
     fn add_outside_regions(&self, regions: &mut BTreeMap<RegionId, DerpRegion>) {
         let of_replicas = self.index.replica_by_region.keys();
-        let mut names = of_replicas.copied().map(relay_name).collect();
+        let mut names = of_replicas.copied().flat_map(node_names).collect();
         for (written, id) in self.outside_region_ids() {
             let mut region = self.derp_sources.regions[&written].clone();
             region.region_id = id;
@@ -109,7 +120,7 @@ impl State {
             .is_some_and(|replica| replica.relay.is_none())
     }
 
-    fn region(&self, replica: &Replica) -> Option<(RegionId, DerpRegion)> {
+    fn region(&self, replica: &Replica, ring: &[&Replica]) -> Option<(RegionId, DerpRegion)> {
         let id = replica.region_id?;
         let retired = || {
             replica
@@ -126,15 +137,19 @@ impl State {
                 text.to_owned()
             }
         };
+        let order = dial_order(replica, ring);
+        let mut relays = order.iter().filter_map(|it| it.relay.as_ref());
+        let first = relays.next().unwrap_or(relay);
         // Clients close their connection to a region whose definition changes. Otherwise they send
         // through a frozen relay until their read timeout of 120 s (Tailscale 1.102).
-        let suffix = replica.down_since.map_or("", |_| " (down)");
+        let is_down = order.first().is_some_and(|it| it.down_since.is_some());
+        let suffix = if is_down { " (down)" } else { "" };
         let region = DerpRegion {
             region_id: id,
             region_code: or_name(&relay.region_code),
             region_name: or_name(&relay.region_name) + suffix,
             no_measure_no_home: replica.relay.is_none(),
-            nodes: vec![relay_node(id, relay)],
+            nodes: nodes(id, first, relays),
             ..DerpRegion::default()
         };
         Some((id, region))
@@ -145,26 +160,6 @@ impl State {
 /// about to stop.
 fn is_avoided(replica: &Replica) -> bool {
     replica.down_since.is_some() || replica.drained_since.is_some() || replica.stopping
-}
-
-fn relay_name(id: RegionId) -> String {
-    format!("{id}a")
-}
-
-fn relay_node(id: RegionId, relay: &Relay) -> DerpNode {
-    DerpNode {
-        name: relay_name(id),
-        region_id: id,
-        host_name: relay.hostname.clone(),
-        cert_name: relay.cert_name.clone(),
-        ipv4: relay.ipv4.clone(),
-        ipv6: relay.ipv6.clone(),
-        stun_port: relay.stun_port,
-        derp_port: relay.derp_port,
-        insecure_for_tests: relay.insecure_for_tests,
-        can_port_80: relay.can_port_80,
-        ..DerpNode::default()
-    }
 }
 
 #[cfg(test)]

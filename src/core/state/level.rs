@@ -98,6 +98,7 @@ pub fn required_level(op: &Op) -> u32 {
         | Op::SetNodeLock(_)
         | Op::SetNodeTags(_)
         | Op::SetPolicy(_)
+        | Op::SetRelaySilent(_)
         | Op::SetRouterHealth(_)
         | Op::SetSecretHash(_)
         | Op::SetUserRole(_)

@@ -374,6 +374,9 @@ pub struct Replica {
     pub drained_since: Option<Timestamp>,
     /// True if the replica announced that it is about to stop, and has not started again.
     pub stopping: bool,
+    /// True from a short silence of the replica until it has answered steadily again. Clients
+    /// meanwhile dial other relays before its relay.
+    pub relay_silent: bool,
     /// Last configuration of a relay that no longer runs, for nodes that still have it as home
     /// region.
     pub retired_relay: Option<Relay>,

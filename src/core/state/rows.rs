@@ -409,6 +409,7 @@ pub(super) fn replica(replica: &Replica) -> Row {
         down_since_ms: replica.down_since.map(|at| at.unix_ms()),
         drained_since_ms: replica.drained_since.map(|at| at.unix_ms()),
         stopping: replica.stopping,
+        relay_silent: replica.relay_silent,
         retired_relay: replica.retired_relay.as_ref().map(relay_to_proto),
         removed_at_ms: replica.removed_at.map(|at| at.unix_ms()),
         ended: ended.collect(),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::{
     DrainReplica, Refusal, RefusalCode, RemoveReplica, ReplicaDown, ReplicaStopping, ReplicaUp,
+    SetRelaySilent,
 };
 use hydrascale_types::{RegionId, ReplicaId, Timestamp};
 
@@ -58,6 +59,8 @@ impl Txn<'_> {
             // A restart does not end draining: the operator ends it after the maintenance.
             drained_since: old.as_ref().and_then(|old| old.drained_since),
             stopping: false,
+            // Only the leader ends this, so that a replica that keeps failing does not move clients.
+            relay_silent: old.as_ref().is_some_and(|old| old.relay_silent),
             removed_at: None,
             ended: old
                 .map(|old| self.ended_incarnations(&old, op.incarnation))
@@ -134,6 +137,16 @@ impl Txn<'_> {
                 ..replica
             });
         }
+        Ok(done(op.replica_id))
+    }
+
+    /// Records that clients must dial other relays before the relay of a replica, or ends that.
+    pub(super) fn set_relay_silent(&mut self, op: &SetRelaySilent) -> OpResult {
+        let replica = self.existing_replica(op.replica_id)?;
+        self.put_replica(Replica {
+            relay_silent: op.silent,
+            ..replica
+        });
         Ok(done(op.replica_id))
     }
 

@@ -379,14 +379,14 @@ impl<'a> Txn<'a> {
 
     /// Stores a replica's row; an equal one is skipped.
     pub(super) fn put_replica(&mut self, replica: Replica) {
-        if self
-            .state
-            .replicas
-            .get(&replica.id)
-            .is_some_and(|old| **old == replica)
-        {
+        let old = self.state.replicas.get(&replica.id);
+        if old.is_some_and(|old| **old == replica) {
             return;
         }
+        // If the policy hides regions, clients can get relays that the state's own map does not list.
+        self.change.derp_map |= old.is_some_and(|old| {
+            (&old.relay, old.relay_silent) != (&replica.relay, replica.relay_silent)
+        });
         let old_map = self.state.derp_map();
         self.put(rows::replica(&replica));
         self.change.replicas.insert(replica.id);
