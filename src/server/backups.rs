@@ -53,11 +53,15 @@ pub(super) fn spawn(
     tasks: &mut JoinSet<()>,
 ) -> BackupMetrics {
     let metrics = BackupMetrics::default();
-    let prefix = prefix(cluster.replica_id(), &cluster.status().cluster_id);
+    let owner = Owner::new(
+        &reloader.config().get().cluster.replica_name,
+        cluster.replica_id(),
+        cluster.status().cluster_id,
+    );
     let schedule = reloader.select(move |config| {
         Some(Schedule {
             config: config.backup.clone()?,
-            prefix: prefix.clone(),
+            owner: owner.clone(),
         })
     });
     let (cluster, shared) = (cluster.clone(), metrics.clone());
@@ -77,11 +81,58 @@ pub(super) fn spawn(
     metrics
 }
 
-/// Returns the file name prefix of a replica's backups. Several replicas, and a cluster restored
-/// from a backup, may share a directory. The prefix has the id, because backups under an earlier
-/// name of the replica would never be removed.
-fn prefix(replica: ReplicaId, cluster_id: &str) -> String {
-    format!("hydrascale-r{replica}-{cluster_id}-")
+/// Replica that writes a backup, as the file names it: `hydrascale-NAME-idID-CLUSTER-TIME.backup`.
+/// Several replicas, and a cluster restored from a backup, may share a directory.
+#[derive(Clone, PartialEq)]
+struct Owner {
+    name: String,
+    id: ReplicaId,
+    cluster_id: String,
+}
+
+impl Owner {
+    fn new(name: &str, id: ReplicaId, cluster_id: String) -> Self {
+        let is_unsafe = |c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c);
+        Self {
+            name: name.replace(is_unsafe, "_"),
+            id,
+            cluster_id,
+        }
+    }
+
+    fn prefix(&self) -> String {
+        format!(
+            "hydrascale-{}-id{}-{}-",
+            self.name, self.id, self.cluster_id
+        )
+    }
+
+    /// Returns true if a prefix has this replica's id or its name: a renamed replica keeps its id,
+    /// and one that joins again keeps its name.
+    fn has_prefix(&self, prefix: &str) -> bool {
+        let replica = prefix.strip_prefix("hydrascale-");
+        let replica = replica.and_then(|it| it.strip_suffix(&format!("-{}-", self.cluster_id)));
+        let Some(replica) = replica else {
+            return false;
+        };
+        match replica.rsplit_once("-id") {
+            Some((name, id)) => name == self.name || id == self.id.to_string(),
+            // Earlier builds wrote only the id.
+            None => replica == format!("r{}", self.id),
+        }
+    }
+}
+
+/// Splits the name of a backup into its prefix and its time.
+fn split_name(name: &str) -> Option<(&str, &str)> {
+    let name = name.strip_suffix(SUFFIX)?;
+    let (prefix, at) = name.split_at_checked(name.len().checked_sub(TIMESTAMP_FORMAT.len())?)?;
+    let fits = |(byte, form): (u8, u8)| match form {
+        b'0' => byte.is_ascii_digit(),
+        other => byte == other,
+    };
+    let is_time = at.bytes().zip(TIMESTAMP_FORMAT.bytes()).all(fits);
+    is_time.then_some((prefix, at))
 }
 
 /// Waits until there is a tailnet to back up, and a feature level for the header of the file.
@@ -151,8 +202,7 @@ enum AttemptError {
 #[derive(Clone, PartialEq)]
 struct Schedule {
     config: BackupConfig,
-    /// File name prefix of this replica's backups.
-    prefix: String,
+    owner: Owner,
 }
 
 impl Schedule {
@@ -209,7 +259,7 @@ impl Schedule {
         let at = at.unwrap_or(OffsetDateTime::UNIX_EPOCH);
         format!(
             "{}{:04}{:02}{:02}T{:02}{:02}{:02}Z{SUFFIX}",
-            self.prefix,
+            self.owner.prefix(),
             at.year(),
             u8::from(at.month()),
             at.day(),
@@ -233,19 +283,7 @@ impl Schedule {
 
     /// Returns true if a file name is one of this replica's backups.
     fn is_own(&self, name: &str) -> bool {
-        let middle = name
-            .strip_prefix(&self.prefix)
-            .and_then(|name| name.strip_suffix(SUFFIX));
-        middle.is_some_and(|at| {
-            at.len() == TIMESTAMP_FORMAT.len()
-                && at
-                    .bytes()
-                    .zip(TIMESTAMP_FORMAT.bytes())
-                    .all(|(byte, form)| match form {
-                        b'0' => byte.is_ascii_digit(),
-                        other => byte == other,
-                    })
-        })
+        split_name(name).is_some_and(|(prefix, _)| self.owner.has_prefix(prefix))
     }
 
     /// Returns true if the next backup is due. Also returns true if the directory cannot be read:
@@ -278,10 +316,8 @@ const TIMESTAMP_FORMAT: &str = "00000000T000000Z";
 /// Returns all names except the newest `keep`, where `written` counts as the newest. Names sort by
 /// their time; names dated after `written` come from a fast clock and count as the oldest.
 fn outdated(mut names: Vec<String>, written: &str, keep: usize) -> Vec<String> {
-    names.sort_unstable_by(|a, b| {
-        let place = |name: &str| name <= written;
-        (place(a), a).cmp(&(place(b), b))
-    });
+    let time = |name: &str| split_name(name).map(|(_, at)| at.to_owned());
+    names.sort_by_cached_key(|name| (time(name) <= time(written), time(name), name == written));
     names.truncate(names.len().saturating_sub(keep));
     names
 }
@@ -301,7 +337,7 @@ mod tests {
         };
         Schedule {
             config,
-            prefix: prefix(ReplicaId(1), "5f3c"),
+            owner: Owner::new("r3", ReplicaId(1), "5f3c".to_owned()),
         }
     }
 
@@ -312,7 +348,7 @@ mod tests {
         let name = |seconds: i64| schedule.name(Timestamp::from_unix_ms(seconds * 1000));
         assert_eq!(
             name(1_763_743_000),
-            "hydrascale-r1-5f3c-20251121T163640Z.backup"
+            "hydrascale-r3-id1-5f3c-20251121T163640Z.backup"
         );
         let names: Vec<String> = [9, 1_000_000_000, 86_400].map(name).to_vec();
         assert!(names.iter().all(|name| schedule.is_own(name)));
@@ -329,6 +365,22 @@ mod tests {
         ] {
             assert!(!schedule.is_own(other), "{other}");
         }
+    }
+
+    #[test]
+    fn backups_under_an_earlier_name_or_id_are_removed_by_their_age() {
+        let folder = TempDir::new().unwrap();
+        let schedule = schedule(&folder, 2);
+        let name = |replica, day| format!("hydrascale-{replica}-5f3c-2025110{day}T000000Z.backup");
+        let own = [("r1", 1), ("z-id1", 2), ("r3-id7", 3), ("r3-id1", 4)];
+        let own = own.map(|(replica, day)| name(replica, day));
+        assert!(own.iter().all(|name| schedule.is_own(name)));
+        assert_eq!(outdated(own.to_vec(), &own[3], 2), own[..2]);
+        for other in ["r1-id3", "r3", "r3-b-id11"] {
+            assert!(!schedule.is_own(&name(other, 1)), "{other}");
+        }
+        let unsafe_name = Owner::new("../a b", ReplicaId(1), "5f3c".to_owned());
+        assert_eq!(unsafe_name.prefix(), "hydrascale-.._a_b-id1-5f3c-");
     }
 
     #[test]
