@@ -92,6 +92,11 @@ impl<'a> Output<'a> {
         self.form
     }
 
+    /// Returns true if results go to a terminal.
+    pub const fn is_terminal(&self) -> bool {
+        self.is_terminal
+    }
+
     /// Returns true if tables may be coloured.
     pub(super) const fn has_color(&self) -> bool {
         self.is_terminal

@@ -104,6 +104,12 @@ async fn print(
     call: Call<NoBody, hydrascale_api_types::File>,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
+    if context.out.is_terminal() {
+        bail!(
+            "standard output is a terminal, which would damage the backup; give a file, or redirect \
+             the output and run `docker exec` or `kubectl exec` without -t"
+        );
+    }
     let count = Count::default();
     let (api, out, progress) = context.api_and_output()?;
     let mut counted = count.of(&mut *out);

@@ -117,6 +117,11 @@ fn sealed_tailnet(path: &Path) -> (KeyId, InitTailnet) {
 
 /// Runs a command and returns its exit code, output and error output.
 fn call(folder: &Path, words: &[&str]) -> (u8, String, String) {
+    call_at(folder, words, false)
+}
+
+/// Like [`call`]; `is_terminal` tells if the output is a terminal.
+fn call_at(folder: &Path, words: &[&str], is_terminal: bool) -> (u8, String, String) {
     let config = folder.join("config.yaml");
     let text = "server_url: http://x.test\nprefixes:\n  v4: 100.64.0.0/10\n\
                 dns:\n  base_domain: tail.test\n  override_local_dns: false\n\
@@ -140,7 +145,7 @@ fn call(folder: &Path, words: &[&str]) -> (u8, String, String) {
         ingress: |_| Ok(()),
         version: VersionInfo::default(),
     };
-    let mut output = Output::new(&mut out, &mut err, &mut input, false);
+    let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);
     let code = run(&argv, &Environment::default(), &hooks, &mut output);
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (code, text(out), text(err))
@@ -325,3 +330,11 @@ const KEY_FILE: &str = "sealing.key";
 /// Timeout of operations that are much faster if they work.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const IN_2100_MS: i64 = 4_102_444_800_000;
+
+#[test]
+fn a_backup_is_not_written_to_a_terminal() {
+    let folder = TempDir::new().unwrap();
+    let (code, out, err) = call_at(folder.path(), &["backup", "create", "-"], true);
+    assert!(code == 1 && err.contains("is a terminal"), "{err}");
+    assert_eq!(out, "");
+}
