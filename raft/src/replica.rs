@@ -227,6 +227,11 @@ impl Replica {
         self.inner.core.divergence.halted()
     }
 
+    /// Returns the reason if this replica has joined, but the cluster has not admitted it yet.
+    pub fn not_admitted(&self) -> Option<Arc<String>> {
+        self.inner.core.not_admitted.load_full()
+    }
+
     /// Stores that the data folder went back in time, which the application's state has shown, and
     /// makes [`Self::fatal`] resolve. Blocks for one sync of the disk.
     pub fn refuse_folder(&self) {

@@ -59,6 +59,11 @@ pub trait Consensus: Send + Sync + 'static {
         None
     }
 
+    /// Returns the reason if this replica has joined, but is not a member yet.
+    fn not_admitted(&self) -> Option<Arc<String>> {
+        None
+    }
+
     /// Returns the bytes that a replica has relayed since its start, as of its last response.
     fn relayed_bytes(&self, _of: ReplicaId) -> Option<u64> {
         None

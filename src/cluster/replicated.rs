@@ -115,6 +115,10 @@ impl Consensus for Replica {
         })
     }
 
+    fn not_admitted(&self) -> Option<Arc<String>> {
+        Self::not_admitted(self)
+    }
+
     fn relayed_bytes(&self, of: ReplicaId) -> Option<u64> {
         self.application_counter(of)
     }

@@ -30,6 +30,10 @@ impl Cluster {
         let mut configs = Configs(status.members.iter().filter_map(stored).collect());
         configs.0.insert(self.replica_id(), &own);
         let mut report = report(status, &state);
+        if let Some(reason) = self.inner.consensus.not_admitted() {
+            let warning = format!("this replica is not a member of the cluster yet: {reason}");
+            report.warnings.insert(0, warning);
+        }
         report.warnings.extend(self.acme_warnings(&state));
         report.warnings.extend(refused_clients(&state, self.now()));
         report.warnings.extend(configs.warnings());

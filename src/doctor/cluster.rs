@@ -20,7 +20,15 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
         .iter()
         .filter(|it| it.status.voter && it.status.sync_ms.is_some());
     let voters = status.members.iter().filter(|it| it.status.voter).count();
-    if !status.quorum && responding.count() > voters / 2 {
+    if cluster.member(status.replica_id).is_none() {
+        // Such a replica knows nothing about the cluster's quorum.
+        report.error(
+            Cluster,
+            "this replica has joined, but the cluster has not admitted it yet",
+            "check that cluster.peer_advertise_addr leads to this replica from the other replicas, \
+             and run `cluster status` on one of them",
+        );
+    } else if !status.quorum && responding.count() > voters / 2 {
         report.error(
             Cluster,
             "most replicas run, but changes do not commit",

@@ -161,3 +161,15 @@ async fn start(config: &crate::ReplicaConfig) -> Result<Replica, StartError> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     Replica::start(config.clone(), listener, Arc::new(Sums::default())).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_join_with_the_address_of_a_member_is_refused_and_keeps_its_token() {
+    let cluster = TestCluster::single().await;
+    let (token, joiner) = (cluster.token().await, cluster.joiner("b"));
+    let mut copied = joiner.config.clone();
+    copied.advertise_addr = cluster.replicas[0].config.advertise_addr.clone();
+    let reason = refused(Replica::join_cluster(&copied, &token).await);
+    assert!(reason.contains("replica 1 has the address"), "{reason}");
+    let other = cluster.joiner("c");
+    Replica::join_cluster(&other.config, &token).await.unwrap();
+}

@@ -17,7 +17,6 @@ const QUIET_PROBES: u32 = 10;
 /// Requests admission until this replica is a member; the cluster's first replica is a member from
 /// the start.
 pub(crate) async fn request_admission(core: Arc<Core>) {
-    let mut reported = None;
     let mut waited = false;
     let quiet_until = now() + core.timing.probe().saturating_mul(QUIET_PROBES);
     while !core.is_admitted() {
@@ -27,16 +26,15 @@ pub(crate) async fn request_admission(core: Arc<Core>) {
         if !waits
             && let Err(reason) = core.ask_for_admission().await
             && now() >= quiet_until
-            && reported.as_ref() != Some(&reason)
         {
-            tracing::warn!(
-                reason = reason.to_string(),
-                "replica not yet a member of the cluster"
-            );
-            reported = Some(reason);
+            let reason = Arc::new(reason.to_string());
+            if core.not_admitted.swap(Some(Arc::clone(&reason))).as_ref() != Some(&reason) {
+                tracing::warn!(reason = *reason, "replica not yet a member of the cluster");
+            }
         }
         sleep(core.timing.probe()).await;
     }
+    core.not_admitted.store(None);
 }
 
 impl Core {

@@ -95,6 +95,7 @@ async fn ask(
             non_voting: config.non_voting,
             sealing_key_ids: config.keyring.keys().wire_ids(),
             level_max: config.levels.max,
+            addr: config.advertise_addr.clone(),
         };
         let reply = JoinClient::new(channel).join(request).await;
         let reply = reply?;

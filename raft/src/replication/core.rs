@@ -101,6 +101,8 @@ pub(crate) struct Core {
     /// Lock of the leader that makes membership decisions and changes one at a time.
     pub(crate) membership: tokio::sync::Mutex<()>,
     pub(crate) stopping: CancellationToken,
+    /// Reason why the last request for admission failed, until the replica is a member.
+    pub(crate) not_admitted: ArcSwapOption<String>,
     /// Receiver of application messages, once the application has set it.
     pub(crate) message_handler: OnceLock<Arc<dyn MessageHandler>>,
 }

@@ -34,6 +34,9 @@ fn headline(report: &ClusterReport) -> String {
         None => format!("NO LEADER for {} s", status.leaderless_ms / 1000),
     };
     let health = match status.tolerated_failures {
+        _ if report.member(status.replica_id).is_none() => {
+            "NOT A MEMBER: the cluster has not admitted this replica yet".to_owned()
+        }
         _ if !status.quorum => "NO QUORUM: rejects writes, because too few voters work".to_owned(),
         0 => "accepts writes, tolerates no failure".to_owned(),
         1 => "accepts writes, tolerates 1 failure".to_owned(),

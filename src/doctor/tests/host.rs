@@ -226,6 +226,7 @@ fn an_unreachable_replica_two_voters_and_a_lost_quorum_are_named() {
         };
         let (mut cluster, mut report) = (ClusterReport::default(), Report::default());
         cluster.status.members = reachable.iter().zip(1..).map(member).collect();
+        cluster.status.replica_id = ReplicaId(1);
         (cluster.status.quorum, cluster.status.leader) = (quorum, Some(ReplicaId(1)));
         crate::cluster::check(&cluster, &mut report);
         report
@@ -250,4 +251,12 @@ fn an_unreachable_replica_two_voters_and_a_lost_quorum_are_named() {
         Error,
         &["no quorum"],
     );
+}
+
+#[test]
+fn a_replica_that_is_not_admitted_is_not_told_to_recover() {
+    let mut report = Report::default();
+    crate::cluster::check(&ClusterReport::default(), &mut report);
+    assert_names(&report, Check::Cluster, Error, &["has not admitted it"]);
+    assert!(!report.to_string().contains("recover"));
 }

@@ -67,7 +67,7 @@ impl JoinService {
             non_voting: request.non_voting,
             ca_sha256: sha256(authority.certificate()).to_vec().into(),
         };
-        self.check_locally(&join).await?;
+        self.check_locally(&join, &request.addr).await?;
         let op = Some(admin::Op::UseJoinToken(join));
         let admin = Admin { op };
         let done = self.core.propose_admin(admin).await.map_err(denied)?;
@@ -119,26 +119,23 @@ impl JoinService {
 
     /// Rejects a request that the log would reject, without writing an entry: a client without a
     /// token must not be able to fill the log. Only the log checks the expiry.
-    async fn check_locally(&self, join: &UseJoinToken) -> Result<(), Denied> {
-        if self.refusal(join).is_none() {
+    async fn check_locally(&self, join: &UseJoinToken, addr: &str) -> Result<(), Denied> {
+        if self.refusal(join, addr).is_none() {
             return Ok(());
         }
         // The token may be newer than the entries that this replica has applied.
         let read = self.core.read_index().await;
         read.map_err(|error| Denied::Unavailable(error.to_string()))?;
-        self.refusal(join).map(Denied::Refused).map_or(Ok(()), Err)
+        self.refusal(join, addr)
+            .map(Denied::Refused)
+            .map_or(Ok(()), Err)
     }
 
     /// Returns the reason for which the join would fail, according to the local records.
-    fn refusal(&self, join: &UseJoinToken) -> Option<String> {
+    fn refusal(&self, join: &UseJoinToken, addr: &str) -> Option<String> {
         let mut records = ClusterRecords::clone(&self.core.records.load());
-        if let Some(id) = self.member_with_same_name(&records, join) {
-            return Some(format!(
-                "replica {id} has the name {} and is still a member; if it lost its data, run \
-                 `cluster replace {id}` on another replica and join with the token that the command \
-                 prints; otherwise choose another cluster.replica_name",
-                join.name
-            ));
+        if let Some(clash) = self.clash(&records, join, addr) {
+            return Some(clash);
         }
         let op = Some(admin::Op::UseJoinToken(join.clone()));
         match records.apply(0, 0, &Admin { op }).1.result? {
@@ -147,16 +144,24 @@ impl JoinService {
         }
     }
 
-    /// Returns the member whose name would keep the joining replica from being admitted. Only the
-    /// holder of a token learns of it.
-    fn member_with_same_name(&self, records: &ClusterRecords, join: &UseJoinToken) -> Option<u64> {
+    /// Describes the member whose name or address would keep the joining replica from being
+    /// admitted. Only the holder of a token learns of it.
+    fn clash(&self, records: &ClusterRecords, join: &UseJoinToken, addr: &str) -> Option<String> {
         let token = records.tokens().find(|token| token.id == join.id);
         let token = token.filter(|token| token.secret_hash == join.secret_hash)?;
         let stored = self.core.effective_membership();
-        let mut members = stored.membership().nodes();
         let stays = |id: u64| id != token.replaces && !records.is_removed(id);
-        let same = members.find(|(id, member)| member.name == join.name && stays(**id));
-        same.map(|(id, _)| *id)
+        let members = || stored.membership().nodes().filter(|(id, _)| stays(**id));
+        let name = members().find(|(_, it)| it.name == join.name);
+        let name = name.map(|(id, it)| (id, "name", &it.name, "replica_name"));
+        let addr = members().find(|(_, it)| it.addr.eq_ignore_ascii_case(addr));
+        let addr = addr.map(|(id, it)| (id, "address", &it.addr, "peer_advertise_addr"));
+        let (id, what, value, key) = name.or(addr)?;
+        Some(format!(
+            "replica {id} has the {what} {value} and is still a member; if it lost its data, run \
+             `cluster replace {id}` on another replica and join with the token that the command \
+             prints; otherwise choose another cluster.{key}"
+        ))
     }
 
     fn peers(&self) -> Vec<pb::Member> {
