@@ -1,8 +1,7 @@
 //! Announces a starting replica: creates the tailnet if there is none, then records the replica's
 //! incarnation and relay. It announces the replica again when the cluster has declared it dead or
-//! the relay has a new certificate or the configuration has changed. It replaces the tailnet's
-//! settings with the settings in the replica's configuration after each start, and when a reload
-//! changes them.
+//! the relay has a new certificate or the configuration has changed. It also proposes the settings
+//! in the replica's configuration when they are due (`settings.rs`).
 
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use tokio::time::sleep;
 
 use super::error::ProposeError;
 use super::handle::Cluster;
+use super::settings::File;
 
 /// Initial delay between attempts, doubled each time: an election may be about to end.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -67,7 +67,8 @@ pub struct AnnouncementRefused {
 
 /// Starts the task that keeps this replica's row current; `cert_name` is the certificate pin that
 /// the DERP map must contain for its relay. The task ends with the cluster handle's machine, or
-/// when the cluster refuses the replica; the returned channel delivers that error.
+/// when the cluster refuses the replica; the returned channel delivers that error. Each replacement
+/// of `announcement` counts as a reload, also with an equal value.
 pub fn spawn_announcer(
     cluster: Cluster,
     announcement: Reloadable<Announcement>,
@@ -95,25 +96,23 @@ async fn keep_announced(
     mut cert_name: watch::Receiver<Option<String>>,
 ) -> Result<(), AnnouncementRefused> {
     let (mut changes, mut versions) = (cluster.subscribe(), wanted.subscribe());
-    let mut settings = None;
+    let mut before_reload = None;
     loop {
-        let mut announcement = Announcement::clone(&versions.borrow_and_update());
+        let mut announcement = Announcement::clone(&versions.borrow());
         announcement.pin(cert_name.borrow_and_update().clone());
-        // Unchanged settings must not replace the settings that another replica has set since.
-        let mut settings_due = settings != announcement.init.settings;
-        settings.clone_from(&announcement.init.settings);
         loop {
-            announce(cluster, &announcement, &mut settings_due).await?;
+            announce(cluster, &announcement, before_reload.take().as_ref()).await?;
             tokio::select! {
                 received = changes.recv() => match received {
                     Ok(_) | Err(RecvError::Lagged(_)) => {}
                     Err(RecvError::Closed) => return Ok(()),
                 },
                 // Without a relay the certificate never changes.
-                Ok(()) = cert_name.changed() => break,
+                Ok(()) = cert_name.changed() => announcement.pin(cert_name.borrow().clone()),
                 Ok(()) = versions.changed() => break,
             }
         }
+        before_reload = announcement.init.settings;
     }
 }
 
@@ -137,11 +136,21 @@ fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
 async fn announce(
     cluster: &Cluster,
     announcement: &Announcement,
-    settings_due: &mut bool,
+    before_reload: Option<&pb::Settings>,
 ) -> Result<(), AnnouncementRefused> {
+    let file = announcement.init.settings.as_ref().map(|settings| File {
+        settings,
+        summary: announcement.up.config.as_ref(),
+        before_reload,
+    });
+    let is_due = || {
+        file.as_ref()
+            .and_then(|it| it.due(&cluster.state()))
+            .is_some()
+    };
     let mut pause = RETRY_AFTER;
-    while *settings_due || !is_announced(cluster, &announcement.up) {
-        match attempt(cluster, announcement, settings_due).await {
+    while !is_announced(cluster, &announcement.up) || is_due() {
+        match attempt(cluster, announcement, file.as_ref()).await {
             Ok(()) => {}
             Err(Failure::Refused(refused)) => return Err(refused),
             Err(Failure::Retry(error)) => {
@@ -175,7 +184,7 @@ impl Failure {
 async fn attempt(
     cluster: &Cluster,
     announcement: &Announcement,
-    settings_due: &mut bool,
+    file: Option<&File<'_>>,
 ) -> Result<(), Failure> {
     if cluster.state().settings().is_none() {
         create_tailnet(cluster, announcement).await?;
@@ -190,12 +199,10 @@ async fn attempt(
             "replica announced"
         );
     }
-    if *settings_due {
-        // The announcement is applied here, so the settings compared with are recent.
-        propose_settings(cluster, &announcement.init).await?;
-        *settings_due = false;
+    match file.filter(|it| it.due(&cluster.state()).is_some()) {
+        Some(file) => propose_settings(cluster, file).await,
+        None => Ok(()),
     }
-    Ok(())
 }
 
 async fn create_tailnet(cluster: &Cluster, announcement: &Announcement) -> Result<(), Failure> {
@@ -240,22 +247,24 @@ async fn require_tailnet(cluster: &Cluster, reason: &str) -> Result<(), Failure>
     }
 }
 
-/// Replaces the tailnet's settings with the settings in this replica's configuration if they
-/// differ.
-async fn propose_settings(cluster: &Cluster, init: &pb::InitTailnet) -> Result<(), Failure> {
-    let committed = cluster.state().settings().map(pb::Settings::from);
-    if committed == init.settings {
+/// Proposes the settings that are due in the current state; the local one may be outdated.
+async fn propose_settings(cluster: &Cluster, file: &File<'_>) -> Result<(), Failure> {
+    let state = cluster.linearizable().await.map_err(|error| {
+        Failure::Retry(ProposeError::Unavailable {
+            reason: error.reason,
+        })
+    })?;
+    let Some(settings) = file.due(&state) else {
         return Ok(());
-    }
+    };
     let op = Op::UpdateSettings(pb::UpdateSettings {
-        settings: init.settings.clone(),
+        settings: Some(settings),
     });
     let proposed = cluster.propose(op).await;
     proposed.map_err(|error| Failure::of("the settings of this replica's configuration", error))?;
-    tracing::warn!(
+    tracing::info!(
         replica.id = cluster.replica_id().0,
-        "tailnet settings replaced by this replica's configuration; use the same settings on every \
-         replica"
+        "tailnet settings changed"
     );
     Ok(())
 }
@@ -346,7 +355,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_restart_with_another_configuration_changes_the_settings() {
+    async fn a_configuration_that_all_replicas_have_changes_the_settings() {
         let (cluster, _log) = Tailnet::builder().ipv4_only().start().await;
         let mut tasks = JoinSet::new();
         let dual = init();
@@ -365,44 +374,6 @@ mod tests {
         };
         let waited = tokio::time::timeout(WAIT_TIMEOUT, changed).await;
         assert!(waited.is_ok(), "{:?}", committed());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_reload_is_announced_without_replacing_the_settings_of_another_replica() {
-        let (cluster, _log) = Tailnet::builder().start().await;
-        let with_notice = |notice: &str| Announcement {
-            init: init(),
-            init_check: InitCheck::Passed,
-            up: pb::ReplicaUp {
-                config: Some(pb::ConfigSummary {
-                    notices: vec![notice.to_owned()],
-                    ..Default::default()
-                }),
-                ..up(1)
-            },
-        };
-        let stored = || {
-            cluster
-                .state()
-                .replica(ReplicaId(2))
-                .unwrap()
-                .config
-                .clone()
-        };
-        let (wanted, mut tasks) = (Reloadable::from(with_notice("first")), JoinSet::new());
-        let pin = watch::channel(None).1;
-        let _answer = spawn_announcer(cluster.clone(), wanted.clone(), pin, &mut tasks);
-        sleep(WAIT_TIMEOUT).await;
-        assert_eq!(stored(), wanted.get().up.config);
-
-        let mut settings = init().settings;
-        settings.as_mut().unwrap().node_expiry_ms = 1000;
-        let of_another_replica = Op::UpdateSettings(pb::UpdateSettings { settings });
-        cluster.ok(of_another_replica).await;
-        wanted.set(with_notice("second"));
-        sleep(WAIT_TIMEOUT).await;
-        assert_eq!(stored(), wanted.get().up.config);
-        assert!(cluster.state().node_expiry().is_some());
     }
 
     #[tokio::test]

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_proto::state::v1::ConfigSummary;
+use hydrascale_config::settings_digests;
+use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
+use hydrascale_state::Settings;
 use hydrascale_types::ReplicaId;
 
 /// Configurations of the members that have announced one.
@@ -14,6 +16,28 @@ impl Configs<'_> {
         let mut warnings = self.differences();
         warnings.extend(self.lines(|config| &config.warnings));
         warnings
+    }
+
+    /// Returns one line for the replicas whose files differ from `in_force` in the same keys.
+    pub(super) fn not_in_force(&self, in_force: &Settings) -> Vec<String> {
+        let in_force = settings_digests(in_force);
+        let mut by_keys: BTreeMap<Vec<&str>, Vec<ReplicaId>> = BTreeMap::new();
+        for (id, config) in &self.0 {
+            let differs =
+                |it: &&KeyDigest| digest_of(config, &it.key).is_some_and(|own| own != it.digest);
+            let keys = in_force.iter().filter(differs).map(|it| it.key.as_str());
+            by_keys.entry(keys.collect()).or_default().push(*id);
+        }
+        by_keys.retain(|keys, _| !keys.is_empty());
+        let line = |(keys, ids): (Vec<&str>, Vec<_>)| {
+            format!(
+                "{}: {}: not in force, because the tailnet has another value: correct the file, or \
+                 set its value on the other replicas too, and send SIGHUP",
+                replicas(&ids),
+                keys.join(", ")
+            )
+        };
+        by_keys.into_iter().map(line).collect()
     }
 
     pub(super) fn notices(&self) -> Vec<String> {
@@ -41,11 +65,10 @@ impl Configs<'_> {
     }
 
     /// Returns the groups of replicas with the same value of a key.
-    fn groups(&self, key: &str) -> BTreeSet<Vec<ReplicaId>> {
+    pub(super) fn groups(&self, key: &str) -> BTreeSet<Vec<ReplicaId>> {
         let mut by_digest: BTreeMap<_, Vec<ReplicaId>> = BTreeMap::new();
         for (id, config) in &self.0 {
-            let found = config.shared_keys.iter().find(|it| it.key == key);
-            let digest = found.map(|it| &it.digest);
+            let digest = digest_of(config, key);
             by_digest.entry(digest).or_default().push(*id);
         }
         by_digest.into_values().collect()
@@ -64,6 +87,12 @@ impl Configs<'_> {
     }
 }
 
+/// Returns the digest of the value of `key` in a configuration.
+pub(super) fn digest_of<'a>(config: &'a ConfigSummary, key: &str) -> Option<&'a str> {
+    let found = config.shared_keys.iter().find(|it| it.key == key)?;
+    Some(&found.digest)
+}
+
 fn replicas(ids: &[ReplicaId]) -> String {
     let noun = if ids.len() == 1 {
         "replica"
@@ -76,8 +105,6 @@ fn replicas(ids: &[ReplicaId]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::KeyDigest;
-
     use super::*;
 
     fn summary(keys: &[(&str, &str)], notice: &str) -> ConfigSummary {

@@ -45,6 +45,7 @@ mod replicated;
 mod report;
 mod route_approval;
 mod sealing;
+mod settings;
 mod silent_relays;
 mod soft;
 mod stopping;

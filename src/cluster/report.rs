@@ -37,6 +37,9 @@ impl Cluster {
         report.warnings.extend(self.acme_warnings(&state));
         report.warnings.extend(refused_clients(&state, self.now()));
         report.warnings.extend(configs.warnings());
+        if let Some(in_force) = state.settings() {
+            report.warnings.extend(configs.not_in_force(in_force));
+        }
         report
             .warnings
             .extend_from_slice(&self.relay_warnings().get());

@@ -88,6 +88,7 @@ pub use self::proxy_protocol::ProxyProtocolConfig;
 use self::reader::Reader;
 pub use self::scim::{ScimConfig, ScimTokenError, read_scim_token};
 pub use self::sealing::SealingKeySource;
+pub use self::summary::settings_digests;
 pub use self::tailnet::TailnetConfig;
 pub use self::telemetry_settings::{LogConfig, LogFormat, OtlpConfig};
 use self::values::Values;

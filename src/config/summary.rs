@@ -3,6 +3,7 @@
 use hydrascale_netmap::FeatureConfig;
 use hydrascale_netmap::dns::DnsConfig;
 use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
+use hydrascale_state::Settings;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -22,13 +23,11 @@ impl Config {
     /// Returns the digests of the keys that must be equal on all replicas, and the messages for
     /// `cluster status`.
     pub fn summary(&self) -> ConfigSummary {
-        let own = self.shared_values().into_iter();
+        let own = settings_values(&self.tailnet.settings()).into_iter();
+        let own = own.chain(self.shared_values());
         let own = own.map(|(key, value)| (key.to_owned(), value));
         let providers = self.oidc.providers.iter().flat_map(provider_values);
-        let shared_keys = own.chain(providers).map(|(key, value)| KeyDigest {
-            key,
-            digest: digest(&value)[..16].to_owned(),
-        });
+        let shared_keys = own.chain(providers).map(key_digest);
         let restart = (!self.pending_keys.is_empty()).then(|| {
             let keys = self.pending_keys.join(", ");
             format!("restart the replica to apply the changes of {keys}")
@@ -96,21 +95,13 @@ impl Config {
         });
         vec![
             ("server_url", json!(self.server_url.as_str())),
-            ("prefixes.v4", json!(tailnet.ipv4_prefix)),
-            ("prefixes.v6", json!(tailnet.ipv6_prefix)),
-            ("prefixes.allocation", json!(tailnet.random_allocation)),
-            ("node.expiry", json!(tailnet.node_expiry)),
             ("node.expiry_warning", json!(features.expiry_warning)),
             ("node.client_version.minimum", json!(features.minimum_release)),
             ("node.client_version.recommended", json!(features.recommended_release)),
-            ("node.ephemeral.inactivity_timeout", json!(tailnet.ephemeral_inactivity)),
             ("node.routes.ha.probe_interval", json!(probes.enabled.then_some(probes.interval))),
             ("node.routes.ha.probe_timeout", json!(probes.timeout)),
-            ("node.max_per_user", json!(tailnet.nodes_per_user_max)),
-            ("preauth_keys.max_nodes", json!(tailnet.nodes_per_key_max)),
             ("preauth_keys.expired_retention", json!(tailnet.expired_retention)),
             ("preauth_keys.revoked_retention", json!(tailnet.revoked_retention)),
-            ("tuning.register_cache_expiration", json!(tailnet.login_ttl)),
             ("logtail.enabled", json!(features.logtail)),
             ("taildrop.enabled", json!(features.taildrop)),
             ("auto_update.enabled", json!(features.auto_update)),
@@ -135,6 +126,31 @@ impl Config {
             ("webhooks.allowed_networks", json!(sorted(&self.webhooks.allowed_networks))),
         ]
     }
+}
+
+/// Returns the digests that [`Config::summary`] has for a file with these settings of the tailnet.
+pub fn settings_digests(settings: &Settings) -> Vec<KeyDigest> {
+    let digest = |(key, value): (&str, Value)| key_digest((key.to_owned(), value));
+    settings_values(settings).into_iter().map(digest).collect()
+}
+
+#[rustfmt::skip]
+fn settings_values(settings: &Settings) -> Vec<(&'static str, Value)> {
+    vec![
+        ("prefixes.v4", json!(settings.ipv4_prefix)),
+        ("prefixes.v6", json!(settings.ipv6_prefix)),
+        ("prefixes.allocation", json!(settings.random_allocation)),
+        ("node.expiry", json!(settings.node_expiry)),
+        ("node.ephemeral.inactivity_timeout", json!(settings.ephemeral_inactivity)),
+        ("node.max_per_user", json!(settings.nodes_per_user_max)),
+        ("preauth_keys.max_nodes", json!(settings.nodes_per_key_max)),
+        ("tuning.register_cache_expiration", json!(settings.login_ttl)),
+    ]
+}
+
+fn key_digest((key, value): (String, Value)) -> KeyDigest {
+    let digest = digest(&value)[..16].to_owned();
+    KeyDigest { key, digest }
 }
 
 #[rustfmt::skip]

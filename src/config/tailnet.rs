@@ -95,7 +95,7 @@ impl TailnetConfig {
         }
     }
 
-    /// Returns the settings that a new tailnet starts with.
+    /// Returns the settings that the replicated state has for all replicas.
     pub fn settings(&self) -> Settings {
         Settings {
             ipv4_prefix: self.ipv4_prefix,

@@ -10,6 +10,8 @@ use hydrascale_cluster::{
     Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
     spawn_membership_task, spawn_presence, spawn_route_approval, spawn_silent_relays,
 };
+use hydrascale_config::Config;
+use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
 use hydrascale_relay::derp::RelayHandle;
@@ -49,7 +51,7 @@ pub(super) fn spawn_cluster_tasks(
         noise_key::spawn_comparison(path, cluster.clone(), Arc::clone(keys), tasks);
     }
     let init = boot::init_tailnet(config, &noise_key, keys)?;
-    let announcement = reloader.select(move |config| Announcement {
+    let of = move |config: &Config| Announcement {
         init: pb::InitTailnet {
             settings: Some(pb::Settings::from(&config.tailnet.settings())),
             ..init.clone()
@@ -60,7 +62,11 @@ pub(super) fn spawn_cluster_tasks(
             config: Some(config.summary()),
             ..up.clone()
         },
-    });
+    };
+    let announcement = Reloadable::from(of(config));
+    let reloaded = announcement.clone();
+    // A reload of an unchanged file also counts, because it applies what most replicas have.
+    reloader.apply(move |config| reloaded.replace(of(config)));
     let cert_name = relay::cert_name(config, relay);
     let announcement_refused = spawn_announcer(cluster.clone(), announcement, cert_name, tasks);
     spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);

@@ -99,9 +99,11 @@ pub(super) async fn check(config: &Config) -> Vec<String> {
     errors
 }
 
-/// Returns true if this replica leads a cluster that has a tailnet.
+/// Returns true if this replica leads a cluster that has a tailnet, and its sources are not outvoted.
 fn is_responsible(cluster: &Cluster) -> bool {
-    cluster.status().role == Role::Leader && cluster.state().tailnet().is_some()
+    cluster.status().role == Role::Leader
+        && cluster.state().tailnet().is_some()
+        && !cluster.is_outvoted(&["derp.urls", "derp.paths"])
 }
 
 /// Sources since this replica became the leader or was told to read them again.

@@ -2,8 +2,8 @@
 //! whole cluster.
 //!
 //! The files of the replicas may differ for some time; the last change wins. Each replica remembers
-//! in its data folder the text that it handled last, so that a restart with an unchanged file does
-//! not restore old records.
+//! in its data folder the texts that it has handled, so that a restart with an unchanged or an
+//! earlier file does not restore old records.
 //!
 //! The text is compared at an interval. Notifications of the file system would miss a replaced
 //! symbolic link, with which Kubernetes updates mounted files.
@@ -29,8 +29,10 @@ use super::reload::Reloader;
 const READ_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum length of the file in bytes: 256 for each of the maximum number of records.
 const FILE_BYTES_MAX: usize = 512 * 1024;
-/// File in the data folder with the digest of the text that was handled last.
+/// File in the data folder with the digests of the handled texts, one per line.
 const HANDLED: &str = "extra_records.handled";
+/// Maximum number of these digests.
+const HANDLED_MAX: usize = 256;
 /// Length of a digest in hex digits.
 const DIGEST_DIGITS: usize = 64;
 /// Start of the subject of the alarm about an unusable file; the id of the replica follows.
@@ -61,8 +63,10 @@ struct Follower {
     path: PathBuf,
     /// Path of [`HANDLED`].
     memory: PathBuf,
-    /// Digest of the text that was handled last; `None` if there was none.
-    handled: Option<String>,
+    /// Digests of the handled texts, the oldest first.
+    handled: Vec<String>,
+    /// True until the first text since the start is handled.
+    is_starting: bool,
     /// True if the file was missing or invalid since the start: a valid text is then a change.
     was_unusable: bool,
     /// Obstacle that was logged last.
@@ -72,11 +76,14 @@ struct Follower {
 impl Follower {
     async fn open(path: PathBuf, data_dir: &Path) -> Self {
         let memory = data_dir.join(HANDLED);
-        let handled = tokio::fs::read_to_string(&memory).await.ok();
+        let handled = tokio::fs::read_to_string(&memory).await;
+        let handled = handled.unwrap_or_default();
+        let handled = handled.lines().filter(|it| it.len() == DIGEST_DIGITS);
         Self {
             path,
             memory,
-            handled: handled.filter(|digest| digest.len() == DIGEST_DIGITS),
+            handled: handled.map(str::to_owned).collect(),
+            is_starting: true,
             was_unusable: false,
             logged: None,
         }
@@ -106,7 +113,8 @@ impl Follower {
         let text = read_text(&self.path, FILE_BYTES_MAX).await;
         let text = text.map_err(|error| self.unusable(&error))?;
         let digest = blake3::hash(text.as_bytes()).to_hex().to_string();
-        if self.handled.as_ref() == Some(&digest) {
+        if self.handled.last() == Some(&digest) {
+            self.is_starting = false;
             return Ok(());
         }
         let file = ExtraRecordsFile::parse(&text).map_err(|error| self.unusable(&error))?;
@@ -115,16 +123,21 @@ impl Follower {
             let (path, invalid) = (self.path.display(), file.invalid.len());
             tracing::warn!(%path, invalid, error, "invalid DNS records left out");
         }
-        self.apply(cluster, file).await?;
+        let is_earlier = self.is_starting && self.handled.contains(&digest);
+        self.apply(cluster, file, is_earlier).await?;
         if ignored > 0 {
             let path = self.path.display();
             tracing::warn!(%path, ignored, "DNS records left out: clients use only A and AAAA");
         }
-        if let Err(error) = tokio::fs::write(&self.memory, &digest).await {
+        self.is_starting = false;
+        self.handled.push(digest);
+        if self.handled.len() > HANDLED_MAX {
+            self.handled.remove(0);
+        }
+        if let Err(error) = tokio::fs::write(&self.memory, self.handled.join("\n")).await {
             let path = self.memory.display();
             tracing::warn!(%path, %error, "cannot write digest of DNS records file");
         }
-        self.handled = Some(digest);
         Ok(())
     }
 
@@ -133,13 +146,20 @@ impl Follower {
         NotApplied::File(error.to_string())
     }
 
-    async fn apply(&self, cluster: &Cluster, file: ExtraRecordsFile) -> Result<(), NotApplied> {
+    /// `is_earlier` is true if the replica has started with a text that it had replaced before.
+    async fn apply(
+        &self,
+        cluster: &Cluster,
+        file: ExtraRecordsFile,
+        is_earlier: bool,
+    ) -> Result<(), NotApplied> {
         let state = cluster.linearizable().await;
         let state = state.map_err(|error| NotApplied::Cluster(error.to_string()))?;
         let path = self.path.display();
         // No other replica can have a newer file after a restore, for example.
         let is_alone = cluster.status().members.len() == 1;
-        let is_newer = self.handled.is_some() || self.was_unusable || is_alone;
+        let is_changed = !self.handled.is_empty() || self.was_unusable;
+        let is_newer = (is_changed && !is_earlier) || is_alone;
         let replaces = match plan(state.extra_records(), &file.records, is_newer) {
             Plan::Keep => {
                 tracing::info!(%path, "DNS records file is up to date");
@@ -336,6 +356,9 @@ mod tests {
         assert_eq!(two.follow(&cluster).await, "100.64.0.3");
         one.restart().await;
         assert_eq!(one.follow(&cluster).await, "100.64.0.3");
+        two.write("100.64.0.2");
+        two.restart().await;
+        assert_eq!(two.follow(&cluster).await, "100.64.0.3", "an earlier file");
     }
 
     #[tokio::test]

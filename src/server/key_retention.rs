@@ -14,13 +14,17 @@ use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const KEYS: [&str; 2] = [
+    "preauth_keys.revoked_retention",
+    "preauth_keys.expired_retention",
+];
 
 /// Starts the task that deletes keys while this replica is the leader.
 pub(super) fn spawn(config: Reloadable<TailnetConfig>, cluster: Cluster, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         loop {
             sleep_until(coarse_deadline(CHECK_INTERVAL)).await;
-            if cluster.status().role == Role::Leader {
+            if cluster.status().role == Role::Leader && !cluster.is_outvoted(&KEYS) {
                 let config = config.get();
                 let [revoked, expired] = [config.revoked_retention, config.expired_retention]
                     .map(|retention| Some(cluster.now().saturating_sub(retention?)));

@@ -53,7 +53,7 @@ async fn reserve(dns: &DnsConfig, cluster: &Cluster) {
     }
     let state = cluster.state();
     let labels = labels(dns, &state);
-    if state.reserved_labels().eq(&labels) {
+    if state.reserved_labels().eq(&labels) || cluster.is_outvoted(&["dns.extra_records"]) {
         return;
     }
     // Refused until an upgrade from a version without this operation is complete.

@@ -18,7 +18,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub async fn run(retention: Reloadable<AuditRetention>, cluster: Cluster) {
     loop {
         sleep_until(coarse_deadline(CHECK_INTERVAL)).await;
-        if cluster.status().role == Role::Leader {
+        let is_outvoted = || cluster.is_outvoted(&["audit.max_age", "audit.max_size_mib"]);
+        if cluster.status().role == Role::Leader && !is_outvoted() {
             trim(&cluster, *retention.get(), cluster.now()).await;
         }
     }

@@ -1,0 +1,233 @@
+//! Decides when a value in the configuration file of one replica becomes a setting of the tailnet.
+//!
+//! A replica may start with an outdated file, so a start alone changes nothing. Each key is decided
+//! by itself, so that the change of one key does not bring along the outdated values of others.
+
+use hydrascale_proto::state::v1::{ConfigSummary, Settings};
+use hydrascale_state::State;
+
+use super::config_report::{Configs, digest_of};
+use super::handle::Cluster;
+
+/// Keys of the file, and the function that copies their values.
+type Part = (&'static [&'static str], fn(&mut Settings, &Settings));
+
+#[rustfmt::skip]
+const PARTS: [Part; 7] = [
+    // Both ranges change together, because a tailnet needs one of them.
+    (&["prefixes.v4", "prefixes.v6"], |to, from| {
+        to.ipv4_prefix.clone_from(&from.ipv4_prefix);
+        to.ipv6_prefix.clone_from(&from.ipv6_prefix);
+    }),
+    (&["prefixes.allocation"], |to, from| to.random_allocation = from.random_allocation),
+    (&["node.expiry"], |to, from| to.node_expiry_ms = from.node_expiry_ms),
+    (&["node.ephemeral.inactivity_timeout"], |to, from| to.ephemeral_inactivity_ms = from.ephemeral_inactivity_ms),
+    (&["node.max_per_user"], |to, from| to.nodes_per_user_max = from.nodes_per_user_max),
+    (&["preauth_keys.max_nodes"], |to, from| to.nodes_per_key_max = from.nodes_per_key_max),
+    (&["tuning.register_cache_expiration"], |to, from| to.login_ttl_ms = from.login_ttl_ms),
+];
+
+/// Configuration file of this replica.
+pub(super) struct File<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) summary: Option<&'a ConfigSummary>,
+    /// Settings of the file before a reload that is not handled yet.
+    pub(super) before_reload: Option<&'a Settings>,
+}
+
+impl File<'_> {
+    /// Returns the settings that must replace those in `state`, if any. A value of this file is taken
+    /// if all replicas have it. After a reload it is also taken if the reload has changed it, or if
+    /// most replicas have it.
+    pub(super) fn due(&self, state: &State) -> Option<Settings> {
+        let in_force = Settings::from(state.settings()?);
+        let mut next = in_force.clone();
+        for (keys, copy) in PARTS {
+            let differs_from = |other: &Settings| {
+                let mut changed = other.clone();
+                copy(&mut changed, self.settings);
+                changed != *other
+            };
+            if !differs_from(&in_force) {
+                continue;
+            }
+            let (same, all) = self.count(state, keys);
+            let is_requested = |before| differs_from(before) || 2 * same > all;
+            if same == all || self.before_reload.is_some_and(is_requested) {
+                copy(&mut next, self.settings);
+            }
+        }
+        // The remaining fields are constants of the program.
+        let mut versions = state.replicas().map(|it| &it.version);
+        let first = versions.next();
+        if versions.all(|it| Some(it) == first) {
+            next.stream_grace_ms = self.settings.stream_grace_ms;
+            next.replica_grace_ms = self.settings.replica_grace_ms;
+        }
+        (next != in_force).then_some(next)
+    }
+
+    /// Returns the number of replicas that have this file's values of `keys`, and of all replicas.
+    fn count(&self, state: &State, keys: &[&str]) -> (usize, usize) {
+        let is_same = |other: Option<&ConfigSummary>| {
+            keys.iter().all(|key| {
+                let [own, other] = [self.summary, other].map(|it| digest_of(it?, key));
+                own == other
+            })
+        };
+        let same = state.replicas().filter(|it| is_same(it.config.as_ref()));
+        (same.count(), state.replicas().count())
+    }
+}
+
+impl Cluster {
+    /// Returns true if, for one of `keys`, more replicas have one other value than have this
+    /// replica's. A leader must not apply such a value to the cluster: its file may be outdated.
+    pub fn is_outvoted(&self, keys: &[&str]) -> bool {
+        let (state, own) = (self.state(), self.own_config().get());
+        let stored = state.replicas();
+        let stored = stored.filter_map(|it| Some((it.id, it.config.as_ref()?)));
+        let mut configs = Configs(stored.collect());
+        configs.0.insert(self.replica_id(), &own);
+        keys.iter().any(|key| {
+            let groups = configs.groups(key);
+            let own = groups.iter().find(|ids| ids.contains(&self.replica_id()));
+            groups.iter().any(|ids| Some(ids.len()) > own.map(Vec::len))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use hydrascale_config::{Config, Environment};
+    use hydrascale_net::reloadable::Reloadable;
+    use hydrascale_proto::state::v1 as pb;
+    use hydrascale_state::testing::init;
+    use hydrascale_types::ReplicaId;
+    use tokio::sync::watch;
+    use tokio::task::JoinSet;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::testing::{Start as _, Tailnet};
+    use crate::{Announcement, InitCheck, LocalControl, spawn_announcer};
+
+    const OLD: &str = "expiry: 0";
+    const NEW: &str = "expiry: 1h";
+
+    /// Replicas 1 to 3, each with the lines of its block `node`.
+    struct Replicas {
+        cluster: Cluster,
+        control: LocalControl,
+        running: [Option<(Reloadable<Announcement>, JoinSet<()>)>; 3],
+    }
+
+    fn announcement(id: usize, node: &str) -> Announcement {
+        let text = format!(
+            "server_url: http://hs.test\nprefixes: {{v4: 100.64.0.0/10}}\n\
+             dns: {{magic_dns: false, override_local_dns: false}}\nnode: {{{node}}}"
+        );
+        let config = Config::from_text(&Environment::default(), "/c.yaml".as_ref(), &text).unwrap();
+        Announcement {
+            init: pb::InitTailnet {
+                settings: Some(Settings::from(&config.tailnet.settings())),
+                ..init()
+            },
+            init_check: InitCheck::Passed,
+            up: pb::ReplicaUp {
+                replica_id: id as u64,
+                incarnation: 1,
+                level_min: 1,
+                level_max: 1,
+                config: Some(config.summary()),
+                ..Default::default()
+            },
+        }
+    }
+
+    impl Replicas {
+        async fn with(node: &str) -> Self {
+            let (cluster, control) = Tailnet::builder().start().await;
+            let mut replicas = Self {
+                cluster,
+                control,
+                running: [None, None, None],
+            };
+            for id in 1..=3 {
+                replicas.restart(id, node).await;
+            }
+            replicas
+        }
+
+        async fn restart(&mut self, id: usize, node: &str) {
+            let (file, mut tasks) = (Reloadable::from(announcement(id, node)), JoinSet::new());
+            let cluster = self.control.handle(ReplicaId(id as u64));
+            let pin = watch::channel(None).1;
+            drop(spawn_announcer(cluster, file.clone(), pin, &mut tasks));
+            self.running[id - 1] = Some((file, tasks));
+            sleep(Duration::from_secs(1)).await;
+        }
+
+        async fn reload(&self, id: usize, node: &str) {
+            let (file, _) = self.running[id - 1].as_ref().unwrap();
+            file.replace(announcement(id, node));
+            sleep(Duration::from_secs(1)).await;
+        }
+
+        fn expires(&self) -> bool {
+            self.cluster.state().node_expiry().is_some()
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_restart_with_an_old_file_brings_back_nothing_nor_does_a_reload_of_that_file() {
+        let mut replicas = Replicas::with(NEW).await;
+        replicas.restart(1, OLD).await;
+        assert!(replicas.expires());
+        replicas.reload(1, OLD).await;
+        replicas.reload(1, "expiry: 0, max_per_user: 7").await;
+        assert!(replicas.expires());
+        let state = replicas.cluster.state();
+        assert_eq!(state.settings().unwrap().nodes_per_user_max, 7);
+
+        let own = announcement(1, OLD).up.config.unwrap();
+        replicas.cluster.own_config().replace(own);
+        assert!(replicas.cluster.is_outvoted(&["node.expiry"]));
+        assert!(!replicas.cluster.is_outvoted(&["derp.urls"]));
+        let warnings = replicas.cluster.report().warnings.join("\n");
+        let expected = "replica 1: node.expiry, node.max_per_user: not in force";
+        assert!(warnings.contains(expected), "{warnings}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_last_step_of_a_rolling_restart_changes_the_settings() {
+        let mut replicas = Replicas::with(OLD).await;
+        for id in 1..=3 {
+            assert!(!replicas.expires());
+            replicas.restart(id, NEW).await;
+        }
+        assert!(replicas.expires());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_settings_of_a_removed_replica_do_not_stay() {
+        let mut replicas = Replicas::with(NEW).await;
+        replicas.reload(3, OLD).await;
+        assert!(!replicas.expires());
+        replicas.running[2] = None;
+        let removal = pb::RemoveReplica { replica_id: 3 };
+        replicas.cluster.ok(removal).await;
+        sleep(Duration::from_secs(1)).await;
+        assert!(replicas.expires());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reload_of_an_unchanged_file_applies_what_most_replicas_have() {
+        let replicas = Replicas::with(NEW).await;
+        replicas.reload(3, OLD).await;
+        replicas.reload(1, NEW).await;
+        assert!(replicas.expires());
+    }
+}
