@@ -17,6 +17,7 @@ mod harness;
 mod headscale;
 mod keycloak;
 mod membership;
+mod one_cluster;
 mod policy;
 mod predecessor;
 mod proxies;
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
         headscale::group(),
         keycloak::group(),
         membership::group(),
+        one_cluster::group(),
         policy::group(),
         predecessor::group(),
         proxies::group(),

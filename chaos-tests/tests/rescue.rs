@@ -188,16 +188,17 @@ async fn recovered(context: Context) -> Result<()> {
     let alone = refusal(&cluster, &recover).await?;
     ensure!(alone.contains("stop it first"), "{alone}");
 
-    // A replica of the old cluster that starts again is informed that its cluster no longer exists.
+    // A replica of the old cluster that starts again is informed of the new one.
     cluster.start_replica(2)?;
     let mark = cluster.replica(2)?.log()?.mark();
     let told = async || {
         let replica = cluster.replica(2).ok()?;
-        let said = replica.count_lines(mark, |line| line.contains("cluster no longer exists"));
+        let said =
+            replica.count_lines(mark, |line| line.contains("only that cluster has a quorum"));
         (said > 0).then_some(())
     };
     wait::until(
-        "the old replica logs that its cluster no longer exists",
+        "the old replica logs that another cluster has taken over",
         SETTLE_LIMIT,
         told,
     )

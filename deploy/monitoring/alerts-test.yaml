@@ -198,3 +198,11 @@ tests:
       - expr: count by (job) (ALERTS{alertname="HydrascaleStateDiffers",alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_other_clusters{job="bad",instance="a"}', values: 1x60}
+      - {series: 'hydrascale_other_clusters{job="good",instance="a"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleTwoClusters",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]

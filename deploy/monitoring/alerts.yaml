@@ -76,6 +76,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Replicas have different data. `hydrascale cluster status` names them and says what to do.
+      - alert: HydrascaleTwoClusters
+        expr: max by (job) (hydrascale_other_clusters) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Another cluster runs under the same URL. `hydrascale cluster status` names it and says what to do.
       - alert: HydrascaleWritesFail
         expr: rate(hydrascale_raft_proposals_failed_total[5m]) + rate(hydrascale_raft_proposals_unknown_total[5m]) > 0
         for: 10m

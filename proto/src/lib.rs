@@ -37,6 +37,14 @@ pub mod history {
     }
 }
 
+/// Messages by which clusters that claim one URL find each other.
+pub mod introduction {
+    /// Version 1.
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/hydrascale.introduction.v1.rs"));
+    }
+}
+
 /// Messages between replicas, and records on their disks.
 pub mod raft {
     /// Version 1.

@@ -25,6 +25,7 @@ pub use self::stream::BackupStream;
 use hydrascale_runtime::chain;
 
 use crate::log::engine::{KeyRange, Read, Table};
+use crate::log::load::Position;
 use crate::log::meta;
 use crate::log::records::{ClusterRecords, level_of};
 use crate::log::snapshot::{
@@ -57,9 +58,19 @@ pub struct BackupInfo {
     pub term: u64,
     /// Members at the time of the backup, by id and name.
     pub replicas: Vec<(ReplicaId, String)>,
+    /// Peer addresses of these members.
+    pub addrs: Vec<String>,
 }
 
 impl BackupInfo {
+    /// Reads only the header of a backup.
+    ///
+    /// # Errors
+    /// As for [`read_backup`], for that part.
+    pub fn read(input: impl io::Read) -> Result<Self, BackupError> {
+        Ok(Self::of(&open(input, FEATURE_LEVELS)?))
+    }
+
     fn of<R: io::Read>(reader: &SnapshotReader<R>) -> Self {
         let SnapshotHeader {
             cluster_id,
@@ -82,8 +93,14 @@ impl BackupInfo {
             replicas: members
                 .map(|(id, member)| (ReplicaId(*id), member.name.clone()))
                 .collect(),
+            addrs: member_addrs(&position),
         }
     }
+}
+
+fn member_addrs(position: &Position) -> Vec<String> {
+    let members = position.membership.membership().nodes();
+    members.map(|(_, member)| member.addr.clone()).collect()
 }
 
 /// Opens a backup unless its feature level is above `levels`. Rows of lower levels stay valid.

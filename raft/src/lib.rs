@@ -67,6 +67,7 @@ pub use self::fuzz::fuzz;
 pub use self::health::{Outage, Scope};
 pub use self::log::disk::FreeSpace;
 pub use self::membership::bootstrap::{BootstrapError, BootstrapOutcome};
+pub use self::membership::introduction::{Introducer, Lineage, ask_introduction};
 pub use self::replica::{Acknowledgements, Replica};
 pub use self::replication::core::health::broken_link;
 pub use self::replication::core::propose::{COMMAND_BYTES_MAX, Proposed};

@@ -7,6 +7,7 @@ pub(crate) mod certificates;
 pub(crate) mod directory;
 mod due_changes;
 pub(crate) mod init;
+pub(crate) mod introduction;
 pub(crate) mod invite;
 pub(crate) mod join;
 pub(crate) mod leadership;

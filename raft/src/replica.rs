@@ -37,8 +37,8 @@ use crate::membership::join::join;
 use crate::replication::messages::{MessageHandler, SendMessagesError, send_messages};
 use crate::{
     AdminError, BackupError, BackupStream, BootstrapError, BootstrapOutcome, Fatal, InitError,
-    JoinError, JoinToken, JoinTokenStatus, KeyId, Keyring, ProposeError, Proposed, ReadError,
-    ReplicaConfig, ReplicaId, StartError, StateMachine, Status,
+    Introducer, JoinError, JoinToken, JoinTokenStatus, KeyId, Keyring, Lineage, ProposeError,
+    Proposed, ReadError, ReplicaConfig, ReplicaId, StartError, StateMachine, Status,
 };
 
 /// Handle of a running replica. Clones are cheap and share the replica; dropping the last one stops
@@ -492,6 +492,22 @@ impl Replica {
     /// [`Self::send_messages`]. Returns false if a receiver is already set; the first one stays.
     pub fn set_message_handler(&self, handler: Arc<dyn MessageHandler>) -> bool {
         self.inner.core.message_handler.set(handler).is_ok()
+    }
+
+    /// Sets the function that answers [`crate::ask_introduction`], unless one is set. It must not own
+    /// this replica.
+    pub fn set_introducer(&self, introducer: Introducer) {
+        self.inner.core.introducer.get_or_init(|| introducer);
+    }
+
+    /// Returns when and from what the cluster was created.
+    pub fn lineage(&self) -> Lineage {
+        let records = self.inner.core.records.load();
+        Lineage {
+            created_at_ms: records.cluster().map(|it| it.created_at_ms),
+            origins: records.origin().cluster_ids.clone(),
+            former_addrs: records.origin().addrs.clone(),
+        }
     }
 
     /// Returns the [`MessageHandler::counter`] of this replica, or of another one at its last

@@ -247,6 +247,7 @@ async fn identify(
         None => Ok(Caller::local(request.extensions.get())),
     };
     if let Some(Credential(secret)) = &key {
+        api.cluster.check_serving()?;
         api.limits
             .count_unknown(&api.cluster.state(), secret, request.extensions.get())?;
     }

@@ -86,6 +86,19 @@ pub fn check(input: impl Read) -> Result<Contents, BackupError> {
     Ok(Contents::new(info, &loader.finish()))
 }
 
+/// Returns the header of a backup, and a reader that starts again at the first byte.
+///
+/// # Errors
+/// The same as for [`check`], for the header.
+pub fn header<R: Read>(input: R) -> Result<(BackupInfo, impl Read), BackupError> {
+    let mut recorded = RecordingReader {
+        input,
+        bytes: Vec::new(),
+    };
+    let info = BackupInfo::read(&mut recorded)?;
+    Ok((info, io::Cursor::new(recorded.bytes).chain(recorded.input)))
+}
+
 /// Returns the key that seals the secrets of a backup, if they are sealed, and a reader that starts
 /// again at the first byte. Reads and verifies only the part that this needs.
 ///

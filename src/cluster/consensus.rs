@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use hydrascale_raft::{
-    Acknowledgements, BackupError, JoinTokenStatus, KeyId, Outage, SealingKeys, Status,
+    Acknowledgements, BackupError, JoinTokenStatus, KeyId, Lineage, Outage, SealingKeys, Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 
@@ -77,6 +77,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns true if the host of a member refuses connections, because its process has ended.
     fn is_refused_by(&self, _member: ReplicaId) -> BoxFuture<'_, bool> {
         Box::pin(async { false })
+    }
+
+    /// Returns when and from what the cluster was created.
+    fn lineage(&self) -> Lineage {
+        Lineage::default()
     }
 
     /// Returns the sealing keys of this replica.

@@ -74,10 +74,7 @@ impl Cluster {
     /// # Errors
     /// This replica lags behind an active leader, or has been cut off for longer.
     pub async fn confirm_fresh(&self) -> Result<(), ReadError> {
-        if let Some(reason) = self.halted() {
-            let reason = reason.to_owned();
-            return Err(ReadError { reason });
-        }
+        self.check_serving()?;
         let leaderless = || self.inner.consensus.time_without_leader();
         let age = self.inner.freshness.age();
         if leaderless() < CONTACT_LOST && age.is_some_and(|age| age < CONFIRMATION_AGE_MAX) {

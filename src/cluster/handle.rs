@@ -2,6 +2,7 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::reloadable::Reloadable;
@@ -9,7 +10,7 @@ use hydrascale_net::tasks::Tasks;
 use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::{Outage, Status};
+use hydrascale_raft::{Outage, Scope, Status};
 use hydrascale_state::{MapStreamNo, State};
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use tokio::sync::broadcast;
@@ -30,6 +31,7 @@ use super::machine::{Applied, Machine};
 use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
+use super::rivals::Rivals;
 use super::soft::SoftState;
 
 /// Handle to the cluster, from this replica. Cloning is cheap.
@@ -56,6 +58,7 @@ pub(super) struct Inner {
     pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<String>>,
+    pub(super) rivals: Rivals,
     /// Background tasks; they end with the last handle.
     tasks: Tasks,
 }
@@ -106,6 +109,7 @@ impl Cluster {
             join_settings: OnceLock::new(),
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
+            rivals: Rivals::default(),
             tasks: Tasks::new("the cluster", tasks),
         };
         Self {
@@ -149,9 +153,16 @@ impl Cluster {
             .await;
     }
 
-    /// Returns the outage if a write through this replica does not commit now.
+    /// Returns the outage if a write through this replica does not commit now, or commits in a
+    /// cluster that must leave its URL to another one.
     pub fn outage(&self) -> Option<Outage> {
-        self.inner.consensus.outage()
+        let yields = self.inner.rivals.yields().map(|reason| Outage {
+            reason,
+            duration: Duration::ZERO,
+            scope: Scope::Own,
+            refuses_requests: false,
+        });
+        yields.or_else(|| self.inner.consensus.outage())
     }
 
     /// Returns true while proposals and linearizable reads fail at once: this replica has no
@@ -178,9 +189,10 @@ impl Cluster {
     }
 
     /// Returns the reason and the remedy if this replica must not serve, because its state differs
-    /// from the state of a majority.
-    pub fn halted(&self) -> Option<&str> {
-        self.inner.consensus.halted()
+    /// from the state of a majority, or because another cluster has the better claim to its URL.
+    pub fn halted(&self) -> Option<String> {
+        let diverged = self.inner.consensus.halted().map(str::to_owned);
+        diverged.or_else(|| self.inner.rivals.yields())
     }
 
     /// Proposes a command and waits until this replica has applied it, so that the caller reads its

@@ -206,6 +206,11 @@ impl LocalControl {
         Cluster::new(Arc::new(consensus), Arc::clone(machine), id, 1)
     }
 
+    /// Sets the id of the cluster.
+    pub fn set_cluster_id(&self, id: &str) {
+        id.clone_into(&mut self.log.lock().status.cluster_id);
+    }
+
     /// Returns the command that announces a replica.
     pub fn up(id: ReplicaId) -> Op {
         Op::ReplicaUp(pb::ReplicaUp {

@@ -9,8 +9,8 @@ use futures::{FutureExt, StreamExt};
 use hydrascale_config::telemetry::traceparent;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
-    Acknowledgements, AdminError, JoinTokenStatus, KeyId, Outage, ProposeError as RaftProposeError,
-    Replica, SealingKeys, Status,
+    Acknowledgements, AdminError, JoinTokenStatus, KeyId, Lineage, Outage,
+    ProposeError as RaftProposeError, Replica, SealingKeys, Status,
 };
 use hydrascale_runtime::chain;
 use hydrascale_types::{ReplicaId, Timestamp};
@@ -129,6 +129,10 @@ impl Consensus for Replica {
 
     fn is_refused_by(&self, member: ReplicaId) -> BoxFuture<'_, bool> {
         Box::pin(Self::is_refused_by(self, member))
+    }
+
+    fn lineage(&self) -> Lineage {
+        Self::lineage(self)
     }
 
     fn sealing_keys(&self) -> Arc<SealingKeys> {

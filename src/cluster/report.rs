@@ -34,6 +34,7 @@ impl Cluster {
             let warning = format!("this replica is not a member of the cluster yet: {reason}");
             report.warnings.insert(0, warning);
         }
+        report.warnings.splice(..0, self.inner.rivals.warnings());
         report.warnings.extend(self.acme_warnings(&state));
         report.warnings.extend(refused_clients(&state, self.now()));
         report.warnings.extend(configs.warnings());

@@ -1,6 +1,8 @@
 //! Arguments of the commands that start replicas.
 
 use clap::Args;
+use hydrascale_config::Config;
+use hydrascale_server::{ClusterIsLive, check_no_live_cluster};
 
 /// Options of commands that may create a new cluster.
 #[derive(Clone, Copy, Debug, Args)]
@@ -9,4 +11,27 @@ pub(super) struct NewTailnetArgs {
     /// that are not supported; no effect on a replica with data
     #[arg(long)]
     pub(super) new_tailnet: bool,
+}
+
+/// Options of commands that must not create a cluster beside a running one.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct DrillArgs {
+    /// Create the cluster although another one is running; it serves clients only under another
+    /// server_url
+    #[arg(long)]
+    drill: bool,
+}
+
+impl DrillArgs {
+    /// Checks that no cluster is running, unless this is a drill.
+    pub(super) async fn check(
+        self,
+        config: &Config,
+        former_addrs: Vec<String>,
+    ) -> Result<(), ClusterIsLive> {
+        if self.drill {
+            return Ok(());
+        }
+        check_no_live_cluster(config, former_addrs).await
+    }
 }

@@ -11,10 +11,12 @@ use hydrascale_api_types::cluster::GET_BACKUP;
 use hydrascale_api_types::{Call, NoBody};
 use hydrascale_cli::{ClientError, Context, Count, Progress, Value};
 use hydrascale_cluster::Machine;
-use hydrascale_cluster::backup::{AtomicFile, Contents, check, sealing_key};
-use hydrascale_raft::Restored;
+use hydrascale_cluster::backup::{AtomicFile, Contents, check, header, sealing_key};
+use hydrascale_raft::{Replica, Restored};
 use hydrascale_server::raft_config;
+use tokio::runtime::Handle;
 
+use super::args::DrillArgs;
 use super::data_owner::check_data_owner;
 use super::sealing::check_sealing_key;
 
@@ -47,6 +49,8 @@ pub(super) struct RestoreArgs {
     /// Data folder of the new replica, which must be empty [default: cluster.data_dir]
     #[arg(long, value_name = "FOLDER")]
     data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    drill: DrillArgs,
 }
 
 pub(super) async fn run(
@@ -123,26 +127,31 @@ async fn print(
 }
 
 async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let mut config = context.config()?.cluster;
+    let mut config = context.config()?;
     if let Some(folder) = args.data_dir {
-        config.data_dir = folder;
+        config.cluster.data_dir = folder;
     }
-    check_data_owner(&config.data_dir)?;
+    check_data_owner(&config.cluster.data_dir)?;
+    let folder = config.cluster.data_dir.display().to_string();
     let machine = Arc::new(Machine::new());
-    let raft = raft_config(&config)?;
-    let filled = Arc::clone(&machine);
+    let raft = raft_config(&config.cluster)?;
+    let (filled, runtime) = (Arc::clone(&machine), Handle::current());
     let fill = move |input: &mut dyn Read| -> anyhow::Result<Restored> {
         let (key, input) = sealing_key(input)?;
         check_sealing_key(key, &raft.keyring.keys(), "restore")?;
+        let (backup, input) = header(input)?;
+        // A folder that is in use has its own error. One with an interrupted restore is not in use.
+        if !Replica::is_initialised(&raft.data_dir).unwrap_or(false) {
+            runtime.block_on(args.drill.check(&config, backup.addrs))?;
+        }
         Ok(hydrascale_raft::restore(&raft, input, &*filled)?)
     };
     let restored = read(&args.file, "restoring", context.out.progress(), fill).await?;
     let restored = restored.with_context(|| shown(&args.file))?;
-    let folder = config.data_dir.display().to_string();
     let contents = Contents::new(restored.backup, &machine.state());
     let sentence = format!(
         "Created cluster {} as replica {} in {folder}, with {}: start it with `serve`, then join \
-         the other replicas with empty data folders",
+         the other replicas with empty data folders; do not restore the backup on them",
         restored.cluster_id,
         restored.replica,
         summary(&contents),

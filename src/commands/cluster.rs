@@ -12,13 +12,13 @@ use hydrascale_raft::{JoinToken, Replica};
 use hydrascale_server::{check_init, check_providers, decline_import, raft_config};
 
 use self::recover::RecoverArgs;
-use super::args::NewTailnetArgs;
+use super::args::{DrillArgs, NewTailnetArgs};
 use super::data_owner::check_data_owner;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
     /// Create a new cluster with this host as its first replica
-    Init(NewTailnetArgs),
+    Init(InitArgs),
     /// Join this host to an existing cluster as a new replica
     Join(JoinArgs),
     #[command(flatten)]
@@ -27,6 +27,14 @@ pub(super) enum ClusterCommand {
     // The help lists it before `reset-time`.
     #[command(display_order = 15)]
     Recover(RecoverArgs),
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct InitArgs {
+    #[command(flatten)]
+    tailnet: NewTailnetArgs,
+    #[command(flatten)]
+    drill: DrillArgs,
 }
 
 #[derive(Debug, Args)]
@@ -48,14 +56,15 @@ pub(super) async fn run(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     match command {
-        ClusterCommand::Init(args) => init(args.new_tailnet, context).await,
+        ClusterCommand::Init(args) => init(args, context).await,
         ClusterCommand::Join(args) => join(args, context).await,
         ClusterCommand::Online(command) => cluster::run(command, context).await,
         ClusterCommand::Recover(args) => recover::recover(args, context).await,
     }
 }
 
-async fn init(new_tailnet: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+async fn init(args: InitArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let new_tailnet = args.tailnet.new_tailnet;
     let mut config = context.config()?;
     config.new_tailnet = new_tailnet;
     check_data_owner(&config.cluster.data_dir)?;
@@ -63,6 +72,10 @@ async fn init(new_tailnet: bool, context: &mut Context<'_, '_>) -> anyhow::Resul
         context.out.note(&format!("warning: {warning}"));
     }
     check_providers(&config).await?;
+    // A folder that is in use has its own error.
+    if matches!(Replica::is_initialised(&config.cluster.data_dir), Ok(false)) {
+        args.drill.check(&config, Vec::new()).await?;
+    }
     let cluster_id = Replica::init_cluster(&raft_config(&config.cluster)?)?;
     if new_tailnet {
         decline_import(&config)?;

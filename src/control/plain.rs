@@ -14,10 +14,11 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state, map_response};
 use axum::response::Response;
 use axum::routing::{get, post};
-
+use hydrascale_cluster::QUESTION_BYTES_MAX;
 use tokio::time::timeout;
 
 pub use self::diagnosis::{AddressPassing, DIAGNOSIS_PATH, Diagnosis, ReplicaRelay};
+pub use self::health::INTRODUCTION_PATH;
 use self::response::text;
 use super::context::Control;
 use super::identity::issuer;
@@ -34,6 +35,12 @@ pub fn router(control: Control) -> Router {
         .route("/health", get(health::health))
         .route("/health/ready", get(health::ready))
         .route(DIAGNOSIS_PATH, get(diagnosis::diagnosis))
+        .route(
+            INTRODUCTION_PATH,
+            post(health::introduce)
+                .layer(DefaultBodyLimit::max(QUESTION_BYTES_MAX))
+                .layer(from_fn_with_state(control.clone(), limit_time)),
+        )
         .route("/version", get(health::version))
         .route("/bootstrap-dns", get(bootstrap_dns::bootstrap_dns))
         .route(

@@ -170,7 +170,7 @@ impl Session {
     pub(super) fn refuse_if_too_stale(&self) -> Result<(), Reply> {
         let cluster = self.control.cluster();
         let reason = if cluster.halted().is_some() {
-            "the state of this replica differs from the state of the cluster"
+            "the state of this replica differs from the state of the cluster that serves this URL"
         } else if !cluster.has_caught_up() {
             "this replica has not caught up with the cluster since it started or resumed"
         } else if cluster.state_age() > STALE_SERVICE_MAX {

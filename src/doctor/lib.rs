@@ -25,4 +25,5 @@ mod tests;
 pub use self::command::{DoctorArgs, run};
 pub use self::host::{ConfigCheck, Configtest};
 pub use self::ports::check_collisions;
+pub use self::probe::{ask_url, resolve_url};
 pub use self::report::Found;

@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Empty, Limited};
+use http_body_util::{BodyExt, Full, Limited};
 use hydrascale_config::ServerUrl;
+use hydrascale_control::INTRODUCTION_PATH;
 use hydrascale_net::clock::Clock;
 use hydrascale_net::proxy_protocol::ProxySenders;
 use hydrascale_net::tasks::joined;
@@ -107,10 +108,14 @@ pub(crate) struct Connection {
 
 impl Probe {
     pub(crate) fn system() -> Self {
+        Self::with_authorities(rustls_native_certs::load_native_certs().certs)
+    }
+
+    fn with_authorities(authorities: Vec<CertificateDer<'static>>) -> Self {
         Self {
             timeout: TIMEOUT,
             files_timeout: FILES_TIMEOUT,
-            authorities: rustls_native_certs::load_native_certs().certs,
+            authorities,
             http_port: 80,
             clock: Clock::system(),
         }
@@ -192,12 +197,32 @@ impl Probe {
     }
 }
 
+/// Returns the addresses of the host of `url`; none if it cannot be resolved.
+pub async fn resolve_url(url: &ServerUrl) -> Vec<IpAddr> {
+    let probe = Probe::with_authorities(Vec::new());
+    probe.resolve(url.host()).await.unwrap_or_default()
+}
+
+/// Sends a question to the cluster at one address of `url`, on a new connection. Returns the body of
+/// a successful response.
+pub async fn ask_url(url: &ServerUrl, ip: IpAddr, question: Vec<u8>) -> Option<Bytes> {
+    let probe = Probe::with_authorities(Vec::new());
+    let connection = probe.open(Target::of(url, ip)).await.ok()?;
+    let answer = connection.send_body(Request::post(INTRODUCTION_PATH), question.into());
+    let answer = answer.await.ok()?;
+    answer.status().is_success().then(|| answer.into_body())
+}
+
 impl Connection {
     pub(crate) async fn send(self, request: Builder) -> Result<Answer, ProbeError> {
+        self.send_body(request, Bytes::new()).await
+    }
+
+    async fn send_body(self, request: Builder, body: Bytes) -> Result<Answer, ProbeError> {
         let request = request.header(HOST, self.host_header);
         let request = request.header(USER_AGENT, "hydrascale-doctor");
         let request = request
-            .body(Empty::new())
+            .body(Full::new(body))
             .map_err(|_| ProbeError::NotHttp)?;
         let answer = timeout(self.timeout, exchange(self.stream, request)).await;
         answer.map_err(|_| ProbeError::Silent)?
@@ -206,7 +231,7 @@ impl Connection {
 
 async fn exchange(
     stream: Box<dyn Stream>,
-    request: Request<Empty<Bytes>>,
+    request: Request<Full<Bytes>>,
 ) -> Result<Answer, ProbeError> {
     let failure = |error: hyper::Error| match error.is_parse() {
         true => ProbeError::NotHttp,

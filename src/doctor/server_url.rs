@@ -126,8 +126,8 @@ impl Site<'_> {
             report.error(
                 Check::Names,
                 format!("{url} at {others} has another key than {whose}: it is another tailnet"),
-                "correct the DNS records and the servers of the load balancer; a replica that \
-                 created a cluster of its own must join the cluster with an empty data folder",
+                "correct the DNS records and the servers of the load balancer, and compare \
+                 `cluster status` on the replicas",
             );
         }
         others.is_empty()

@@ -17,6 +17,7 @@ use hydrascale_types::{KeyParseError, MachinePrivateKey};
 use rand::RngCore;
 use tokio::net::TcpListener;
 
+use super::rivals::ClusterIsLive;
 use super::sealing_source::{self, SealingSourceError};
 
 /// Errors of starting as a member of a cluster.
@@ -46,6 +47,9 @@ pub enum BootError {
     /// A new cluster would lose data, access or names.
     #[error(transparent)]
     NewCluster(#[from] NewClusterRefused),
+    /// A new cluster would be the second one under its URL.
+    #[error(transparent)]
+    Live(#[from] ClusterIsLive),
     /// A new cluster that imports nothing would use plain HTTP on the internet.
     #[error(
         "server_url: {0} is plain HTTP under a public name, so API keys would be sent unencrypted \
@@ -112,7 +116,7 @@ impl BootError {
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Start(error) => error.needs_operator(),
-            Self::Sealed(_) | Self::NewCluster(_) | Self::PublicHttp(_) => true,
+            Self::Sealed(_) | Self::NewCluster(_) | Self::Live(_) | Self::PublicHttp(_) => true,
             // Tokens, directories and files may appear between restarts.
             Self::Init { .. }
             | Self::Import(_)

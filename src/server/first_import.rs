@@ -66,7 +66,7 @@ pub(super) async fn run(
         Ok(None) if cluster.state().origin(UNFINISHED).is_none() => Ok(()),
         Ok(None) => Err(BootError::Import(
             "an earlier start was interrupted, and the database is now missing or empty; restore it, \
-             or delete the data folder"
+             or move the data folder away"
                 .to_owned(),
         )),
         Err(error) => Err(BootError::Import(error.to_string())),

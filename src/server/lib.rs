@@ -36,6 +36,7 @@ mod relay;
 mod relay_hand_off;
 mod reload;
 mod reserved_labels;
+mod rivals;
 mod running;
 mod sealing;
 mod sealing_source;
@@ -64,6 +65,7 @@ pub use self::new_cluster::{check_init, check_move, check_providers, check_start
 use self::policy_file::PolicyFile;
 pub use self::policy_file::PolicyFileError;
 pub use self::reachability::check_reachability;
+pub use self::rivals::{ClusterIsLive, check_no_live_cluster};
 pub use self::running::STOP_MAX;
 use self::running::{Reload, RunningReplica};
 pub use self::sealing_source::SealingSourceError;
@@ -92,6 +94,7 @@ pub async fn serve(
         tracing::warn!("{}", warning.0);
     }
     new_cluster::check_providers_at_start(&config).await?;
+    new_cluster::check_no_live_cluster_at_start(&config).await?;
     for unsupported in &config.unsupported {
         tracing::error!("{}", unsupported.0);
     }
@@ -121,7 +124,8 @@ pub async fn serve(
         policy_file,
         requested: reload,
     };
-    let mut running = RunningReplica::start(&config, (replica, machine), listeners, reload)?;
+    let starting = RunningReplica::start(&config, (replica, machine), listeners, reload);
+    let mut running = Box::pin(starting).await?;
     systemd::notify_ready("serving");
     let outcome = running.run(&stop).await;
     systemd::notify_stopping();

@@ -9,6 +9,7 @@ use hydrascale_raft::{Replica, StartError};
 use hydrascale_runtime::chain;
 
 use super::boot::{BootError, NewClusterRefused, read_join_token};
+use super::rivals::check_no_live_cluster;
 use super::storage::Storage;
 use super::{headscale_data, noise_key};
 
@@ -171,6 +172,20 @@ pub fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
 pub(super) async fn check_providers_at_start(config: &Config) -> Result<(), BootError> {
     if Source::of(&config.cluster)? == Source::New {
         check_providers(config).await?;
+    }
+    Ok(())
+}
+
+/// Checks that no cluster is running if this start would create one by itself. Of several replicas
+/// that form a cluster, a late one must find that cluster running.
+pub(super) async fn check_no_live_cluster_at_start(config: &Config) -> Result<(), BootError> {
+    let is_alone = config
+        .cluster
+        .bootstrap
+        .as_ref()
+        .is_none_or(|it| it.expect == 1);
+    if is_alone && Source::of(&config.cluster)? == Source::New {
+        check_no_live_cluster(config, Vec::new()).await?;
     }
     Ok(())
 }

@@ -24,8 +24,8 @@ pub(super) fn initial(path: Option<&Path>) -> (MachinePrivateKey, InitCheck) {
         Some((path, Ok(None))) => InitCheck::Warning(format!(
             "noise.private_key_path: {} does not exist, so the new tailnet has a new key: clients of \
              an earlier server at this URL cannot connect until they restart and log in again; to \
-             keep the old key, stop the replica, restore the file, delete the data folder, and start \
-             again",
+             keep the old key, stop the replica, restore the file, move the data folder away, and \
+             start again",
             path.display()
         )),
         Some((_, Err(error))) => InitCheck::Failed(chain(&error)),

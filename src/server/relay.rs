@@ -284,6 +284,7 @@ pub(super) fn spawn_drainer(cluster: Cluster, relay: RelayHandle, tasks: &mut Jo
                 // Its state may admit nodes that the cluster has removed.
                 relay.set_quiet(true);
                 relay.close_where(|_| true);
+                drained = Some(DrainProgress::new(Instant::now()));
                 continue;
             }
             match (cluster.is_drained(), drained) {

@@ -27,7 +27,8 @@ use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
 use super::tls::{self, ClientTls};
 use super::{
-    backups, bootstrap_dns, capacity, derp_sources, extra_records, http, mesh, relay, sealing,
+    backups, bootstrap_dns, capacity, derp_sources, extra_records, http, mesh, relay, rivals,
+    sealing,
 };
 
 /// Time that nodes get at the start of a shutdown to choose another home relay: they measure all
@@ -77,7 +78,7 @@ impl RunningReplica {
     ///
     /// # Errors
     /// See [`ServeError`].
-    pub(super) fn start(
+    pub(super) async fn start(
         config: &Config,
         (replica, machine): (Replica, Arc<Machine>),
         listeners: Listeners,
@@ -108,6 +109,7 @@ impl RunningReplica {
         let (reload_maps, derp_sources) =
             derp_sources::spawn(reloader.config(), &cluster, &mut tasks);
         let backups = backups::spawn(&mut reloader, &cluster, &mut tasks);
+        rivals::start(config, &replica, &cluster, &mut tasks).await;
         let sources = (names, keyring.clone());
         let clients = serve_clients(
             &mut reloader,

@@ -193,7 +193,7 @@ impl Replica {
     }
 
     /// Empties the data folder, if there is one.
-    pub(super) fn wipe(&self) -> Result<()> {
+    pub fn wipe(&self) -> Result<()> {
         let data = self.data();
         if !data.exists() {
             return Ok(());

@@ -32,7 +32,8 @@ pub(super) struct NewCluster {
 }
 
 /// Converts the rows and the position in `engine`, the store below `folder`, into the start of a
-/// new cluster. Writes the identity last: until then the folder belongs to no replica.
+/// new cluster. `origin` is the id of the cluster that the rows are from. Writes the identity last:
+/// until then the folder belongs to no replica.
 ///
 /// The store looks as if the first replica had led alone and had written the entry that made it the
 /// only member. Its id is the index of that entry, which is greater than any earlier id.
@@ -41,6 +42,7 @@ pub(super) fn create(
     folder: &Folder,
     engine: &Arc<dyn Engine>,
     machine: &dyn StateMachine,
+    origin: &str,
 ) -> Result<NewCluster, NewClusterError> {
     let position = Position::read(&**engine)?;
     let rows = rows(&**engine)?;
@@ -55,10 +57,12 @@ pub(super) fn create(
         ca_certificate: authority.certificate().to_vec().into(),
         ca_private_key: ca_key.into(),
         last_replica_id: begin.replica_id,
+        created_at_ms: config.clock.now_ms(),
         ..ClusterRow::default()
     };
     let mut batch = WriteBatch::new();
     let mut writes = ClusterRecords::for_new_cluster(&rows, &own, &old, position.now_ms);
+    writes.push(records.add_origin(origin, super::member_addrs(&position)));
     // A backup may have a lower feature level than this version supports.
     writes.extend(records.record_level(position.now_ms, config.levels.min));
     batch.write_rows(Table::Cluster, writes);

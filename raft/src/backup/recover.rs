@@ -307,7 +307,7 @@ fn make(
     let engine: Arc<dyn Engine> = Arc::new(storage::create(making.path())?);
     copy_state(old, &*engine)?;
     open_machine(config, making, &engine, Arc::clone(machine))?.replay(old, before)?;
-    new_cluster::create(config, making, &engine, &**machine)?;
+    new_cluster::create(config, making, &engine, &**machine, &identity.cluster_id)?;
     Ok(())
 }
 

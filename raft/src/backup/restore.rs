@@ -68,7 +68,8 @@ fn fill(
         CopyError::Backup(error) => RestoreError::Backup(error),
         CopyError::NewCluster(error) => failed(error),
     })?;
-    let created = new_cluster::create(config, folder, &engine, machine).map_err(failed)?;
+    let created = new_cluster::create(config, folder, &engine, machine, &backup.cluster_id)
+        .map_err(failed)?;
     Ok(Restored {
         cluster_id: created.cluster_id,
         replica: ReplicaId(created.replica_id),

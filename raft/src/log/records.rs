@@ -17,7 +17,7 @@ use bytes::Bytes;
 use hydrascale_machine::Reason;
 use hydrascale_proto::raft::v1::{
     Admin, AdminDone, AdminOutcome, AdminRefusal, ClusterRow, CreateJoinToken, InitCluster,
-    JoinTokenRow, JoinTokenUse, LevelRow, NonVotingRow, RemovedReplicaRow, RenewalRow,
+    JoinTokenRow, JoinTokenUse, LevelRow, NonVotingRow, OriginRow, RemovedReplicaRow, RenewalRow,
     ReplacementRow, RevokeJoinToken, UseJoinToken, admin, admin_outcome,
 };
 use prost::Message;
@@ -38,6 +38,7 @@ const JOIN_TOKEN_REMEMBERED_MS: i64 = 30 * 24 * 3600 * 1000;
 /// Key of the cluster's identity.
 pub(crate) const CLUSTER_KEY: &[u8] = b"cluster";
 const LEVEL_KEY: &[u8] = b"level";
+const ORIGIN_KEY: &[u8] = b"origin";
 const TOKEN_PREFIX: &[u8] = b"join-token/";
 const REMOVED_PREFIX: &[u8] = b"removed/";
 const NON_VOTING_PREFIX: &[u8] = b"non-voting/";
@@ -50,6 +51,7 @@ pub(crate) struct ClusterRecords {
     cluster: Option<ClusterRow>,
     /// `None` before the first command.
     level: Option<LevelRow>,
+    origin: OriginRow,
     tokens: BTreeMap<String, JoinTokenRow>,
     removed: BTreeSet<u64>,
     /// Members that must remain learners.
@@ -121,6 +123,8 @@ impl ClusterRecords {
             self.cluster = Some(ClusterRow::decode(row.value.clone()).map_err(unreadable)?);
         } else if row.key.as_ref() == LEVEL_KEY {
             self.level = Some(LevelRow::decode(row.value.clone()).map_err(unreadable)?);
+        } else if row.key.as_ref() == ORIGIN_KEY {
+            self.origin = OriginRow::decode(row.value.clone()).map_err(unreadable)?;
         } else if row.key.starts_with(TOKEN_PREFIX) {
             let token = JoinTokenRow::decode(row.value.clone()).map_err(unreadable)?;
             self.tokens.insert(token.id.clone(), token);
@@ -158,6 +162,7 @@ impl ClusterRecords {
             ca_certificate: op.ca_certificate.clone(),
             ca_private_key: op.ca_private_key.clone(),
             last_replica_id: FIRST_REPLICA,
+            created_at_ms: now_ms,
             ..ClusterRow::default()
         };
         let mut writes = vec![put(Bytes::from_static(CLUSTER_KEY), &cluster)];

@@ -9,7 +9,7 @@ use hydrascale_runtime::chain;
 use rustls::ClientConfig;
 use rustls_pki_types::CertificateDer;
 use subtle::ConstantTimeEq;
-use tonic::transport::{Endpoint, Uri};
+use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
 use crate::replication::network::connect;
@@ -77,14 +77,8 @@ async fn ask(
     let dialled = config.dial_overrides.resolve(addr);
     // No replica has id 0: the verifier accepts any replica of the cluster.
     let name = PeerName::new(token.cluster_id.clone(), 0).to_string();
-    let settings = Arc::clone(settings);
-    let connector = service_fn(move |_: Uri| {
-        let (dialled, name, settings) = (dialled.clone(), name.clone(), Arc::clone(&settings));
-        async move { connect(&dialled, &name, settings, timeout).await }
-    });
     let joining = async {
-        let endpoint = Endpoint::from_static("http://replica");
-        let channel = endpoint.connect_with_connector(connector).await?;
+        let mut client = join_client(dialled, name, Arc::clone(settings), timeout).await?;
         let request = pb::JoinRequest {
             cluster_id: token.cluster_id.clone(),
             token_id: token.token_id.clone(),
@@ -97,13 +91,28 @@ async fn ask(
             level_max: config.levels.max,
             addr: config.advertise_addr.clone(),
         };
-        let reply = JoinClient::new(channel).join(request).await;
-        let reply = reply?;
+        let reply = client.join(request).await?;
         reply.into_inner().result.ok_or(RequestError::Undecodable)
     };
     tokio::time::timeout(JOIN_TIMEOUT, joining)
         .await
         .map_err(|_| RequestError::TimedOut)?
+}
+
+/// Connects to the join service at `addr`; `settings` verify that its certificate is for `name`.
+pub(super) async fn join_client(
+    addr: String,
+    name: String,
+    settings: Arc<ClientConfig>,
+    timeout: Duration,
+) -> Result<JoinClient<Channel>, tonic::transport::Error> {
+    let connector = service_fn(move |_: Uri| {
+        let (addr, name, settings) = (addr.clone(), name.clone(), Arc::clone(&settings));
+        async move { connect(&addr, &name, settings, timeout).await }
+    });
+    let endpoint = Endpoint::from_static("http://replica");
+    let channel = endpoint.connect_with_connector(connector).await?;
+    Ok(JoinClient::new(channel))
 }
 
 fn settle(

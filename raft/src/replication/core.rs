@@ -53,7 +53,7 @@ use crate::replication::network::{Guard, Inbound, Lanes, LeaderContact, RemovedR
 use crate::timing::{Timing, now};
 use crate::trust::identity::{Folder, Identity};
 use crate::trust::tls::{Credentials, Tls};
-use crate::{MessageHandler, ReadError, ReplicaConfig, Status};
+use crate::{Introducer, MessageHandler, ReadError, ReplicaConfig, Status};
 
 /// The consensus core on this crate's storage.
 pub(crate) type Consensus = Raft<TypeConfig, MachineStore>;
@@ -105,6 +105,7 @@ pub(crate) struct Core {
     pub(crate) not_admitted: ArcSwapOption<String>,
     /// Receiver of application messages, once the application has set it.
     pub(crate) message_handler: OnceLock<Arc<dyn MessageHandler>>,
+    pub(crate) introducer: OnceLock<Introducer>,
 }
 
 impl Core {

@@ -13,6 +13,7 @@ use hydrascale_raft::{
 use hydrascale_server::raft_config;
 use hydrascale_types::Timestamp;
 
+use super::super::args::DrillArgs;
 use super::super::data_owner::check_data_owner;
 use super::super::sealing::check_sealing_key;
 
@@ -28,15 +29,17 @@ pub(crate) struct RecoverArgs {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    drill: DrillArgs,
 }
 
 pub(super) async fn recover(
     args: RecoverArgs,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let config = context.config()?.cluster;
-    check_data_owner(&config.data_dir)?;
-    let raft = raft_config(&config)?;
+    let config = context.config()?;
+    check_data_owner(&config.cluster.data_dir)?;
+    let raft = raft_config(&config.cluster)?;
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
         context
             .out
@@ -49,6 +52,8 @@ pub(super) async fn recover(
             .await?;
         context.out.note(&report(&loss, args.before_index));
         check_no_member_running(&loss.others)?;
+        // The cluster may have other members than this replica knows.
+        args.drill.check(&config, Vec::new()).await?;
         let question = match args.before_index {
             Some(_) => "Abandon these entries and the other replicas?",
             None => "Abandon the unreachable replicas and all changes that only they have?",

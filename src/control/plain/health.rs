@@ -1,10 +1,11 @@
-//! `/health`, `/health/ready` and `/version`.
+//! `/health`, `/health/ready`, `/health/cluster` and `/version`.
 //!
 //! `/health` is the liveness check: restart the process when it fails. `/health/ready` is the
 //! readiness check: remove the replica from the load balancer when it fails. Both answer from
 //! memory, because load balancers send several requests a second.
 
 use axum::Json;
+use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -13,6 +14,9 @@ use hydrascale_net::version::HEADSCALE_API;
 
 use crate::context::Control;
 use crate::limits::LAG_READY_MAX;
+
+/// Path at which a cluster introduces itself to other clusters.
+pub const INTRODUCTION_PATH: &str = "/health/cluster";
 
 const NOT_CAUGHT_UP: &str = "this replica has not caught up since it started or resumed";
 const CONTENT_TYPE: &str = "application/health+json";
@@ -30,6 +34,11 @@ pub(super) async fn ready(State(control): State<Control>) -> Response {
             (StatusCode::SERVICE_UNAVAILABLE, head, body.to_string()).into_response()
         }
     }
+}
+
+pub(super) async fn introduce(State(control): State<Control>, question: Bytes) -> Response {
+    let answer = control.cluster().introduce(&question);
+    answer.ok_or(StatusCode::BAD_REQUEST).into_response()
 }
 
 pub(super) async fn version(State(control): State<Control>) -> Response {

@@ -3,15 +3,35 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_proto::raft::v1::{ClusterRow, RemovedReplicaRow};
+use hydrascale_proto::raft::v1::{ClusterRow, OriginRow, RemovedReplicaRow};
 
 use super::{
-    CLUSTER_KEY, ClusterRecords, NON_VOTING_PREFIX, REMOVED_PREFIX, RENEWAL_PREFIX,
+    CLUSTER_KEY, ClusterRecords, NON_VOTING_PREFIX, ORIGIN_KEY, REMOVED_PREFIX, RENEWAL_PREFIX,
     REPLACEMENT_PREFIX, TOKEN_PREFIX, numbered, put,
 };
 use crate::{Row, RowWrite};
 
+/// Maximum number of earlier clusters, and of their addresses, that a cluster remembers.
+const ORIGINS_MAX: usize = 16;
+
 impl ClusterRecords {
+    /// Returns the clusters from whose state this one was created.
+    pub(crate) fn origin(&self) -> &OriginRow {
+        &self.origin
+    }
+
+    /// Returns the write that adds the cluster of these records, with the addresses of its members,
+    /// to the origin.
+    pub(crate) fn add_origin(&self, cluster_id: &str, mut addrs: Vec<String>) -> RowWrite {
+        let mut origin = self.origin.clone();
+        origin.cluster_ids.insert(0, cluster_id.to_owned());
+        origin.cluster_ids.truncate(ORIGINS_MAX);
+        origin.addrs.retain(|it| !addrs.contains(it));
+        addrs.append(&mut origin.addrs);
+        addrs.truncate(ORIGINS_MAX);
+        put(ORIGIN_KEY.into(), &OriginRow { addrs, ..origin })
+    }
+
     /// Returns every replica id that the records show as assigned.
     pub(crate) fn assigned_ids(&self) -> impl Iterator<Item = u64> + '_ {
         let joined = self

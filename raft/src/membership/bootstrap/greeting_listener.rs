@@ -143,6 +143,13 @@ impl Join for GreetingService {
         Err(Status::unavailable("this replica has no cluster yet"))
     }
 
+    async fn introduce(
+        &self,
+        _request: Request<pb::IntroductionMessage>,
+    ) -> Result<Response<pb::IntroductionMessage>, Status> {
+        Err(Status::unavailable("this replica has no cluster yet"))
+    }
+
     async fn greet(
         &self,
         request: Request<pb::SealedMessage>,

@@ -203,6 +203,16 @@ impl Join for JoinService {
         }))
     }
 
+    async fn introduce(
+        &self,
+        request: Request<pb::IntroductionMessage>,
+    ) -> Result<Response<pb::IntroductionMessage>, Status> {
+        let introducer = self.core.introducer.get();
+        let body = introducer.and_then(|answer| answer(&request.get_ref().body));
+        let body = body.ok_or_else(|| Status::unavailable("no introduction"))?;
+        Ok(Response::new(pb::IntroductionMessage { body: body.into() }))
+    }
+
     async fn greet(
         &self,
         request: Request<pb::SealedMessage>,

@@ -267,9 +267,8 @@ pub(crate) enum DialError {
     },
     /// The certificate is for something else.
     #[error(
-        "the replica at {addr} does not belong to this replica's cluster; if a backup was restored \
-         there, or a lost quorum recovered, this cluster no longer exists: empty this replica's \
-         data folder and join the new one"
+        "the process at {addr} does not belong to this replica's cluster; `cluster status` on both \
+         hosts shows their clusters"
     )]
     Stranger {
         /// Address, `host:port`.

@@ -1,0 +1,39 @@
+//! Lets the application find other clusters: the origin of this one, and a call that needs no
+//! certificate. The application encodes and authenticates the messages.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hydrascale_proto::raft::v1::IntroductionMessage;
+
+use super::join::join_client;
+use crate::replication::network::JOIN_BYTES_MAX;
+use crate::trust::tls::{PeerName, uncertified_client};
+
+/// Function that answers the question of any host; `None` rejects it.
+pub type Introducer = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync>;
+
+/// Creation of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// Time of the creation in milliseconds since the Unix epoch; `None` until it is recorded.
+    pub created_at_ms: Option<i64>,
+    /// Clusters from whose state this one was restored or recovered.
+    pub origins: Vec<String>,
+    /// Peer addresses of their members.
+    pub former_addrs: Vec<String>,
+}
+
+/// Sends `question` to the [`Introducer`] of the replica at `addr`, which may belong to any cluster.
+/// Returns `None` if no replica answers within `timeout`.
+pub async fn ask_introduction(addr: &str, question: Vec<u8>, timeout: Duration) -> Option<Bytes> {
+    let asking = async {
+        let name = PeerName::new("any", 0).to_string();
+        let client = join_client(addr.to_owned(), name, uncertified_client().ok()?, timeout);
+        let mut client = client.await.ok()?.max_decoding_message_size(JOIN_BYTES_MAX);
+        let body = question.into();
+        let answer = client.introduce(IntroductionMessage { body }).await;
+        Some(answer.ok()?.into_inner().body)
+    };
+    tokio::time::timeout(timeout, Box::pin(asking)).await.ok()?
+}
