@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 use super::fault::Fault;
 use super::site::{self, Clients, Site, Victim};
 use crate::doctor::doctor;
-use crate::faults::checks::{check_ahead, items, member, run as command, start_writes_every};
+use crate::faults::checks::{
+    check_ahead, eventually, items, member, run as command, start_writes_every,
+};
 use crate::frozen::observe::{lacks_peer, time_until};
 
 /// Bound for the exclusion of a replica, and for the return of a sound one.
@@ -171,7 +173,9 @@ impl Judge {
             self.time("hand-over", BOUND, another_leads),
             self.time("status", BOUND, warns),
         );
-        self.note("`doctor`", check_doctor(site, cause).await);
+        // A link that loses packets at random is not slow at every moment.
+        let named = eventually(async || check_doctor(site, cause).await).await;
+        self.note("`doctor`", named);
         revoked
     }
 
