@@ -14,6 +14,7 @@ mod messages;
 mod moves;
 mod partitions;
 mod proposals;
+mod repairs;
 mod sealing;
 mod upgrade;
 mod voters;

@@ -22,6 +22,33 @@ pub struct Bootstrap {
     pub secret: Arc<SealingKeys>,
 }
 
+/// Settings of the checks and the repairs that need no operator.
+#[derive(Clone, Debug)]
+pub struct RepairConfig {
+    /// Allows repairs. One member with `false` prevents them in the whole cluster.
+    pub enabled: bool,
+    /// Failure domain of the replica, by which a spare is chosen; empty if it has none.
+    pub zone: String,
+    /// Time for which a voter must be dead before a spare takes its vote.
+    pub spare_after: Duration,
+    /// File with the keys with which a replica without a certificate rejoins; read at each use.
+    pub secret_file: Option<PathBuf>,
+    /// Pause between two verifications of the store; `None` derives it from their duration.
+    pub verify_interval: Option<Duration>,
+}
+
+impl Default for RepairConfig {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            zone: String::new(),
+            spare_after: Duration::from_secs(600),
+            secret_file: None,
+            verify_interval: None,
+        }
+    }
+}
+
 /// Configuration of a replica. The identity is not part of it: `init_cluster` or `join_cluster`
 /// writes it to the data folder once.
 #[derive(Clone, Debug)]
@@ -60,6 +87,10 @@ pub struct ReplicaConfig {
     /// Joins as a non-voting replica: it serves clients and never counts for a quorum. Only read
     /// when joining.
     pub non_voting: bool,
+    /// Joins as a spare: a non-voting replica that takes the vote of a dead voter.
+    pub spare: bool,
+    /// Settings of automatic repairs.
+    pub repair: RepairConfig,
     /// Keys that seal the cluster's secrets; empty without a key file.
     pub keyring: Keyring,
     /// Feature levels that the replica supports: all levels of the program, or fewer to act as an
@@ -99,6 +130,8 @@ impl ReplicaConfig {
             continue_trace: |_, _| {},
             disk_failure: DiskFailure::ExitProcess,
             non_voting: false,
+            spare: false,
+            repair: RepairConfig::default(),
             keyring: Keyring::default(),
             levels: FEATURE_LEVELS,
             auto_upgrade: true,

@@ -103,6 +103,12 @@ counters! {
     commands_stale,
     /// Proposers whose stored results were removed because too many newer proposers existed.
     proposers_evicted,
+    /// Complete verifications of the store.
+    store_checks,
+    /// Total duration of these verifications, microseconds.
+    store_check_micros,
+    /// Verifications that found the store damaged; the first one is also the last.
+    store_damages,
     /// Snapshots built.
     snapshots_built,
     /// Snapshots postponed because another one was being built or the disk was nearly full.

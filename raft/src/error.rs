@@ -130,10 +130,10 @@ pub enum StartError {
         /// Space on the disk.
         space: FreeSpace,
     },
-    /// Files of the store are damaged.
+    /// Files of the store or of the identity are damaged or missing.
     #[error(
-        "the store in {} is damaged; replace this replica with a new one (run `cluster replace` on \
-         another replica)",
+        "the data in {} is damaged; replace this replica with a new one (run `cluster replace` on \
+         another replica), or restore a backup if there is no other replica",
         path.display()
     )]
     Damaged {
@@ -306,6 +306,12 @@ pub enum Fatal {
          join with a new token as a new replica"
     )]
     Removed,
+    /// The store is damaged, and the replica has a new id, which its next start uses.
+    #[error("the store is damaged; the replica starts again as replica {replica}")]
+    Rejoining {
+        /// New id of the replica.
+        replica: ReplicaId,
+    },
     /// The cluster's secrets are sealed with a key that this replica does not have.
     #[error(transparent)]
     Sealed(#[from] UnsealError),
@@ -331,7 +337,7 @@ impl Fatal {
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Removed | Self::Sealed(_) | Self::Level(_) | Self::WentBack { .. } => true,
-            Self::Storage { .. } | Self::Consensus { .. } => false,
+            Self::Storage { .. } | Self::Consensus { .. } | Self::Rejoining { .. } => false,
         }
     }
 }

@@ -58,7 +58,9 @@ pub use self::backup::{
 };
 pub use self::cause::Cause;
 pub use self::cluster_time::{CLOCK_TOLERANCE, TimeState};
-pub use self::config::{Bootstrap, DialOverrides, DiskFailure, ReplicaConfig, WallClock};
+pub use self::config::{
+    Bootstrap, DialOverrides, DiskFailure, RepairConfig, ReplicaConfig, WallClock,
+};
 pub use self::counters::ReplicaMetrics;
 pub use self::error::{AdminError, Fatal, JoinError, ProposeError, ReadError, StartError};
 pub use self::fatal::EXIT_IO_ERROR;
@@ -68,6 +70,7 @@ pub use self::health::{Outage, Scope};
 pub use self::log::disk::FreeSpace;
 pub use self::membership::bootstrap::{BootstrapError, BootstrapOutcome};
 pub use self::membership::introduction::{Introducer, Lineage, ask_introduction};
+pub use self::membership::repair::{Repair, RepairKind};
 pub use self::replica::{Acknowledgements, Replica};
 pub use self::replication::core::health::broken_link;
 pub use self::replication::core::propose::{COMMAND_BYTES_MAX, Proposed};

@@ -14,5 +14,7 @@ pub(crate) mod leadership;
 pub(crate) mod level;
 pub(crate) mod members;
 pub(crate) mod reconcile;
+pub(crate) mod rejoin;
+pub(crate) mod repair;
 pub(crate) mod reseal;
 mod voters;

@@ -9,6 +9,7 @@ mod service;
 mod silence;
 mod start;
 mod stop;
+mod verify;
 
 use std::fmt;
 use std::path::Path;
@@ -34,11 +35,12 @@ use crate::membership::bootstrap::{bootstrap, formed};
 use crate::membership::init::init_cluster;
 use crate::membership::invite;
 use crate::membership::join::join;
+use crate::membership::rejoin::rejoin;
 use crate::replication::messages::{MessageHandler, SendMessagesError, send_messages};
 use crate::{
     AdminError, BackupError, BackupStream, BootstrapError, BootstrapOutcome, Fatal, InitError,
     Introducer, JoinError, JoinToken, JoinTokenStatus, KeyId, Keyring, Lineage, ProposeError,
-    Proposed, ReadError, ReplicaConfig, ReplicaId, StartError, StateMachine, Status,
+    Proposed, ReadError, Repair, ReplicaConfig, ReplicaId, StartError, StateMachine, Status,
 };
 
 /// Handle of a running replica. Clones are cheap and share the replica; dropping the last one stops
@@ -95,6 +97,38 @@ impl Replica {
         token: &JoinToken,
     ) -> Result<ReplicaId, JoinError> {
         join(config, token, 0).await
+    }
+
+    /// Gets a new id for a replica whose data is damaged or lost, in place of its old one. The next
+    /// [`Self::start`] sets the old data aside. Waits without a time limit while the other replicas
+    /// have no quorum; `listener` is the replica's peer listener.
+    ///
+    /// # Errors
+    /// Repairs are off, the replica cannot prove its old id, or the cluster refuses it.
+    ///
+    /// # Cancel safety
+    /// Another call continues where this one stopped.
+    pub async fn rejoin_cluster(
+        config: &ReplicaConfig,
+        listener: &TcpListener,
+    ) -> Result<ReplicaId, JoinError> {
+        rejoin(config, listener).await
+    }
+
+    /// Returns the damage that this replica has found in its store.
+    pub fn damage(&self) -> Option<&str> {
+        self.inner.core.damage.get().map(String::as_str)
+    }
+
+    /// Returns the newest repairs, the oldest first.
+    pub fn repairs(&self) -> Vec<Repair> {
+        self.inner
+            .core
+            .records
+            .load()
+            .repairs()
+            .map(Repair::of)
+            .collect()
     }
 
     /// Forms a cluster with other replicas that have empty data folders, as configured in
@@ -395,6 +429,20 @@ impl Replica {
         let op = Op::ChangeVote(ChangeVote {
             replica_id: id.0,
             voting,
+            spare: false,
+        });
+        self.inner.core.manage(op, expected).await.map(drop)
+    }
+
+    /// Makes a member a learner that takes the vote of a dead voter.
+    ///
+    /// # Errors
+    /// See [`Self::remove_member`].
+    pub async fn set_spare(&self, id: ReplicaId, expected: Option<u64>) -> Result<(), AdminError> {
+        let op = Op::ChangeVote(ChangeVote {
+            replica_id: id.0,
+            voting: false,
+            spare: true,
         });
         self.inner.core.manage(op, expected).await.map(drop)
     }

@@ -112,6 +112,11 @@ pub struct MemberStatus {
     pub voter: bool,
     /// True if the member stays a learner; any other learner becomes a voter once it has caught up.
     pub non_voting: bool,
+    /// True if the member is non-voting until it takes the vote of a dead voter.
+    pub spare: bool,
+    /// Configured failure domain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// True if the member's removal is recorded; it leaves once the cluster can continue without
     /// it.
     pub leaving: bool,

@@ -167,6 +167,14 @@ impl TestReplica {
         Ok(outcome)
     }
 
+    /// Gets a new id in place of the old one, and starts the replica.
+    pub(super) async fn rejoin(&mut self) -> Result<ReplicaId, JoinError> {
+        let listener = self.listen().await;
+        let id = Replica::rejoin_cluster(&self.config, &listener).await?;
+        self.start_on(listener).await.unwrap();
+        Ok(id)
+    }
+
     /// Joins, with retries until a replica responds; all attempts are the same join. Does not start
     /// the replica.
     pub(super) async fn join(&self, token: &JoinToken) -> ReplicaId {

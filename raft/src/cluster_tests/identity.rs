@@ -122,11 +122,9 @@ async fn a_replica_whose_store_was_lost_does_not_begin_with_an_empty_one() {
     cluster.replicas[0].stop().await;
     std::fs::remove_dir_all(cluster.replicas[0].config.data_dir.join("db")).unwrap();
     let refused = cluster.replicas[0].try_start().await.unwrap_err();
-    assert!(
-        matches!(refused, StartError::ForeignFolder { .. }),
-        "{refused:?}"
-    );
-    assert!(refused.to_string().contains("is missing"), "{refused}");
+    assert!(matches!(refused, StartError::Damaged { .. }), "{refused:?}");
+    let refused = hydrascale_runtime::chain(&refused);
+    assert!(refused.contains("is missing"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

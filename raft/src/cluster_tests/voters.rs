@@ -319,6 +319,7 @@ async fn a_leader_that_finds_itself_demoted_hands_over() {
     let op = admin::Op::SetVoting(SetVoting {
         replica_id: id.0,
         voting: false,
+        spare: false,
     });
     let core = leader.replica().core();
     core.propose_admin(Admin { op: Some(op) }).await.unwrap();
@@ -378,6 +379,7 @@ async fn a_recorded_demotion_may_be_asked_for_again_while_it_waits() {
     let op = admin::Op::SetVoting(SetVoting {
         replica_id: demoted.0,
         voting: false,
+        spare: false,
     });
     core.propose_admin(Admin { op: Some(op) }).await.unwrap();
     drop(turn);
@@ -429,6 +431,7 @@ async fn leadership_is_not_left_to_one_that_is_to_lose_its_vote() {
     let op = admin::Op::SetVoting(SetVoting {
         replica_id: demoted.0,
         voting: false,
+        spare: false,
     });
     core.propose_admin(Admin { op: Some(op) }).await.unwrap();
     let moving = async {

@@ -162,6 +162,7 @@ async fn a_holder_of_a_certificate_that_is_no_member_changes_no_other_members() 
         Op::ChangeVote(pb::ChangeVote {
             replica_id: 1,
             voting: false,
+            spare: false,
         }),
         Op::AddLearner(pb::AddLearner {
             replica_id: 77,

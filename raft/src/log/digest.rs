@@ -27,8 +27,7 @@ impl RowDigest {
     /// Adds a row, in place of an existing one with the same key.
     pub(crate) fn put(&mut self, table: Table, key: &[u8], value: &[u8]) {
         let key = key_hash(table, key);
-        let hash = blake3::keyed_hash(key.as_bytes(), value);
-        let hash = hash.as_bytes().as_slice().get_u64();
+        let hash = value_hash(key, value);
         let replaced = self.rows.insert(shortened(key), hash).unwrap_or(0);
         self.sum = self.sum.wrapping_sub(replaced).wrapping_add(hash);
     }
@@ -50,6 +49,16 @@ impl RowDigest {
     pub(crate) fn value(&self) -> u64 {
         self.sum
     }
+}
+
+/// Returns what a row adds to the digest.
+pub(crate) fn row_hash(table: Table, key: &[u8], value: &[u8]) -> u64 {
+    value_hash(key_hash(table, key), value)
+}
+
+fn value_hash(key: blake3::Hash, value: &[u8]) -> u64 {
+    let hash = blake3::keyed_hash(key.as_bytes(), value);
+    hash.as_bytes().as_slice().get_u64()
 }
 
 fn key_hash(table: Table, key: &[u8]) -> blake3::Hash {

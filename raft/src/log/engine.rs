@@ -24,7 +24,8 @@ mod tests;
 use bytes::Bytes;
 use hydrascale_machine::RowWrite;
 
-pub(crate) use self::error::{EngineError, is_damage};
+pub(crate) use self::error::{Damage, EngineError, is_damage};
+pub(crate) use self::framing::check_present;
 
 /// Table of rows ordered by key; a column family in RocksDB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -203,4 +204,16 @@ pub(crate) trait Engine: Read + Send + Sync + 'static {
 
     /// Flushes all tables to disk and stops background work, for a fast next start.
     fn close(&self) -> Result<(), EngineError>;
+
+    /// Checks by their paths that the engine's files still exist; open descriptors hide a deletion.
+    fn check_files(&self) -> Result<(), EngineError> {
+        Ok(())
+    }
+
+    /// Opens the files again as the next start would, without any cache, and passes the result to
+    /// `read`. Changes no file.
+    fn reread(&self, read: &mut dyn FnMut(&dyn Read)) -> Result<(), EngineError> {
+        read(&*self.view());
+        Ok(())
+    }
 }

@@ -7,6 +7,7 @@ mod ids;
 mod level;
 mod new_cluster;
 pub(crate) mod refusals;
+mod repairs;
 mod roles;
 #[cfg(test)]
 mod tests;
@@ -18,12 +19,13 @@ use hydrascale_machine::Reason;
 use hydrascale_proto::raft::v1::{
     Admin, AdminDone, AdminOutcome, AdminRefusal, ClusterRow, CreateJoinToken, InitCluster,
     JoinTokenRow, JoinTokenUse, LevelRow, NonVotingRow, OriginRow, RemovedReplicaRow, RenewalRow,
-    ReplacementRow, RevokeJoinToken, UseJoinToken, admin, admin_outcome,
+    RepairRow, RepairSettings, ReplacementRow, RevokeJoinToken, UseJoinToken, admin, admin_outcome,
 };
 use prost::Message;
 
 pub(crate) use self::authority::is_replaced;
 pub(crate) use self::level::{LevelRowError, level_needed, level_of};
+pub(crate) use self::roles::Duty;
 use crate::trust::identity::FIRST_REPLICA;
 use crate::{Row, RowWrite};
 
@@ -44,6 +46,8 @@ const REMOVED_PREFIX: &[u8] = b"removed/";
 const NON_VOTING_PREFIX: &[u8] = b"non-voting/";
 const REPLACEMENT_PREFIX: &[u8] = b"replacement/";
 const RENEWAL_PREFIX: &[u8] = b"renewal/";
+const REPAIR_PREFIX: &[u8] = b"repair/";
+const REPAIR_SETTINGS_PREFIX: &[u8] = b"repair-settings/";
 
 /// Replicated records about the cluster, except its membership.
 #[derive(Clone, Debug, Default)]
@@ -55,11 +59,15 @@ pub(crate) struct ClusterRecords {
     tokens: BTreeMap<String, JoinTokenRow>,
     removed: BTreeSet<u64>,
     /// Members that must remain learners.
-    non_voting: BTreeSet<u64>,
+    non_voting: BTreeMap<u64, Duty>,
     /// Replaced replica -> its replacement.
     replacements: BTreeMap<u64, u64>,
     /// Replica -> log index of the newest request to renew its certificate.
     renewals: BTreeMap<u64, u64>,
+    /// Newest repairs by their numbers.
+    repairs: BTreeMap<u64, RepairRow>,
+    /// Settings of the replicas that do not have the defaults.
+    repair_settings: BTreeMap<u64, RepairSettings>,
 }
 
 impl ClusterRecords {
@@ -96,6 +104,10 @@ impl ClusterRecords {
             Some(admin::Op::RotateAuthority(op)) => self.rotate_authority(op),
             Some(admin::Op::AdvanceAuthority(op)) => self.advance_authority(op),
             Some(admin::Op::RaiseLevel(op)) => self.raise_level(now_ms, op),
+            Some(admin::Op::BeginRejoin(op)) => self.begin_rejoin(index, now_ms, op),
+            Some(admin::Op::BeginTakeover(op)) => self.begin_takeover(index, now_ms, op),
+            Some(admin::Op::EndRepair(op)) => Ok((self.end_repair(op.number), 0)),
+            Some(admin::Op::SetRepairSettings(op)) => self.set_repair_settings(op),
             None => Err(refusals::operation_unknown()),
         };
         match done {
@@ -133,7 +145,8 @@ impl ClusterRecords {
             self.removed.insert(removed.replica_id);
         } else if row.key.starts_with(NON_VOTING_PREFIX) {
             let learner = NonVotingRow::decode(row.value.clone()).map_err(unreadable)?;
-            self.non_voting.insert(learner.replica_id);
+            self.non_voting
+                .insert(learner.replica_id, Duty::new(false, learner.spare));
         } else if row.key.starts_with(REPLACEMENT_PREFIX) {
             let replacement = ReplacementRow::decode(row.value.clone()).map_err(unreadable)?;
             self.replacements
@@ -141,6 +154,12 @@ impl ClusterRecords {
         } else if row.key.starts_with(RENEWAL_PREFIX) {
             let renewal = RenewalRow::decode(row.value.clone()).map_err(unreadable)?;
             self.renewals.insert(renewal.replica_id, renewal.index);
+        } else if row.key.starts_with(REPAIR_PREFIX) {
+            let repair = RepairRow::decode(row.value.clone()).map_err(unreadable)?;
+            self.repairs.insert(repair.number, repair);
+        } else if row.key.starts_with(REPAIR_SETTINGS_PREFIX) {
+            let settings = RepairSettings::decode(row.value.clone()).map_err(unreadable)?;
+            self.repair_settings.insert(settings.replica_id, settings);
         } else {
             return Err(RecordsError::UnknownKey {
                 key: lossy(&row.key),
@@ -181,7 +200,8 @@ impl ClusterRecords {
         if self.is_removed(op.replaces) {
             return Err(refusals::was_removed(op.replaces));
         }
-        if let Some(with) = self.replacement_of(op.replaces) {
+        let pending = self.replacement_of(op.replaces);
+        if let Some(with) = pending.filter(|with| !self.is_abandoned(*with)) {
             return Err(refusals::already_replaced(op.replaces, with));
         }
         let remembered = |token: &&JoinTokenRow| is_remembered(token, now_ms);
@@ -189,6 +209,7 @@ impl ClusterRecords {
             return Err(refusals::too_many_tokens(JOIN_TOKENS_MAX));
         }
         let mut writes = self.forget_old_tokens(now_ms);
+        writes.extend(self.withdraw(now_ms, pending));
         let token = JoinTokenRow {
             id: op.id.clone(),
             secret_hash: op.secret_hash.clone(),
@@ -245,7 +266,7 @@ impl ClusterRecords {
         if token.secret_hash != op.secret_hash {
             return Err(refusals::token_secret_wrong(&op.id));
         }
-        self.check_joinable(op)?;
+        self.check_joinable(&op.ca_sha256)?;
         if let Some(used) = &token.r#use {
             // The joining replica may have missed the first response; its key proves that it is the
             // same one.
@@ -277,7 +298,7 @@ impl ClusterRecords {
         if spent.replaces != 0 {
             writes.extend(self.note_replacement(spent.replaces, replica_id)?);
         } else {
-            writes.extend(self.note_voting(replica_id, !op.non_voting));
+            writes.extend(self.note_duty(replica_id, Duty::new(!op.non_voting, op.spare)));
         }
         writes.extend(self.count_id(replica_id));
         self.tokens.insert(op.id.clone(), spent);

@@ -11,6 +11,7 @@ mod error;
 mod power_loss;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -22,6 +23,7 @@ use hydrascale_machine::{FEATURE_LEVELS, Levels, StateMachine};
 use tokio::sync::watch;
 
 pub(crate) use self::error::OpenError;
+pub(crate) use self::verify::verify;
 use crate::counters::Counters;
 use crate::fatal::{IoErrorHandler, IoErrorHook};
 use crate::log::engine::rocks::RocksEngine;

@@ -259,8 +259,7 @@ impl Core {
     /// Returns a replica that has joined but is not a member yet. It trusts only the authority of
     /// its own certificate until it has the cluster's records.
     fn pending_joiner(&self, records: &ClusterRecords) -> Option<ReplicaId> {
-        let joined = records.tokens().filter_map(|token| token.r#use.as_ref());
-        let mut joined = joined.map(|used| used.replica_id);
+        let mut joined = records.joined();
         let id = joined.find(|id| self.member(*id).is_none() && !records.is_removed(*id))?;
         Some(ReplicaId(id))
     }

@@ -39,7 +39,9 @@ pub(super) fn due_changes(records: &ClusterRecords, seen: &ClusterView) -> Vec<M
             ids.into_iter().partition(|id| seen.responsive.contains(id));
         silent.into_iter().chain(responsive)
     };
-    let fit = |id: &u64| seen.caught_up.contains(id) && !records.is_removed(*id);
+    // A replica that returns after its repair was given up waits for the running one.
+    let is_late = |id: u64| records.running_repair().is_some() && records.is_abandoned(id);
+    let fit = |id: &u64| seen.caught_up.contains(id) && !records.is_removed(*id) && !is_late(*id);
     let swaps = records
         .replacements()
         .filter(|(old, with)| seen.members.contains(old) && fit(with))
@@ -86,6 +88,7 @@ mod tests {
         admin::Op::SetVoting(SetVoting {
             replica_id,
             voting: false,
+            spare: false,
         })
     }
 

@@ -19,7 +19,7 @@ use crate::trust::tls::{PeerName, ReplicaKey, join_settings, sha256};
 use crate::{Cause, InitError, JoinError, JoinToken, ReplicaConfig, ReplicaId};
 
 /// Timeout of a join, which waits for a log entry and possibly for an election.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Joins with the token and writes the new replica's identity to the data folder. For `expect` see
 /// [`Identity`].
@@ -36,7 +36,13 @@ pub(crate) async fn join(
     let settings = join_settings(&token.cluster_id, token.ca_sha256)
         .map_err(|error| JoinError::Local(InitError::Certificates(error.into())))?;
     let granted = ask_all(config, token, &key, &settings).await?;
-    settle(&folder, token, &key, granted, expect)
+    settle(
+        &folder,
+        (&token.cluster_id, token.ca_sha256),
+        &key,
+        granted,
+        expect,
+    )
 }
 
 async fn ask_all(
@@ -73,30 +79,45 @@ async fn ask(
     key: &ReplicaKey,
     settings: &Arc<ClientConfig>,
 ) -> Result<pb::join_reply::Result, RequestError> {
-    let timeout = Timing::new(config.timing_multiplier).connect();
-    let dialled = config.dial_overrides.resolve(addr);
-    // No replica has id 0: the verifier accepts any replica of the cluster.
-    let name = PeerName::new(token.cluster_id.clone(), 0).to_string();
     let joining = async {
-        let mut client = join_client(dialled, name, Arc::clone(settings), timeout).await?;
         let request = pb::JoinRequest {
             cluster_id: token.cluster_id.clone(),
             token_id: token.token_id.clone(),
             secret: token.secret.to_vec().into(),
-            name: config.name.clone(),
-            public_key: key.public_key().into(),
-            proto_level: config.levels.min,
-            non_voting: config.non_voting,
-            sealing_key_ids: config.keyring.keys().wire_ids(),
-            level_max: config.levels.max,
-            addr: config.advertise_addr.clone(),
+            ..request(config, key)
         };
-        let reply = client.join(request).await?;
+        let reply = dial(config, addr, settings).await?.join(request).await?;
         reply.into_inner().result.ok_or(RequestError::Undecodable)
     };
     tokio::time::timeout(JOIN_TIMEOUT, joining)
         .await
         .map_err(|_| RequestError::TimedOut)?
+}
+
+/// Returns the request of this replica, without a token.
+pub(super) fn request(config: &ReplicaConfig, key: &ReplicaKey) -> pb::JoinRequest {
+    pb::JoinRequest {
+        name: config.name.clone(),
+        public_key: key.public_key().into(),
+        proto_level: config.levels.min,
+        non_voting: config.non_voting || config.spare,
+        spare: config.spare,
+        sealing_key_ids: config.keyring.keys().wire_ids(),
+        level_max: config.levels.max,
+        addr: config.advertise_addr.clone(),
+        ..pb::JoinRequest::default()
+    }
+}
+
+/// Connects to the join service at `addr`. The verifier in `settings` ignores the server's name.
+pub(super) async fn dial(
+    config: &ReplicaConfig,
+    addr: &str,
+    settings: &Arc<ClientConfig>,
+) -> Result<JoinClient<Channel>, RequestError> {
+    let timeout = Timing::new(config.timing_multiplier).connect();
+    let dialled = config.dial_overrides.resolve(addr);
+    Ok(join_client(dialled, "replica".to_owned(), Arc::clone(settings), timeout).await?)
 }
 
 /// Connects to the join service at `addr`; `settings` verify that its certificate is for `name`.
@@ -115,9 +136,16 @@ pub(super) async fn join_client(
     Ok(JoinClient::new(channel))
 }
 
-fn settle(
+/// Returns true if `certificate` is for this public key.
+pub(super) fn has_key(certificate: &CertificateDer<'_>, public_key: &[u8]) -> bool {
+    webpki::EndEntityCert::try_from(certificate)
+        .is_ok_and(|parsed| parsed.subject_public_key_info().as_ref() == public_key)
+}
+
+/// Checks a granted join against the expected cluster and authority, and stores the identity.
+pub(super) fn settle(
     folder: &Folder,
-    token: &JoinToken,
+    (cluster_id, ca_sha256): (&str, [u8; 32]),
     key: &ReplicaKey,
     granted: pb::JoinGranted,
     expect: usize,
@@ -126,28 +154,22 @@ fn settle(
         reason: reason.to_owned(),
     };
     let authority = CertificateDer::from(granted.ca_certificate.to_vec());
-    if !bool::from(
-        sha256(&authority)
-            .as_slice()
-            .ct_eq(token.ca_sha256.as_slice()),
-    ) {
+    if !bool::from(sha256(&authority).as_slice().ct_eq(ca_sha256.as_slice())) {
         return Err(untrusted(
             "its certificate authority is not the one in the token",
         ));
     }
     let certificate = CertificateDer::from(granted.certificate.to_vec());
-    let expected = PeerName::new(token.cluster_id.clone(), granted.replica_id);
+    let expected = PeerName::new(cluster_id, granted.replica_id);
     if PeerName::of(&certificate).as_ref() != Ok(&expected) {
         return Err(untrusted("the certificate is for another replica"));
     }
-    let has_key = webpki::EndEntityCert::try_from(&certificate)
-        .is_ok_and(|parsed| parsed.subject_public_key_info().as_ref() == key.public_key());
-    if !has_key {
+    if !has_key(&certificate, &key.public_key()) {
         return Err(untrusted("the certificate is for another key"));
     }
     let peers = granted.peers.into_iter();
     let identity = Identity {
-        cluster_id: token.cluster_id.clone(),
+        cluster_id: cluster_id.to_owned(),
         replica_id: granted.replica_id,
         peers: peers
             .map(|peer| KnownPeer {
@@ -164,7 +186,7 @@ fn settle(
     Ok(ReplicaId(identity.replica_id))
 }
 
-fn folder_error(folder: &Folder, source: std::io::Error) -> JoinError {
+pub(super) fn folder_error(folder: &Folder, source: std::io::Error) -> JoinError {
     JoinError::Local(InitError::Folder {
         path: folder.path().to_owned(),
         source,

@@ -283,6 +283,12 @@ impl Core {
         if records.is_removed(replica_id) {
             return Err(ManageResult::Refused(was_removed(replica_id).text));
         }
+        // An operator has removed the member meanwhile, and a rejoin never adds one.
+        if let Some(rejoin) = records.rejoin_of(replica_id)
+            && records.is_removed(rejoin.replica_id)
+        {
+            return Err(ManageResult::Refused(was_removed(rejoin.replica_id).text));
+        }
         let mut members = stored.membership().nodes();
         // A replica that replaces another one may have the same name.
         let replaced = |id: u64| records.replaces(replica_id).any(|old| old == id);

@@ -112,7 +112,7 @@ impl Core {
         }
     }
 
-    fn caught_up_learners(&self) -> BTreeSet<u64> {
+    pub(super) fn caught_up_learners(&self) -> BTreeSet<u64> {
         let metrics = self.metrics();
         let replication = metrics.replication.unwrap_or_default();
         let heartbeat = metrics.heartbeat.unwrap_or_default();

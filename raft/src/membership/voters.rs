@@ -14,6 +14,7 @@ use openraft::alias::StoredMembershipOf;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition};
 
+use crate::log::records::Duty;
 use crate::log::records::refusals::was_removed;
 use crate::log::type_config::{Member, TypeConfig};
 use crate::membership::members::ManageResult;
@@ -62,7 +63,7 @@ impl Core {
         if stored.membership().get_node(&id).is_none() {
             return Err(no_member(id));
         }
-        let as_wanted = records.is_non_voting(id) != voting;
+        let as_wanted = records.duty(id) == Duty::new(voting, change.spare);
         if !as_wanted {
             check_expected(&stored, expected)?;
             if ends {
@@ -76,6 +77,7 @@ impl Core {
             let op = admin::Op::SetVoting(SetVoting {
                 replica_id: id,
                 voting,
+                spare: change.spare,
             });
             self.record(op).await?;
         }

@@ -11,6 +11,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
 use crate::health::View;
+use crate::log::records::Duty;
 use crate::log::type_config::TypeConfig;
 use crate::replication::core::Core;
 use crate::replication::core::probe::ProbeAnswer;
@@ -176,6 +177,11 @@ impl Core {
                 conflict: directory.conflicts.get(id).cloned(),
                 voter: stored.voter_ids().any(|voter| voter == *id),
                 non_voting: records.is_non_voting(*id),
+                spare: records.duty(*id) == Duty::Spare,
+                zone: records
+                    .repair_settings(*id)
+                    .map(|it| it.zone.clone())
+                    .filter(|it| !it.is_empty()),
                 leaving: records.is_removed(*id),
                 replaces: records
                     .replaces(*id)

@@ -4,13 +4,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hydrascale_runtime::chain;
+
 use crate::counters::Counters;
 use crate::error::StartError;
 use crate::fatal::{IoErrorHandler, IoErrorHook};
 use crate::fatal_slot::FatalSlot;
+use crate::log::engine::{Damage, check_present};
 use crate::log::meta;
 use crate::log::storage::{OpenError, Storage, StorageConfig};
-use crate::trust::identity::{Folder, Identity, IdentityError};
+use crate::trust::identity::{DATABASE_FOLDER, Folder, Identity, IdentityError};
 use crate::trust::tls::{Credentials, PeerName};
 use crate::{
     DiskFailure, Fatal, FreeSpace, InitError, LevelError, ReplicaConfig, ReplicaId, blocking,
@@ -19,9 +22,12 @@ use crate::{
 /// Returns the id of the cluster, if the folder contains the identity of a replica.
 pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> {
     let folder = Folder::new(data_dir);
+    if let Some(next) = folder.next_identity() {
+        return Ok(Some(next.cluster_id));
+    }
     let identity = folder
         .identity()
-        .map_err(|error| unreadable(folder.path(), error))?;
+        .map_err(|error| identity_error(&folder, error))?;
     if identity.is_none() && folder.is_half_restored() {
         let path = folder.path().to_owned();
         return Err(StartError::HalfRestored(InitError::HalfRestored { path }));
@@ -34,7 +40,7 @@ pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> 
 /// # Errors
 /// The folder belongs to no replica, or to a removed one.
 pub(super) fn read_identity(folder: &Folder) -> Result<Identity, StartError> {
-    let read = |error: IdentityError| unreadable(folder.path(), error);
+    let read = |error| identity_error(folder, error);
     let identity = folder.identity().map_err(read)?;
     let identity = identity.ok_or_else(|| StartError::NoIdentity {
         path: folder.path().to_owned(),
@@ -56,16 +62,55 @@ pub(super) fn read_credentials(
     folder: &Folder,
     identity: &Identity,
 ) -> Result<Credentials, StartError> {
-    let read = |error: IdentityError| unreadable(folder.path(), error);
+    let read = |error| identity_error(folder, error);
     let credentials = folder.credentials().map_err(read)?;
     let expected = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
     match PeerName::of(&credentials.certificate) {
         Ok(name) if name == expected => Ok(credentials),
-        Ok(name) => Err(StartError::ForeignFolder {
-            path: folder.path().to_owned(),
-            reason: format!("its identity is {expected}, its certificate is for {name}"),
-        }),
-        Err(error) => Err(unreadable(folder.path(), error)),
+        Ok(name) => {
+            let reason = format!("its identity is {expected}, its certificate is for {name}");
+            Err(damaged(folder.path(), reason))
+        }
+        Err(error) => Err(damaged(folder.path(), error)),
+    }
+}
+
+/// Completes a rejoin, and refuses a folder whose damage is known or needs no reading of the store.
+pub(super) fn check_folder(folder: &Folder) -> Result<(), StartError> {
+    let adopted = folder.adopt_next();
+    if let Some(kept) = adopted.map_err(|error| unreadable(folder.path(), error))? {
+        tracing::warn!(folder = %kept.display(), "former data set aside; replica rejoins");
+    }
+    let identity = read_identity(folder)?;
+    if let Some(reason) = folder.damage(&identity) {
+        let file = folder.damage_file();
+        let hint = format!(
+            "an earlier start found this; to check again, delete {}",
+            file.display()
+        );
+        return Err(damaged(folder.path(), format!("{reason} ({hint})")));
+    }
+    let credentials = read_credentials(folder, &identity)?;
+    credentials
+        .check()
+        .map_err(|error| damaged(folder.path(), error))?;
+    match check_present(&folder.path().join(DATABASE_FOLDER)) {
+        Err(error) if identity.has_store && error.source.is::<Damage>() => {
+            Err(damaged(folder.path(), error))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Stores a refusal because of damage. The attempt may have changed the files, so that the next
+/// one would not notice it.
+pub(super) fn remember_damage(folder: &Folder, error: &StartError) {
+    if let StartError::Damaged { source, .. } = error
+        && let Ok(Some(identity)) = folder.identity()
+        && folder.damage(&identity).is_none()
+        && let Err(error) = folder.note_damage(&identity, chain(&**source))
+    {
+        tracing::warn!(%error, "cannot store the refusal of the data folder");
     }
 }
 
@@ -100,6 +145,10 @@ pub(super) async fn open_storage(
         source: error.into(),
     })?;
     opened.map_err(|error| match error {
+        Opening::Lost => damaged(
+            &config.data_dir,
+            "the store is missing although the replica ran before",
+        ),
         Opening::Foreign(reason) => StartError::ForeignFolder {
             path: config.data_dir.clone(),
             reason,
@@ -126,10 +175,7 @@ pub(super) async fn open_storage(
         Opening::Failed(OpenError::Engine(error)) if error.is_in_use() => StartError::InUse {
             path: config.data_dir.clone(),
         },
-        Opening::Failed(error) if error.is_damage() => StartError::Damaged {
-            path: config.data_dir.clone(),
-            source: error.into(),
-        },
+        Opening::Failed(error) if error.is_damage() => damaged(&config.data_dir, error),
         Opening::Failed(error) => StartError::Storage {
             path: config.data_dir.clone(),
             source: error.into(),
@@ -141,6 +187,8 @@ pub(super) async fn open_storage(
 pub(super) enum Opening {
     /// The store belongs to another replica.
     Foreign(String),
+    /// The store is empty. With it the replica could contradict what it has acknowledged.
+    Lost,
     /// The store cannot be read.
     Failed(OpenError),
 }
@@ -161,16 +209,7 @@ pub(super) fn bind(storage: Storage, identity: &Identity) -> Result<Storage, Ope
         .fact(meta::REPLICA_ID)
         .map_err(|error| Opening::Failed(error.into()))?;
     match stored {
-        None if identity.has_store => {
-            let reason = format!(
-                "the store of replica {0} is missing although it ran before, and with an empty \
-                 store the replica could contradict what it acknowledged; run `cluster \
-                 replace {0}` on another replica, empty the folder, and join with the token that \
-                 the command prints",
-                identity.replica_id
-            );
-            return Err(Opening::Foreign(reason));
-        }
+        None if identity.has_store => return Err(Opening::Lost),
         None => storage
             .put_facts(&[(meta::REPLICA_ID, &own)])
             .map_err(Opening::Failed)?,
@@ -220,5 +259,19 @@ pub(super) fn unreadable(path: &Path, source: impl Into<crate::Cause>) -> StartE
     StartError::Identity {
         path: path.to_owned(),
         source: source.into(),
+    }
+}
+
+fn damaged(path: &Path, source: impl Into<crate::Cause>) -> StartError {
+    StartError::Damaged {
+        path: path.to_owned(),
+        source: source.into(),
+    }
+}
+
+fn identity_error(folder: &Folder, error: IdentityError) -> StartError {
+    match error.is_damage() {
+        true => damaged(folder.path(), error),
+        false => unreadable(folder.path(), error),
     }
 }

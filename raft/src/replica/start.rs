@@ -13,9 +13,12 @@ use tokio_util::task::TaskTracker;
 use super::connection::{ConnectionTokens, Connections, Services};
 use super::listener::Listener;
 use super::observe::{initial_status, observe};
-use super::open::{bind, open_storage, read_credentials, read_identity, unreadable};
+use super::open::{
+    bind, check_folder, open_storage, read_credentials, read_identity, remember_damage, unreadable,
+};
 use super::service::PeerService;
 use super::stop::{Inner, StopTokens};
+use super::verify::watch_store;
 use crate::counters::Counters;
 use crate::error::StartError;
 use crate::fatal_slot::FatalSlot;
@@ -25,6 +28,7 @@ use crate::membership::certificates::certify;
 use crate::membership::invite::JoinService;
 use crate::membership::leadership::keep_best_leader;
 use crate::membership::reconcile::reconcile;
+use crate::membership::repair::supervise;
 use crate::replication::core::{
     Activity, Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window,
     check_health, keep_heartbeats, probe, search_members, serve_reads, verify_snapshots,
@@ -56,9 +60,22 @@ pub(super) async fn start(
         let dialer = Dialer::new(name, tls, addresses.clone(), overrides, timeout);
         Arc::new(dialer) as Arc<dyn Transport>
     };
-    let prepared = prepare(config, machine, open, Storage::open).await?;
+    let folder = Folder::new(&config.data_dir);
+    let prepared = async {
+        check_folder(&folder)?;
+        Box::pin(prepare(config, machine, open, Storage::open)).await
+    };
+    let prepared = prepared
+        .await
+        .inspect_err(|error| remember_damage(&folder, error))?;
     serve(&prepared, listener);
-    run(prepared).await
+    let engine = prepared.storage.weak_engine();
+    let inner = run(prepared).await?;
+    // Repairs need real files and connections.
+    let (core, tasks) = (&inner.core, &inner.tasks);
+    spawn(tasks, &core.stopping, watch_store(Arc::clone(core), engine));
+    spawn(tasks, &core.stopping, supervise(Arc::clone(core)));
+    Ok(inner)
 }
 
 /// Starts a replica on a simulated disk and network.
@@ -274,6 +291,7 @@ async fn build_core(
         health: Default::default(),
         snapshot_failed,
         disk: Disk::default(),
+        damage: OnceLock::new(),
         window: Window::default(),
         membership: tokio::sync::Mutex::new(()),
         stopping,

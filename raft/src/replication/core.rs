@@ -96,6 +96,8 @@ pub(crate) struct Core {
     pub(crate) fatal: FatalSlot,
     pub(crate) status: watch::Sender<Status>,
     pub(crate) disk: Disk,
+    /// Damage that was found in the store while the replica ran.
+    pub(crate) damage: OnceLock<String>,
     pub(crate) window: Window,
     pub(crate) reads: mpsc::Sender<ReadRequest>,
     /// Lock of the leader that makes membership decisions and changes one at a time.

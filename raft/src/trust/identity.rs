@@ -5,6 +5,7 @@
 //! also contains the cluster id and the replica id; a folder in which they differ is rejected.
 
 mod credentials;
+mod damage;
 mod error;
 mod exchange;
 mod files;
@@ -33,7 +34,7 @@ pub(crate) struct Identity {
     pub(crate) cluster_id: String,
     /// Id of the replica, assigned by the cluster and never reused.
     pub(crate) replica_id: u64,
-    /// Replicas known when this one joined. Once the membership is known it replaces this list.
+    /// Members when this one joined or last ran, for a start without a store.
     #[serde(default)]
     pub(crate) peers: Vec<KnownPeer>,
     /// True once the store exists. If the store is missing afterwards it was lost, and with it the
@@ -374,6 +375,22 @@ const KEY: &str = "tls/replica.key";
 const RENEWED: &str = "tls/credentials.json";
 const PRIVATE_KEY_LABEL: &str = "PRIVATE KEY";
 
-/// Files that an interrupted `init` or `join` leaves, and folders that file systems create by
-/// themselves.
-const OWN_LEFTOVERS: [&str; 5] = [TLS, JOINING, "joining.tmp", "identity.tmp", "lost+found"];
+/// Folder in which the next identity of a damaged replica is prepared.
+const REJOINING: &str = "rejoining";
+/// Folder to which the identity and the store of a damaged replica are moved.
+const SET_ASIDE: &str = "damaged";
+/// File with the damage that a start has found.
+const DAMAGE: &str = "damage.json";
+
+/// Files that an interrupted `init` or `join` or a repair leaves, and folders that file systems
+/// create by themselves.
+const OWN_LEFTOVERS: [&str; 8] = [
+    TLS,
+    JOINING,
+    "joining.tmp",
+    "identity.tmp",
+    REJOINING,
+    SET_ASIDE,
+    DAMAGE,
+    "lost+found",
+];

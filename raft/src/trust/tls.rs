@@ -19,5 +19,6 @@ pub(crate) use self::name::PeerName;
 #[cfg(test)]
 pub(crate) use self::settings::client_settings;
 pub(crate) use self::settings::{
-    Credentials, Tls, TlsError, join_settings, uncertified_client, uncertified_server,
+    Credentials, Tls, TlsError, join_settings, rejoin_settings, uncertified_client,
+    uncertified_server, uncertified_server_with,
 };

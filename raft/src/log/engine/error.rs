@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::path::PathBuf;
 
 /// Name of the file beside the database that contains the number of its newest synced write.
 pub(super) const FILE: &str = "SYNCED";
@@ -69,11 +70,31 @@ pub(crate) enum Damage {
         /// Position of the damaged record.
         offset: u64,
     },
+    /// A write-ahead log has an invalid record that no power loss explains.
+    #[error("the write-ahead log {} is damaged at byte {offset}", path.display())]
+    Log {
+        /// Path of the file.
+        path: PathBuf,
+        /// Position of the damaged record.
+        offset: u64,
+    },
+    /// A file was deleted, replaced or shortened.
+    #[error("{} is missing or incomplete", path.display())]
+    Missing {
+        /// Path of the file.
+        path: PathBuf,
+    },
 }
 
 /// Returns true if an error of RocksDB, or of the [`synced`] mark, means that files are damaged.
 pub(crate) fn is_damage(error: &(dyn Error + 'static)) -> bool {
     let native = error.downcast_ref::<rocksdb::Error>();
-    let is_corruption = |error: &rocksdb::Error| error.kind() == rocksdb::ErrorKind::Corruption;
+    let is_corruption = |error: &rocksdb::Error| {
+        // RocksDB has no kind of error for a missing file, or for a manifest that lacks a table.
+        error.kind() == rocksdb::ErrorKind::Corruption
+            || ["No such file or directory", "Column family not found"]
+                .iter()
+                .any(|text| error.as_ref().contains(text))
+    };
     error.is::<Damage>() || native.is_some_and(is_corruption)
 }

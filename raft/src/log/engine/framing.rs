@@ -10,50 +10,146 @@
 
 use std::fs::{self, DirEntry, File, TryLockError};
 use std::io::{self, Read};
-use std::path::Path;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
 use super::error::{Damage, EngineError, FILE, InUse};
 
-/// Locks the database in `folder`, and cuts each of its write-ahead logs at the first invalid
-/// record, where RocksDB would stop too. The lock lasts as long as the returned file.
+/// File that names the manifest.
+const CURRENT: &str = "CURRENT";
+/// Folder of [`CutCopy`], below the database's.
+const COPY_FOLDER: &str = "check";
+
+/// First invalid record of a write-ahead log, where RocksDB would stop reading.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Tear {
+    path: PathBuf,
+    offset: u64,
+}
+
+impl Tear {
+    /// Cuts the log at the record.
+    pub(super) fn cut(&self) -> Result<(), EngineError> {
+        cut(&self.path, self.offset).map_err(failed)
+    }
+
+    /// Returns the error for a record that no power loss explains.
+    pub(super) fn into_error(self) -> EngineError {
+        let Self { path, offset } = self;
+        EngineError::new("check the write-ahead log", Damage::Log { path, offset })
+    }
+}
+
+/// Checks the manifest of the database in `folder`, and returns the invalid records of its
+/// write-ahead logs. Changes no file.
 ///
 /// # Errors
-/// The database is open already, a file cannot be read or cut, or the manifest is damaged.
-pub(super) fn lock_and_check(folder: &Path) -> Result<File, EngineError> {
-    let lock = lock(folder)?;
-    let failed = |error| EngineError::new("check the files of the database", error);
-    // RocksDB reports a database whose manifest is not named or is missing.
-    let current = fs::read_to_string(folder.join("CURRENT")).unwrap_or_default();
-    for entry in fs::read_dir(folder).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let path = entry.path();
-        if is_write_ahead_log(&entry) {
-            if let Some(offset) = first_invalid(&path, |_| true).map_err(failed)? {
-                cut(&path, offset).map_err(failed)?;
-            }
-        } else if path.file_name() == Some(current.trim_end().as_ref()) {
-            let damaged = first_invalid(&path, |rest| !is_unfinished(rest));
-            if let Some(offset) = damaged.map_err(failed)? {
-                let damage = Damage::Manifest { offset };
-                return Err(EngineError::new("check the manifest", damage));
-            }
+/// A file cannot be read, or the manifest is damaged.
+pub(super) fn check(folder: &Path) -> Result<Vec<Tear>, EngineError> {
+    if let Some(manifest) = manifest(folder).map_err(failed)?
+        && let Some(offset) = first_invalid(&manifest, |it| !is_unfinished(it)).map_err(failed)?
+    {
+        let damage = Damage::Manifest { offset };
+        return Err(EngineError::new("check the manifest", damage));
+    }
+    let mut tears = Vec::new();
+    for (_, path) in write_ahead_logs(folder).map_err(failed)? {
+        if let Some(offset) = first_invalid(&path, |_| true).map_err(failed)? {
+            tears.push(Tear { path, offset });
         }
     }
-    Ok(lock)
+    Ok(tears)
+}
+
+/// Checks that `folder` has a database. RocksDB would otherwise create an empty one.
+///
+/// # Errors
+/// The folder cannot be read, or the manifest or the file that names it is missing.
+pub(crate) fn check_present(folder: &Path) -> Result<(), EngineError> {
+    match manifest(folder).map_err(failed)? {
+        Some(_) => Ok(()),
+        None if folder.join(CURRENT).exists() => Err(missing(folder.join("MANIFEST"))),
+        None => Err(missing(folder.join(CURRENT))),
+    }
+}
+
+/// Returns the error for a file that was deleted, replaced or shortened.
+pub(super) fn missing(path: PathBuf) -> EngineError {
+    EngineError::new("find its files", Damage::Missing { path })
+}
+
+pub(super) fn failed(error: io::Error) -> EngineError {
+    EngineError::new("check the files of the database", error)
+}
+
+/// Returns the path of the manifest, if it is named and exists.
+fn manifest(folder: &Path) -> io::Result<Option<PathBuf>> {
+    let current = match fs::read(folder.join(CURRENT)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        current => current?,
+    };
+    let path = folder.join(String::from_utf8_lossy(&current).trim_end());
+    Ok(Some(path).filter(|path| path.is_file()))
+}
+
+/// Returns the numbers and paths of the write-ahead logs.
+pub(super) fn write_ahead_logs(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+    let mut logs = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        logs.extend(log_number(&entry).map(|number| (number, entry.path())));
+    }
+    Ok(logs)
 }
 
 /// Only regular files with a name such as `000027.log` count, so that no other file is ever cut.
-fn is_write_ahead_log(entry: &DirEntry) -> bool {
-    let name = entry.file_name();
-    let number = name.to_str().and_then(|name| name.strip_suffix(".log"));
-    number.is_some_and(|number| number.parse::<u64>().is_ok())
-        && entry.file_type().is_ok_and(|kind| kind.is_file())
+fn log_number(entry: &DirEntry) -> Option<u64> {
+    let number = entry
+        .file_name()
+        .to_str()?
+        .strip_suffix(".log")?
+        .parse()
+        .ok();
+    number.filter(|_| entry.file_type().is_ok_and(|kind| kind.is_file()))
 }
 
+/// Folder with links to the files of a database, and with cut copies of its torn logs. It shows
+/// what a start would find, while the logs stay as they are. It is deleted when it is dropped.
+pub(super) struct CutCopy(PathBuf);
+
+impl CutCopy {
+    pub(super) fn new(folder: &Path, tears: &[Tear]) -> io::Result<Self> {
+        let copy = Self(folder.join(COPY_FOLDER));
+        // A crash may have left one.
+        let _ = fs::remove_dir_all(&copy.0);
+        let entries: Vec<DirEntry> = fs::read_dir(folder)?.collect::<io::Result<_>>()?;
+        fs::create_dir(&copy.0)?;
+        for entry in entries {
+            let target = copy.0.join(entry.file_name());
+            match tears.iter().find(|tear| tear.path == entry.path()) {
+                Some(tear) => fs::copy(&tear.path, &target).and_then(|_| cut(&target, tear.offset)),
+                None => symlink(Path::new("..").join(entry.file_name()), target),
+            }?;
+        }
+        Ok(copy)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for CutCopy {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Locks the database in `folder` for as long as the returned file exists.
 /// RocksDB takes its own lock too late for the check, and not at all to read.
-fn lock(folder: &Path) -> Result<File, EngineError> {
+pub(super) fn lock(folder: &Path) -> Result<File, EngineError> {
     const STEP: &str = "lock the database";
     let file = File::options()
         .append(true)
@@ -170,9 +266,26 @@ mod tests {
         let log = file(folder.path(), ".log");
         assert!(first_invalid(&log, |_| true).unwrap().is_none());
         flip_last_byte(&log);
-        RocksEngine::read_only(folder.path(), &[Table::State]).unwrap();
-        assert_eq!(length(&log), last + 1);
+        assert_eq!(check(folder.path()).unwrap()[0].offset, last);
+        RocksEngine::read_only(folder.path(), &[Table::State], |_| ()).unwrap();
         assert_eq!(RocksEngine::open(folder.path()).unwrap().written(), 1);
+    }
+
+    #[test]
+    fn a_log_that_lost_a_synced_write_is_refused_and_left_as_it_is() {
+        for is_mark_emptied in [false, true] {
+            let folder = tempfile::tempdir().unwrap();
+            written(folder.path()).0.sync().unwrap();
+            let log = file(folder.path(), ".log");
+            flip_last_byte(&log);
+            if is_mark_emptied {
+                fs::write(folder.path().join(FILE), []).unwrap();
+            }
+            let damaged = fs::read(&log).unwrap();
+            let refused = RocksEngine::read_only(folder.path(), &[Table::Meta], |_| ());
+            assert!(is_damage(&*refused.unwrap_err().source));
+            assert_eq!(fs::read(&log).unwrap(), damaged);
+        }
     }
 
     #[test]
@@ -192,9 +305,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let notes = folder.path().join("notes.log");
         fs::write(&notes, "the notes of an operator").unwrap();
-        std::os::unix::fs::symlink(&notes, folder.path().join("000001.log")).unwrap();
-        lock_and_check(folder.path()).unwrap();
-        assert_eq!(length(&notes), 24);
+        symlink(&notes, folder.path().join("000001.log")).unwrap();
+        assert_eq!(check(folder.path()).unwrap(), []);
     }
 
     #[test]
@@ -217,7 +329,7 @@ mod tests {
         let manifest = file(folder.path(), "MANIFEST");
         let torn = length(&manifest) - 1;
         cut(&manifest, torn - 1).unwrap();
-        lock_and_check(folder.path()).unwrap();
+        check(folder.path()).unwrap();
         assert_eq!(length(&manifest), torn);
     }
 }

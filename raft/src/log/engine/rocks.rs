@@ -1,16 +1,20 @@
 //! Storage engine on RocksDB: one database, one column family per table, one write-ahead log.
 
 use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DBAccess, DBCompressionType,
     DBRawIteratorWithThreadMode, DBRecoveryMode, DBWithThreadMode, FlushOptions, LogLevel, Options,
     ReadOptions, SingleThreaded, SnapshotWithThreadMode, WriteOptions,
 };
+use rustix::fs::{Advice, fadvise};
 
-use super::framing::lock_and_check;
+use super::error::{Damage, FILE};
+use super::framing::{self, CutCopy, Tear};
 use super::synced::SyncedMark;
 use super::{Engine, EngineError, KeyRange, KeyValue, Read, Rows, Table, Write, WriteBatch};
 
@@ -21,41 +25,113 @@ pub(crate) struct RocksEngine {
     db: Db,
     synced: SyncedMark,
     /// Keeps other processes from cutting the files.
-    _lock: File,
+    lock: File,
+    /// Number and length of the newest write-ahead log at the last check; they never decrease.
+    log_end: Mutex<Option<(u64, u64)>>,
 }
 
 impl RocksEngine {
     /// Opens the database in `path`. Creates the database and its tables if they are missing.
     pub(crate) fn open(path: &Path) -> Result<Self, EngineError> {
         fs::create_dir_all(path).map_err(|error| EngineError::new("create its folder", error))?;
-        let lock = lock_and_check(path)?;
+        let (lock, synced, tears) = lock_and_check(path)?;
+        tears.iter().try_for_each(Tear::cut)?;
+        synced.establish()?;
         let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
         let tables = Table::ALL
             .map(|table| ColumnFamilyDescriptor::new(table.name(), table_options(table, &cache)));
         let db = Db::open_cf_descriptors(&database_options(), path, tables)
             .map_err(|error| EngineError::new("open the database", error))?;
-        let synced = SyncedMark::open(path)?;
         synced.check(db.latest_sequence_number())?;
         Ok(Self {
             db,
             synced,
-            _lock: lock,
+            lock,
+            log_end: Mutex::new(log_end(path)?),
         })
     }
 
-    /// Opens `tables` of the database in `path` for reading. Changes no undamaged file.
-    pub(crate) fn read_only(
+    /// Passes `tables` of the database in `path` to `read`, unless it has lost synced writes.
+    /// Changes no file.
+    pub(crate) fn read_only<T>(
         path: &Path,
         tables: &[Table],
-    ) -> Result<impl Read + use<>, EngineError> {
-        let _lock = lock_and_check(path)?;
-        let names = tables.iter().map(|table| table.name());
-        Db::open_cf_for_read_only(&database_options(), path, names, false)
-            .map_err(|error| EngineError::new("open the database", error))
+        read: impl FnOnce(&dyn Read) -> T,
+    ) -> Result<T, EngineError> {
+        let (_lock, synced, tears) = lock_and_check(path)?;
+        let copy = (!tears.is_empty()).then(|| CutCopy::new(path, &tears));
+        let copy = copy.transpose().map_err(framing::failed)?;
+        let db = open_read_only(copy.as_ref().map_or(path, CutCopy::path), tables)?;
+        synced.check(db.latest_sequence_number())?;
+        Ok(read(&db))
+    }
+
+    /// See [`Engine::reread`]. No file may be deleted meanwhile.
+    fn reread_files(&self, read: &mut dyn FnMut(&dyn Read)) -> Result<(), EngineError> {
+        let (path, synced) = (self.db.path(), self.synced.newest());
+        evict_from_page_cache(path);
+        let suspects = framing::check(path)?;
+        if !suspects.is_empty() {
+            // A record is incomplete while it is written. This write waits for all earlier ones.
+            self.write(WriteBatch::new())?;
+            let mut tears = framing::check(path)?.into_iter();
+            if let Some(tear) = tears.find(|tear| suspects.contains(tear)) {
+                return Err(tear.into_error());
+            }
+        }
+        SyncedMark::open(path)?;
+        let db = open_read_only(path, &Table::ALL)?;
+        let found = db.latest_sequence_number();
+        if found < synced {
+            let damage = Damage::Short { found, synced };
+            return Err(EngineError::new("check the synced mark", damage));
+        }
+        read(&db);
+        Ok(())
     }
 
     fn table(&self, table: Table) -> &ColumnFamily {
         column_family(&self.db, table)
+    }
+}
+
+/// Locks the database in `path`. Returns its mark, and the records at which its logs must be cut.
+fn lock_and_check(path: &Path) -> Result<(File, SyncedMark, Vec<Tear>), EngineError> {
+    let lock = framing::lock(path)?;
+    let mut tears = framing::check(path)?;
+    let synced = SyncedMark::open(path)?;
+    match tears.pop_if(|_| synced.is_blank()) {
+        Some(tear) => Err(tear.into_error()),
+        None => Ok((lock, synced, tears)),
+    }
+}
+
+fn open_read_only(path: &Path, tables: &[Table]) -> Result<Db, EngineError> {
+    let names = tables.iter().map(|table| table.name());
+    Db::open_cf_for_read_only(&database_options(), path, names, false)
+        .map_err(|error| EngineError::new("open the database", error))
+}
+
+/// Returns the number and the length of the newest write-ahead log.
+fn log_end(path: &Path) -> Result<Option<(u64, u64)>, EngineError> {
+    let logs = framing::write_ahead_logs(path).map_err(framing::failed)?;
+    let Some((number, log)) = logs.into_iter().max() else {
+        return Ok(None);
+    };
+    Ok(Some((
+        number,
+        fs::metadata(log).map_err(framing::failed)?.len(),
+    )))
+}
+
+/// Makes the next reads of the files in a folder come from the disk. A failure only weakens a check.
+fn evict_from_page_cache(path: &Path) {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    // Closing any descriptor of RocksDB's lock file would release its lock.
+    for entry in entries.filter(|entry| entry.file_name() != "LOCK") {
+        if let Ok(file) = File::open(entry.path()) {
+            let _ = fadvise(&file, 0, None, Advice::DontNeed);
+        }
     }
 }
 
@@ -153,6 +229,32 @@ impl Engine for RocksEngine {
         }
         self.db.cancel_all_background_work(true);
         Ok(())
+    }
+
+    fn check_files(&self) -> Result<(), EngineError> {
+        let path = self.db.path();
+        framing::check_present(path)?;
+        let locked = self.lock.metadata().map_err(framing::failed)?;
+        if locked.nlink() == 0
+            || fs::metadata(path.join(FILE)).is_ok_and(|it| it.ino() != locked.ino())
+        {
+            return Err(framing::missing(path.join(FILE)));
+        }
+        let (mut last, now) = (self.log_end.lock(), log_end(path)?);
+        if let Some((number, _)) = last.filter(|_| now < *last) {
+            return Err(framing::missing(path.join(format!("{number:06}.log"))));
+        }
+        *last = now;
+        Ok(())
+    }
+
+    fn reread(&self, read: &mut dyn FnMut(&dyn Read)) -> Result<(), EngineError> {
+        let failed = |error| EngineError::new("keep its files for a check", error);
+        // A compaction would delete files that the second instance is about to read.
+        self.db.disable_file_deletions().map_err(failed)?;
+        let checked = self.reread_files(read);
+        self.db.enable_file_deletions().map_err(failed)?;
+        checked
     }
 }
 

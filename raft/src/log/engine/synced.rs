@@ -9,10 +9,10 @@
 //! SYNCED   sequence number u64le | crc32c of it u32le
 //! ```
 //!
-//! The file is written after each sync and not synced itself. A power loss can leave it older than
-//! the log, never newer, so that it never causes a healthy folder to be rejected. It can also leave
-//! the file empty, or filled with zeros if the length reached the disk before the bytes did: then
-//! nothing is known to be synced. If only the process is killed, the file stays as written.
+//! The file is synced once, before the first write of the database. Afterwards it is written after
+//! each sync and not synced itself. A power loss can leave it older than the log, never newer, so
+//! that it never causes a healthy folder to be rejected. An empty file, or one filled with zeros,
+//! proves nothing: a log with an invalid record is then refused.
 
 use std::fs::File;
 use std::io;
@@ -28,6 +28,7 @@ const BYTES: usize = 12;
 pub(crate) struct SyncedMark {
     file: File,
     noted: AtomicU64,
+    is_blank: bool,
 }
 
 impl SyncedMark {
@@ -38,19 +39,32 @@ impl SyncedMark {
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(folder.join(FILE)).map_err(failed)?;
         let mut text = [0; BYTES];
-        let noted = match file.metadata().map_err(failed)?.len() {
-            0 => 0,
-            _ => {
-                file.read_exact_at(&mut text, 0)
-                    .map_err(|_| EngineError::new("check the synced mark", Damage::Mark))?;
-                match text == [0; BYTES] {
-                    true => 0,
-                    false => decode(text)?,
-                }
-            }
-        };
-        let noted = AtomicU64::new(noted);
-        Ok(Self { file, noted })
+        if file.metadata().map_err(failed)?.len() > 0 {
+            file.read_exact_at(&mut text, 0)
+                .map_err(|_| EngineError::new("check the synced mark", Damage::Mark))?;
+        }
+        let is_blank = text == [0; BYTES];
+        let noted = AtomicU64::new(if is_blank { 0 } else { decode(text)? });
+        Ok(Self {
+            file,
+            noted,
+            is_blank,
+        })
+    }
+
+    /// Returns true if the file had no number when it was opened.
+    pub(super) fn is_blank(&self) -> bool {
+        self.is_blank
+    }
+
+    /// Gives a blank file a number durably, so that no power loss leaves it blank from now on.
+    pub(super) fn establish(&self) -> Result<(), EngineError> {
+        if !self.is_blank {
+            return Ok(());
+        }
+        let written = self.file.write_all_at(&encode(0), 0);
+        let synced = written.and_then(|()| self.file.sync_all());
+        synced.map_err(|error| EngineError::new("write the synced mark", error))
     }
 
     /// Returns an error if the database ends before the newest synced write.

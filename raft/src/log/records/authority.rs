@@ -10,7 +10,6 @@ use bytes::Bytes;
 use hydrascale_machine::Reason;
 use hydrascale_proto::raft::v1::{
     AdvanceAuthority, ClusterRow, RenewCertificates, RenewalRow, ResealAuthority, RotateAuthority,
-    UseJoinToken,
 };
 use sha2::{Digest, Sha256};
 
@@ -98,22 +97,25 @@ impl ClusterRecords {
         Ok((vec![stored(cluster)], 0))
     }
 
-    /// Returns the greatest replica id assigned through a join token, or the first replica's id if
-    /// there is none.
-    pub(crate) fn newest_join(&self) -> u64 {
+    /// Returns the replica ids that were assigned through a join token or a rejoin.
+    pub(crate) fn joined(&self) -> impl Iterator<Item = u64> + '_ {
         let used = self.tokens().filter_map(|token| token.r#use.as_ref());
-        used.map(|used| used.replica_id)
-            .fold(FIRST_REPLICA, u64::max)
+        let rejoined = self.rejoins().map(|repair| repair.with);
+        used.map(|used| used.replica_id).chain(rejoined)
+    }
+
+    /// Returns the greatest of [`Self::joined`], or the first replica's id if there is none.
+    pub(crate) fn newest_join(&self) -> u64 {
+        self.joined().fold(FIRST_REPLICA, u64::max)
     }
 
     /// Checks that the authority is not being replaced and that it is still the one that signed the
     /// joining replica's certificate. Otherwise the replica would trust the wrong authority.
-    pub(super) fn check_joinable(&self, op: &UseJoinToken) -> Result<(), Reason> {
+    pub(super) fn check_joinable(&self, ca_sha256: &[u8]) -> Result<(), Reason> {
         match &self.cluster {
             Some(cluster) if is_replaced(cluster) => Err(refusals::join_during_rotation()),
             Some(cluster)
-                if !op.ca_sha256.is_empty()
-                    && !has_digest(&cluster.ca_certificate, &op.ca_sha256) =>
+                if !ca_sha256.is_empty() && !has_digest(&cluster.ca_certificate, ca_sha256) =>
             {
                 Err(refusals::token_authority_outdated())
             }

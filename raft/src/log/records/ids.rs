@@ -37,7 +37,7 @@ impl ClusterRecords {
         Some(stored(cluster))
     }
 
-    fn last_replica_id(&self) -> u64 {
+    pub(super) fn last_replica_id(&self) -> u64 {
         self.cluster
             .as_ref()
             .map_or(0, |cluster| cluster.last_replica_id)

@@ -55,6 +55,10 @@ pub(crate) fn level_needed(admin: &Admin) -> u32 {
             | admin::Op::RemoveReplica(_)
             | admin::Op::SetVoting(_)
             | admin::Op::ReplaceReplica(_)
+            | admin::Op::BeginRejoin(_)
+            | admin::Op::BeginTakeover(_)
+            | admin::Op::EndRepair(_)
+            | admin::Op::SetRepairSettings(_)
             | admin::Op::RaiseLevel(_),
         )
         | None => FEATURE_LEVELS.min,

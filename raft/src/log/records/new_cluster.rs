@@ -7,7 +7,7 @@ use hydrascale_proto::raft::v1::{ClusterRow, OriginRow, RemovedReplicaRow};
 
 use super::{
     CLUSTER_KEY, ClusterRecords, NON_VOTING_PREFIX, ORIGIN_KEY, REMOVED_PREFIX, RENEWAL_PREFIX,
-    REPLACEMENT_PREFIX, TOKEN_PREFIX, numbered, put,
+    REPAIR_PREFIX, REPAIR_SETTINGS_PREFIX, REPLACEMENT_PREFIX, TOKEN_PREFIX, numbered, put,
 };
 use crate::{Row, RowWrite};
 
@@ -34,16 +34,11 @@ impl ClusterRecords {
 
     /// Returns every replica id that the records show as assigned.
     pub(crate) fn assigned_ids(&self) -> impl Iterator<Item = u64> + '_ {
-        let joined = self
-            .tokens
-            .values()
-            .filter_map(|token| token.r#use.as_ref())
-            .map(|used| used.replica_id);
         let placed = self.replacements().flat_map(|(old, with)| [old, with]);
-        joined
+        self.joined()
             .chain(placed)
             .chain(self.removed())
-            .chain(self.non_voting.iter().copied())
+            .chain(self.non_voting.keys().copied())
     }
 
     /// Returns true if the record under `key` remains valid in a new cluster: it describes the
@@ -65,6 +60,8 @@ impl ClusterRecords {
             NON_VOTING_PREFIX,
             REPLACEMENT_PREFIX,
             RENEWAL_PREFIX,
+            REPAIR_PREFIX,
+            REPAIR_SETTINGS_PREFIX,
         ];
         let ended = rows
             .iter()

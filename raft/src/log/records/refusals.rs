@@ -12,7 +12,14 @@ hydrascale_machine::reasons! {
     join_during_rotation()
         "the cluster's certificate authority is being replaced: `cluster status` shows when that \
          is done; make a new token then";
+    not_a_spare(replica_id) "replica {replica_id} is not a spare";
+    not_a_voter(replica_id) "replica {replica_id} has no vote to take over";
     operation_unknown() "this build does not know the requested change";
+    repair_limit(name, max)
+        "replica {name} has rejoined {max} times within a day: check its disk, and then run \
+         `cluster replace` for it";
+    repair_off(replica_id) "replica {replica_id} has turned repairs off (cluster.auto_repair)";
+    repair_running(replica_id) "the repair of replica {replica_id} has not ended yet";
     replaces_another(with, another)
         "replica {with} takes the place of replica {another} already, and of no other";
     replaces_itself(old) "replica {old} cannot take its own place";

@@ -11,7 +11,33 @@ use super::{
 };
 use crate::RowWrite;
 
+/// Intended role of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Duty {
+    Voter,
+    NonVoting,
+    /// Non-voting until it takes the vote of a dead voter.
+    Spare,
+}
+
+impl Duty {
+    /// Converts the two flags of a message.
+    pub(crate) fn new(voting: bool, spare: bool) -> Self {
+        match (voting, spare) {
+            (true, _) => Self::Voter,
+            (false, false) => Self::NonVoting,
+            (false, true) => Self::Spare,
+        }
+    }
+}
+
 impl ClusterRecords {
+    /// Returns the intended role of a member.
+    pub(crate) fn duty(&self, replica_id: u64) -> Duty {
+        let duty = self.non_voting.get(&replica_id);
+        duty.copied().unwrap_or(Duty::Voter)
+    }
+
     /// Returns true if the replica was permanently removed.
     pub(crate) fn is_removed(&self, replica_id: u64) -> bool {
         self.removed.contains(&replica_id)
@@ -24,7 +50,7 @@ impl ClusterRecords {
 
     /// Returns true if the member must remain a learner even after it has caught up.
     pub(crate) fn is_non_voting(&self, replica_id: u64) -> bool {
-        self.non_voting.contains(&replica_id)
+        self.non_voting.contains_key(&replica_id)
     }
 
     /// Returns true if the replica must not vote: it was removed, or it is non-voting.
@@ -52,11 +78,7 @@ impl ClusterRecords {
     /// Returns true if the records show that the id was assigned to a replica, which need not be a
     /// member.
     pub(crate) fn is_assigned(&self, replica_id: u64) -> bool {
-        let mut joins = self
-            .tokens
-            .values()
-            .filter_map(|token| token.r#use.as_ref());
-        joins.any(|used| used.replica_id == replica_id)
+        self.joined().any(|joined| joined == replica_id)
             || self.replaces(replica_id).next().is_some()
             || self.is_non_voting(replica_id)
     }
@@ -65,7 +87,8 @@ impl ClusterRecords {
         if self.is_removed(op.replica_id) {
             return Err(was_removed(op.replica_id));
         }
-        Ok((self.note_voting(op.replica_id, op.voting), op.replica_id))
+        let duty = Duty::new(op.voting, op.spare);
+        Ok((self.note_duty(op.replica_id, duty), op.replica_id))
     }
 
     pub(super) fn replace_replica(&mut self, op: &ReplaceReplica) -> Applied {
@@ -103,25 +126,22 @@ impl ClusterRecords {
             with,
         };
         let mut writes = vec![put(numbered(REPLACEMENT_PREFIX, old), &row)];
-        // The replacement votes only if the replaced replica does.
-        let votes = !self.is_non_voting(old);
-        writes.extend(self.note_voting(with, votes));
+        writes.extend(self.note_duty(with, self.duty(old)));
         Ok(writes)
     }
 
-    pub(super) fn note_voting(&mut self, replica_id: u64, voting: bool) -> Vec<RowWrite> {
+    pub(super) fn note_duty(&mut self, replica_id: u64, duty: Duty) -> Vec<RowWrite> {
+        if self.duty(replica_id) == duty {
+            return Vec::new();
+        }
         let key = numbered(NON_VOTING_PREFIX, replica_id);
-        let write = match voting {
-            true => self
-                .non_voting
-                .remove(&replica_id)
-                .then(|| RowWrite::Delete(key)),
-            false => self
-                .non_voting
-                .insert(replica_id)
-                .then(|| put(key, &NonVotingRow { replica_id })),
-        };
-        write.into_iter().collect()
+        if duty == Duty::Voter {
+            self.non_voting.remove(&replica_id);
+            return vec![RowWrite::Delete(key)];
+        }
+        self.non_voting.insert(replica_id, duty);
+        let spare = duty == Duty::Spare;
+        vec![put(key, &NonVotingRow { replica_id, spare })]
     }
 
     pub(super) fn remove_replica(
@@ -138,7 +158,8 @@ impl ClusterRecords {
             removed_at_ms: now_ms,
         };
         let mut writes = vec![put(numbered(REMOVED_PREFIX, replica_id), &row)];
-        writes.extend(self.note_voting(replica_id, true));
+        writes.extend(self.note_duty(replica_id, Duty::Voter));
+        writes.extend(self.forget_repair_settings(replica_id));
         // The removed replica can no longer replace others, so they can get a new replacement.
         let places: Vec<u64> = self.replaces(replica_id).collect();
         for old in places {

@@ -2,6 +2,7 @@
 
 mod authority;
 mod ids;
+mod repairs;
 
 use hydrascale_proto::raft::v1::{RaiseLevel, RemoveReplica, ReplaceReplica, SetVoting};
 
@@ -99,7 +100,7 @@ fn records_loaded_from_their_rows_equal_those_that_wrote_them() {
     assert_eq!(loaded.tokens, records.tokens);
     assert_eq!(loaded.tokens["t"].r#use.as_ref().unwrap().replica_id, 2);
     assert!(loaded.is_removed(7) && !loaded.is_removed(3));
-    assert_eq!(loaded.non_voting, BTreeSet::from([4, 6]));
+    assert_eq!(Vec::from_iter(loaded.non_voting.keys()), [&4, &6]);
     assert_eq!(loaded.replacements().collect::<Vec<_>>(), [(4, 6)]);
     assert_eq!(loaded.level(), 5);
 }
@@ -269,7 +270,11 @@ fn a_joiner_without_a_vote_does_not_take_the_place_of_a_voter() {
 }
 
 fn voting(replica_id: u64, voting: bool) -> Admin {
-    admin(admin::Op::SetVoting(SetVoting { replica_id, voting }))
+    admin(admin::Op::SetVoting(SetVoting {
+        replica_id,
+        voting,
+        spare: false,
+    }))
 }
 
 fn replace(replica_id: u64, with: u64) -> Admin {

@@ -9,23 +9,26 @@ use super::error::{FORMAT, OpenError};
 use crate::Levels;
 use crate::log::codec::{self, LogId};
 use crate::log::engine::rocks::RocksEngine;
-use crate::log::engine::{Engine, KeyRange, Read, Table, WriteBatch};
+use crate::log::engine::{Damage, Engine, KeyRange, Read, Table, WriteBatch};
 use crate::log::load::Position;
 use crate::log::snapshot::SnapshotFile;
 use crate::log::{meta, records};
 
-/// Checks the format and the feature level of the database in `path` before it is opened for
-/// writing, which changes its files. Other errors are left to that step.
+/// Checks the format, the feature level and the completeness of the database in `path` before it is
+/// opened for writing, which changes its files. Other errors are left to that step.
 pub(super) fn version(path: &Path, levels: Levels) -> Result<(), OpenError> {
-    let Ok(database) = RocksEngine::read_only(path, &[Table::Meta, Table::Cluster]) else {
-        return Ok(());
-    };
-    has_format(&database)?;
-    // During a snapshot install the records are incomplete.
-    match database.value(Table::Meta, meta::INSTALLING)? {
-        Some(_) => Ok(()),
-        None => level(&database, levels),
-    }
+    let checked = RocksEngine::read_only(path, &[Table::Meta, Table::Cluster], |database| {
+        has_format(database)?;
+        // During a snapshot install the records are incomplete.
+        match database.value(Table::Meta, meta::INSTALLING)? {
+            Some(_) => Ok(()),
+            None => level(database, levels),
+        }
+    });
+    checked.unwrap_or_else(|error| match error.source.is::<Damage>() {
+        true => Err(error.into()),
+        false => Ok(()),
+    })
 }
 
 /// Checks that the folder has this format, and records the format of a new folder.

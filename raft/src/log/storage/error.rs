@@ -71,6 +71,12 @@ pub(crate) enum OpenError {
         /// Reason: `committed` or `applied`.
         what: &'static str,
     },
+    /// The rows on the disk are not the rows that were written.
+    #[error("the stored rows differ from the state in memory at log index {index}")]
+    Digest {
+        /// Index of the last applied entry.
+        index: u64,
+    },
     /// An interrupted snapshot install cannot be finished.
     #[error("cannot finish an interrupted snapshot install")]
     Install(#[from] InstallError),
@@ -99,7 +105,7 @@ impl OpenError {
             let log = error.downcast_ref::<Self>();
             let row = error.downcast_ref::<CodecError>();
             let record = error.downcast_ref::<RecordsError>();
-            if matches!(log, Some(Self::LogGap { .. } | Self::LogShort { .. }))
+            if matches!(log, Some(Self::LogGap { .. } | Self::LogShort { .. } | Self::Digest { .. }))
                 // An unknown payload is not damage: a newer version wrote it.
                 || row.is_some_and(|row| !matches!(row, CodecError::UnknownPayload { .. }))
                 || matches!(record, Some(RecordsError::Unreadable { .. }))

@@ -143,6 +143,20 @@ impl Join for GreetingService {
         Err(Status::unavailable("this replica has no cluster yet"))
     }
 
+    async fn rejoin(
+        &self,
+        _request: Request<pb::RejoinRequest>,
+    ) -> Result<Response<pb::RejoinReply>, Status> {
+        Err(Status::unavailable("this replica has no cluster yet"))
+    }
+
+    async fn rejoin_with_secret(
+        &self,
+        _request: Request<pb::SealedMessage>,
+    ) -> Result<Response<pb::SealedMessage>, Status> {
+        Err(Status::unavailable("this replica has no cluster yet"))
+    }
+
     async fn introduce(
         &self,
         _request: Request<pb::IntroductionMessage>,

@@ -1,11 +1,13 @@
 //! Serves the join requests of new replicas.
 
+mod rejoin;
+
 use std::sync::Arc;
 
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_proto::raft::v1::{Admin, UseJoinToken, admin, admin_outcome};
 use hydrascale_rpc::join_server::Join;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::{Request, Response, Status};
 
 use super::bootstrap_responder::BootstrapResponder;
@@ -13,7 +15,7 @@ use crate::log::records::{ClusterRecords, is_replaced, refusal_text, refusals};
 use crate::membership::directory::{NAME_CHARS_MAX, is_valid_name};
 use crate::membership::reseal::AuthorityError;
 use crate::replication::core::{AdminDenied, Core};
-use crate::trust::tls::{PeerName, sha256};
+use crate::trust::tls::{Authority, PeerName, sha256};
 use crate::{JoinToken, KeyId, Levels};
 
 /// Maximum number of concurrent joins: they are rare, and each costs a log entry and a signature.
@@ -42,6 +44,27 @@ impl JoinService {
                 request.cluster_id
             )));
         }
+        let authority = self.check_request(&request)?;
+        let join = UseJoinToken {
+            id: request.token_id,
+            secret_hash: JoinToken::secret_hash(&request.secret),
+            name: request.name,
+            public_key: request.public_key.clone(),
+            non_voting: request.non_voting,
+            spare: request.spare,
+            ca_sha256: sha256(authority.certificate()).to_vec().into(),
+        };
+        self.check_locally(&join, &request.addr).await?;
+        let op = Some(admin::Op::UseJoinToken(join));
+        let admin = Admin { op };
+        let done = self.core.propose_admin(admin).await.map_err(denied)?;
+        let granted = self.grant(&authority, done.replica_id, &request.public_key)?;
+        tracing::info!(replica.id = done.replica_id, "join token used");
+        Ok(granted)
+    }
+
+    /// Checks that the sender can run in this cluster. Returns the authority that signs for it.
+    fn check_request(&self, request: &pb::JoinRequest) -> Result<Authority, Denied> {
         check_name(&request.name)?;
         let cluster = self.core.records.load().cluster().cloned();
         let cluster = cluster.ok_or_else(|| {
@@ -50,39 +73,63 @@ impl JoinService {
         if is_replaced(&cluster) {
             return Err(Denied::Unavailable(refusals::join_during_rotation().text));
         }
-        check_level(&request, self.core.records.load().level())?;
-        self.check_sealing(&request)?;
+        check_level(request, self.core.records.load().level())?;
+        self.check_sealing(request)?;
         let authority = self.core.authority(&cluster).map_err(internal)?;
-        let probe = PeerName::new(ours.clone(), 0);
-        let now = self.core.signing_time();
+        let probe = PeerName::new(cluster.cluster_id, 0);
         // An invalid public key must not use up the token.
         authority
-            .sign(&probe, &request.public_key, now)
+            .sign(&probe, &request.public_key, self.core.signing_time())
             .map_err(|error| Denied::Refused(format!("invalid public key: {error}")))?;
-        let join = UseJoinToken {
-            id: request.token_id,
-            secret_hash: JoinToken::secret_hash(&request.secret),
-            name: request.name,
-            public_key: request.public_key.clone(),
-            non_voting: request.non_voting,
-            ca_sha256: sha256(authority.certificate()).to_vec().into(),
-        };
-        self.check_locally(&join, &request.addr).await?;
-        let op = Some(admin::Op::UseJoinToken(join));
-        let admin = Admin { op };
-        let done = self.core.propose_admin(admin).await.map_err(denied)?;
-        self.check_pending(done.replica_id)?;
-        let name = PeerName::new(ours.clone(), done.replica_id);
+        Ok(authority)
+    }
+
+    /// Signs the certificate for an id that the log has assigned.
+    fn grant(
+        &self,
+        authority: &Authority,
+        replica_id: u64,
+        public_key: &[u8],
+    ) -> Result<pb::JoinGranted, Denied> {
+        self.check_pending(replica_id)?;
+        let name = PeerName::new(self.core.identity.cluster_id.clone(), replica_id);
         let certificate = authority
-            .sign(&name, &request.public_key, now)
+            .sign(&name, public_key, self.core.signing_time())
             .map_err(|error| internal(error.into()))?;
-        tracing::info!(replica.id = done.replica_id, "join token used");
         Ok(pb::JoinGranted {
-            replica_id: done.replica_id,
+            replica_id,
             certificate: certificate.to_vec().into(),
-            ca_certificate: cluster.ca_certificate,
+            ca_certificate: authority.certificate().to_vec().into(),
             peers: self.peers(),
         })
+    }
+
+    /// Takes one of the [`JOINS_MAX`] places, or rejects the request.
+    fn slot(&self) -> Result<SemaphorePermit<'_>, Status> {
+        self.joins.try_acquire().map_err(|_| {
+            self.core.counters.joins_busy.add_one();
+            Status::resource_exhausted("too many joins are in progress")
+        })
+    }
+
+    /// Counts the result of a request, and encodes it.
+    fn reply(&self, answer: Result<pb::JoinGranted, Denied>) -> pb::JoinReply {
+        let result = match answer {
+            Ok(granted) => {
+                self.core.counters.joins_granted.add_one();
+                pb::join_reply::Result::Granted(granted)
+            }
+            Err(Denied::Refused(reason)) => {
+                self.core.counters.joins_refused.add_one();
+                // Any host can cause this. The joining replica logs the reason.
+                tracing::debug!(reason = format!("{reason:.256}"), "join rejected");
+                pb::join_reply::Result::Refused(reason)
+            }
+            Err(Denied::Unavailable(reason)) => pb::join_reply::Result::Unavailable(reason),
+        };
+        pb::JoinReply {
+            result: Some(result),
+        }
     }
 
     /// Checks that a replica that repeats its join is not a member yet. A member has a store; the
@@ -181,26 +228,28 @@ impl Join for JoinService {
         &self,
         request: Request<pb::JoinRequest>,
     ) -> Result<Response<pb::JoinReply>, Status> {
-        let Ok(_slot) = self.joins.try_acquire() else {
-            self.core.counters.joins_busy.add_one();
-            return Err(Status::resource_exhausted("too many joins are in progress"));
-        };
-        let result = match self.answer(request.into_inner()).await {
-            Ok(granted) => {
-                self.core.counters.joins_granted.add_one();
-                pb::join_reply::Result::Granted(granted)
-            }
-            Err(Denied::Refused(reason)) => {
-                self.core.counters.joins_refused.add_one();
-                // Any host can cause this. The joining replica logs the reason.
-                tracing::debug!(reason = format!("{reason:.256}"), "join rejected");
-                pb::join_reply::Result::Refused(reason)
-            }
-            Err(Denied::Unavailable(reason)) => pb::join_reply::Result::Unavailable(reason),
-        };
-        Ok(Response::new(pb::JoinReply {
-            result: Some(result),
-        }))
+        let _slot = self.slot()?;
+        Ok(Response::new(
+            self.reply(self.answer(request.into_inner()).await),
+        ))
+    }
+
+    async fn rejoin(
+        &self,
+        request: Request<pb::RejoinRequest>,
+    ) -> Result<Response<pb::RejoinReply>, Status> {
+        let _slot = self.slot()?;
+        self.answer_certified(request).await.map(Response::new)
+    }
+
+    async fn rejoin_with_secret(
+        &self,
+        request: Request<pb::SealedMessage>,
+    ) -> Result<Response<pb::SealedMessage>, Status> {
+        let _slot = self.slot()?;
+        self.answer_sealed(request.get_ref())
+            .await
+            .map(Response::new)
     }
 
     async fn introduce(
@@ -217,10 +266,7 @@ impl Join for JoinService {
         &self,
         request: Request<pb::SealedMessage>,
     ) -> Result<Response<pb::SealedMessage>, Status> {
-        let Ok(_slot) = self.joins.try_acquire() else {
-            self.core.counters.joins_busy.add_one();
-            return Err(Status::resource_exhausted("too many joins are in progress"));
-        };
+        let _slot = self.slot()?;
         let responder = BootstrapResponder::of(&self.core)
             .ok_or_else(|| Status::failed_precondition("this replica has no bootstrap secret"))?;
         let answer = responder.answer(&request.into_inner()).await;

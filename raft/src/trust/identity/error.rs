@@ -43,6 +43,13 @@ pub(crate) enum IdentityError {
     },
 }
 
+impl IdentityError {
+    /// Returns true if a file is missing or has invalid content, so that no retry succeeds.
+    pub(crate) fn is_damage(&self) -> bool {
+        !matches!(self, Self::Io { source, .. } if source.kind() != io::ErrorKind::InvalidData)
+    }
+}
+
 /// Error of initialising a data folder.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {

@@ -9,11 +9,13 @@ use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
 use rustls::time_provider::TimeProvider;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use rustls_pki_types::CertificateDer;
+use rustls_pki_types::{CertificateDer, UnixTime};
 use time::OffsetDateTime;
+use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::verify::PinnedAuthority;
-use super::{Authority, PeerName, ReplicaKey, SignError};
+use super::{Authority, PeerName, ReplicaKey, SignError, sha256};
+use crate::Cause;
 
 const ALPN_HTTP2: &[u8] = b"h2";
 
@@ -43,6 +45,23 @@ impl Credentials {
     /// Returns all trusted authorities.
     pub(crate) fn trusted(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
         std::iter::once(&self.authority).chain(&self.also_trusted)
+    }
+
+    /// Checks that the authority has signed the certificate, and that the key belongs to it. An
+    /// expired certificate passes.
+    pub(crate) fn check(&self) -> Result<(), Cause> {
+        client_settings(self)?;
+        let anchors = [anchor_from_trusted_cert(&self.authority)?];
+        let algorithms = provider().signature_verification_algorithms.all;
+        let (now, usage) = (UnixTime::now(), KeyUsage::server_auth());
+        let certificate = EndEntityCert::try_from(&self.certificate)?;
+        match certificate.verify_for_usage(algorithms, &anchors, &[], now, usage, None, None) {
+            Ok(_)
+            | Err(webpki::Error::CertExpired { .. } | webpki::Error::CertNotValidYet { .. }) => {
+                Ok(())
+            }
+            Err(error) => Err(format!("the replica's certificate is invalid: {error}").into()),
+        }
     }
 
     fn roots(&self) -> Result<Arc<RootCertStore>, TlsError> {
@@ -143,14 +162,41 @@ pub(crate) fn join_settings(
     without_certificate(provider, verifier)
 }
 
+/// Builds the client configuration of a damaged replica: it presents its certificate and accepts
+/// any replica of its cluster.
+///
+/// # Errors
+/// The certificate and the key do not match.
+pub(crate) fn rejoin_settings(
+    cluster_id: &str,
+    credentials: &Credentials,
+) -> Result<Arc<ClientConfig>, TlsError> {
+    let verifier = PinnedAuthority::new(cluster_id, sha256(&credentials.authority), &provider());
+    let mut settings = client_settings(credentials)?;
+    Arc::make_mut(&mut settings)
+        .dangerous()
+        .set_certificate_verifier(verifier);
+    Ok(settings)
+}
+
 /// Builds the server configuration for the time before the cluster exists: a self-made certificate
 /// that proves nothing, and no client certificates.
 ///
 /// # Errors
 /// The key cannot be generated.
 pub(crate) fn uncertified_server(now: OffsetDateTime) -> Result<Arc<ServerConfig>, TlsError> {
+    uncertified_server_with(&ReplicaKey::create()?, now)
+}
+
+/// Like [`uncertified_server`]; a handshake proves that the server has `key`.
+///
+/// # Errors
+/// The certificate cannot be created.
+pub(crate) fn uncertified_server_with(
+    key: &ReplicaKey,
+    now: OffsetDateTime,
+) -> Result<Arc<ServerConfig>, TlsError> {
     let authority = Authority::create(NO_CLUSTER, now)?;
-    let key = ReplicaKey::create()?;
     let certificate = authority.sign(&PeerName::new(NO_CLUSTER, 0), &key.public_key(), now)?;
     let mut settings = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
