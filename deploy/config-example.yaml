@@ -298,6 +298,22 @@ cluster:
   # no write waits for it. `cluster promote` makes it a voter.
   # non_voting: true
 
+  # true: join as a spare, which is non-voting until a voter has been dead for `spare_after`. A
+  # spare of the dead voter's `zone` is preferred. `cluster demote --spare` makes a member a spare.
+  # spare: true
+  # spare_after: 10m
+  # zone: west
+
+  # true: a damaged replica sets its data aside and rejoins, and spares replace dead voters. false on
+  # any replica: no replica is replaced without a command.
+  # auto_repair: true
+  # File with a key from `hydrascale generate sealing-key`, the same on all replicas. With it and
+  # `peers`, a replica that has lost all data rejoins under its old name and address.
+  # rejoin_secret_file: /etc/hydrascale/bootstrap.key
+  # Pause between two verifications of the stored data and of the newest backup [default: 1m to 6h,
+  # by their duration].
+  # verify_interval: 1h
+
   # true: once all replicas are upgraded, the feature level rises automatically, after which the
   # previous version cannot be started. false on any replica: only `cluster upgrade finalize` raises
   # it.

@@ -6,7 +6,9 @@
 
 use std::env;
 use std::io::{self, BufReader, IsTerminal, Write};
-use std::process::ExitCode;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,15 +82,32 @@ fn host_name() -> Option<String> {
 }
 
 fn serve(config: Config) -> anyhow::Result<()> {
+    // An upgrade replaces the file, after which its path is no longer known.
+    let program = env::current_exe();
     let serving = async {
         let name = config.cluster.replica_name.clone();
         let _telemetry = telemetry::init(&config.log, config.otlp.as_ref(), &name)?;
         let stop = CancellationToken::new();
         let reload = Arc::new(Notify::new());
         let _guard = tokio::spawn(handle_signals(stop.clone(), reload.clone())?);
-        Ok(hydrascale_server::serve(config, stop, reload).await?)
+        anyhow::Ok(Box::pin(hydrascale_server::serve(config, stop, reload)).await)
     };
-    run_to_end(runtime()?, serving, SHUTDOWN_TIMEOUT)
+    match run_to_end(runtime()?, serving, SHUTDOWN_TIMEOUT)? {
+        Err(ended) if ended.is_rejoining() => Err(start_again(program))
+            .context("cannot start again; the replica rejoins at its next start"),
+        served => Ok(served?),
+    }
+}
+
+/// Replaces this process by a new run of the program, so that nothing of the old replica remains.
+/// The process id stays, and a service manager notices nothing. Returns only after a failure.
+fn start_again(program: io::Result<PathBuf>) -> io::Error {
+    let mut arguments = env::args_os();
+    let name = arguments.next().unwrap_or_default();
+    program.map_or_else(
+        |error| error,
+        |it| Command::new(it).arg0(name).args(arguments).exec(),
+    )
 }
 
 fn ingress(args: &IngressArgs) -> anyhow::Result<()> {

@@ -129,7 +129,7 @@ pub const PROMOTE_REPLICA: Endpoint<ChangeMember, MembershipChanged, 1> = Endpoi
 .openapi("promoteReplica", "Make a replica a voter")
 .parameters(&[path("id", Id, "")]);
 
-pub const DEMOTE_REPLICA: Endpoint<ChangeMember, MembershipChanged, 1> = Endpoint::v1(
+pub const DEMOTE_REPLICA: Endpoint<DemoteMember, MembershipChanged, 1> = Endpoint::v1(
     Post,
     "/cluster/replica/{id}/demote",
     Operate(Cluster),
@@ -179,10 +179,21 @@ pub struct Digest {
     pub digest: String,
 }
 
-/// Request to promote, demote or remove a replica.
+/// Request to promote or remove a replica.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChangeMember {
+    /// Value of `membershipIndex` in the status on which the caller based the change.
+    pub expected_membership: Option<u64>,
+}
+
+/// Request to demote a replica.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DemoteMember {
+    /// True if the replica is to take the vote of a dead voter.
+    #[serde(default)]
+    pub spare: bool,
     /// Value of `membershipIndex` in the status on which the caller based the change.
     pub expected_membership: Option<u64>,
 }

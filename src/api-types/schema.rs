@@ -84,6 +84,9 @@ struct Member {
     conflict: Option<String>,
     voter: bool,
     non_voting: bool,
+    /// True if it is non-voting until it takes the vote of a dead voter.
+    spare: bool,
+    zone: Option<String>,
     leaving: bool,
     reachable: bool,
     /// Reason why a write through it does not commit; null if it commits.

@@ -32,7 +32,14 @@ pub enum ClusterCommand {
     /// Promote a non-voting replica to voter once it has caught up
     Promote(MemberArgs),
     /// Demote a voter to non-voting; it continues to serve clients and relay traffic
-    Demote(MemberArgs),
+    Demote {
+        /// Replica to demote
+        #[command(flatten)]
+        member: MemberArgs,
+        /// Let the replica take the vote of a voter that has been dead for cluster.spare_after
+        #[arg(long)]
+        spare: bool,
+    },
     /// Replace a replica that is dead or is to be removed
     Replace(ReplaceArgs),
     /// Remove a replica permanently; a live one is drained first
@@ -80,7 +87,7 @@ pub async fn run(command: ClusterCommand, context: &mut Context<'_, '_>) -> anyh
     match command {
         ClusterCommand::JoinToken(command) => tokens::run(command, context).await,
         ClusterCommand::Promote(args) => members::promote(args, context).await,
-        ClusterCommand::Demote(args) => members::demote(args, context).await,
+        ClusterCommand::Demote { member, spare } => members::demote(member, spare, context).await,
         ClusterCommand::Replace(args) => removal::replace(args, context).await,
         ClusterCommand::Remove(args) => removal::remove(args, context).await,
         ClusterCommand::Leave(args) => removal::leave(args, context).await,

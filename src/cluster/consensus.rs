@@ -8,7 +8,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use hydrascale_raft::{
-    Acknowledgements, BackupError, JoinTokenStatus, KeyId, Lineage, Outage, SealingKeys, Status,
+    Acknowledgements, BackupError, JoinTokenStatus, KeyId, Lineage, Outage, Repair, SealingKeys,
+    Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 
@@ -69,6 +70,21 @@ pub trait Consensus: Send + Sync + 'static {
         None
     }
 
+    /// Returns the damage that this replica has found in its store.
+    fn damage(&self) -> Option<&str> {
+        None
+    }
+
+    /// Returns the newest automatic repairs, the oldest first.
+    fn repairs(&self) -> Vec<Repair> {
+        Vec::new()
+    }
+
+    /// Returns when and from what the cluster was created.
+    fn lineage(&self) -> Lineage {
+        Lineage::default()
+    }
+
     /// Returns the newest heartbeats that the members have acknowledged, if this replica leads.
     fn acknowledgements(&self) -> Option<Acknowledgements> {
         None
@@ -77,11 +93,6 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns true if the host of a member refuses connections, because its process has ended.
     fn is_refused_by(&self, _member: ReplicaId) -> BoxFuture<'_, bool> {
         Box::pin(async { false })
-    }
-
-    /// Returns when and from what the cluster was created.
-    fn lineage(&self) -> Lineage {
-        Lineage::default()
     }
 
     /// Returns the sealing keys of this replica.
@@ -162,6 +173,8 @@ pub enum MemberChange {
     Promote(ReplicaId),
     /// Makes the replica non-voting.
     Demote(ReplicaId),
+    /// Makes the replica non-voting until it takes the vote of a dead voter.
+    Spare(ReplicaId),
     /// Replaces the replica by the learner `with` once that has caught up.
     Replace {
         /// Replica that is removed permanently.

@@ -80,7 +80,7 @@ impl Log {
 
     fn set_voting(&mut self, id: ReplicaId, voting: bool) -> Result<(), ProposeError> {
         let member = self.member(id)?;
-        (member.voter, member.non_voting) = (voting, !voting);
+        (member.voter, member.non_voting, member.spare) = (voting, !voting, false);
         Ok(())
     }
 
@@ -113,6 +113,10 @@ impl Log {
             MemberChange::Remove(id) => self.remove(*id)?,
             MemberChange::Promote(id) => self.set_voting(*id, true)?,
             MemberChange::Demote(id) => self.set_voting(*id, false)?,
+            MemberChange::Spare(id) => {
+                self.set_voting(*id, false)?;
+                self.member(*id)?.spare = true;
+            }
             MemberChange::Replace { id, with } => {
                 if self.member(*with)?.voter {
                     return Err(refused(format!(

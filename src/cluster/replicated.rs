@@ -10,7 +10,7 @@ use hydrascale_config::telemetry::traceparent;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
     Acknowledgements, AdminError, JoinTokenStatus, KeyId, Lineage, Outage,
-    ProposeError as RaftProposeError, Replica, SealingKeys, Status,
+    ProposeError as RaftProposeError, Repair, Replica, SealingKeys, Status,
 };
 use hydrascale_runtime::chain;
 use hydrascale_types::{ReplicaId, Timestamp};
@@ -96,6 +96,7 @@ impl Consensus for Replica {
                 MemberChange::Remove(id) => self.remove_member(id, expected).await?,
                 MemberChange::Promote(id) => self.set_voting(id, true, expected).await?,
                 MemberChange::Demote(id) => self.set_voting(id, false, expected).await?,
+                MemberChange::Spare(id) => self.set_spare(id, expected).await?,
                 MemberChange::Replace { id, with } => {
                     self.replace_member(id, with, expected).await?;
                 }
@@ -123,16 +124,24 @@ impl Consensus for Replica {
         self.application_counter(of)
     }
 
+    fn damage(&self) -> Option<&str> {
+        Self::damage(self)
+    }
+
+    fn repairs(&self) -> Vec<Repair> {
+        Self::repairs(self)
+    }
+
+    fn lineage(&self) -> Lineage {
+        Self::lineage(self)
+    }
+
     fn acknowledgements(&self) -> Option<Acknowledgements> {
         Self::acknowledgements(self)
     }
 
     fn is_refused_by(&self, member: ReplicaId) -> BoxFuture<'_, bool> {
         Box::pin(Self::is_refused_by(self, member))
-    }
-
-    fn lineage(&self) -> Lineage {
-        Self::lineage(self)
     }
 
     fn sealing_keys(&self) -> Arc<SealingKeys> {

@@ -38,6 +38,7 @@ impl Cluster {
         report.warnings.extend(self.acme_warnings(&state));
         report.warnings.extend(refused_clients(&state, self.now()));
         report.warnings.extend(configs.warnings());
+        report.warnings.extend(self.unrecorded_damage(&state));
         if let Some(in_force) = state.settings() {
             report.warnings.extend(configs.not_in_force(in_force));
         }

@@ -1,7 +1,9 @@
 //! The `cluster:` block: data folder, name, peer address and Raft settings of this replica.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use hydrascale_machine::FEATURE_LEVELS;
 
@@ -30,6 +32,13 @@ const LOG_ENTRIES: u64 = 20_000;
 /// Maximum log length; a longer log makes a restart take minutes.
 const LOG_ENTRIES_MAX: u64 = 10_000_000;
 
+const REJOIN_SECRET: &str = "cluster.rejoin_secret_file";
+/// Default of `spare_after`: longer than a reboot.
+const SPARE_AFTER: Duration = Duration::from_secs(600);
+/// Limits of `spare_after` and `verify_interval`.
+const PAUSES: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 3600);
+
 /// The `cluster:` block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
@@ -57,6 +66,22 @@ pub struct ClusterConfig {
     /// True if the replica joins as non-voting (`non_voting`): it serves clients and relays
     /// traffic, and no commit waits for it. Has no effect after the join.
     pub non_voting: bool,
+    /// True if the replica joins as a spare (`spare`): it is non-voting until it takes the vote of
+    /// a dead voter. Has no effect after the join.
+    pub spare: bool,
+    /// Failure domain of the replica (`zone`). A spare of the same zone is preferred.
+    pub zone: Option<String>,
+    /// True if damaged, wiped and dead replicas are replaced automatically (`auto_repair`). If
+    /// false on any replica, none is.
+    pub auto_repair: bool,
+    /// Time for which a voter must be dead before a spare takes its vote (`spare_after`), default
+    /// 10 minutes.
+    pub spare_after: Duration,
+    /// File with the keys with which a wiped replica takes its old place (`rejoin_secret_file`).
+    pub rejoin_secret_file: Option<PathBuf>,
+    /// Pause between two verifications of the store and of the newest backup (`verify_interval`);
+    /// by default it depends on their duration.
+    pub verify_interval: Option<Duration>,
     /// Highest feature level that this replica supports (`feature_level_max`). With a lower level
     /// than the program's own, the replica acts as the previous version, such as after a downgrade
     /// during an upgrade.
@@ -90,6 +115,11 @@ impl ClusterConfig {
     pub(super) fn read(reader: &mut Reader<'_>, headscale_file: Option<&Path>) -> Self {
         let peers = reader.parse_list("cluster.peers", HostPort::parse);
         let bootstrap = BootstrapConfig::read(reader, &peers);
+        let rejoin_secret_file = reader.path(REJOIN_SECRET);
+        if rejoin_secret_file.is_some() && peers.is_empty() {
+            let problem = "needs cluster.peers, by which a wiped replica finds the others";
+            reader.fail_key(REJOIN_SECRET, problem);
+        }
         let host_name = reader
             .environment()
             .host_name()
@@ -113,6 +143,12 @@ impl ClusterConfig {
             bootstrap,
             sealing_keys: SealingKeySource::read(reader),
             non_voting: reader.bool("cluster.non_voting").unwrap_or(false),
+            spare: reader.bool("cluster.spare").unwrap_or(false),
+            zone: reader.parse("cluster.zone", parse_name),
+            auto_repair: reader.bool("cluster.auto_repair").unwrap_or(true),
+            spare_after: read_pause(reader, "cluster.spare_after").unwrap_or(SPARE_AFTER),
+            rejoin_secret_file,
+            verify_interval: read_pause(reader, "cluster.verify_interval"),
             feature_level_max: reader
                 .integer(
                     "cluster.feature_level_max",
@@ -136,6 +172,14 @@ impl ClusterConfig {
                 .unwrap_or(LOG_ENTRIES),
         }
     }
+}
+
+fn read_pause(reader: &mut Reader<'_>, key: &str) -> Option<Duration> {
+    let pause = reader.duration(key)?;
+    if !PAUSES.contains(&pause) {
+        reader.fail_key(key, "must be between 1s and 720h");
+    }
+    Some(pause)
 }
 
 /// A standalone replica has no peers, and opens no public port that headscale did not open.

@@ -17,7 +17,11 @@ use crate::report::{Check::Files, Report};
 const PACKAGE_USER: &str = "hydrascale";
 const PACKAGE_FOLDER: &str = "/etc/hydrascale";
 /// Keys of files that a replica refuses if others than their owner have access.
-const OWNER_ONLY: [&str; 2] = ["cluster.sealing_key_file", "cluster.bootstrap_secret_file"];
+const OWNER_ONLY: [&str; 3] = [
+    "cluster.sealing_key_file",
+    "cluster.bootstrap_secret_file",
+    "cluster.rejoin_secret_file",
+];
 /// Maximum number of examined files in the data folder; it has a few hundred.
 const DATA_FILES_MAX: usize = 20_000;
 
@@ -82,6 +86,10 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
     add(
         "cluster.bootstrap_secret_file",
         cluster.bootstrap.as_ref().map(|it| &*it.secret_file),
+    );
+    add(
+        "cluster.rejoin_secret_file",
+        cluster.rejoin_secret_file.as_deref(),
     );
     add(
         "dns.certificates.rfc2136.key_file",

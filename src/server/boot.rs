@@ -10,8 +10,9 @@ use hydrascale_config::telemetry::continue_trace;
 use hydrascale_config::{ClusterConfig, Config};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{
-    Bootstrap, BootstrapError, BootstrapOutcome, InitError, JoinError, JoinToken, Keyring, Replica,
-    ReplicaConfig, SealingFileError, SealingKeys, StartError, StateMachine, UnsealError,
+    Bootstrap, BootstrapError, BootstrapOutcome, InitError, JoinError, JoinToken, Keyring,
+    RepairConfig, Replica, ReplicaConfig, SealingFileError, SealingKeys, StartError, StateMachine,
+    UnsealError,
 };
 use hydrascale_types::{KeyParseError, MachinePrivateKey};
 use rand::RngCore;
@@ -44,6 +45,9 @@ pub enum BootError {
         #[source]
         source: JoinError,
     },
+    /// A replica without data could not take its old place.
+    #[error("cannot rejoin the cluster (cluster.rejoin_secret_file)")]
+    Rejoin(#[source] JoinError),
     /// A new cluster would lose data, access or names.
     #[error(transparent)]
     NewCluster(#[from] NewClusterRefused),
@@ -116,6 +120,7 @@ impl BootError {
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Start(error) => error.needs_operator(),
+            Self::Rejoin(error) => matches!(error, JoinError::Refused { .. }),
             Self::Sealed(_) | Self::NewCluster(_) | Self::Live(_) | Self::PublicHttp(_) => true,
             // Tokens, directories and files may appear between restarts.
             Self::Init { .. }
@@ -164,6 +169,14 @@ pub fn raft_config(config: &ClusterConfig) -> Result<ReplicaConfig, BootError> {
     raft.log_kept = config.log_kept;
     raft.continue_trace = continue_trace;
     raft.non_voting = config.non_voting;
+    raft.spare = config.spare;
+    raft.repair = RepairConfig {
+        enabled: config.auto_repair,
+        zone: config.zone.clone().unwrap_or_default(),
+        spare_after: config.spare_after,
+        secret_file: config.rejoin_secret_file.clone(),
+        verify_interval: config.verify_interval,
+    };
     raft.keyring = Keyring::new(sealing_source::read(config.sealing_keys.as_ref())?);
     raft.levels.max = config.feature_level_max;
     raft.auto_upgrade = config.auto_upgrade;
@@ -179,7 +192,7 @@ pub(super) fn bootstrap(config: &ClusterConfig) -> Result<Option<Bootstrap>, Boo
     };
     let secret = match SealingKeys::read(&wanted.secret_file) {
         Ok(secret) => secret,
-        Err(error) if Replica::is_initialised(&config.data_dir)? => {
+        Err(error) if has_data(config)? => {
             let error = hydrascale_runtime::chain(&error);
             tracing::warn!(
                 error,
@@ -209,7 +222,7 @@ pub(crate) async fn join_or_create_cluster(
     listener: &TcpListener,
 ) -> Result<(), BootError> {
     let raft = raft_config(config)?;
-    if Replica::is_initialised(&raft.data_dir)? {
+    if has_data(config)? {
         return Ok(());
     }
     if let Some(path) = &config.join_token_file {
@@ -221,13 +234,21 @@ pub(crate) async fn join_or_create_cluster(
                 tracing::info!(replica.id = id.0, "replica joined new cluster")
             }
         }
-    } else if !config.explicit {
+    } else if !config.explicit && config.rejoin_secret_file.is_none() {
         let path = raft.data_dir.clone();
         let cluster_id =
             Replica::init_cluster(&raft).map_err(|source| BootError::Init { path, source })?;
         warn_created(&cluster_id, &config.data_dir);
     }
     Ok(())
+}
+
+/// Returns true if the data folder belongs to a replica, even if its identity is damaged.
+pub(super) fn has_data(config: &ClusterConfig) -> Result<bool, StartError> {
+    match Replica::is_initialised(&config.data_dir) {
+        Err(StartError::Damaged { .. }) => Ok(true),
+        initialised => initialised,
+    }
 }
 
 /// Logs the creation of a cluster as a warning: if the replica should have had data, its folder is

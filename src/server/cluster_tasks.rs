@@ -8,7 +8,8 @@ use hydrascale_api::audit_log::retention;
 use hydrascale_api::audit_log::syslog::Exporter;
 use hydrascale_cluster::{
     Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
-    spawn_membership_task, spawn_presence, spawn_route_approval, spawn_silent_relays,
+    spawn_membership_task, spawn_presence, spawn_repair_reports, spawn_route_approval,
+    spawn_silent_relays,
 };
 use hydrascale_config::Config;
 use hydrascale_net::reloadable::Reloadable;
@@ -77,6 +78,7 @@ pub(super) fn spawn_cluster_tasks(
     let dns = reloader.select(|config| config.dns.clone());
     reserved_labels::spawn(dns, cluster.clone(), tasks);
     spawn_membership_task(cluster.clone(), tasks);
+    spawn_repair_reports(cluster.clone(), tasks);
     spawn_silent_relays(cluster.clone(), config.cluster.timing_multiplier, tasks);
     relay::spawn_check(config, cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);

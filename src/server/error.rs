@@ -58,6 +58,11 @@ pub enum ServeError {
 }
 
 impl ServeError {
+    /// Returns true if the replica has a new id, and the program must start again to use it.
+    pub fn is_rejoining(&self) -> bool {
+        matches!(self, Self::Ended(Fatal::Rejoining { .. }))
+    }
+
     /// Returns true if the disk of the data folder is full or has failed.
     pub fn is_disk_failure(&self) -> bool {
         matches!(

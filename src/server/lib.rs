@@ -32,6 +32,7 @@ mod noise_key;
 mod policy_file;
 mod process_metrics;
 mod reachability;
+mod rejoin;
 mod relay;
 mod relay_hand_off;
 mod reload;
@@ -49,7 +50,7 @@ mod webhooks;
 
 use std::sync::Arc;
 
-use hydrascale_raft::Replica;
+use hydrascale_raft::{Replica, StartError};
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -104,15 +105,21 @@ pub async fn serve(
     let listeners = Listeners::bind(&config).await?;
     // A replica may wait long for the others that form its cluster. Until then it closes its client
     // listeners, so that clients are refused instead of waiting.
-    let listeners = Some(listeners).filter(|_| config.cluster.bootstrap.is_none());
+    let may_wait = config.cluster.bootstrap.is_some() || rejoin::is_wiped(&config.cluster);
+    let listeners = Some(listeners).filter(|_| !may_wait);
     let _watchdog = systemd::feed_watchdog();
     if listeners.is_none() {
         // The operator may start the other replicas only after `systemctl start` has returned.
         systemd::notify_ready("waiting for the other replicas");
     }
     let machine = Arc::new(Machine::new());
-    let started = start_member(&config, peer_listener, machine.clone(), &stop).await?;
-    let Some(replica) = started else {
+    let started = start_member(&config, peer_listener, machine.clone(), &stop).await;
+    if let Err(ServeError::Boot(BootError::Start(damage @ StartError::Damaged { .. }))) = started {
+        drop(listeners);
+        let ended = Box::pin(rejoin::after_damage(&config.cluster, damage));
+        return stop.run_until_cancelled(ended).await.map_or(Ok(()), Err);
+    }
+    let Some(replica) = started? else {
         return Ok(());
     };
     let listeners = match listeners {
@@ -128,11 +135,17 @@ pub async fn serve(
     let mut running = Box::pin(starting).await?;
     systemd::notify_ready("serving");
     let outcome = running.run(&stop).await;
-    systemd::notify_stopping();
-    if outcome.is_ok() {
+    let is_rejoining = outcome.as_ref().is_err_and(ServeError::is_rejoining);
+    if !is_rejoining {
+        systemd::notify_stopping();
+    }
+    if outcome.is_ok() || is_rejoining {
         running.wait_for_home_changes().await;
     }
     running.drain().await;
+    if is_rejoining && stop.is_cancelled() {
+        return Ok(());
+    }
     outcome
 }
 
@@ -144,7 +157,7 @@ async fn start_member(
     machine: Arc<Machine>,
     stop: &CancellationToken,
 ) -> Result<Option<Replica>, ServeError> {
-    let joined = boot::join_or_create_cluster(&config.cluster, &peer_listener);
+    let joined = Box::pin(rejoin::join_or_rejoin(&config.cluster, &peer_listener));
     let Some(joined) = stop.run_until_cancelled(joined).await else {
         return Ok(None);
     };

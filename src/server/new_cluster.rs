@@ -8,7 +8,7 @@ use hydrascale_net::clock::now;
 use hydrascale_raft::{Replica, StartError};
 use hydrascale_runtime::chain;
 
-use super::boot::{BootError, NewClusterRefused, read_join_token};
+use super::boot::{BootError, NewClusterRefused, has_data, read_join_token};
 use super::rivals::check_no_live_cluster;
 use super::storage::Storage;
 use super::{headscale_data, noise_key};
@@ -29,7 +29,7 @@ enum Source {
 impl Source {
     /// Returns the source of the cluster when the replica starts.
     fn of(config: &ClusterConfig) -> Result<Self, StartError> {
-        Ok(if Replica::is_initialised(&config.data_dir)? {
+        Ok(if has_data(config)? {
             Self::Data
         } else if config.join_token_file.is_some() {
             Self::Token

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::cluster::{
-    ChangeMember, MembershipChanged, ReplaceMember, TransferLeadership,
+    ChangeMember, DemoteMember, MembershipChanged, ReplaceMember, TransferLeadership,
 };
 use hydrascale_cluster::MemberChange;
 use hydrascale_types::ReplicaId;
@@ -31,9 +31,26 @@ pub(super) async fn promote(
 pub(super) async fn demote(
     api: AxumState<ApiState>,
     id: Path<String>,
-    body: JsonBody<ChangeMember>,
+    JsonBody(body): JsonBody<DemoteMember>,
 ) -> Result<Json<MembershipChanged>, ApiError> {
-    change(api, &id, body.0, MemberChange::Demote).await
+    let DemoteMember {
+        spare,
+        expected_membership,
+    } = body;
+    let role = if spare {
+        MemberChange::Spare
+    } else {
+        MemberChange::Demote
+    };
+    change(
+        api,
+        &id,
+        ChangeMember {
+            expected_membership,
+        },
+        role,
+    )
+    .await
 }
 
 /// Removes a replica permanently; it stops when it learns of the removal.

@@ -5,7 +5,7 @@ use anyhow::Context as _;
 use clap::Args;
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::cluster::{
-    ChangeMember, ClusterReport, DEMOTE_REPLICA, MemberReport, PROMOTE_REPLICA,
+    ChangeMember, ClusterReport, DEMOTE_REPLICA, DemoteMember, MemberReport, PROMOTE_REPLICA,
     TRANSFER_LEADERSHIP, TransferLeadership, UNDRAIN_REPLICA,
 };
 use hydrascale_types::ReplicaId;
@@ -72,9 +72,14 @@ pub(super) fn lag(report: &ClusterReport, member: &MemberReport) -> Option<u64> 
     Some(report.status.committed_index.saturating_sub(applied))
 }
 
-pub(super) async fn demote(args: MemberArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+pub(super) async fn demote(
+    args: MemberArgs,
+    spare: bool,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
     let member = find(context, &args.replica).await?;
-    let body = ChangeMember {
+    let body = DemoteMember {
+        spare,
         expected_membership: member.membership,
     };
     let answer = change(context, DEMOTE_REPLICA.call([&member.id]), &body).await?;
@@ -86,7 +91,8 @@ pub(super) async fn demote(args: MemberArgs, context: &mut Context<'_, '_>) -> a
         now.status.voter.then(|| format!("the {recorded}"))
     });
     let finished = finished.await?;
-    let done = format!("{} is non-voting", member.capitalized_label());
+    let role = if spare { "a spare" } else { "non-voting" };
+    let done = format!("{} is {role}", member.capitalized_label());
     let pending = format!("The {recorded}");
     print_result(context, finished, &done, &pending, &answer)
 }

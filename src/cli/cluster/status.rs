@@ -91,7 +91,7 @@ fn member_table(report: &ClusterReport) -> Table {
         let drained = if member.is_drained() { "yes" } else { "" };
         table.row([
             status.id.to_string().into(),
-            status.name.clone().into(),
+            name(member).into(),
             status.addr.clone().into(),
             role(report, member).into(),
             Cell::status(
@@ -112,6 +112,13 @@ fn member_table(report: &ClusterReport) -> Table {
     table
 }
 
+fn name(member: &MemberReport) -> String {
+    match &member.status.zone {
+        Some(zone) => format!("{} ({zone})", member.status.name),
+        None => member.status.name.clone(),
+    }
+}
+
 fn role(report: &ClusterReport, member: &MemberReport) -> String {
     let status = &member.status;
     let role = if status.voter { "voter" } else { "learner" };
@@ -129,6 +136,8 @@ fn role(report: &ClusterReport, member: &MemberReport) -> String {
         role.to_owned()
     } else if let Some(replaced) = status.replaces {
         format!("learner, replaces {replaced}")
+    } else if status.spare {
+        "spare".to_owned()
     } else if status.non_voting {
         "non-voting".to_owned()
     } else {

@@ -17,6 +17,8 @@ pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 /// Action of the record of a deletion. Its changes have the names of the chains as objects, and the
 /// IDs of their oldest records as values.
 pub const AUDIT_TRIM_ACTION: &str = "audit.trim";
+/// Action of the record of an automatic repair. Each leader may propose it, and it is stored once.
+pub const AUDIT_REPAIR_ACTION: &str = "replica.repair";
 
 /// Sequence of records in which each contains the hash of the previous one. Each chain has its own
 /// size limit, so that a flood of records removes only records of callers with the same trust.

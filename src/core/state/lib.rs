@@ -73,7 +73,9 @@ pub use self::apply::{
     POLICY_BYTES_MAX, decode_outcome, encode_outcome, is_policy_changed, login_not_found,
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
-pub use self::audit::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash};
+pub use self::audit::{
+    AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash,
+};
 pub use self::change::{Change, NodeChange};
 pub use self::cli_logins::CLI_LOGIN_LIFETIME;
 pub use self::convert::MAX_ENDPOINTS;

@@ -56,6 +56,7 @@ const ACTIONS: Record<string, string> = {
   'replica.drain': 'drained|drain %',
   'replica.promote': 'promoted|promote %',
   'replica.remove': 'removed|remove %',
+  'replica.repair': 'started|start the repair of %',
   'replica.replace': 'started|start the replacement of %',
   'replica.undrain': 'undrained|undrain %',
   'service.advertise': 'advertised|advertise %',

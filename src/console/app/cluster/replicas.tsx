@@ -17,7 +17,7 @@ export function Replicas({ status }: { status: ClusterStatus }) {
   const known = (member: Member, value: number | null | undefined, show: (value: number) => string) =>
     member.reachable && (value == null ? 'unknown' : show(value));
   const columns = {
-    Replica: (it: Member) => [<strong>{it.name}</strong>, <small>{it.addr}</small>],
+    Replica: (it: Member) => [<strong>{it.name}</strong>, <small>{it.zone ? `${it.addr}, ${it.zone}` : it.addr}</small>],
     State: (it: Member) => <State status={status} member={it} />,
     Version: (it: Member) => it.announced?.version,
     Clients: (it: Member) => known(it, it.announced?.streams, (number) => `${number} connected`),
@@ -38,9 +38,9 @@ export function Replicas({ status }: { status: ClusterStatus }) {
 }
 
 function State({ status, member }: { status: ClusterStatus; member: Member }) {
-  const { id, reachable, leaving, voter, nonVoting, announced } = member;
+  const { id, reachable, leaving, voter, spare, nonVoting, announced } = member;
   if (!reachable) return <Status tone="bad">Down</Status>;
-  const role = leaving ? 'Leaving' : voter ? 'Voter' : nonVoting ? 'Non-voting' : 'Learner';
+  const role = leaving ? 'Leaving' : voter ? 'Voter' : spare ? 'Spare' : nonVoting ? 'Non-voting' : 'Learner';
   return (
     <>
       {id === status.leader ? <Status tone="good">Leader</Status> : <Status tone="plain">{role}</Status>}{' '}

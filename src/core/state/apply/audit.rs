@@ -11,7 +11,7 @@ use super::txn::Txn;
 use crate::audit::describe_changes;
 use crate::reason;
 use crate::rows::{self, Table};
-use crate::{AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, State};
+use crate::{AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, State};
 
 /// Maximum number of records that one command deletes; the leader proposes further ones.
 const TRIMMED_MAX: usize = 2000;
@@ -19,6 +19,16 @@ const TRIMMED_MAX: usize = 2000;
 impl Txn<'_> {
     pub(super) fn record_audit(&mut self, op: &RecordAudit) -> OpResult {
         for entry in &op.entries {
+            let is_same = |it: &AuditEntry| it.action == entry.action && it.target == entry.target;
+            if entry.action == AUDIT_REPAIR_ACTION
+                && self
+                    .state
+                    .audit
+                    .before(u64::MAX)
+                    .any(|it| it.entry.as_ref().is_some_and(is_same))
+            {
+                continue;
+            }
             self.append_record(entry.clone(), AuditRow::default())?;
         }
         Ok(done(0))
