@@ -1,5 +1,7 @@
 //! Scheduled backups: their schedule, their file names, and the removal of old ones.
 
+mod verify;
+
 use std::fs;
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -21,6 +23,7 @@ use tokio::runtime::Handle;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
+use self::verify::Verifier;
 use super::reload::Reloader;
 
 /// Delay after a failed backup.
@@ -61,6 +64,7 @@ pub(super) fn spawn(
     let schedule = reloader.select(move |config| {
         Some(Schedule {
             config: config.backup.clone()?,
+            verify_interval: config.cluster.verify_interval,
             owner: owner.clone(),
         })
     });
@@ -149,13 +153,15 @@ async fn wait_for_tailnet(cluster: &Cluster) {
 async fn run(schedule: Schedule, cluster: Cluster, metrics: BackupMetrics) {
     // After the timeout, the attempt below reports what is missing.
     let _ = timeout(START_TIMEOUT, wait_for_tailnet(&cluster)).await;
+    let mut verifier = Verifier::default();
+    let pause = schedule.verify_interval.unwrap_or(CHECK_INTERVAL);
     loop {
         let checked = schedule.clone();
         // Accessing a network directory may block for long.
         let is_due = spawn_blocking(move || checked.is_due(now())).await;
-        if !is_due.unwrap_or(true) {
-            cluster.set_replica_alarm(ALARM, None).await;
-            sleep(CHECK_INTERVAL).await;
+        if !is_due.unwrap_or(true) && !verifier.finds_damage(&schedule).await {
+            cluster.set_replica_alarm(ALARM, verifier.alarm()).await;
+            sleep(pause.min(CHECK_INTERVAL)).await;
             continue;
         }
         match schedule.make(&cluster).await {
@@ -202,6 +208,7 @@ enum AttemptError {
 #[derive(Clone, PartialEq)]
 struct Schedule {
     config: BackupConfig,
+    verify_interval: Option<Duration>,
     owner: Owner,
 }
 
@@ -336,6 +343,7 @@ mod tests {
             keep,
         };
         Schedule {
+            verify_interval: None,
             config,
             owner: Owner::new("r3", ReplicaId(1), "5f3c".to_owned()),
         }
