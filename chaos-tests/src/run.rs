@@ -101,6 +101,8 @@ impl Plan {
         Options {
             timing_multiplier: self.timing_multiplier,
             proxied: true,
+            // The nemeses change the members themselves. The scenarios `repair` cover the repairs.
+            cluster_lines: "\n  auto_repair: false",
             snapshot_every: often.or(sometimes),
             own_clock: any(Nemesis::changes_clocks),
             slow_sync: any(|one| one == Nemesis::SlowDisk),

@@ -22,6 +22,7 @@ mod policy;
 mod predecessor;
 mod proxies;
 mod quorum;
+mod repair;
 mod rescue;
 mod rolling;
 mod rotation;
@@ -57,6 +58,7 @@ fn main() -> ExitCode {
         predecessor::group(),
         proxies::group(),
         quorum::group(),
+        repair::group(),
         rescue::group(),
         rolling::group(),
         rotation::group(),

@@ -98,8 +98,13 @@ impl Cluster {
     /// Adds the next replica as non-voting, without the cluster's own [`Options::cluster_lines`].
     /// Returns its index.
     pub async fn grow_non_voting(&mut self) -> Result<usize> {
+        self.grow_configured(NON_VOTING).await
+    }
+
+    /// Adds the next replica with other [`Options::cluster_lines`]. Returns its index.
+    pub async fn grow_configured(&mut self, cluster_lines: &'static str) -> Result<usize> {
         let options = Options {
-            cluster_lines: NON_VOTING,
+            cluster_lines,
             ..self.options
         };
         self.grow_with(options).await
