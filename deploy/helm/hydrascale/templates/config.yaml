@@ -10,7 +10,7 @@ data:
 ---
 {{- $name := printf "%s-bootstrap" .Release.Name }}
 {{- $new := printf "hssealkey:%s" (randBytes 32 | sha256sum) | b64enc }}
-# Secret with which the first replicas form the cluster. It admits no further ones.
+# Secret with which the first replicas form the cluster, and with which one that lost its volume rejoins.
 apiVersion: v1
 kind: Secret
 metadata:
