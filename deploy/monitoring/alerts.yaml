@@ -93,7 +93,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: A service outside the cluster fails. `hydrascale cluster status` names it.
+          summary: A service outside the cluster fails, or a repair needs a look. `hydrascale cluster status` names it.
+      - alert: HydrascaleStoreDamaged
+        expr: hydrascale_raft_store_damages_total > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: The store of a replica is damaged, and the replica cannot rejoin. Run `hydrascale backup create` now.
       - alert: HydrascaleRouterFails
         expr: max by (job) (hydrascale_routers_failing) > 0
         for: 10m
