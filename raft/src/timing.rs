@@ -175,9 +175,8 @@ impl Timing {
             election_timeout_min: ms(600),
             election_timeout_max: ms(ELECTION_MAX_MS),
             enable_pre_vote: Some(true),
-            // Twice the lease: allows a connected majority to elect a leader although the old
-            // leader still reaches a minority of it.
-            quorum_loss_probe_interval: Some(ms(2 * ELECTION_MAX_MS)),
+            // `keep_heartbeats` pauses the heartbeats of a leader without a quorum.
+            quorum_loss_probe_interval: None,
             // An extra election takes a second and avoids relying on a restored leadership.
             enable_leader_restore: Some(false),
             max_payload_entries: 256,

@@ -284,6 +284,7 @@ async fn build_core(
         divergence: Divergence::default(),
         snapshots: Some(storage.snapshots()).into(),
         contact: LeaderContact::new(),
+        is_quiet: Default::default(),
         unresponsive: Default::default(),
         inbound: Inbound::default(),
         activity: Activity::new(timing),

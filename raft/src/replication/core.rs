@@ -16,6 +16,7 @@ mod search;
 mod snapshots;
 mod window;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -86,6 +87,8 @@ pub(crate) struct Core {
     pub(crate) guard: Guard,
     pub(crate) removed_replicas: RemovedReplicas,
     pub(crate) contact: LeaderContact,
+    /// True while this leader lacks a quorum and sends no heartbeats.
+    pub(crate) is_quiet: AtomicBool,
     /// Absent leader that has not answered a probe.
     pub(crate) unresponsive: watch::Sender<Option<u64>>,
     pub(crate) inbound: Inbound,

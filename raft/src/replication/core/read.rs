@@ -1,6 +1,7 @@
 //! Linearizable reads on any replica. One request to the leader serves all waiting reads.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hydrascale_machine::{Bug, is_planted};
@@ -84,6 +85,10 @@ impl Core {
     pub(crate) async fn read_index_here(&self, timeout: Duration) -> ReadIndexResult {
         if is_planted(Bug::StaleLease) && self.leader() == Some(self.id()) {
             return ReadIndexResult::Index(*self.applied.borrow());
+        }
+        // The confirmation would be a heartbeat.
+        if self.is_quiet.load(Ordering::Relaxed) {
+            return ReadIndexResult::Unavailable("the leader reaches no majority".to_owned());
         }
         let confirming = self.raft.get_read_linearizer(ReadPolicy::ReadIndex);
         match tokio::time::timeout(timeout, confirming).await {
