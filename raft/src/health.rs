@@ -1,6 +1,7 @@
 //! Health: whether a write through a replica commits, and which replica should lead. Pure code; the
 //! checks that feed it are in `replication/core/checks.rs`.
 
+mod evidence;
 mod outage;
 mod rest;
 mod step;
@@ -8,6 +9,7 @@ mod step;
 mod tests;
 mod view;
 
+pub(crate) use self::evidence::Evidence;
 pub use self::outage::{Outage, Scope};
 pub(crate) use self::rest::Rest;
 pub(crate) use self::step::{Progress, Step};

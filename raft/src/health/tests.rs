@@ -163,3 +163,14 @@ fn each_rest_is_twice_as_long_until_there_was_none_for_an_hour() {
     assert_eq!(lengths, [30, 60, 120, 30]);
     assert!(rest.lasts(at(5029)) && !rest.lasts(at(5030)));
 }
+
+#[test]
+fn one_fast_measurement_does_not_hide_a_leader_that_is_usually_slow() {
+    let is_enough = |holds: fn(u32) -> bool| {
+        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        (0..40).for_each(|tick| evidence.note(holds(tick), ms(250), now));
+        evidence.since_if(ms(3000)).is_some()
+    };
+    assert!(is_enough(|tick| tick % 4 != 0));
+    assert!(!is_enough(|tick| tick % 2 != 0));
+}

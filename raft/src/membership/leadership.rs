@@ -1,12 +1,12 @@
 //! Hands leadership to a replica that commits when this one does not, or that does so much better.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::raft::VoteRequest;
 use tokio::time::timeout;
 
-use crate::health::Shortfall;
+use crate::health::{Evidence, Shortfall};
 use crate::log::codec::{LogId, Vote};
 use crate::replication::core::Core;
 use crate::timing::now;
@@ -14,40 +14,33 @@ use crate::timing::now;
 /// Compares this leader with the other voters, until the replica stops.
 pub(crate) async fn keep_best_leader(core: Arc<Core>) {
     let mut ticks = core.activity.checks(core.timing.reconcile());
-    let mut worse_since: Option<Instant> = None;
-    let mut ignored_since: Option<Instant> = None;
+    let (mut worse, mut ignored) = (Evidence::default(), Evidence::default());
     let mut compared_at = now();
     loop {
         ticks.tick().await;
         let pause = now().saturating_duration_since(std::mem::replace(&mut compared_at, now()));
         if core.leader() != Some(core.id()) {
-            (worse_since, ignored_since) = (None, None);
+            (worse, ignored) = Default::default();
             continue;
         }
-        let view = core.view();
-        let Some((successor, shortfall)) = view.successor(core.id(), core.timing.slow()) else {
-            worse_since = None;
-            // Only an unfinished transfer keeps a connected leader from its followers.
-            let is_ignored = core.lacks_leader().is_some() && view.can_lead(core.id());
-            let since = *ignored_since.get_or_insert_with(now);
-            if !is_ignored {
-                ignored_since = None;
-            } else if now().saturating_duration_since(since) > core.timing.leaderless_after() {
-                core.step_down().await;
-            }
-            continue;
-        };
-        core.activity.note();
+        let (view, interval) = (core.view(), core.timing.reconcile());
+        let successor = view.successor(core.id(), core.timing.slow());
         // A process that waits for the processor finds everything slow, and so would the next leader.
-        let is_starved = pause > core.timing.reconcile().saturating_add(core.timing.slow());
-        if is_starved && shortfall != Shortfall::Fails {
-            worse_since = None;
-        }
-        let since = *worse_since.get_or_insert_with(now);
-        let has_lasted = now().saturating_duration_since(since) >= core.settling_time(shortfall);
-        if has_lasted && view.has_checked(successor, since) {
-            core.hand_over(successor, shortfall).await;
-            worse_since = None;
+        let is_starved = pause > interval.saturating_add(core.timing.slow());
+        let counts = |(_, shortfall)| shortfall == Shortfall::Fails || !is_starved;
+        worse.note(successor.is_some_and(counts), interval, now());
+        // Only an unfinished transfer keeps a connected leader from its followers.
+        let is_ignored = core.lacks_leader().is_some() && view.can_lead(core.id());
+        ignored.note(is_ignored, interval, now());
+        if let Some((successor, shortfall)) = successor {
+            core.activity.note();
+            let since = worse.since_if(core.settling_time(shortfall));
+            if since.is_some_and(|since| view.has_checked(successor, since)) {
+                core.hand_over(successor, shortfall).await;
+                worse = Evidence::default();
+            }
+        } else if ignored.since_if(core.timing.leaderless_after()).is_some() {
+            core.step_down().await;
         }
     }
 }
