@@ -77,9 +77,10 @@ impl Step {
         self.usual().max(self.samples[0]).max(self.waited())
     }
 
-    /// Returns true if the step waits, or its last duration differs from the usual one by `margin`.
+    /// Returns true if the step waits, or its last durations differ by `margin`.
     pub(crate) fn is_changing(&self, margin: Duration) -> bool {
-        !self.waited().is_zero() || self.samples[0].abs_diff(self.usual()) >= margin
+        let differs = |it: &Duration| it.abs_diff(self.usual()) >= margin;
+        !self.waited().is_zero() || self.samples.iter().any(differs)
     }
 
     /// Returns the start of the last attempt that succeeded.
