@@ -5,7 +5,6 @@ use std::time::Duration;
 use hydrascale_cluster::{AppliedChange, Cluster, ProposeError};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeProgress, SetAcmeProgress};
-use hydrascale_raft::Role;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
@@ -80,12 +79,12 @@ impl Driver {
     pub async fn run(mut self) {
         loop {
             let state = self.cluster.state();
-            if self.cluster.status().role != Role::Leader {
+            if !self.cluster.leads() {
                 self.ask_window_at = Timestamp::default();
             } else if self.has_work(&state)
                 // A new leader may not have applied the last step of its predecessor yet.
                 && let Ok(state) = self.cluster.linearizable().await
-                && self.cluster.status().role == Role::Leader
+                && self.cluster.leads()
             {
                 self.advance(&state).await;
                 continue;

@@ -165,6 +165,12 @@ impl Cluster {
         yields.or_else(|| self.inner.consensus.outage())
     }
 
+    /// Returns true if this replica leads and has no outage. Only then may it act for the cluster
+    /// outside of it: a leader whose disk hangs does not learn that it was replaced.
+    pub fn leads(&self) -> bool {
+        self.status().is_leader() && self.outage().is_none()
+    }
+
     /// Returns true while proposals and linearizable reads fail at once: this replica has no
     /// leader, or has an outage that others do not have.
     pub fn refuses_requests(&self) -> bool {

@@ -10,7 +10,6 @@ use hydrascale_cluster::{Cluster, ProposeError, ReadError};
 use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1::SetFunnelRecords;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 use hydrascale_runtime::timers::next_tick;
 use tokio::time::sleep;
 
@@ -101,7 +100,7 @@ impl FunnelPublisher {
     pub async fn run(mut self) {
         while self.has_work() {
             next_tick(CHECK_INTERVAL).await;
-            if self.cluster.status().role == Role::Leader
+            if self.cluster.leads()
                 && let Err(error) = self.sync().await
             {
                 tracing::debug!(%error, "cannot update the records of Funnel, retrying");
@@ -167,7 +166,7 @@ impl FunnelPublisher {
             .funnel_records(name)
             .clone();
         let is_wanted = self.names.contains(&*self.basis().await?, name);
-        if self.cluster.status().role != Role::Leader {
+        if !self.cluster.leads() {
             return Err(SyncError::NotLeader);
         }
         let wanted = is_wanted.then(|| self.names.addresses.clone());

@@ -9,7 +9,6 @@ use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_netmap::dns::challenge_name;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge};
-use hydrascale_raft::Role;
 use hydrascale_state::{Node, State};
 use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::Semaphore;
@@ -138,7 +137,7 @@ impl Publisher {
         loop {
             sleep(CLEANUP_INTERVAL).await;
             self.requests.retain_recent();
-            if self.cluster.status().role == Role::Leader
+            if self.cluster.leads()
                 && let Err(error) = self.clean_up(clock()).await
             {
                 tracing::debug!(%error, "cannot delete DNS challenge, retrying");
@@ -173,7 +172,7 @@ impl Publisher {
                 has_deleted = true;
             } else {
                 has_failed = true;
-                if self.cluster.status().role != Role::Leader {
+                if !self.cluster.leads() {
                     break;
                 }
                 if self.should_retry(challenge, now) {

@@ -11,7 +11,6 @@ use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DequeueEvents, WebhookProvider, WebhookRow};
-use hydrascale_raft::Role;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
@@ -118,7 +117,7 @@ impl Delivery {
             let state = self.cluster.state();
             self.metrics.observe(state.webhooks());
             for id in state.webhooks().iter().map(|webhook| webhook.id) {
-                if state.webhooks().queue_len(id) > 0 && self.is_leader() && busy.insert(id) {
+                if state.webhooks().queue_len(id) > 0 && self.cluster.leads() && busy.insert(id) {
                     running.push(self.drain(id).map(move |()| id));
                 }
             }
@@ -128,7 +127,7 @@ impl Delivery {
     /// Sends the queue of a webhook until it is empty or this replica no longer leads.
     async fn drain(&self, id: u64) {
         let (mut failures, mut size) = (0, Size::Full);
-        while self.is_leader() {
+        while self.cluster.leads() {
             // A deposed leader may have a deleted webhook or a replaced secret.
             let Ok(state) = self.cluster.linearizable().await else {
                 return sleep(RETRY_MIN).await;
@@ -177,7 +176,7 @@ impl Delivery {
     async fn report(&self, id: u64, failures: u32, failure: &Failure) {
         self.metrics.failures.inc();
         tracing::debug!(webhook.id = id, error = %failure, "webhook request failed");
-        if failures >= ALARM_FAILURES && failures.is_power_of_two() && self.is_leader() {
+        if failures >= ALARM_FAILURES && failures.is_power_of_two() && self.cluster.leads() {
             let text = format!("{failure}; repair the endpoint or run `webhooks delete {id}`");
             self.cluster.raise_alarm(&failure_alarm(id), &text).await;
         }
@@ -199,7 +198,7 @@ impl Delivery {
             last_number,
             dropped,
         });
-        while self.cluster.propose(op.clone()).await.is_err() && self.is_leader() {
+        while self.cluster.propose(op.clone()).await.is_err() && self.cluster.leads() {
             sleep(RETRY_MIN).await;
         }
     }
@@ -207,7 +206,7 @@ impl Delivery {
     async fn run_alarms(&self) {
         loop {
             next_tick(ALARM_INTERVAL).await;
-            if self.is_leader() {
+            if self.cluster.leads() {
                 let state = self.cluster.state();
                 self.clear_alarms_of_deleted(&state).await;
                 self.report_drops(&state).await;
@@ -248,10 +247,6 @@ impl Delivery {
         self.clock
             .now()
             .saturating_since(Timestamp::from_unix_ms(at_ms))
-    }
-
-    fn is_leader(&self) -> bool {
-        self.cluster.status().role == Role::Leader
     }
 }
 

@@ -10,7 +10,7 @@ use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, SyncUser};
-use hydrascale_raft::{FEATURE_LEVELS, Role};
+use hydrascale_raft::FEATURE_LEVELS;
 use hydrascale_state::{ApplyContext, State, User};
 use hydrascale_types::{MachinePrivateKey, Timestamp};
 use serde::Serialize;
@@ -85,10 +85,6 @@ impl Sso {
     /// Returns true if a provider is configured.
     pub fn is_on(&self) -> bool {
         !self.providers().is_empty()
-    }
-
-    pub(super) fn is_leader(&self) -> bool {
-        self.cluster.status().role == Role::Leader && !self.cluster.refuses_requests()
     }
 
     pub(super) fn provider(&self, name: &str) -> Result<Arc<Provider>, Failure> {

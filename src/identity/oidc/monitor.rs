@@ -62,7 +62,7 @@ impl Sso {
         let (mut since, mut pause) = (Instant::now(), LEADER_CHANGE_DELAY);
         loop {
             next_tick(TICK).await;
-            if !self.is_leader() || !self.is_on() {
+            if !self.cluster.leads() || !self.is_on() {
                 (since, pause) = (Instant::now(), LEADER_CHANGE_DELAY);
             } else if since.elapsed() >= pause.min(interval) {
                 since = Instant::now();
@@ -93,7 +93,7 @@ impl Sso {
             if let Some(result) = last_login {
                 self.report(provider, LOGIN, result).await;
             }
-            if self.is_leader()
+            if self.cluster.leads()
                 && self.is_on()
                 && let Some(result) = provider.discovery.last()
             {
@@ -102,7 +102,7 @@ impl Sso {
                 self.report(provider, NAMES, self.check_names(provider))
                     .await;
             }
-            if self.is_leader() && self.is_on() {
+            if self.cluster.leads() && self.is_on() {
                 let groups = problem_of_users(&provider.config, &self.cluster.state());
                 self.set_alarm(provider, GROUPS, groups).await;
                 self.set_alarm(provider, GRACE, self.grace_alarm(provider))
@@ -118,7 +118,7 @@ impl Sso {
         let state = self.cluster.state();
         let raised: Vec<String> = state.alarms().map(|alarm| alarm.0.to_owned()).collect();
         for alarm in raised {
-            if alarm.starts_with(ALARM) && !subjects.contains(&alarm) && self.is_leader() {
+            if alarm.starts_with(ALARM) && !subjects.contains(&alarm) && self.cluster.leads() {
                 self.cluster.clear_alarm(&alarm).await;
             }
         }

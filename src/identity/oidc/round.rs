@@ -55,7 +55,7 @@ impl Sso {
             denials.push(async move {
                 // The next round repeats a denial that was not stored.
                 let _ = match gets_grace {
-                    _ if !self.is_leader() => return,
+                    _ if !self.cluster.leads() => return,
                     true => refresh.start_grace_period(failure).await,
                     false => refresh.deny(failure).await,
                 };
@@ -87,7 +87,7 @@ impl Sso {
         let is_down = &AtomicBool::new(false);
         let refresh = |user| async move {
             let stopped = self.stopped.read().await;
-            if *stopped || is_down.load(Ordering::Relaxed) || !self.is_leader() {
+            if *stopped || is_down.load(Ordering::Relaxed) || !self.cluster.leads() {
                 return None;
             }
             let mut refresh = self.prepare_refresh(provider, user).await?;

@@ -206,6 +206,7 @@ impl Service {
             query,
             event,
         };
+        self.cluster.check_serving()?;
         self.cluster.linearizable().await?;
         dispatch(&call, method, resource_id(resource, id)?, &body).await
     }
