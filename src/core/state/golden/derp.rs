@@ -4,7 +4,8 @@ use hydrascale_proto::state::v1;
 
 use crate::testing::Tailnet;
 
-/// Adds, replaces and removes regions, while new replicas get their region ids.
+/// Adds, replaces and removes regions, while new replicas get their region ids. Then relays
+/// become silent.
 pub(super) fn scenario() -> Tailnet {
     let mut net = Tailnet::new();
     net.add_node(1);
@@ -21,5 +22,9 @@ pub(super) fn scenario() -> Tailnet {
     for _ in 0..2 {
         net.ok(v1::SetDerpSources::default());
     }
+    for (replica_id, silent) in [(1, true), (1, true), (2, true), (2, false), (77, true)] {
+        net.apply(v1::SetRelaySilent { replica_id, silent });
+    }
+    net.replica_up(1, 2);
     net
 }
