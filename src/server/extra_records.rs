@@ -341,8 +341,8 @@ mod tests {
         assert_eq!(replica.follow(&cluster).await, "100.64.0.10");
         // The file is edited while the replica is stopped.
         replica.restart().await;
-        replica.write("100.64.0.9");
-        assert_eq!(replica.follow(&cluster).await, "100.64.0.9");
+        replica.write("100.64.0.11");
+        assert_eq!(replica.follow(&cluster).await, "100.64.0.11");
     }
 
     #[tokio::test]
