@@ -38,15 +38,17 @@ fn apply(
 
 #[test]
 fn each_command_succeeds_if_only_it_is_requested() {
-    let fails = |wanted: &&&str| {
-        let mut generator = Generator::steady(0);
+    let fails = |wanted: &str, seed| {
+        let mut generator = Generator::steady(seed);
         let next = |state: &State| match state.tailnet() {
             Some(_) => generator.next_of(wanted, state, NOW),
             None => generator.next(state, NOW),
         };
-        apply(200, next, |_| ()).never_applied().contains(wanted)
+        apply(200, next, |_| ()).never_applied().contains(&wanted)
     };
-    let failed: Vec<_> = ALL.iter().filter(fails).collect();
+    // A seed may begin with a state that a command cannot change.
+    let always_fails = |wanted: &&&str| (0..3).all(|seed| fails(wanted, seed));
+    let failed: Vec<_> = ALL.iter().filter(always_fails).collect();
     assert!(failed.is_empty(), "{failed:?} never succeeded");
 }
 
