@@ -44,6 +44,7 @@ function State({ status, member }: { status: ClusterStatus; member: Member }) {
   return (
     <>
       {id === status.leader ? <Status tone="good">Leader</Status> : <Status tone="plain">{role}</Status>}{' '}
+      {member.fault && <Badge tone="warn">Not ready</Badge>}
       {announced?.drained && <Badge tone="warn">Drained</Badge>}
     </>
   );
