@@ -97,6 +97,11 @@ pub(super) async fn install(hosts: &mut Hosts) -> Result<()> {
         for (path, text) in files {
             fs::write(hosts.path(host, path)?, text)?;
         }
+        if host == "other" {
+            // It is another installation, and a second cluster under one URL would not start.
+            let config = CONFIG.replace("//hs.example.com", "//hs.example.com:8443");
+            fs::write(hosts.path(host, "/etc/headscale/config.yaml")?, config)?;
+        }
         fs::copy(&database, hosts.path(host, "/var/lib/headscale/db.sqlite")?)?;
         hosts.run(host, START).await?;
     }
