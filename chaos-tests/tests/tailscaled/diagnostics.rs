@@ -27,21 +27,32 @@ pub(crate) async fn commands(context: Context) -> Result<()> {
     };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let laptop = tailnet.join("laptop", "").await?;
-    expect_healthy(&laptop, &tailnet.cluster).await?;
+    expect_healthy(&laptop).await?;
+    expect_relays(&laptop, &tailnet.cluster, "\"Errors\": null").await?;
     tailnet.kill_leader().await?;
-    expect_healthy(&laptop, &tailnet.cluster).await
+    expect_healthy(&laptop).await?;
+    // Each region also lists the relay of the dead replica, which is an error.
+    expect_relays(&laptop, &tailnet.cluster, "established a DERP connection").await
 }
 
-async fn expect_healthy(client: &Tailscaled, cluster: &Cluster) -> Result<()> {
+/// The command waits 5 s for STUN from each relay that stands in, although the map turns that off.
+async fn expect_relays(client: &Tailscaled, cluster: &Cluster, text: &str) -> Result<()> {
+    let checks = cluster.running().map(async |(_, replica)| {
+        let output = client
+            .run(&format!("debug derp {}", replica.name()))
+            .await?;
+        ensure!(output.contains(text), "no {text:?} in {output}");
+        Ok(())
+    });
+    futures::future::try_join_all(checks).await.map(drop)
+}
+
+async fn expect_healthy(client: &Tailscaled) -> Result<()> {
     let address = client.run("ip -4").await?;
     client.resolve("laptop.tail.test", &address).await?;
     client.expect("netcheck", "UDP: true").await?;
     client.expect(&format!("whois {address}"), "alice").await?;
     client.expect("lock status", "NOT enabled").await?;
-    for (_, replica) in cluster.running() {
-        let command = format!("debug derp {}", replica.name());
-        client.expect(&command, "\"Errors\": null").await?;
-    }
     client.expect_status("\"Health\": []").await.map(drop)
 }
 
