@@ -17,7 +17,10 @@ export function Replicas({ status }: { status: ClusterStatus }) {
   const known = (member: Member, value: number | null | undefined, show: (value: number) => string) =>
     member.reachable && (value == null ? 'unknown' : show(value));
   const columns = {
-    Replica: (it: Member) => [<strong>{it.name}</strong>, <small>{it.zone ? `${it.addr}, ${it.zone}` : it.addr}</small>],
+    Replica: (it: Member) => [
+      <strong>{it.name}</strong>,
+      <small>{it.zone ? `${it.addr}, ${it.zone}` : it.addr}</small>,
+    ],
     State: (it: Member) => <State status={status} member={it} />,
     Version: (it: Member) => it.announced?.version,
     Clients: (it: Member) => known(it, it.announced?.streams, (number) => `${number} connected`),
