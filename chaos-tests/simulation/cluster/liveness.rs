@@ -43,6 +43,7 @@ pub(super) async fn check(replicas: &Replicas, seed: u64) {
     let voters: Vec<u64> = voters.map(|it| it.id.0).collect();
     replicas.ledger.lock().begin_fault();
     let damage = Damage::inject(replicas, &voters, seed);
+    check_patience(replicas, &damage).await;
     sleep(BOUND).await;
     let mut ids = replicas.ids();
     ids.retain(|id| !damage.stopped.contains(id));
@@ -80,6 +81,24 @@ async fn settled_status(replicas: &Replicas) -> Option<Status> {
         sleep(poll).await;
     }
     None
+}
+
+/// Checks that no replica takes a leap of its monotonic clock for a long outage.
+async fn check_patience(replicas: &Replicas, damage: &Damage) {
+    for id in replicas
+        .ids()
+        .into_iter()
+        .filter(|id| !damage.stopped.contains(id))
+    {
+        let outage = replicas
+            .ask(id, |one| async move { one.cluster.outage() })
+            .await;
+        if let Some(outage) = outage.flatten().filter(|it| it.should_move_clients(BOUND)) {
+            violation(format!(
+                "hand-off: replica {id} moves its clients at once: {outage:?}"
+            ));
+        }
+    }
 }
 
 async fn observe(one: Running) -> Observation {

@@ -7,7 +7,7 @@ use std::time::Duration;
 pub struct Outage {
     /// What fails, and what to check.
     pub reason: String,
-    /// Time since the outage began.
+    /// Time since the outage began, without the time in which this process was frozen.
     pub duration: Duration,
     /// Replicas that have an outage too.
     pub scope: Scope,

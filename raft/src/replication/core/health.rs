@@ -26,6 +26,8 @@ pub(crate) struct Health {
     advanced_at: Option<Instant>,
     /// Start of this replica's fault.
     failing_since: Option<Instant>,
+    /// Time for which this process has run since then.
+    failing_for: Duration,
     /// Time for which another replica has been known to commit during that fault.
     outdone_for: Duration,
     /// Time for which each other member has not committed while this replica did.
@@ -74,11 +76,12 @@ impl Core {
         } else {
             Scope::Unknown
         };
-        let since = health.failing_since;
-        let duration = since.map(|at| now().saturating_duration_since(at));
+        let unnoticed = lacks_leader.map(|_| self.timing.leaderless_after());
         Some(Outage {
             reason,
-            duration: duration.max(lacks_leader).unwrap_or_default(),
+            duration: health
+                .failing_for
+                .saturating_add(unnoticed.unwrap_or_default()),
             scope,
             refuses_requests: scope == Scope::Own || lacks_leader.is_some(),
         })
@@ -224,6 +227,10 @@ impl Core {
             (None, Some(_)) => tracing::info!("writes through this replica commit"),
             _ => {}
         }
+        health.failing_for = match fault.and(health.failing_since) {
+            Some(_) => health.failing_for.saturating_add(passed),
+            None => Duration::ZERO,
+        };
         health.failing_since = fault.map(|_| health.failing_since.unwrap_or(now));
         let outdoes = |id: &u64, since| view.commits(*id) && view.has_checked(*id, since);
         let is_outdone = |since| others.iter().any(|id| outdoes(id, since));
