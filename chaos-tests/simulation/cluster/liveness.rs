@@ -17,8 +17,8 @@ use super::world::{count, violation};
 /// Time after the faults in which the cluster must have adapted to them.
 const BOUND: Duration = Duration::from_secs(10);
 
-/// Time that a write may take afterwards. It includes some syncs of a slow disk.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time that a write may take afterwards. A slow disk may sync the writes of all replicas one by one.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Size of that write: several packets.
 const WRITE_BYTES: usize = 5_000;

@@ -146,6 +146,7 @@ impl Plan {
         Self {
             writers: dice.random(0..3).min(1),
             pause_ms: 700,
+            request_timeout_ms: 10_000,
             has_clients: false,
             loses_power: false,
             lasting: Some(dice.random(0..u64::MAX)),
