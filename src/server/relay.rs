@@ -2,7 +2,7 @@
 //! clients that lost access.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,7 +65,11 @@ pub(super) fn start(
 ) -> Result<RelayServer, ServeError> {
     let derp = &config.derp;
     let key = load_key(config)?;
-    let tls = RelayTls::load(certificate_source(config), &key.public_hex(), now())?;
+    let load_tls = || RelayTls::load(certificate_source(config), &key.public_hex(), now());
+    let tls = match certificate_source(config) {
+        CertificateSource::SelfSigned { path, .. } => load_own_file(&path, load_tls)?,
+        CertificateSource::Files(_) => load_tls()?,
+    };
     let admission: Arc<dyn Admission> = if derp.verify_clients {
         Arc::new(NodeAdmission {
             cluster: cluster.clone(),
@@ -90,13 +94,33 @@ pub(super) fn start(
 /// served with it must still start.
 fn load_key(config: &Config) -> Result<RelayPrivateKey, ServeError> {
     let path = key_path(config);
-    let key = RelayPrivateKey::load_or_create(&path)?;
+    let load = || RelayPrivateKey::load_or_create(&path);
+    let key = match config.derp.private_key_path {
+        Some(_) => load()?,
+        None => load_own_file(&path, load)?,
+    };
     if let Some(Ok(Some(noise))) = config.noise_key_import.as_deref().map(noise_key::read)
         && let Err(error) = key.ensure_differs(&noise)
     {
         tracing::error!(path = %path.display(), %error, "relay key must be replaced");
     }
     Ok(key)
+}
+
+/// Loads a file that `load` creates if it is missing, and replaces it if its content is damaged.
+/// Clients get the new key or certificate with the DERP map.
+fn load_own_file<T, E: std::error::Error + 'static>(
+    path: &Path,
+    load: impl Fn() -> Result<T, E>,
+) -> Result<T, E> {
+    load().or_else(|error| {
+        if std::fs::read(path).is_err() || std::fs::remove_file(path).is_err() {
+            return Err(error);
+        }
+        let (path, error) = (path.display(), hydrascale_runtime::chain(&error));
+        tracing::warn!(%path, error, "file of the relay is damaged and is created again");
+        load()
+    })
 }
 
 pub(super) fn key_path(config: &Config) -> PathBuf {
@@ -384,6 +408,16 @@ pub(crate) mod tests {
         std::fs::copy(file("relay"), file("noise")).unwrap();
         load_key(&config).unwrap();
         assert_eq!(lines.text().matches("equals the noise key").count(), 1);
+    }
+
+    #[test]
+    fn a_damaged_key_in_the_data_folder_does_not_stop_the_replica() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("derp_private.key");
+        std::fs::write(&path, b"privkey:\xff").unwrap();
+        let load = || RelayPrivateKey::load_or_create(&path);
+        assert!(load().is_err());
+        assert_eq!(load_own_file(&path, load).unwrap(), load().unwrap());
     }
 
     #[test]
