@@ -42,9 +42,7 @@ pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> 
 pub(super) fn read_identity(folder: &Folder) -> Result<Identity, StartError> {
     let read = |error| identity_error(folder, error);
     let identity = folder.identity().map_err(read)?;
-    let identity = identity.ok_or_else(|| StartError::NoIdentity {
-        path: folder.path().to_owned(),
-    })?;
+    let identity = identity.ok_or_else(|| no_identity(folder))?;
     if identity.removed {
         return Err(StartError::Removed {
             path: folder.path().to_owned(),
@@ -52,6 +50,21 @@ pub(super) fn read_identity(folder: &Folder) -> Result<Identity, StartError> {
         });
     }
     Ok(identity)
+}
+
+/// A folder with a store must not get the advice to create a cluster.
+fn no_identity(folder: &Folder) -> StartError {
+    let path = folder.path().to_owned();
+    if !path.join(DATABASE_FOLDER).join("CURRENT").exists() {
+        return StartError::NoIdentity { path };
+    }
+    let reason = "it has a store, but identity.json is missing. Keep the folder. If `cluster recover` \
+                  was interrupted, run it again; otherwise put that file back from a copy, replace \
+                  this replica (`cluster replace` on another one), or restore a backup";
+    StartError::ForeignFolder {
+        path,
+        reason: reason.to_owned(),
+    }
 }
 
 /// Reads the replica's credentials.
