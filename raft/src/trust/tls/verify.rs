@@ -14,9 +14,9 @@ use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use super::{PeerName, sha256};
 
 /// Error for a join token that names another authority.
-const UNPINNED: &str = "the replica's certificate authority does not match the join token: the \
-                        authority was replaced (`cluster rotate-ca`), or the replica belongs to \
-                        another cluster; create a new token with `cluster join-token create`";
+const UNPINNED: &str = "the certificate is not from the expected authority: that replica is waiting to \
+                        join, belongs to another cluster, or the authority was replaced (`cluster \
+                        rotate-ca`), after which a join token is void; if so, create a new token";
 
 /// Verifier that accepts any replica of the cluster whose authority has the expected hash.
 ///
