@@ -49,6 +49,12 @@ pub(super) async fn check(replicas: &Replicas, seed: u64) {
     ids.retain(|id| !damage.stopped.contains(id));
     let seen = join_all(ids.iter().map(|id| replicas.ask(*id, observe))).await;
     let seen: Vec<Observation> = seen.into_iter().flatten().collect();
+    // The promotion that ends an earlier fault may have been in flight.
+    let has_other_voters =
+        |it: &Observation| it.status.members.iter().filter(|it| it.voter).count() != voters.len();
+    if seen.iter().any(has_other_voters) {
+        return count("checks of liveness skipped for a change of voters");
+    }
     let failures = [
         check_majority(&seen, &voters, &damage),
         check_readiness(&seen),
