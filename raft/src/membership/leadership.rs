@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::raft::VoteRequest;
-use tokio::time::timeout;
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use tokio::time::{sleep, timeout};
 
 use crate::health::{Evidence, Shortfall};
 use crate::log::codec::{LogId, Vote};
 use crate::replication::core::Core;
+use crate::replication::network::Lane;
+use crate::replication::network::message::transfer_to_proto;
 use crate::timing::now;
 
 /// Compares this leader with the other voters, until the replica stops.
@@ -71,11 +73,39 @@ impl Core {
             "this replica gives up leadership"
         );
         self.counters.health_handovers.add_one();
-        // The successor may lack entries that cannot reach it. Then the others hold an election.
-        if let Err(managed) = self.transfer_to(successor).await {
+        let urging = async {
+            sleep(self.timing.probe()).await;
+            self.urge(successor).await;
+            std::future::pending().await
+        };
+        let transferred = tokio::select! {
+            biased;
+            transferred = self.transfer_to(successor) => transferred,
+            never = urging => never,
+        };
+        if let Err(managed) = transferred {
             tracing::debug!(reason = %managed, "leadership not transferred");
             self.step_down().await;
         }
+    }
+
+    /// Tells the successor to request votes without waiting for entries that cannot reach it. An
+    /// ordinary election takes seconds, because openraft delays replicas that have seen a longer log.
+    async fn urge(&self, successor: u64) {
+        let metrics = self.metrics();
+        if metrics.current_leader != Some(self.id()) {
+            return;
+        }
+        let request = TransferLeaderRequest::new(metrics.vote, successor, None);
+        let sending = self.lanes.call(
+            successor,
+            Lane::Control,
+            self.timing.answer(),
+            transfer_to_proto(&request),
+            |mut client, request| async move { client.transfer_leader(request).await },
+        );
+        // After a failure this replica steps down.
+        let _ = sending.await;
     }
 
     /// Ends this replica's term. openraft has no call for that, so the replica votes for the id 0,
