@@ -55,6 +55,7 @@ mod sign_ins;
 mod ssh_login_limit;
 mod store;
 mod tailnet;
+mod tailnet_routes;
 mod webhooks;
 
 #[cfg(test)]
