@@ -48,6 +48,12 @@ pub enum Refusal {
     /// `exp` is in the past.
     #[error("wrong time: the token expired at {0}")]
     Expired(Timestamp),
+    /// `exp` is too far from `iat` or from the present.
+    #[error(
+        "wrong time: the token is valid for more than {} hours; request one with an earlier exp",
+        claims::LIFETIME_HOURS_MAX
+    )]
+    LongLived,
     /// `nbf` or `iat` is in the future.
     #[error("wrong time: the token is not valid before {0}; check the issuer's clock")]
     Early(Timestamp),

@@ -65,6 +65,9 @@ hydrascale_machine::reasons! {
         "invalid claim rule {name:?}: names must be unique, sorted, and not iss, aud or sub";
     federated_field_empty(field) "{field} of a federated identity must not be empty";
     federated_identity_changed(id) "federated identity {id} was changed in the meantime: try again";
+    federated_identity_open(issuer, remedy)
+        "the rules could admit strangers who have a token of {issuer}: {remedy}, or add a claim rule \
+         for the ID of your organization";
     federated_token_expired() "the ID token has expired: request a new one";
     funnel_records_invalid(name, max)
         "the records of {name:?} need a DNS name and at most {max} IP addresses";

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::Trust;
+use hydrascale_state::claim_path;
 use hydrascale_types::Timestamp;
 use serde_json::{Map, Value};
 
@@ -10,6 +11,8 @@ use super::{Refusal, Workload};
 
 /// Tolerated difference between the issuer's clock and the cluster time.
 const CLOCK_LEEWAY: Duration = Duration::from_secs(60);
+/// Maximum lifetime of a token. The longest usual ones, of EKS and Azure, last a day and some minutes.
+pub(super) const LIFETIME_HOURS_MAX: u64 = 25;
 
 pub(super) type Claims = Map<String, Value>;
 
@@ -59,6 +62,10 @@ fn check_times(claims: &Claims, now: Timestamp) -> Result<Timestamp, Refusal> {
             return Err(Refusal::Early(start));
         }
     }
+    let issued = time("iat").map_or(now, |issued| issued.min(now));
+    if end.saturating_since(issued) > Duration::from_secs(LIFETIME_HOURS_MAX * 3600) {
+        return Err(Refusal::LongLived);
+    }
     Ok(valid_until)
 }
 
@@ -76,14 +83,11 @@ fn require(
     })
 }
 
-/// Finds a claim. A dot is part of a name or leads into an object, as in `kubernetes.io.namespace`.
-fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
-    claims.get(path).or_else(|| {
-        path.match_indices('.').find_map(|(dot, _)| {
-            let inner = claims.get(path.get(..dot)?)?.as_object()?;
-            find(inner, path.get(dot + 1..)?)
-        })
-    })
+fn find<'a>(claims: &'a Claims, name: &str) -> Option<&'a Value> {
+    let path = claim_path(name);
+    let (first, inner) = path.split_first()?;
+    let mut keys = inner.iter();
+    keys.try_fold(claims.get(first)?, |value, key| value.get(key))
 }
 
 /// Returns the elements of a list, or else the value itself.

@@ -14,6 +14,7 @@ use super::testing::TestIssuer;
 use super::*;
 
 const NOW: i64 = 1_750_000_000;
+const LONG_LIVED: &str = "wrong time: the token is valid for more than 25 hours";
 const NEVER: Duration = Duration::from_secs(1000);
 
 struct Verifier {
@@ -71,7 +72,10 @@ async fn each_wrong_claim_is_named() {
         ("protected", json!(true), "accepted"),
         ("protected", json!(["no", "true"]), "accepted"),
         ("exp", json!(NOW - 59), "accepted"),
-        ("exp", json!(1e300), "accepted"),
+        ("exp", json!(NOW + 25 * 3600), "accepted"),
+        ("exp", json!(NOW + 25 * 3600 + 1), LONG_LIVED),
+        ("exp", json!(1e300), LONG_LIVED),
+        ("iat", json!(NOW - 25 * 3600), LONG_LIVED),
         ("nbf", json!(NOW + 60), "accepted"),
         ("iss", json!("https://ci.example/"), "wrong issuer"),
         ("iss", json!([TestIssuer::URL]), "wrong issuer"),
@@ -101,6 +105,28 @@ async fn each_wrong_claim_is_named() {
         assert!(text.starts_with(expected), "{claims}: {text}");
     }
     assert_eq!(verifier.fetches(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_top_level_claim_with_a_dot_does_not_pass_for_a_nested_one() {
+    let mut verifier = Verifier::new();
+    let mut claims = claims();
+    claims["k.ns"] = json!("web-flat");
+    claims["k"] = json!({"ns": "web-nested"});
+    claims["only.flat"] = json!("web-flat");
+    let token = verifier.issuer.sign(&claims);
+    for (name, pattern, is_accepted) in [
+        ("k.ns", "web-nested", true),
+        ("k.ns", "web-flat", false),
+        ("only.flat", "*", false),
+        ("/k.ns", "web-flat", true),
+        ("/k.ns", "web-nested", false),
+    ] {
+        let (name, pattern) = (name.into(), pattern.into());
+        verifier.trust.claims = vec![ClaimRule { name, pattern }];
+        let result = verifier.verify(&token).await;
+        assert_eq!(result.is_ok(), is_accepted, "{:?}", verifier.trust);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -202,6 +202,12 @@ fn checked_trust(trust: &Trust) -> Result<Trust, Refusal> {
         }
         previous = name;
     }
+    if let Some(remedy) = crate::admits_strangers(trust) {
+        return Err(invalid(reason::federated_identity_open(
+            &trust.issuer,
+            remedy,
+        )));
+    }
     Ok(trust.clone())
 }
 
