@@ -13,11 +13,9 @@ use super::{boot, derp_sources, extra_records, relay, sealing_source};
 /// Checks all files except certificates and the Noise key, which have checks of their own.
 pub async fn check_files(config: &Config) -> ConfigCheck {
     let cluster = &config.cluster;
+    let policy = PolicyFile::open(config).await;
     let errors = [
-        PolicyFile::open(config)
-            .await
-            .err()
-            .map(|it| it.to_string()),
+        policy.as_ref().err().map(ToString::to_string),
         sealing_source::read(cluster.sealing_keys.as_ref())
             .err()
             .map(|it| chain(&it)),
@@ -26,6 +24,7 @@ pub async fn check_files(config: &Config) -> ConfigCheck {
         check_join_token(config),
     ];
     let mut warnings = Vec::from_iter(extra_records::check(config).await);
+    warnings.extend(policy.ok().flatten().and_then(|file| file.warning()));
     warnings.extend(derp_sources::check(config).await);
     warnings.extend(config.lasting_access_warnings());
     for provider in &config.oidc.providers {

@@ -29,6 +29,7 @@ mod mesh;
 mod metrics;
 mod new_cluster;
 mod noise_key;
+mod policy_alarm;
 mod policy_file;
 mod process_metrics;
 mod reachability;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, PolicyMode};
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_policy::{Document, PolicyErrors, PolicyUsers};
+use hydrascale_policy::{Document, PolicyErrors, PolicyUsers, hidden_characters};
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
@@ -90,6 +90,16 @@ impl PolicyFile {
             file.read().await?;
         }
         Ok(file)
+    }
+
+    /// Returns a warning if the file has hidden characters. It is not an error before the state is
+    /// known: a replica starts with such a file if its text is already in force.
+    pub(super) fn warning(&self) -> Option<String> {
+        let places = hidden_characters(&self.text);
+        let (path, first) = (self.path.display(), places.iter().next()?);
+        Some(format!(
+            "policy file {path} (policy.path) is refused unless it is already in force: {first}"
+        ))
     }
 
     fn from_config(config: &Config) -> Option<Self> {
@@ -204,14 +214,14 @@ impl PolicyFile {
             .await?;
         let warnings = checked.map_err(|errors| self.invalid(&errors))?;
         for warning in warnings.iter() {
-            tracing::debug!(%warning, "policy file entry has no effect");
+            tracing::debug!(%warning, "warning about the policy file");
         }
         if !warnings.is_empty() {
             let entries = warnings.iter().count();
             tracing::warn!(
                 path = %self.path.display(),
                 entries,
-                "policy file has entries without effect; run `policy check`"
+                "policy file has warnings; run `policy check`"
             );
         }
         Ok(())
@@ -484,6 +494,17 @@ mod tests {
         std::fs::write(&file.path, "{ }").unwrap();
         file.reload(&cluster).await.unwrap();
         assert_eq!(cluster.state().policy().unwrap().version, 2);
+    }
+
+    #[tokio::test]
+    async fn a_file_with_a_hidden_character_is_refused_unless_it_is_in_force() {
+        let text = "{// none\r\"grants\": []\n}";
+        let (mut file, _folder) = file(text).await;
+        assert!(file.warning().is_some());
+        let error = file.apply(&cluster_with(&["{}"]).await, false).await;
+        assert!(error.unwrap_err().to_string().contains("U+000D"));
+        let restored = cluster_with(&[text]).await;
+        file.apply(&restored, false).await.unwrap();
     }
 
     #[tokio::test]

@@ -9,7 +9,9 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use data_encoding::BASE64;
 use hydrascale_api_types::v2::policy::{self as endpoints, DetailsResponse, ValidationResponse};
-use hydrascale_policy::{PolicyError, Translation, is_yaml, to_json, with_tests};
+use hydrascale_policy::{
+    PolicyError, Translation, hidden_characters, is_yaml, to_json, with_tests,
+};
 use hydrascale_state::State;
 
 use crate::blocking::run_blocking;
@@ -88,7 +90,9 @@ async fn validate(
 
 fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {
     match to_json(&text) {
-        Ok(tests) if tests.is_array() => with_tests(current_text(state), tests).map_err(unreadable),
+        Ok(tests) if tests.is_array() && hidden_characters(&text).is_empty() => {
+            with_tests(current_text(state), tests).map_err(unreadable)
+        }
         Ok(_) | Err(_) => Ok(text),
     }
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use hydrascale_state::{POLICY_BYTES_MAX, State};
 
+use super::appearance::hidden_characters;
 use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
 use super::document::{Document, tag_warning};
 use super::error::{PolicyError, PolicyErrors, Position};
@@ -20,7 +21,7 @@ use super::size::Size;
 /// Number of warnings that are displayed; further ones are only counted.
 const SHOWN_MAX: usize = 100;
 
-/// Parts of a policy that have no effect at present, in file order. Displayed one per line.
+/// Parts of a policy that have no effect at present or an unexpected one, in file order. Displayed one per line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Warnings(Vec<PolicyError>);
 
@@ -40,6 +41,13 @@ impl Warnings {
     pub fn since(mut self, earlier: &Self) -> Self {
         let known: BTreeSet<(Position, &str)> = earlier.iter().map(key).collect();
         self.0.retain(|warning| !known.contains(&key(warning)));
+        self
+    }
+
+    /// Adds the places at which the text of the policy in force can mislead its reader. They come
+    /// first, so that the limit of the displayed warnings does not hide them.
+    pub(super) fn with_hidden_characters(mut self, text: &str) -> Self {
+        self.0.splice(..0, hidden_characters(text).iter().cloned());
         self
     }
 
@@ -70,7 +78,8 @@ impl fmt::Display for Warnings {
 /// allows everything, but it is more likely a mistake.
 pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
     if has_no_content(text) {
-        return Err(general_error("the policy is empty; to allow everything, write {}").into());
+        let message = r#"the policy is empty; to allow nothing, write {"grants": []}"#;
+        return Err(general_error(message).into());
     }
     if text.len() > POLICY_BYTES_MAX {
         let message = format!("the policy is longer than {POLICY_BYTES_MAX} bytes");
@@ -134,9 +143,14 @@ fn general_error(message: impl Into<String>) -> PolicyError {
 
 /// Validates a policy for these nodes and users, and runs its tests.
 fn validate(text: &str, table: &NodeTable) -> Result<(Document, Warnings), PolicyErrors> {
-    let document = Document::parse(text, &table.users)?;
+    let mut errors = hidden_characters(text);
+    let document = match Document::parse(text, &table.users) {
+        Ok(document) => document,
+        Err(others) if errors.is_empty() => return Err(others),
+        // The other errors may follow from these characters, and could not be understood.
+        Err(_) => return Err(errors),
+    };
     let term_entries = Size::of(&document)?.term_entries();
-    let mut errors = PolicyErrors::default();
     for (at, name) in attribute_names(&document) {
         if let Some(reason) = harm(name) {
             errors.push(at, format!("nodeAttrs: remove {name:?}: {reason}"));
@@ -235,7 +249,7 @@ fn name_warning(directory: &Directory<'_>, at: Position, token: &str) -> Option<
         0 if token.starts_with("group:") => format!(
             "{token:?} is ignored: `groups` can neither define nor contain a provider's group"
         ),
-        0 => format!("user {token:?} does not exist and is ignored"),
+        0 => format!("user {token:?} does not exist; a user who gets this name gets its access"),
         several => format!("user {token:?} matches {several} users and is ignored"),
     };
     Some(PolicyError { at, message })

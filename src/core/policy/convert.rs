@@ -38,6 +38,6 @@ pub fn with_tests(text: &str, tests: Value) -> Result<String, PolicyError> {
     Ok(format!("{marker}{policy}"))
 }
 
-fn without_byte_order_mark(text: &str) -> &str {
+pub(super) fn without_byte_order_mark(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }

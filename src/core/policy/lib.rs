@@ -9,6 +9,7 @@
 
 mod address_scope;
 mod address_set;
+mod appearance;
 mod approved_routes;
 mod attribute_update;
 mod attributes;
@@ -57,6 +58,7 @@ mod follow_tests;
 #[cfg(test)]
 mod tests;
 
+pub use self::appearance::hidden_characters;
 pub use self::attribute_update::{InvalidAttribute, attribute_updates};
 pub use self::attributes::SUGGEST_EXIT_NODE;
 pub use self::check::{Warnings, check};

@@ -66,10 +66,11 @@ impl ParsedPolicy {
     }
 
     /// Returns warnings about parts that have no effect: users can be removed after a policy is
-    /// set.
+    /// set. Also about hidden characters, which an import or an older backup can bring.
     pub fn warnings(&self) -> Warnings {
+        let text = self.policy.as_ref().map_or("", |policy| &policy.text);
         match &self.document {
-            Ok(document) => warnings(document, &self.users),
+            Ok(document) => warnings(document, &self.users).with_hidden_characters(text),
             Err(errors) => parse_failure(errors),
         }
     }

@@ -1,5 +1,6 @@
 //! Tests with complete policies on small tailnets.
 
+mod appearance;
 mod attributes;
 mod bounds;
 mod checks;

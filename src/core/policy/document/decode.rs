@@ -96,7 +96,7 @@ impl<'a> Decoder<'a> {
             document.grants = Some(self.each(value, Self::grant));
         }
         if document.acls.is_none() && document.grants.is_none() {
-            self.warn_about_null_rules(value);
+            self.warn_about_missing_rules(value);
         }
         if let Some(value) = fields.get("ssh") {
             document.ssh = Some(self.each(value, Self::ssh_rule));
@@ -133,21 +133,21 @@ impl<'a> Decoder<'a> {
         self.errors.or(document)
     }
 
-    /// A policy without rules allows everything, also if their section is `null`, which is what
-    /// remains in YAML when the last rule is removed.
-    fn warn_about_null_rules(&mut self, document: &Value) {
-        let Kind::Object(members) = &document.kind else {
-            return;
+    /// Warns that a policy without rules allows everything, at a section that is null if it has one.
+    fn warn_about_missing_rules(&mut self, document: &Value) {
+        let is_rules = |key: &str| matches!(&*key.to_ascii_lowercase(), "acls" | "grants");
+        let (at, cause) = match document.members().iter().find(|it| is_rules(&it.key)) {
+            Some(Member { at, key, .. }) => (*at, format!("{key:?} has no value")),
+            None => (
+                document.at,
+                r#"there is neither "grants" nor "acls""#.to_owned(),
+            ),
         };
-        for Member { at, key, .. } in members {
-            if key.eq_ignore_ascii_case("acls") || key.eq_ignore_ascii_case("grants") {
-                let message = format!(
-                    "{key:?} has no value, so the policy allows everything; to allow nothing, \
-                     write []"
-                );
-                self.warn(*at, message);
-            }
-        }
+        let message = format!(
+            "{cause}, so the policy allows everything; write rules, or \"grants\": [] to allow \
+             nothing"
+        );
+        self.warn(at, message);
     }
 
     fn one_cgnat_route(&mut self, fields: &Fields<'_>) -> Option<bool> {

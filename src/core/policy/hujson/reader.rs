@@ -5,6 +5,7 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 use super::value::{DEPTH_MAX, Kind, Member, TEXT_BYTES_MAX, Value};
+use crate::appearance::code_point;
 use crate::error::{PolicyError, Position};
 
 pub(super) struct Reader<'a> {
@@ -81,6 +82,9 @@ impl<'a> Reader<'a> {
                 }
                 Some('/') => self.comment()?,
                 Some('#') => return self.fail("'#' does not begin a comment; write // instead"),
+                Some(&c) if !c.is_ascii() => {
+                    return self.fail(format!("unexpected character {}", code_point(c)));
+                }
                 _ => return Ok(()),
             }
         }

@@ -124,7 +124,10 @@ fn a_policy_with_too_many_tests_is_refused() {
 #[test]
 fn warnings_beyond_the_limit_are_counted() {
     let users: Vec<String> = (0..103).map(|n| format!("\"gone{n}@\"")).collect();
-    let text = format!(r#"{{"groups":{{"group:a":[{}]}}}}"#, users.join(","));
+    let text = format!(
+        r#"{{"acls":[],"groups":{{"group:a":[{}]}}}}"#,
+        users.join(",")
+    );
     let warnings = TestNodes::of(&["u1"]).warnings(&text);
     assert_eq!(warnings.lines().count(), 101);
     assert!(warnings.ends_with("\nand 3 more warnings"), "{warnings}");

@@ -97,8 +97,11 @@ impl TestNodes {
             .map_err(|errors| errors.to_string())
     }
 
+    /// Returns the warnings about the sections that a policy has: most tests write only one.
     pub(super) fn warnings(&self, policy: &str) -> String {
-        check_for(policy, self.table()).unwrap().1.to_string()
+        let mut lines = check_for(policy, self.table()).unwrap().1.lines();
+        lines.retain(|line| !line.contains("there is neither"));
+        lines.join("\n")
     }
 
     /// Returns true if the filter of `to` accepts connections from `from` at a port, by their first

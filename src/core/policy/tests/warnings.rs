@@ -1,6 +1,9 @@
 //! Warnings about valid policies.
 
+use hydrascale_state::State;
+
 use super::tailnet::TestNodes;
+use crate::check;
 
 #[test]
 fn a_rule_with_a_check_causes_no_warning() {
@@ -69,14 +72,17 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
 }
 
 #[test]
-fn rules_that_are_null_and_therefore_allow_everything_cause_a_warning() {
-    let tailnet = TestNodes::of(&["ada"]);
-    for policy in [r#"{"acls": null}"#, r#"{"Grants": null}"#, "acls:\n"] {
-        let warnings = tailnet.warnings(policy);
-        assert!(warnings.contains("allows everything"), "{policy}");
+fn a_policy_without_rules_causes_a_warning_that_it_allows_everything() {
+    let warnings = |policy| check(policy, &State::default()).unwrap().to_string();
+    let null = [r#"{"acls": null}"#, r#"{"Grants": null}"#, "acls:\n"];
+    for policy in null
+        .into_iter()
+        .chain(["{}", r#"{"ssh": []}"#, "hosts: {}"])
+    {
+        assert!(warnings(policy).contains("allows everything"), "{policy}");
     }
-    for policy in ["{}", r#"{"acls": [], "grants": null}"#] {
-        assert_eq!(tailnet.warnings(policy), "");
+    for policy in [r#"{"grants": []}"#, r#"{"acls": [], "grants": null}"#] {
+        assert_eq!(warnings(policy), "");
     }
 }
 
