@@ -176,6 +176,10 @@ fn unlisted_status(
         ),
         ("primary routes", it.routes || keeps_primaries),
         (
+            "carried prefixes",
+            it.routes || before.carried_subnets(old) == after.carried_subnets(new),
+        ),
+        (
             "duplication",
             change.duplicates || before.is_duplicated(id) == after.is_duplicated(id),
         ),

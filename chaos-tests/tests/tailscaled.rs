@@ -81,6 +81,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a client without direct paths uses the relays" => outages::relay_only,
         "a host is reached by its 4via6 address" => routes::via6,
         "an app connector learns routes from DNS queries" => routes::app_connector,
+        "a connector takes no address of a node or a service" => routes::stolen_addresses,
         "a client answers requests from every replica" => routes::requests,
         "outside relays verify clients and outlast their failing sources" => relays::outside_maps,
         "a client without direct paths uses a peer relay" => relays::peer_relay,

@@ -37,8 +37,8 @@ pub fn spawn_route_approval(cluster: Cluster, tasks: &mut JoinSet<()>) {
 struct RouteApprover {
     cluster: Cluster,
     leads: bool,
-    /// Automatic approvals of the policy; `None` if the policy or the users have changed since it
-    /// was read.
+    /// Automatic approvals of the policy; `None` if the policy, the settings or the users have
+    /// changed since it was read.
     permissions: Option<Permissions>,
     /// Nodes to check.
     due: BTreeSet<NodeId>,
@@ -86,7 +86,9 @@ impl RouteApprover {
     fn add_due(&mut self, change: &AppliedChange) {
         match change {
             AppliedChange::Reset => self.permissions = None,
-            AppliedChange::Change(change) if change.policy || !change.users.is_empty() => {
+            AppliedChange::Change(change)
+                if change.policy || change.settings || !change.users.is_empty() =>
+            {
                 self.permissions = None
             }
             AppliedChange::Change(change) if self.permissions.is_some() => {
@@ -130,7 +132,7 @@ impl RouteApprover {
             let proposal = state
                 .node(id)
                 .zip(permissions)
-                .and_then(|(node, permissions)| missing_approval(permissions, node));
+                .and_then(|(node, permissions)| missing_approval(&state, permissions, node));
             proposals.extend(proposal);
         }
         proposals
@@ -154,8 +156,12 @@ async fn automatic_approvals(cluster: &Cluster, state: &State) -> Permissions {
 }
 
 /// Returns the approval still missing for a node.
-fn missing_approval(permissions: &Permissions, node: &Node) -> Option<pb::ApproveRoutes> {
-    let routes = permissions.open_routes(node);
+fn missing_approval(
+    state: &State,
+    permissions: &Permissions,
+    node: &Node,
+) -> Option<pb::ApproveRoutes> {
+    let routes = permissions.open_routes(state, node);
     (!routes.is_empty()).then(|| pb::ApproveRoutes {
         node_id: node.id.0,
         routes: routes.iter().map(ToString::to_string).collect(),

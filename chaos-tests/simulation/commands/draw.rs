@@ -28,7 +28,10 @@ pub(super) const HOSTS: [&str; 10] = [
     "wiki",
     "büro",
 ];
-pub(super) const SUBNETS: [&str; 5] = [
+pub(super) const SUBNETS: [&str; 8] = [
+    "100.64.0.0/29",
+    "100.64.0.2/32",
+    "100.0.0.0/8",
     "10.1.0.0/16",
     "10.1.2.0/24",
     "10.2.0.0/16",

@@ -234,7 +234,7 @@ impl Draw<'_> {
         let policy = self.state.policy().ok_or(Needs("SetPolicy"))?;
         let permissions = ParsedPolicy::of(self.state, None).permissions();
         let routes = permissions
-            .map(|it| it.open_routes(node))
+            .map(|it| it.open_routes(self.state, node))
             .unwrap_or_default();
         Ok(v1::ApproveRoutes {
             node_id: node.id.0,

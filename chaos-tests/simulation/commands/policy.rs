@@ -91,7 +91,11 @@ impl Draw<'_> {
                 "posture:managed": [self.one_of(["custom:tier > 1", "self:healthy == true"])],
             },
             "autoApprovers": {
-                "routes": {"10.0.0.0/8": approvers(), "192.168.0.0/24": approvers()},
+                "routes": {
+                    "10.0.0.0/8": approvers(),
+                    "192.168.0.0/24": approvers(),
+                    self.one_of(["0.0.0.0/0", "100.64.0.0/24"]): approvers(),
+                },
                 "exitNode": approvers(),
                 "services": {"svc:web": self.texts(70, &TAGS), "tag:db": ["autogroup:tagged"]},
             },

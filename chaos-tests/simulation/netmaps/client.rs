@@ -276,10 +276,10 @@ fn report(viewer: Viewer) -> Value {
         "DiscoKey": DiscoKey::from_bytes([1 + u8::from(world::chance(10)); 32]),
     });
     if world::chance(30) {
-        let routes = ["10.1.0.0/16", "0.0.0.0/0", "::/0"];
+        let routes = ["10.1.0.0/16", "100.64.0.0/29", "0.0.0.0/0", "::/0"];
         report["Hostinfo"] = json!({
             "OS": "linux",
-            "RoutableIPs": routes[..world::choose(&[0, 1, 3]).unwrap_or(0)],
+            "RoutableIPs": routes[..world::choose(&[0, 2, 4]).unwrap_or(0)],
             "IngressEnabled": world::chance(50),
             "NetInfo": { "PreferredDERP": world::random(900..903) },
         });

@@ -82,7 +82,8 @@ impl Netmap {
     }
 
     /// Checks a full map without the code that has computed it: a node without access gets nothing,
-    /// and a node that is not authorized is no peer.
+    /// a node that is not authorized is no peer, and no route carries another node's or a service's
+    /// address.
     ///
     /// # Errors
     /// Describes the first wrong grant.
@@ -97,8 +98,25 @@ impl Netmap {
         };
         match self.grants().into_iter().find(is_wrong) {
             Some(grant) => Err(format!("the full map of node {id} has {grant:?}")),
-            None => Ok(()),
+            None => self.check_routes(state),
         }
+    }
+
+    fn check_routes(&self, state: &State) -> Result<(), String> {
+        for peer in self.client.peers.values() {
+            let others = state.addresses().iter().filter(|(_, id)| **id != peer.id);
+            let is_offered = |name| state.services().advertised(peer.id, name).is_some();
+            let services = state.services().iter().filter(|it| !is_offered(&it.name));
+            let others = others.map(|(address, _)| address);
+            for address in others.chain(services.flat_map(|it| &it.addresses)) {
+                let mut routes = peer.allowed_ips.iter().flatten();
+                if routes.any(|route| route.prefix_len() > 0 && route.contains(address)) {
+                    let (viewer, peer) = (self.viewer.id, peer.id);
+                    return Err(format!("node {viewer} routes {address} to node {peer}"));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Merges a message as the official client does.

@@ -160,6 +160,67 @@ pub(crate) async fn app_connector(context: Context) -> Result<()> {
     laptop.expect(&host.connect, GREETING).await.map(drop)
 }
 
+pub(crate) async fn stolen_addresses(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let policy = json!({
+        "tagOwners": {"tag:connector": ["alice@"], "tag:web": ["alice@"]},
+        "grants": [
+            {"src": ["alice@"], "dst": ["alice@", "svc:web", "tag:connector"], "ip": ["*"]},
+            {"src": ["alice@"], "dst": ["198.51.100.0/24"], "ip": ["*"]},
+        ],
+        "autoApprovers": {
+            "routes": {"0.0.0.0/0": ["tag:connector"]},
+            "services": {"svc:web": ["tag:web"]},
+        },
+    });
+    tailnet.set_policy(&policy).await?;
+    // Of two peers with one address, a client prefers the one with the lower ID.
+    let flags = "--advertise-connector --advertise-tags=tag:connector";
+    let connector = tailnet.join("connector", flags).await?;
+    let laptop = tailnet.join("laptop", "--accept-routes").await?;
+    let victim = tailnet.join("victim", "").await?;
+    victim
+        .run("serve --bg --tcp=80 tcp://127.0.0.1:8081")
+        .await?;
+    let service = tailnet
+        .administer("services create svc:web --ports tcp:80")
+        .await?;
+    let service = service["addrs"][0].as_str().context("no address")?;
+    let host = tailnet.join("host", "--advertise-tags=tag:web").await?;
+    host.run("serve --service=svc:web --tcp=80 tcp://127.0.0.1:8081")
+        .await?;
+    let _server = greet(TcpListener::bind("127.0.0.1:8081").await?);
+    let person = victim.run("ip -4").await?;
+    let addresses = [person.trim(), service];
+    let stolen = addresses.map(|address| format!("{address}/32"));
+
+    // The arrival of a harmless route shows that the laptop has the result of an approval.
+    let is_unaffected = async |harmless: &str| {
+        laptop.expect_status(harmless).await?;
+        let peer = laptop.peer("connector").await?;
+        let allowed = peer["AllowedIPs"].as_array().context("no AllowedIPs")?;
+        let has_stolen = stolen.iter().any(|route| allowed.contains(&json!(route)));
+        ensure!(!has_stolen, "the connector has the routes {allowed:?}");
+        for address in addresses {
+            laptop.expect(&format!("nc {address} 80"), GREETING).await?;
+        }
+        Ok(())
+    };
+    let routes = format!("{},198.51.100.1/32", stolen.join(","));
+    connector
+        .run(&format!("set --advertise-routes={routes}"))
+        .await?;
+    is_unaffected("198.51.100.1/32").await?;
+
+    context.step("an administrator approves the routes");
+    let routes = format!("{routes},198.51.100.2/32");
+    approve(&mut tailnet, &connector, &routes).await?;
+    connector
+        .run(&format!("set --advertise-routes={routes}"))
+        .await?;
+    is_unaffected("198.51.100.2/32").await
+}
+
 pub(crate) async fn requests(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let laptop = tailnet.join("laptop", "").await?;
@@ -376,6 +437,18 @@ async fn name_server(address: [u8; 4]) -> Result<JoinSet<Result<()>>> {
     Ok(task)
 }
 
+/// Sends [`GREETING`] on each connection, until the result is dropped.
+fn greet(listener: TcpListener) -> JoinSet<()> {
+    let mut task = JoinSet::new();
+    task.spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            // The client repeats a connection that fails.
+            let _ = stream.write_all(GREETING.as_bytes()).await;
+        }
+    });
+    task
+}
+
 /// Server inside the namespace that sends [`GREETING`] on each connection.
 pub(crate) struct Host {
     /// Command of `tailscale` that connects to it.
@@ -392,16 +465,9 @@ impl Host {
         ))?;
         let listener = TcpListener::bind((address, 0)).await?;
         let connect = format!("nc {address} {}", listener.local_addr()?.port());
-        let mut task = JoinSet::new();
-        task.spawn(async move {
-            while let Ok((mut stream, _)) = listener.accept().await {
-                // The client repeats a connection that fails.
-                let _ = stream.write_all(GREETING.as_bytes()).await;
-            }
-        });
         Ok(Self {
             connect,
-            _task: task,
+            _task: greet(listener),
         })
     }
 

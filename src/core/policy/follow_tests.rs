@@ -59,13 +59,7 @@ fn filter(engine: &Engine, id: NodeId) -> Vec<hydrascale_types::tailcfg::FilterR
 
 /// Returns the subnet routes of a node.
 fn routes_of(state: &State, id: NodeId) -> Vec<ipnet::IpNet> {
-    let node = state.node(id).unwrap();
-    let routes = node.approved_routes.iter();
-    let routes = routes.filter(|route| node.hostinfo.routable_ips.contains(route));
-    routes
-        .filter(|route| route.prefix_len() > 0)
-        .copied()
-        .collect()
+    state.carried_subnets(state.node(id).unwrap())
 }
 
 /// Checks that nodes of one class get the same peers, and nodes of one route class the same routes.

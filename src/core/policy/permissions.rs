@@ -159,11 +159,12 @@ impl Permissions {
     /// Returns the routes that a node advertises, that are not approved yet, and that the policy
     /// approves, sorted. Returns none if an administrator has set the node's routes under this
     /// version of the policy, or if the node is an ingress of Funnel, which cannot route.
-    pub fn open_routes(&self, node: &Node) -> Vec<IpNet> {
+    pub fn open_routes(&self, state: &State, node: &Node) -> Vec<IpNet> {
         let advertised = &node.hostinfo.routable_ips;
         let open = advertised.iter().copied();
         let open: Vec<IpNet> = open
             .filter(|route| *route == route.trunc() && !node.approved_routes.contains(route))
+            .filter(|route| !state.carried_by(*route).is_empty())
             .collect();
         if open.is_empty() || node.routes_set_under == self.version {
             return Vec::new();
@@ -175,7 +176,7 @@ impl Permissions {
             Some(user) => Owner::User(user),
             None => Owner::Tags(&node.tags),
         };
-        approved_routes(&self.document, &self.users, owner, &open)
+        approved_routes(state, &self.document, &self.users, owner, &open)
     }
 }
 
@@ -197,8 +198,10 @@ fn is_one_of(
     selectors.any(|selector| owner.matches(selector, &document.names, users))
 }
 
-/// Returns the wanted routes that are approved automatically for nodes of this owner, sorted.
+/// Returns the wanted routes that are approved automatically for nodes of this owner, sorted. A
+/// route inside the tailnet's prefixes needs an entry that itself lies inside them.
 pub(super) fn approved_routes(
+    state: &State,
     document: &Document,
     users: &PolicyUsers,
     owner: Owner<'_>,
@@ -210,8 +213,11 @@ pub(super) fn approved_routes(
         if route.prefix_len() == 0 {
             return approves(&approvers.exit_node);
         }
+        let is_inside = state.is_tailnet_route(*route);
+        let covers =
+            |key: &IpNet| key.contains(route) && (!is_inside || state.is_tailnet_route(*key));
         let mut keys = approvers.routes.iter();
-        keys.any(|(key, selectors)| key.contains(route) && approves(selectors))
+        keys.any(|(key, selectors)| covers(key) && approves(selectors))
     };
     let mut routes: Vec<IpNet> = wanted.iter().copied().filter(is_approved).collect();
     routes.sort_unstable();

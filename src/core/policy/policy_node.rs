@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_state::{Node, NodeAttributes, RouterRank, State};
+use hydrascale_state::{Node, NodeAttributes, RouterRank, State, exit_routes};
 use hydrascale_types::{NodeId, UserId};
 use ipnet::IpNet;
 
@@ -20,7 +20,8 @@ pub(super) struct PolicyNode {
     pub(super) tags: Vec<String>,
     /// IPv4 before IPv6.
     pub(super) addresses: Vec<IpAddr>,
-    /// Subnet routes that are advertised and approved.
+    /// Prefixes that its advertised and approved subnet routes carry. They contain the address of no
+    /// node and no service.
     pub(super) subnets: Vec<IpNet>,
     /// Exit routes that are advertised and approved.
     pub(super) exits: Vec<IpNet>,
@@ -34,8 +35,8 @@ pub(super) struct PolicyNode {
 
 impl PolicyNode {
     pub(super) fn of(node: &Node, state: &State, needs_hostinfo: bool) -> Self {
-        let routes = node.active_routes();
-        let (exits, subnets): (Vec<_>, Vec<_>) = routes.partition(|route| route.prefix_len() == 0);
+        let subnets = state.carried_subnets(node);
+        let exits: Vec<IpNet> = exit_routes(node).collect();
         let v4 = node.ipv4.map(IpAddr::from);
         let has_routes = !(exits.is_empty() && subnets.is_empty());
         let rank = if has_routes {

@@ -121,6 +121,7 @@ impl State {
             Some(op) => txn.run(op, 0),
             None => return Err(ApplyError::UnknownOperation { index: ctx.index }),
         };
+        txn.announce_resplit_routers(self);
         let set_time = txn.set_time;
         let (state, writes, change) = txn.finish();
         *self = state;

@@ -129,8 +129,8 @@ pub struct NodeChange {
     /// True if the owner, DNS label, addresses, tags, creation time or signature changed: peers need
     /// the full node.
     pub full: bool,
-    /// True if the advertised or approved routes changed, the primary ones, the router's health,
-    /// or the services that the node advertises.
+    /// True if the advertised or approved routes changed, the primary ones, the prefixes that they
+    /// carry, the router's health, or the services that the node advertises.
     pub routes: bool,
     /// True if a field of the Hostinfo changed that netmaps or the policy use.
     pub hostinfo: bool,

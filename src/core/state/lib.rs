@@ -113,6 +113,7 @@ pub use self::sign_ins::SIGN_IN_LIFE;
 pub use self::ssh_login_limit::SshLoginLimit;
 pub use self::store::State;
 pub use self::tailnet::Tailnet;
+pub use self::tailnet_routes::{ROUTE_GAPS_MAX, RouteConflict};
 pub use self::trust::{admits_strangers, claim_path};
 #[cfg(any(test, feature = "testing"))]
 pub use self::unique::assert_unique;

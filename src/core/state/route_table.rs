@@ -8,7 +8,7 @@ use ipnet::IpNet;
 
 use crate::{Change, Node, NodeChange, State};
 
-/// Primary subnet routes of each node, for one state.
+/// Prefixes that the primary subnet routes of each node carry, for one state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RouteTable {
     primary: BTreeMap<NodeId, Vec<IpNet>>,
@@ -17,11 +17,16 @@ pub struct RouteTable {
 impl RouteTable {
     /// Collects the primary routes of a state.
     pub fn of(state: &State) -> Self {
-        let mut primary: BTreeMap<NodeId, Vec<IpNet>> = BTreeMap::new();
-        for prefix in state.subnets() {
-            if let Some(id) = state.primary_router(prefix) {
-                primary.entry(id).or_default().push(prefix);
+        let mut routers = BTreeMap::new();
+        // Two routes can carry the same prefix. The more specific route comes later, and keeps it.
+        for route in state.subnets() {
+            if let Some(id) = state.primary_router(route) {
+                routers.extend(state.carried_by(route).into_iter().map(|it| (it, id)));
             }
+        }
+        let mut primary: BTreeMap<NodeId, Vec<IpNet>> = BTreeMap::new();
+        for (prefix, id) in routers {
+            primary.entry(id).or_default().push(prefix);
         }
         Self { primary }
     }

@@ -80,7 +80,7 @@ pub struct Services {
     /// First home regions of the online nodes that have another one by now.
     pub(super) regions: OrdMap<NodeId, RegionId>,
     /// Index of the names of the services by address.
-    by_address: OrdMap<IpAddr, String>,
+    pub(super) by_address: OrdMap<IpAddr, String>,
 }
 
 impl Services {

@@ -123,7 +123,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (device(), prop::option::of(-5_000..30_000_i64))
             .prop_map(|(device, in_ms)| Event::Expire { device, in_ms }),
         1 => (device(), any::<bool>()).prop_map(|(device, tagged)| Event::Tags { device, tagged }),
-        1 => (device(), 0..3_u8).prop_map(|(device, variant)| Event::Approve { device, variant }),
+        1 => (device(), 0..6_u8).prop_map(|(device, variant)| Event::Approve { device, variant }),
         1 => (0..3_u8).prop_map(|variant| Event::RenameUser { variant }),
         2 => (0..POLICIES.len()).prop_map(|variant| Event::Policy { variant }),
         1 => (0..3_u8).prop_map(|variant| Event::ExtraRecord { variant }),
@@ -164,7 +164,7 @@ impl Viewers {
                     by_bob: false,
                 },
                 Event::Hostinfo { device, variant: 1 },
-                Event::Approve { device, variant: 2 },
+                Event::Approve { device, variant: 5 },
                 Event::Open { device, replica: 1 },
                 Event::Stream { device },
             ];
@@ -403,13 +403,20 @@ const POLICIES: [&str; 12] = [
         "randomizeClientPort": true}"#,
 ];
 
-const ROUTES: [&str; 2] = ["10.1.0.0/16", "0.0.0.0/0"];
+/// The last three contain addresses of nodes and services.
+const ROUTES: [&str; 5] = [
+    "10.1.0.0/16",
+    "0.0.0.0/0",
+    "100.64.0.0/29",
+    "100.64.0.4/30",
+    "100.0.0.0/8",
+];
 
 fn hostinfo(variant: u8) -> String {
     match variant {
         0 => r#"{"OS":"linux","Hostname":"x","sshHostKeys":["key"]}"#.to_owned(),
-        1 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16","0.0.0.0/0","::/0"],"IngressEnabled":true}"#.to_owned(),
-        2 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16"],"RequestTags":["tag:web"]}"#.to_owned(),
+        1 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16","0.0.0.0/0","::/0","100.64.0.0/29"],"IngressEnabled":true}"#.to_owned(),
+        2 => r#"{"OS":"linux","RoutableIPs":["10.1.0.0/16","100.64.0.4/30","100.0.0.0/8"],"RequestTags":["tag:web"]}"#.to_owned(),
         3 => super::connectors::HOSTINFO.to_owned(),
         4 => r#"{"NetInfo":{"PreferredDERP":902}}"#.to_owned(),
         5 => super::funnel::HOSTINFO.to_owned(),

@@ -1,4 +1,6 @@
-//! Routes in netmaps after a router fails and returns.
+//! Routes in netmaps: after a router fails and returns, and around the addresses of the tailnet.
+
+use std::net::IpAddr;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_types::NodeId;
@@ -99,5 +101,65 @@ fn no_outage_takes_the_default_routes_from_an_exit_node_of_a_via_grant() {
         net.take_delta();
         let routes = [first, second].map(|id| net.basis().routes(viewer, id).len());
         assert_eq!(routes, [2, 2]);
+    }
+}
+
+#[test]
+fn a_router_gets_no_address_of_a_hidden_node_or_of_a_service_without_a_host() {
+    let routes = [
+        "100.64.0.3/32",
+        "100.64.0.4/32",
+        "100.64.0.0/29",
+        "0.0.0.0/1",
+        "fd7a:115c:a1e0::/48",
+        "fc00::/7",
+    ];
+    for via in ["", r#", "via": ["tag:router"]"#] {
+        let mut net = Netmaps::new();
+        net.set_policy(&format!(
+            r#"{{"tagOwners": {{"tag:router": []}}, "grants": [
+                {{"src": ["alice@"], "dst": ["100.0.0.0/8", "fd00::/8"], "ip": ["*"]{via}}}]}}"#
+        ));
+        let [viewer, router] = [1, 2].map(|n| net.join(n, n + 10, "alice").unwrap());
+        net.tag(router, &["tag:router"]);
+        net.report(
+            router,
+            &serde_json::json!({ "RoutableIPs": routes }).to_string(),
+        );
+        net.set_routes(router, &routes);
+        net.take_delta();
+        let mut client = Client::default();
+        client.take(full_map(
+            &net.basis(),
+            &net.config,
+            viewer,
+            net.now,
+            Encoding::Raw,
+        ));
+        let mut carried = |net: &mut Netmaps| {
+            let delta = net.take_delta();
+            if let DeltaFrames::Frames(frames) = frames_for(net, &delta, viewer, Encoding::Raw) {
+                client.take_frames(&frames);
+            }
+            let allowed = client.peers[&router].allowed_ips.clone().unwrap();
+            [
+                "100.64.0.3",
+                "fd7a:115c:a1e0::3",
+                "100.64.0.4",
+                "100.64.0.5",
+            ]
+            .map(|text| {
+                let address: IpAddr = text.parse().unwrap();
+                allowed.iter().any(|route| route.contains(&address))
+            })
+        };
+        assert_eq!(carried(&mut net), [true; 4], "{via}");
+        let victim = net.join(3, 13, "bob").unwrap();
+        net.suspend(2, true);
+        assert_eq!(carried(&mut net), [false, false, true, true], "{via}");
+        net.put_service(&[]);
+        assert_eq!(carried(&mut net), [false, false, false, true], "{via}");
+        net.delete(victim);
+        assert_eq!(carried(&mut net), [true, true, false, true], "{via}");
     }
 }

@@ -156,7 +156,8 @@ fn routes_inside_a_key_are_approved_and_exit_routes_only_by_their_own_list() {
             &["0.0.0.0/1", "10.0.0.0/8", "10.1.0.0/16", "192.168.0.0/24"],
         ),
     ] {
-        let found = approved_routes(&permissions.document, &permissions.users, owner, &wanted);
+        let (document, users) = (&permissions.document, &permissions.users);
+        let found = approved_routes(&State::default(), document, users, owner, &wanted);
         assert_eq!(found, routes(approved), "{owner:?}");
     }
 }
@@ -170,10 +171,40 @@ fn open_routes_exclude_approved_ones_and_those_set_by_an_administrator() {
         routable_ips: routes(&["10.1.0.7/16", "10.2.0.0/16", "10.3.0.0/16", "172.16.0.0/12"]),
         ..Default::default()
     });
+    let state = State::default();
     node.approved_routes = routes(&["10.3.0.0/16"]);
-    assert_eq!(permissions.open_routes(&node), routes(&["10.2.0.0/16"]));
+    assert_eq!(
+        permissions.open_routes(&state, &node),
+        routes(&["10.2.0.0/16"])
+    );
     node.routes_set_under = 1;
-    assert!(permissions.open_routes(&node).is_empty());
+    assert!(permissions.open_routes(&state, &node).is_empty());
+}
+
+#[test]
+fn a_route_inside_the_tailnet_needs_an_entry_inside_it() {
+    let policy = r#"{"autoApprovers": {"routes": {
+        "0.0.0.0/0": ["alice@"], "100.0.0.0/8": ["alice@"], "::/0": ["alice@"],
+        "100.64.0.0/24": ["alice@"]}}}"#;
+    let permissions = permissions(policy, vec![user(1, "alice", UserRole::Member)]);
+    let mut net = hydrascale_state::testing::Tailnet::builder()
+        .user("alice")
+        .build();
+    let id = net.join(1, 1, "alice").unwrap();
+    for (route, is_approved) in [
+        ("100.99.0.5/32", false),
+        ("100.64.0.0/10", false),
+        ("fd7a:115c:a1e0::5/128", false),
+        ("::ffff:100.99.0.5/128", false),
+        ("100.64.0.1/32", false),
+        ("100.64.0.128/25", true),
+        ("100.20.0.0/14", true),
+        ("fd7a:115c:a1e0:b1a:0:7:a01:0/120", true),
+    ] {
+        net.report(id, &format!(r#"{{"RoutableIPs":["{route}"]}}"#));
+        let open = permissions.open_routes(&net.state, net.state.node(id).unwrap());
+        assert_eq!(!open.is_empty(), is_approved, "{route}");
+    }
 }
 
 impl Engine {
@@ -189,7 +220,7 @@ impl Engine {
             Some(user) => Owner::User(user),
             None => Owner::Tags(&node.tags),
         };
-        approved_routes(self.document(), users, owner, wanted)
+        approved_routes(&State::default(), self.document(), users, owner, wanted)
     }
 }
 

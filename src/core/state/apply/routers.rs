@@ -50,6 +50,13 @@ impl Txn<'_> {
         }
     }
 
+    /// Marks the routers as changed whose routes carry other prefixes than before the command.
+    pub(super) fn announce_resplit_routers(&mut self, before: &State) {
+        for id in self.state.resplit_routers(before, &self.change) {
+            self.announce_routes(id);
+        }
+    }
+
     /// Marks the routers that Tailnet Lock has locked out or admitted as changed.
     fn announce_locked_out(&mut self, before: &State) {
         let mut ids: Vec<NodeId> = match self.change.signatures {

@@ -55,6 +55,8 @@ impl Txn<'_> {
         let mut routes = parse_routes(&op.routes)?;
         routes.retain(|route| node.hostinfo.routable_ips.contains(route));
         routes.retain(|route| !node.approved_routes.contains(route));
+        // Such a route would take over a node's address as soon as the node is deleted.
+        routes.retain(|route| !self.state.carried_by(*route).is_empty());
         let is_full = routes.len() + node.approved_routes.len() > MAX_ROUTES;
         if is_full {
             routes.extend(node.active_routes());
@@ -196,6 +198,16 @@ mod tests {
         assert!(applied.change.nodes[&id].routes);
         assert_eq!(approved(&net, id), ["10.0.0.0/8", "172.16.0.0/12"]);
         assert!(net.ok(op).writes.is_empty());
+    }
+
+    #[test]
+    fn a_policy_does_not_approve_the_address_of_a_node() {
+        let (mut net, id) = router();
+        net.add_node(2);
+        advertise(&mut net, id, r#"["100.64.0.2/32","100.99.0.0/24"]"#);
+        let op = by_policy(&net, id, &["100.64.0.2/32", "100.99.0.0/24"]);
+        net.ok(op);
+        assert_eq!(approved(&net, id), ["100.99.0.0/24"]);
     }
 
     #[test]

@@ -217,7 +217,7 @@ proptest! {
     #[test]
     fn explanations_agree_with_the_filters(rules in proptest::collection::vec(rule(), 0..6)) {
         let mut net = tailnet();
-        // The router's subnet routes also include its own address.
+        // One route of the router contains the addresses of nodes, which it does not carry.
         let hostinfo = serde_json::json!({ "OS": "iOS" }).to_string();
         let hostinfo_json = hostinfo.into_bytes().into();
         net.update(NodeId(2), pb::UpdateNode { hostinfo_json, ..Default::default() });
