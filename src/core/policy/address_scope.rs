@@ -111,11 +111,7 @@ impl AddressScope {
 }
 
 /// Returns the addresses, except the addresses of nodes that are not in `allowed`.
-pub(super) fn without_others(
-    addresses: &AddressSet,
-    table: &NodeTable,
-    allowed: &NodeSet,
-) -> AddressSet {
+fn without_others(addresses: &AddressSet, table: &NodeTable, allowed: &NodeSet) -> AddressSet {
     let others = table.with_address_in(addresses).without(allowed);
     let others = table.nodes_at(&others);
     let others = others.flat_map(|node| node.addresses.iter().copied());
@@ -128,7 +124,6 @@ impl ApprovedRoutes {
         let routes = self.routes.iter().enumerate();
         let overlapping = routes.filter(|(_, approved)| {
             scope.addresses.overlaps(&approved.route)
-                || approved.inside.intersects(&scope.nodes)
                 // Clients use an exit node only if it has the default routes of both families.
                 || (approved.is_exit() && scope.is_internet)
                 || (approved.is_exit() && has_family(scope, table, &approved.route))

@@ -2,7 +2,6 @@
 
 use ipnet::IpNet;
 
-use super::address_set::AddressSet;
 use super::node_set::NodeSet;
 use super::policy_node::{ChangedNode, PolicyNode};
 
@@ -17,8 +16,6 @@ pub(super) struct ApprovedRoutes {
     pub(super) routers: NodeSet,
     /// Nodes with exit routes.
     pub(super) exit_nodes: NodeSet,
-    /// All addresses inside subnet routes.
-    pub(super) subnets: AddressSet,
 }
 
 /// A route and the nodes that advertise it.
@@ -27,8 +24,6 @@ pub(super) struct ApprovedRoute {
     pub(super) route: IpNet,
     /// Nodes that advertise the route, in order.
     pub(super) nodes: Vec<usize>,
-    /// Nodes with an address inside the route; empty for exit routes.
-    pub(super) inside: NodeSet,
 }
 
 impl ApprovedRoute {
@@ -38,17 +33,12 @@ impl ApprovedRoute {
 }
 
 impl ApprovedRoutes {
-    /// Returns true if a changed node has other routes, or other addresses inside subnet routes.
+    /// Returns true if a changed node has other routes.
     pub(super) fn are_changed_by(&self, changed: &ChangedNode) -> bool {
         let routes_of = |node: &PolicyNode| (node.subnets.clone(), node.exits.clone());
         let (old, new) = (changed.old.as_deref(), changed.new.as_deref());
-        let addresses = |node: Option<&PolicyNode>| {
-            let addresses = node.into_iter().flat_map(|node| &node.addresses);
-            let inside = addresses.filter(|address| self.subnets.contains(**address));
-            inside.copied().collect::<Vec<_>>()
-        };
         let routes = |node: Option<&PolicyNode>| node.filter(|n| n.has_routes()).map(routes_of);
-        routes(old) != routes(new) || addresses(old) != addresses(new)
+        routes(old) != routes(new)
     }
 
     /// Returns the subnet routes.
@@ -78,16 +68,5 @@ impl ApprovedRoutes {
         let routes = routes.iter().filter_map(|number| self.routes.get(number));
         let subnets = routes.filter(|approved| !approved.is_exit());
         NodeSet::of(subnets.flat_map(|approved| approved.nodes.iter().copied()))
-    }
-
-    /// Returns the nodes with an address inside a subnet route of this node.
-    pub(super) fn behind(&self, node: &PolicyNode) -> NodeSet {
-        let mut inside = NodeSet::default();
-        for number in node.subnets.iter().filter_map(|route| self.number(route)) {
-            if let Some(approved) = self.routes.get(number) {
-                inside.add(&approved.inside);
-            }
-        }
-        inside
     }
 }

@@ -287,31 +287,12 @@ impl Subject<'_> {
         ranges.chain(own.iter().map(prefix_text)).collect()
     }
 
-    /// Returns the node's own addresses if the node is named, and the addresses of named nodes
-    /// inside its subnet routes.
+    /// Returns the node's own addresses if the node is named, except those that a range includes.
     fn named_addresses(&self, scope: &AddressScope) -> Vec<IpNet> {
-        let mut found = self.routed_addresses(&scope.nodes);
-        if scope.nodes.contains(self.index) {
-            let own = &self.node.addresses;
-            found.retain(|address| !own.contains(address));
-            found.splice(0..0, own.iter().copied());
-        }
-        found.retain(|address| !scope.addresses.contains(*address));
-        found.into_iter().map(IpNet::from).collect()
-    }
-
-    /// Returns the addresses of these nodes that are inside the node's subnet routes.
-    fn routed_addresses(&self, nodes: &NodeSet) -> Vec<IpAddr> {
-        let subnets = &self.node.subnets;
-        if subnets.is_empty() {
-            return Vec::new();
-        }
-        let table = self.input.table;
-        let behind = nodes.intersection(&table.approved_routes.behind(self.node));
-        let behind = table.nodes_at(&behind);
-        let addresses = behind.flat_map(|node| node.addresses.iter().copied());
-        let is_routed = |address: &IpAddr| subnets.iter().any(|route| route.contains(address));
-        addresses.filter(is_routed).collect()
+        let own = self.node.addresses.iter().copied();
+        let is_named =
+            |ip: &IpAddr| scope.nodes.contains(self.index) && !scope.addresses.contains(*ip);
+        own.filter(is_named).map(IpNet::from).collect()
     }
 
     fn via_ports(&self, target: &ResolvedTerm, connections: &Connections) -> Vec<NetPortRange> {
@@ -319,10 +300,7 @@ impl Subject<'_> {
         let exits = !self.node.exits.is_empty() && scope.is_internet;
         let ranges = scope.addresses.ranges();
         let ranges = ranges.filter(|range| routes_to(self.node, range) || exits);
-        let texts = ranges.map(Range::text);
-        let routed = self.routed_addresses(&scope.nodes);
-        let routed = routed.iter().map(ToString::to_string);
-        port_ranges(texts.chain(routed), connections).collect()
+        port_ranges(ranges.map(Range::text), connections).collect()
     }
 
     /// Returns the owner's nodes that are among the sources, and all nodes of the owner; `None` if

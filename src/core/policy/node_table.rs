@@ -375,22 +375,14 @@ impl ApprovedRoutes {
                 Some(ApprovedRoute {
                     route,
                     nodes: entries.iter().map(|(_, index)| *index).collect(),
-                    inside: if route.prefix_len() == 0 {
-                        NodeSet::default()
-                    } else {
-                        table.with_address_in(&AddressSet::of([route]))
-                    },
                 })
             })
             .collect();
-        let subnets = routes.iter().filter(|approved| !approved.is_exit());
-        let subnets = AddressSet::of(subnets.map(|approved| approved.route));
         Self {
             routes,
             nodes_with_routes,
             routers,
             exit_nodes,
-            subnets,
         }
     }
 

@@ -134,7 +134,7 @@ impl Planner<'_> {
         let format = if selectors.contains(&&danger_all) && postures.is_empty() {
             SourceFormat::Any
         } else if selectors.contains(&&Selector::Any) {
-            terms.push(self.term(Term::Subnets(postures.to_vec())));
+            terms.push(self.term(Term::Subnets));
             SourceFormat::Separate
         } else {
             SourceFormat::Union

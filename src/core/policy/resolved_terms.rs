@@ -9,7 +9,7 @@ pub(super) use self::term_index::named_users;
 use hydrascale_types::UserId;
 
 use self::term_index::{TermIndex, named_postures};
-use super::address_scope::{AddressScope, without_others};
+use super::address_scope::AddressScope;
 use super::address_set::AddressSet;
 use super::document::Names;
 use super::node_set::NodeSet;
@@ -328,16 +328,11 @@ fn resolve_term(
         Term::Named(..) => allowed
             .map(|allowed| named.restricted_to(table, allowed))
             .unwrap_or(named),
-        Term::Subnets(_) => {
+        Term::Subnets => {
             let routes = approved_routes
                 .subnet_routes()
                 .map(|route| AddressSet::of([*route]));
-            let routes: Vec<AddressSet> = match allowed {
-                Some(allowed) => routes
-                    .map(|route| without_others(&route, table, allowed))
-                    .collect(),
-                None => routes.collect(),
-            };
+            let routes: Vec<AddressSet> = routes.collect();
             // Each route is a separate entry.
             shown = routes.iter().flat_map(AddressSet::texts).collect();
             let prefixes = routes.iter().flat_map(AddressSet::prefixes);

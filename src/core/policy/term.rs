@@ -16,9 +16,8 @@ pub(super) type TermNo = usize;
 pub(super) enum Term {
     /// The nodes and addresses of a selector; with postures, only nodes that meet one of them.
     Named(Selector, Vec<String>),
-    /// All subnet routes, which `*` includes as a source, without the addresses of nodes that meet
-    /// none of the postures.
-    Subnets(Vec<String>),
+    /// All subnet routes, which `*` includes as a source.
+    Subnets,
     /// All exit nodes.
     ExitNodes,
     /// The hosts of the service with this name.
@@ -63,6 +62,6 @@ pub(super) fn is_internet(term: &Term, names: &Names) -> bool {
         Term::Named(Selector::IpSet(name), _) => names.internet_ipsets.contains(name),
         Term::Named(Selector::Host(name), _) => names.hosts.get(name).is_some_and(is_default_route),
         Term::Named(Selector::Prefix(prefix), _) => is_default_route(prefix),
-        Term::Named(..) | Term::Subnets(_) | Term::ExitNodes | Term::ServiceHosts(..) => false,
+        Term::Named(..) | Term::Subnets | Term::ExitNodes | Term::ServiceHosts(..) => false,
     }
 }

@@ -14,5 +14,4 @@ mod posture;
 mod recorder;
 mod reference;
 mod tailnet;
-mod via;
 mod warnings;

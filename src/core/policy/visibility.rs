@@ -270,10 +270,7 @@ fn links(signature: &NodeSet, plan: &Plan) -> (NodeSet, NodeSet) {
         let Some(linked) = plan.links.get(term) else {
             continue;
         };
-        let gives_routes = matches!(
-            plan.terms.get(term),
-            Some(Term::Named(..) | Term::Subnets(_))
-        );
+        let gives_routes = matches!(plan.terms.get(term), Some(Term::Named(..) | Term::Subnets));
         for other in linked {
             links.insert(*other);
             if gives_routes {

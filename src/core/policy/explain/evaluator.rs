@@ -269,12 +269,12 @@ impl RuleEvaluator<'_> {
         }
         if !rule.via.is_empty() {
             let is_routed_to =
-                |other: &Destination<'_>| self.has_route_to(receiver, &other.named.scope);
+                |other: &Destination<'_>| Self::has_route_to(receiver, &other.named.scope);
             if !receiver.has_tag(rule.via) || !rule.dst.iter().any(is_routed_to) {
                 return 0;
             }
             return families(&pair.dst.addresses, |ip| {
-                Self::is_in_via_filter(receiver, pair.receiver, scope, ip)
+                Self::is_in_via_filter(receiver, scope, ip)
             });
         }
         if destination.named.is_any() {
@@ -286,9 +286,9 @@ impl RuleEvaluator<'_> {
     }
 
     /// Returns true if a router's routes lead to a destination.
-    fn has_route_to(&self, receiver: &PolicyNode, scope: &AddressScope) -> bool {
+    fn has_route_to(receiver: &PolicyNode, scope: &AddressScope) -> bool {
         let mut subnets = receiver.subnets.iter();
-        subnets.any(|route| scope.overlaps(self.table, route))
+        subnets.any(|route| scope.addresses.overlaps(route))
             || (!receiver.exits.is_empty() && scope.is_internet)
     }
 
@@ -301,17 +301,10 @@ impl RuleEvaluator<'_> {
     }
 
     /// Same as [`Self::is_in_filter`], for a grant with `via` on this node.
-    fn is_in_via_filter(
-        receiver: &PolicyNode,
-        index: usize,
-        scope: &AddressScope,
-        ip: IpAddr,
-    ) -> bool {
+    fn is_in_via_filter(receiver: &PolicyNode, scope: &AddressScope, ip: IpAddr) -> bool {
         let exits = !receiver.exits.is_empty() && scope.is_internet;
-        let is_routed = || receiver.subnets.iter().any(|route| route.contains(&ip));
         let range = scope.addresses.range_with(ip);
         range.is_some_and(|range| routes_to(receiver, range) || exits)
-            || (scope.nodes.contains(index) && receiver.addresses.contains(&ip) && is_routed())
     }
 }
 

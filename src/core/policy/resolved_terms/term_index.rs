@@ -57,7 +57,7 @@ impl TermIndex {
                         }
                     }
                 }
-                Term::Subnets(_) | Term::ExitNodes | Term::ServiceHosts(..) => {}
+                Term::Subnets | Term::ExitNodes | Term::ServiceHosts(..) => {}
             }
         }
         index
@@ -103,8 +103,8 @@ fn is_outside(node: &PolicyNode) -> bool {
 /// Returns the names of the postures of a term.
 pub(super) fn named_postures(term: &Term) -> &[String] {
     match term {
-        Term::Named(_, postures) | Term::Subnets(postures) => postures,
-        Term::ExitNodes | Term::ServiceHosts(..) => &[],
+        Term::Named(_, postures) => postures,
+        Term::Subnets | Term::ExitNodes | Term::ServiceHosts(..) => &[],
     }
 }
 
@@ -116,8 +116,7 @@ fn postures(term: &Term, names: &Names) -> Option<Vec<Posture>> {
 }
 
 fn has_posture_addresses(term: &Term, addresses: Option<&AddressSet>) -> bool {
-    let has_addresses = matches!(term, Term::Subnets(_)) || addresses.is_some();
-    has_addresses && !named_postures(term).is_empty()
+    addresses.is_some() && !named_postures(term).is_empty()
 }
 
 /// Returns the users that a selector names. A name that matches no user or several users is
