@@ -63,11 +63,33 @@ pub enum Bug {
     ChangeOmitsKey,
     /// A new pre-auth key gets the ID after the greatest existing one.
     IdReused,
+    /// A credential that is limited to tags can create one without a limit.
+    LimitNotInherited,
+    /// A caller can give tags that it does not own.
+    TagsNotCompared,
+    /// A caller can act for a user whose role has more rights.
+    RoleNotCompared,
+    /// A key can have any lifetime.
+    LifetimeNotLimited,
+    /// A limited credential can undo the refusal of a service's host.
+    RefusalUndone,
+    /// A login replaces the expiry that an administrator scheduled.
+    ScheduledExpiryCleared,
+    /// The suspension of a user does not stop the tagged keys that the user created.
+    TaggedKeysOfLeaver,
+    /// The revocation of a stolen credential ends only what it has created itself.
+    GrandchildrenSurvive,
+    /// A name or address is not reserved when its holder loses it.
+    FreedNameNotReserved,
+    /// A new node can get an address that the policy or a DNS record names.
+    NamedAddressAllocated,
+    /// A node can replace the name that an administrator gave it.
+    RenameUndone,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 36] = [
         Self::VoteNotSynced,
         Self::AckBeforeStoring,
         Self::ApplyNotDeterministic,
@@ -93,6 +115,32 @@ impl Bug {
         Self::RefusalKeepsWrites,
         Self::ChangeOmitsKey,
         Self::IdReused,
+        Self::LimitNotInherited,
+        Self::TagsNotCompared,
+        Self::RoleNotCompared,
+        Self::LifetimeNotLimited,
+        Self::RefusalUndone,
+        Self::ScheduledExpiryCleared,
+        Self::TaggedKeysOfLeaver,
+        Self::GrandchildrenSurvive,
+        Self::FreedNameNotReserved,
+        Self::NamedAddressAllocated,
+        Self::RenameUndone,
+    ];
+
+    /// Bugs in the rules on rights, which show when an attacker uses them.
+    pub const OF_RIGHTS: [Self; 11] = [
+        Self::LimitNotInherited,
+        Self::TagsNotCompared,
+        Self::RoleNotCompared,
+        Self::LifetimeNotLimited,
+        Self::RefusalUndone,
+        Self::ScheduledExpiryCleared,
+        Self::TaggedKeysOfLeaver,
+        Self::GrandchildrenSurvive,
+        Self::FreedNameNotReserved,
+        Self::NamedAddressAllocated,
+        Self::RenameUndone,
     ];
 
     /// Bugs in the state machine of the application that show in a log of commands, without a
@@ -138,6 +186,17 @@ impl Bug {
             Self::RefusalKeepsWrites => "refusal-keeps-writes",
             Self::ChangeOmitsKey => "change-omits-key",
             Self::IdReused => "id-reused",
+            Self::LimitNotInherited => "limit-not-inherited",
+            Self::TagsNotCompared => "tags-not-compared",
+            Self::RoleNotCompared => "role-not-compared",
+            Self::LifetimeNotLimited => "lifetime-not-limited",
+            Self::RefusalUndone => "refusal-undone",
+            Self::ScheduledExpiryCleared => "scheduled-expiry-cleared",
+            Self::TaggedKeysOfLeaver => "tagged-keys-of-leaver",
+            Self::GrandchildrenSurvive => "grandchildren-survive",
+            Self::FreedNameNotReserved => "freed-name-not-reserved",
+            Self::NamedAddressAllocated => "named-address-allocated",
+            Self::RenameUndone => "rename-undone",
         }
     }
 
