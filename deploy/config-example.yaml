@@ -152,6 +152,20 @@ preauth_keys:
   # Maximum number of existing nodes that one key can have registered; 0 = no limit.
   max_nodes: 0
 
+# Maximum lifetimes of new credentials; 0 = no limit. A request for a longer lifetime is refused.
+# A key must meet the limit of its kind, and the limit of the place where it is created.
+max_lifetime:
+  # Pre-auth keys.
+  auth_key: 0
+  # API keys.
+  api_key: 0
+  # Secrets of OAuth clients. An older secret gets no tokens until `oauth-clients rotate` replaces it.
+  client_secret: 0
+  # Keys that are created through API v2, as by Terraform.
+  api_v2: 90d
+  # Keys that are created in the console, or after `hydrascale login`.
+  console: 365d
+
 # Client settings.
 logtail:
   enabled: false # no log upload

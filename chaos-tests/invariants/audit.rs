@@ -1,11 +1,12 @@
 //! Each audited command has one record, which stays unchanged until its retention ends.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AuditEntry, TrimAudit};
-use hydrascale_state::{AUDIT_TRIM_ACTION, AuditChain, State, audit_hash, table_name};
+use hydrascale_state::{AUDIT_TRIM_ACTION, AuditChain, Node, State, audit_hash, table_name};
 use prost::Message;
 
 use crate::Invariant::Audit;
@@ -48,7 +49,9 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
         &[]
     };
     let expected = proposed(own.iter().chain(it.entries.iter().copied()));
-    let recorded = proposed(added());
+    let is_by_node = matches!(it.op, Op::RegisterNode(_) | Op::UpdateNode(_));
+    let own_records = usize::from(is_by_node && check_node_records(it, found));
+    let recorded = proposed(added().skip(own_records));
     require!(
         found,
         Audit,
@@ -87,6 +90,40 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
     }
 }
 
+/// Checks that a join, and a change of a node's owner or name, has a record. Returns true if it has.
+fn check_node_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> bool {
+    let identity = |node: &Node| {
+        (
+            node.node_key,
+            node.user_id,
+            node.tags.clone(),
+            node.given_name.clone(),
+        )
+    };
+    let is_new = |node: &&Arc<Node>| {
+        it.before
+            .node(node.id)
+            .is_none_or(|old| identity(old) != identity(node))
+    };
+    let changed = it
+        .after
+        .nodes()
+        .find(is_new)
+        .map(|node| format!("node {} ", node.id));
+    let first = it.after.audit_log().after(last_id(&it.before)).next();
+    let entry = first
+        .filter(|it| it.is_of_joins)
+        .and_then(|it| it.entry.as_ref());
+    let is_recorded = |node: &String| entry.is_some_and(|it| it.target.starts_with(node));
+    require!(
+        found,
+        Audit,
+        changed.iter().all(is_recorded),
+        "the change of {changed:?} has no record"
+    );
+    entry.is_some()
+}
+
 /// Checks that only old records and those beyond the size of their chain were deleted, and returns
 /// their number.
 fn check_trim(it: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>) -> usize {
@@ -105,7 +142,7 @@ fn check_trim(it: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>
             continue;
         }
         let bytes_max = match chain {
-            AuditChain::Changes | AuditChain::Logins => limits.bytes_max,
+            AuditChain::Changes | AuditChain::Logins | AuditChain::Joins => limits.bytes_max,
             AuditChain::Refusals | AuditChain::Anonymous => limits.bytes_max / 4,
         };
         let is_due = record.at_ms < limits.before_ms || *size > bytes_max;
@@ -180,7 +217,7 @@ mod tests {
         Op::Audited(Box::new(Audited {
             command: Some(Box::new(Command { op: Some(op) })),
             entry: Some(AuditEntry::default()),
-            limit: None,
+            caller: None,
         }))
     }
 

@@ -72,7 +72,10 @@ fn rows_max(state: &State, table: &str) -> usize {
         "sign_ins" => 2048,
         "ssh_approvals" => 4096,
         "dns_challenges" | "funnel_records" => 16_384,
-        "refused_clients" => 1,
+        "refused_clients" | "policy_references" => 1,
+        "reservations" => 10_000,
+        // Each row belongs to an entity or to one of its creators, which `creators.rs` checks.
+        "creators" => usize::MAX,
         // One row has the counters.
         "webhooks" => WEBHOOKS_MAX + 1,
         "events" => QUEUED_EVENTS_MAX * state.webhooks().iter().count(),

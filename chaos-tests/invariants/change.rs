@@ -248,7 +248,7 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
         ("the policy", it.policy || old.policy() == new.policy()),
         ("Tailnet Lock", it.lock || old.lock().info() == new.lock().info()),
         ("signatures", it.signatures || old.lock().enabled().is_some() == new.lock().enabled().is_some()),
-        ("reserved labels", it.extra_records || old.reserved_labels().eq(new.reserved_labels())),
+        ("reserved labels", it.extra_records || old.configured_names() == new.configured_names()),
         ("DNS records", it.extra_records || old.extra_records() == new.extra_records()),
         ("added records", it.extra_records || old.added_dns_records() == new.added_dns_records()),
         ("DNS overrides", it.dns_overrides || old.dns_overrides() == new.dns_overrides()),

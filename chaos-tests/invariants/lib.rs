@@ -8,6 +8,7 @@ mod audit;
 mod batch;
 mod bounds;
 mod change;
+mod creators;
 mod credentials;
 mod events;
 mod history;

@@ -8,7 +8,9 @@ use crate::Invariant::Atomic;
 use crate::credentials::Credentials;
 use crate::ids::Ids;
 use crate::violation::require;
-use crate::{Violation, address_pools, audit, batch, bounds, change, check_state, events, history};
+use crate::{
+    Violation, address_pools, audit, batch, bounds, change, check_state, creators, events, history,
+};
 
 /// Command with its effect.
 #[derive(Clone, Copy, Debug)]
@@ -74,6 +76,7 @@ impl Monitor {
                 self.credentials.observe(it, step.ctx.index, &mut found);
                 self.ids.observe(it, &mut found);
                 audit::check_records(it, &mut found);
+                creators::check_ends(it, &mut found);
             }
         }
         audit::check_writes(step, &operations, &mut found);

@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AuditEntry, Audited, Batch, Command, Outcome, Tick, outcome};
-use hydrascale_state::{Applied, State};
+use hydrascale_state::{Applied, Authority, State};
 use hydrascale_types::Timestamp;
 
 use crate::Step;
@@ -72,7 +72,10 @@ impl Step<'_> {
             all.push(Operation {
                 op,
                 entries: audits.iter().filter_map(|it| it.entry.as_ref()).collect(),
-                is_limited: audits.iter().any(|it| it.limit.is_some()),
+                is_limited: audits.iter().filter_map(|it| it.caller.as_ref()).any(|it| {
+                    let authority = Authority::of_caller(&state, it.credential.as_ref());
+                    authority.is_some_and(|it| it.is_limited())
+                }),
                 done: done_id(outcome),
                 before: std::mem::replace(&mut state, after.clone()),
                 after,

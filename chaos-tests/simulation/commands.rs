@@ -18,6 +18,7 @@ mod mix;
 mod nodes;
 mod policy;
 pub(crate) mod reflect;
+mod rights;
 mod services;
 mod users;
 mod webhooks;
@@ -90,7 +91,8 @@ commands! {
     SetExtraRecords 1 set_extra_records,
     AddDnsRecord 1 add_dns_record,
     DeleteDnsRecords 1 delete_dns_records,
-    ReserveLabels 1 reserve_labels,
+    ReserveNames 1 reserve_names,
+    ReleaseName 1 release_name,
     OverrideDns 1 override_dns,
     PatchSplitDns 1 patch_split_dns,
     AddDnsChallenge 2 add_dns_challenge,
@@ -125,6 +127,12 @@ commands! {
     DeleteOauthClient 1 delete_oauth_client,
     CreateOauthToken 2 create_oauth_token,
     SetSecretHash 2 set_secret_hash,
+    RotateClientSecret 1 rotate_client_secret,
+    RedeemSignInLink 2 redeem_sign_in_link,
+    RecordJoinToken 1 record_join_token,
+    RevokeStolen 1 revoke_stolen,
+    OffboardUser 1 offboard_user,
+    ConfirmSecret 2 confirm_secret,
 
     RegisterNode 16 register_node,
     StartLogin 4 start_login,
@@ -163,6 +171,7 @@ commands! {
     ReportServices 4 report_services,
 
     SetPolicy 6 set_policy,
+    SetPolicyReferences 1 set_policy_references,
     ImportRows 4 import_rows,
 
     BeginLock 1 begin_lock,

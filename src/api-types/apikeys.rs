@@ -12,7 +12,7 @@ use crate::Permission::{Read, Write};
 use crate::parameter::Kind::Text;
 use crate::parameter::{DETAILS, path};
 use crate::schema::Time;
-use crate::{ApiKeyJson, Empty, Endpoint, IdText, NoBody};
+use crate::{ApiKeyJson, Endpoint, IdText, NoBody, Warnings};
 
 pub const LIST_API_KEYS: Endpoint<NoBody, KeysResponse> =
     Endpoint::v1(Get, "/apikey", Read(ApiKeys), "apikey.list")
@@ -29,13 +29,19 @@ pub const CREATE_SCOPED_API_KEY: Endpoint<CreateRequest, KeyResponse> =
     Endpoint::v1(Post, "/apikey/scoped", Write(ApiKeys), "apikey.create")
         .openapi("createScopedApiKey", "Create an API key; needs scopes");
 
-pub const EXPIRE_API_KEY: Endpoint<ExpireRequest, Empty> =
+pub const CREATE_SIGN_IN_LINK: Endpoint<CreateRequest, LinkResponse> =
+    Endpoint::v1(Post, "/apikey/link", Write(ApiKeys), "apikey.create_link").openapi(
+        "createSignInLink",
+        "Create a link that signs in to the console once",
+    );
+
+pub const EXPIRE_API_KEY: Endpoint<ExpireRequest, Warnings> =
     Endpoint::v1(Post, "/apikey/expire", Write(ApiKeys), "apikey.expire")
         .openapi("expireApiKey", "Expire an API key by prefix or id")
         .grpc("ExpireApiKey")
         .validated_field("body.id");
 
-pub const DELETE_API_KEY: Endpoint<NoBody, Empty, 1> =
+pub const DELETE_API_KEY: Endpoint<NoBody, Warnings, 1> =
     Endpoint::v1(Delete, "/apikey/{prefix}", Write(ApiKeys), "apikey.delete")
         .openapi("deleteApiKey", "Delete an API key")
         .grpc("DeleteApiKey")
@@ -46,6 +52,14 @@ pub const DELETE_API_KEY: Endpoint<NoBody, Empty, 1> =
 #[serde(rename_all = "camelCase")]
 pub struct KeyResponse {
     pub api_key: String,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct LinkResponse {
+    /// Address of the console, with `key`.
+    pub url: String,
+    /// Key that is valid only for one `POST /api/v1/session`.
+    pub key: String,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -18,6 +18,14 @@ use crate::schema::Time;
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct Empty {}
 
+/// Response to a deletion. Without warnings it equals [`Empty`].
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct Warnings {
+    /// What stays or loses its effect through the deletion.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[schema(as = User)]

@@ -15,6 +15,7 @@ pub mod c2n;
 mod call;
 pub mod certificate;
 pub mod cluster;
+pub mod creators;
 pub mod device_approval;
 pub mod dns;
 mod endpoint;
@@ -30,6 +31,7 @@ pub mod parameter;
 mod permission;
 pub mod policy;
 pub mod preauthkeys;
+pub mod reservations;
 mod schema;
 pub mod session;
 pub mod users;
@@ -39,6 +41,6 @@ pub use self::call::Call;
 pub use self::endpoint::{BodySchema, Endpoint, File, Method, NoBody, Operation, Route, V1, V2};
 pub use self::id::IdText;
 pub use self::json::{
-    ApiKeyJson, Empty, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, role_name,
+    ApiKeyJson, Empty, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, Warnings, role_name,
 };
 pub use self::permission::Permission;

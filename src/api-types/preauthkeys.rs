@@ -10,7 +10,7 @@ use crate::Permission::{Read, Write};
 use crate::parameter::Kind::Id;
 use crate::parameter::{DETAILS, query};
 use crate::schema::Time;
-use crate::{Empty, Endpoint, IdText, NoBody, PreAuthKeyJson};
+use crate::{Endpoint, IdText, NoBody, PreAuthKeyJson, Warnings};
 
 pub const LIST_PRE_AUTH_KEYS: Endpoint<NoBody, KeysResponse> =
     Endpoint::v1(Get, "/preauthkey", Read(AuthKeys), "preauthkey.list")
@@ -26,7 +26,7 @@ pub const CREATE_PRE_AUTH_KEY: Endpoint<CreateRequest, KeyResponse> =
         .validated_field("body.aclTags")
         .for_limited_keys();
 
-pub const DELETE_PRE_AUTH_KEY: Endpoint<NoBody, Empty> =
+pub const DELETE_PRE_AUTH_KEY: Endpoint<NoBody, Warnings> =
     Endpoint::v1(Delete, "/preauthkey", Write(AuthKeys), "preauthkey.delete")
         .openapi("deletePreAuthKey", "Delete a pre-auth key")
         .grpc("DeletePreAuthKey")
@@ -34,7 +34,7 @@ pub const DELETE_PRE_AUTH_KEY: Endpoint<NoBody, Empty> =
         .validated_field("query.id")
         .for_limited_keys();
 
-pub const EXPIRE_PRE_AUTH_KEY: Endpoint<ExpireRequest, Empty> = Endpoint::v1(
+pub const EXPIRE_PRE_AUTH_KEY: Endpoint<ExpireRequest, Warnings> = Endpoint::v1(
     Post,
     "/preauthkey/expire",
     Write(AuthKeys),

@@ -4,8 +4,9 @@ use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::Method::{Delete, Get};
+use crate::Method::{Delete, Get, Post};
 use crate::Permission::Any;
+use crate::apikeys::KeyResponse;
 use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody, UserJson};
 
@@ -13,6 +14,12 @@ pub const GET_SESSION: Endpoint<NoBody, SessionResponse> =
     Endpoint::v1(Get, "/session", Any, "session.get")
         .openapi("getSession", "Show the caller and its permissions")
         .for_limited_keys();
+
+pub const CREATE_SESSION: Endpoint<NoBody, KeyResponse> =
+    Endpoint::v1(Post, "/session", Any, "session.create").openapi(
+        "createSession",
+        "Replace the key of a sign-in link with the key of a session",
+    );
 
 pub const DELETE_SESSION: Endpoint<NoBody, Empty> =
     Endpoint::v1(Delete, "/session", Any, "session.delete")

@@ -8,7 +8,7 @@ use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
 use crate::parameter::Kind::{Id, OneOf, Text};
 use crate::parameter::{path, query};
-use crate::{Endpoint, NoBody, UserJson};
+use crate::{Endpoint, NoBody, UserJson, Warnings};
 
 const ROLE_NAMES: &[&str] = &[
     "member",
@@ -36,7 +36,7 @@ pub const CREATE_USER: Endpoint<CreateRequest, UserResponse> =
         .grpc("CreateUser")
         .validated_field("body.name");
 
-pub const DELETE_USER: Endpoint<NoBody, DestroyResponse, 1> =
+pub const DELETE_USER: Endpoint<NoBody, Warnings, 1> =
     Endpoint::v1(Delete, "/user/{id}", Write(Users), "user.delete")
         .openapi("deleteUser", "Delete a user without nodes")
         .grpc("DeleteUser")
@@ -75,13 +75,6 @@ pub const RESTORE_USER: Endpoint<NoBody, UserResponse, 1> =
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct UserResponse {
     pub user: UserJson,
-    /// Parts of the policy that lost their effect through this change.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-}
-
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
-pub struct DestroyResponse {
     /// Parts of the policy that lost their effect through this change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -5,20 +5,22 @@ use std::collections::BTreeSet;
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json};
 use hydrascale_api_types::apikeys::{
-    self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse,
+    self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse, LinkResponse,
 };
-use hydrascale_api_types::{ApiKeyJson, Empty};
+use hydrascale_api_types::{ApiKeyJson, Warnings};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
-use hydrascale_state::State;
-use hydrascale_state::rights::{OwnerLimit, Rights};
-use hydrascale_state::secret::{PREFIX_DIGITS, SecretKind, SecretText};
+use hydrascale_state::rights::Rights;
+use hydrascale_state::secret::{PREFIX_DIGITS, SecretKind};
+use hydrascale_state::{Entity, State, is_owner_scope};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::body::{JsonBody, Params, checked_text, parse_id};
 use super::caller::Caller;
-use super::error::{ApiError, ErrorKind};
+use super::creators::deletion_warnings;
+use super::credential::new_secret;
+use super::error::ApiError;
 use super::expiry::expiry;
 use super::routes::Routes;
 use super::state::{ApiState, ReadState};
@@ -26,11 +28,15 @@ use super::state::{ApiState, ReadState};
 /// Maximum length of the name of a tag in a scope.
 const TAG_BYTES_MAX: usize = 128;
 
+/// Default lifetime of a sign-in link.
+const LINK_LIFETIME_MS: u64 = 5 * 60 * 1000;
+
 pub(super) fn routes() -> Routes {
     Routes::default()
         .serve(endpoints::LIST_API_KEYS, list)
         .serve(endpoints::CREATE_API_KEY, create)
         .serve(endpoints::CREATE_SCOPED_API_KEY, create_scoped)
+        .serve(endpoints::CREATE_SIGN_IN_LINK, create_link)
         .serve(endpoints::EXPIRE_API_KEY, expire)
         .serve(endpoints::DELETE_API_KEY, delete)
 }
@@ -54,10 +60,35 @@ async fn create(
     Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<KeyResponse>, ApiError> {
-    let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
-    let pepper = state.secret_pepper().ok_or_else(no_tailnet)?;
-    let secret = SecretText::from_random(SecretKind::ApiKey, rand::random(), &rand::random());
-    let scopes = new_scopes(&caller, &state, body.scopes.unwrap_or_default())?;
+    let secret = issue(&api, &state, caller, body, false).await?;
+    Ok(Json(KeyResponse { api_key: secret }))
+}
+
+/// Creates the key of a sign-in link, by default for five minutes.
+async fn create_link(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    JsonBody(mut body): JsonBody<CreateRequest>,
+) -> Result<Json<LinkResponse>, ApiError> {
+    if body.expiration.is_none() {
+        body.lifetime_ms.get_or_insert(LINK_LIFETIME_MS);
+    }
+    let key = issue(&api, &state, caller, body, true).await?;
+    let url = format!("{}/console#/sign-in?once={key}", api.server_url);
+    Ok(Json(LinkResponse { url, key }))
+}
+
+/// Stores a new key, and returns its secret.
+async fn issue(
+    api: &ApiState,
+    state: &State,
+    caller: Caller,
+    body: CreateRequest,
+    is_link: bool,
+) -> Result<String, ApiError> {
+    let (secret, secret_hash) = new_secret(SecretKind::ApiKey, state)?;
+    let scopes = new_scopes(&caller, state, body.scopes.unwrap_or_default())?;
     AuditEvent::set_target(format!("API key {}", secret.prefix()));
     if !scopes.is_empty() {
         AuditEvent::extend_target(&format!("scopes [{}]", scopes.join(" ")));
@@ -65,17 +96,16 @@ async fn create(
     let expiration = expiry(api.clock.now(), body.expiration, body.lifetime_ms)?;
     let op = Op::CreateApiKey(CreateApiKey {
         prefix: secret.prefix().to_owned(),
-        secret_hash: secret.hash(pepper).to_vec().into(),
+        secret_hash,
         expires_at_ms: Some(expiration.unwrap_or(Timestamp::GO_ZERO).unix_ms()),
         scopes,
         user_id: caller.user.map(|user| user.id.0),
         description: checked_text(body.description, "body.description")?,
         creator: caller.name,
+        is_link,
     });
     api.cluster.propose(op).await?;
-    Ok(Json(KeyResponse {
-        api_key: secret.expose().to_string(),
-    }))
+    Ok(secret.expose().to_string())
 }
 
 /// Like [`create`], but a misspelt or empty list of scopes does not give all rights.
@@ -95,9 +125,8 @@ async fn create_scoped(
 async fn expire(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<ExpireRequest>,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     let prefix = body.prefix.filter(|prefix| !prefix.is_empty());
     let id = body.id.filter(|id| !matches!(id.as_str(), "" | "0"));
     let key_id = match (prefix, id) {
@@ -106,30 +135,29 @@ async fn expire(
         (Some(_), Some(_)) => return Err(ambiguous("both are given")),
         (None, None) => return Err(ambiguous("neither is given")),
     };
-    check_revocation(&caller, &state, key_id)?;
+    name_target(&state, key_id);
     api.cluster
         .propose(Op::ExpireApiKey(ExpireApiKey { key_id }))
         .await?;
-    Ok(Json(Empty {}))
+    Ok(deletion_warnings(&api, &Entity::ApiKey(key_id)))
 }
 
 /// Deletes an API key. The path always contains a prefix, so an id in the query is one too many.
 async fn delete(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
     Path(prefix): Path<String>,
     params: Params,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     if params.id("id")?.is_some() {
         return Err(ambiguous("both are given"));
     }
     let key_id = id_of_prefix(&state, &prefix)?;
-    check_revocation(&caller, &state, key_id)?;
+    name_target(&state, key_id);
     api.cluster
         .propose(Op::DeleteApiKey(DeleteApiKey { key_id }))
         .await?;
-    Ok(Json(Empty {}))
+    Ok(deletion_warnings(&api, &Entity::ApiKey(key_id)))
 }
 
 /// Returns the scopes of a new key, by default the scopes of the caller's key.
@@ -142,21 +170,20 @@ fn new_scopes(
     let (owners, permissions): (Vec<String>, Vec<String>) = wanted
         .iter()
         .cloned()
-        .partition(|name| OwnerLimit::is_owner(name));
+        .partition(|name| is_owner_scope(name));
     for name in &permissions {
-        let rights = Rights::of_scope(name).map_err(|error| invalid(error.to_string()))?;
-        caller.require(rights, "creating a key with this scope")?;
+        Rights::of_scope(name).map_err(|error| invalid(error.to_string()))?;
     }
     if let Some(owner) = owners.iter().find(|owner| !is_valid_owner(state, owner)) {
         return Err(invalid(format!(
             "invalid scope \"{owner:.64}\": must be user: and the id of a user, or a tag"
         )));
     }
-    let can_be_limited = OwnerLimit::RIGHTS.covers(Rights::of_scopes(&permissions));
+    let can_be_limited = Rights::OF_LIMITED_KEYS.covers(Rights::of_scopes(&permissions));
     if !owners.is_empty() && (permissions.is_empty() || !can_be_limited) {
         return Err(invalid(format!(
             "a key that is limited to users or tags needs one or both of the scopes {}, and no other",
-            OwnerLimit::RIGHTS
+            Rights::OF_LIMITED_KEYS
         )));
     }
     Ok(match &caller.key {
@@ -175,18 +202,10 @@ fn is_valid_owner(state: &State, owner: &str) -> bool {
     user.is_some_and(|user| user.id.to_string() == text)
 }
 
-/// Refuses to revoke a key with rights that the caller lacks; the scope `all` can revoke any key.
-fn check_revocation(caller: &Caller, state: &State, key_id: u64) -> Result<(), ApiError> {
-    let Some(key) = state.api_key(key_id) else {
-        return Err(ApiError::not_found(format!(
-            "API key not found: no id {key_id}"
-        )));
-    };
-    AuditEvent::set_target(format!("API key {}", key.prefix));
-    caller.require(
-        Rights::of_key(key, state).within(Rights::ALL),
-        "revoking this key",
-    )
+fn name_target(state: &State, key_id: u64) {
+    if let Some(name) = state.name_of(&Entity::ApiKey(key_id)) {
+        AuditEvent::set_target(name);
+    }
 }
 
 fn ambiguous(what: &str) -> ApiError {

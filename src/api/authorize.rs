@@ -9,15 +9,14 @@ use hydrascale_api_types::Permission::{
     Any, Operate, Read, ReadKeys, Write, WriteClients, WriteKeys,
 };
 use hydrascale_api_types::Route;
-use hydrascale_cluster::{AuditEvent, Cluster, audit_name, with_limit};
+use hydrascale_cluster::{AuditEvent, Cluster, with_caller};
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_state::State;
-use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::PREFIX_DIGITS;
 use hydrascale_types::{NodeId, UserId};
 
 use super::caller::Caller;
-use super::error::ApiError;
+use super::error::{ApiError, ErrorKind};
 
 /// Maximum length of a recorded path parameter, as for a DNS label. A longer one may be a secret.
 const PARAMETER_BYTES_MAX: usize = 63;
@@ -33,7 +32,7 @@ pub(super) async fn run(
 ) -> Response {
     let (action, permission) = (route.action, route.permission);
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
-    let (target, target_rights) = find_target(state, action, parameters.as_ref());
+    let target = describe_target(state, action, parameters.as_ref());
     let source = request.extensions().get::<ClientAddress>();
     let event = AuditEvent {
         actor: caller.name.clone(),
@@ -41,26 +40,20 @@ pub(super) async fn run(
         action: action.to_owned(),
         target,
     };
-    let mut allowed = caller.require(permission.rights_for(caller.rights), action);
-    if allowed.is_ok() && permission.has_effect() {
-        allowed = caller.require_authority(target_rights, "changing a user with this role");
-    }
-    allowed = allowed.and_then(|()| check_owner(state, caller, route, parameters.as_ref()));
+    let allowed = caller.require(permission.rights_for(caller.rights()), action);
+    let mut allowed = allowed.and_then(|()| check_owner(state, caller, route, parameters.as_ref()));
     if allowed.is_ok() && parameters.is_none() {
         allowed = Err(ApiError::bad_request("the path is not encoded in UTF-8").at("path"));
     }
+    let for_commands = caller.for_commands(route, request.headers());
     let response = match (allowed, permission) {
         (Err(error), _) => error.into_response(),
         (Ok(()), Operate(_)) => {
             cluster.audit_request(&event).await;
-            next.run(request).await
+            with_caller(for_commands, next.run(request)).await
         }
         (Ok(()), Any | Read(_) | Write(_) | ReadKeys | WriteKeys | WriteClients) => {
-            let limit = match permission.has_effect() {
-                true => caller.limit(cluster, state).await,
-                false => None,
-            };
-            let handle = with_limit(limit, next.run(request));
+            let handle = with_caller(for_commands, next.run(request));
             event.clone().scope(handle).await
         }
     };
@@ -71,7 +64,7 @@ pub(super) async fn run(
         }
         _ if permission.has_effect()
             && status == StatusCode::NOT_FOUND
-            && caller.owners.is_some() =>
+            && caller.is_limited_key() =>
         {
             cluster.audit_refusal(
                 event,
@@ -105,12 +98,16 @@ fn check_owner(
     route: &Route,
     parameters: Option<&RawPathParams>,
 ) -> Result<(), ApiError> {
-    caller.require_within_limit(route.is_for_limited_keys, route.action)?;
+    if caller.is_limited_key() && !route.is_for_limited_keys {
+        let (action, limit) = (route.action, caller.authority.limit().join(", "));
+        let detail = format!("{action} is not possible with an API key that is limited to {limit}");
+        return Err(ApiError::new(ErrorKind::Forbidden, detail));
+    }
     let id = parameters
         .into_iter()
         .flatten()
         .find(|(name, _)| *name == "id");
-    let Some((_, id)) = id.filter(|_| caller.owners.is_some()) else {
+    let Some((_, id)) = id.filter(|_| caller.is_limited_key()) else {
         return Ok(());
     };
     let node = id.parse().ok().and_then(|id| state.node(NodeId(id)));
@@ -120,30 +117,28 @@ fn check_owner(
     }
 }
 
-/// Describes the parameters of the path. If they name a user, also returns the rights of its role:
-/// a caller must not demote, suspend or delete a user who has rights that the caller lacks.
-fn find_target(state: &State, action: &str, path: Option<&RawPathParams>) -> (String, Rights) {
+/// Describes the parameters of the path.
+fn describe_target(state: &State, action: &str, path: Option<&RawPathParams>) -> String {
     let kind = match action.split('.').next().unwrap_or_default() {
         // A service has a name; the ID in its paths is that of a host.
         "service" => "node",
         kind => kind,
     };
-    let (mut parts, mut rights) = (Vec::new(), Rights::NONE);
+    let mut parts = Vec::new();
     for (name, value) in path.into_iter().flatten() {
         let name = if name == "id" { kind } else { name };
         let id = |of: &str| value.parse::<u64>().ok().filter(|_| name == of);
         if let Some(user) = id("user").and_then(|id| state.user(UserId(id))) {
-            rights = Rights::of_role(user.role);
-            parts.push(audit_name(user));
+            parts.push(user.audit_name());
         } else if let Some(node) = id("node").and_then(|id| state.node(NodeId(id))) {
             parts.push(format!("node {} ({})", node.id, node.given_name));
         } else if name == "prefix" {
             // The value may be a whole key. Keys of headscale have their secret after a dot.
             let prefix = value.split('.').next().unwrap_or_default();
             parts.extend((prefix.len() <= PREFIX_DIGITS).then(|| format!("prefix {prefix}")));
-        } else if name != "tailnet" && value.len() <= PARAMETER_BYTES_MAX {
+        } else if name != "tailnet" && name != "entity" && value.len() <= PARAMETER_BYTES_MAX {
             parts.push(format!("{name} {value}"));
         }
     }
-    (parts.join(", "), rights)
+    parts.join(", ")
 }

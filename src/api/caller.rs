@@ -3,37 +3,37 @@
 use std::sync::Arc;
 
 use axum::extract::ConnectInfo;
-use hydrascale_api_types::role_name;
-use hydrascale_cluster::{Cluster, audit_name};
-use hydrascale_policy::Owner;
-use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
-use hydrascale_state::rights::{OwnerLimit, Rights};
-use hydrascale_state::{ApiKey, State, User};
+use axum::http::HeaderMap;
+use hydrascale_api_types::{Route, V2, role_name};
+use hydrascale_cluster::Cluster;
+use hydrascale_proto::state::v1::caller::Credential;
+use hydrascale_proto::state::v1::{self as pb, Interface, OauthClientRow, OauthTokenRow};
+use hydrascale_state::rights::Rights;
+use hydrascale_state::{ApiKey, Authority, State, User};
 use hydrascale_types::UserId;
 
 use super::error::{ApiError, ErrorKind};
+
+/// Header of the console's requests. It only lowers the maximum lifetime of new keys.
+const CONSOLE_HEADER: &str = "x-hydrascale-console";
 
 /// User ID of the process that has connected to the local socket; its requests have it as
 /// `ConnectInfo`.
 #[derive(Clone, Copy, Debug)]
 pub struct LocalUser(pub Option<u32>);
 
-/// Caller of a request; set by the authentication.
+/// Caller of a request; set by the authentication. Apply decides what it may change. The API uses
+/// its authority to decide what it may read, and to refuse a route early.
 #[derive(Clone)]
 pub(super) struct Caller {
     /// Name in the audit log and in the policy history.
     pub(super) name: String,
-    pub(super) rights: Rights,
+    pub(super) authority: Authority,
     /// `None` on the local socket and for OAuth clients.
     pub(super) key: Option<Arc<ApiKey>>,
     pub(super) user: Option<Arc<User>>,
-    /// Tags to which an OAuth client is limited; `None` allows all.
-    tags: Option<Vec<String>>,
-    /// True if an OAuth client changes only the nodes and keys of these tags. One that has no tags
-    /// at all, such as a source of posture attributes, is meant for every node.
-    has_own_nodes: bool,
-    /// Users and tags to which an API key is limited; `None` allows all.
-    pub(super) owners: Option<OwnerLimit>,
+    /// `None` on the local socket.
+    credential: Option<Credential>,
 }
 
 impl Caller {
@@ -43,152 +43,98 @@ impl Caller {
             .map(|uid| format!(", uid {uid}"));
         Self {
             name: format!("local socket{}", uid.unwrap_or_default()),
-            owners: None,
-            rights: Rights::UNLIMITED,
+            authority: Authority::UNLIMITED,
             key: None,
             user: None,
-            tags: None,
-            has_own_nodes: false,
+            credential: None,
         }
     }
 
-    pub(super) fn with_key(key: &Arc<ApiKey>, state: &State) -> Self {
+    pub(super) fn with_key(key: &Arc<ApiKey>, state: &State) -> Option<Self> {
         let user = key.user_id.and_then(|id| state.user(id)).cloned();
-        let owner = user
-            .as_ref()
-            .map(|user| format!(" of {}", audit_name(user)));
-        Self {
+        let owner = user.as_ref().map(|it| format!(" of {}", it.audit_name()));
+        let credential = Some(Credential::ApiKeyId(key.id));
+        Some(Self {
             name: format!("API key {}{}", key.prefix, owner.unwrap_or_default()),
-            rights: Rights::of_key(key, state),
-            owners: OwnerLimit::of_scopes(&key.scopes),
+            authority: Authority::of_caller(state, credential.as_ref())?,
             key: Some(Arc::clone(key)),
             user,
-            tags: None,
-            has_own_nodes: false,
-        }
-    }
-
-    /// Returns a caller with those scopes and tags of the token that its client still has. The
-    /// scope `all` includes all tags.
-    pub(super) fn with_token(token: &OauthTokenRow, state: &State) -> Option<Self> {
-        let client = state.oauth_client(&token.client_id)?;
-        let limit = Rights::of_scopes(&client.scopes);
-        let rights = Rights::of_scopes(&token.scopes).within(limit);
-        let mut tags = token.tags.clone();
-        tags.retain(|tag| limit.covers(Rights::ALL) || client.tags.contains(tag));
-        Some(Self {
-            name: client_name(client),
-            rights,
-            owners: None,
-            key: None,
-            user: None,
-            tags: (!rights.covers(Rights::ALL)).then_some(tags),
-            has_own_nodes: !(client.tags.is_empty() && token.tags.is_empty()),
+            credential,
         })
     }
 
-    /// Returns true if the caller can use only certain tags.
-    pub(super) const fn is_limited_to_tags(&self) -> bool {
-        self.tags.is_some()
+    pub(super) fn with_token(token: &OauthTokenRow, state: &State) -> Option<Self> {
+        let credential = Some(Credential::OauthToken(token.prefix.clone()));
+        Some(Self {
+            name: client_name(state.oauth_client(&token.client_id)?),
+            authority: Authority::of_caller(state, credential.as_ref())?,
+            key: None,
+            user: None,
+            credential,
+        })
     }
 
-    /// Returns the users and tags whose nodes and pre-auth keys the caller may change; `None` for
-    /// all. For an OAuth client these are its tags, and those that they own in the policy.
-    pub(super) async fn limit(&self, cluster: &Cluster, state: &State) -> Option<OwnerLimit> {
-        let Some(own) = self.tags.as_ref().filter(|_| self.has_own_nodes) else {
-            return self.owners.clone();
-        };
-        let permissions = cluster.policy(state).await.permissions();
-        let permissions = permissions.unwrap_or_default();
-        let mut tags = permissions.owned_tags(Owner::Tags(own));
-        tags.extend(own.iter().map(String::as_str));
-        Some(OwnerLimit::new(
-            tags.into_iter().map(str::to_owned).collect(),
-        ))
-    }
-
-    /// Refuses an OAuth client unless it has these tags, or has tags that own them in the policy.
-    pub(super) async fn require_tags(
-        &self,
-        cluster: &Cluster,
-        state: &State,
-        wanted: &[String],
-    ) -> Result<(), ApiError> {
-        let Some(own) = &self.tags else {
-            return Ok(());
-        };
-        // A policy that this version cannot parse grants no tag.
-        let permissions = cluster
-            .policy(state)
-            .await
-            .permissions()
-            .unwrap_or_default();
-        let granted = permissions.grant(Owner::Tags(own), wanted).tags;
-        for tag in wanted {
-            if !permissions.defines(tag) {
-                let detail = format!("{tag:.64} is not defined: add it to tagOwners in the policy");
-                return Err(ApiError::bad_request(detail));
-            }
-            if !own.contains(tag) && !granted.contains(tag) {
-                let detail = format!(
-                    "the OAuth token cannot use {tag:.64}: list one of its tags [{}] as an owner \
-                     in tagOwners",
-                    own.join(" ")
-                );
-                return Err(ApiError::new(ErrorKind::Forbidden, detail));
-            }
+    /// Adds the tags that the tags of a limited key own in the policy, so that it sees their nodes.
+    pub(super) async fn with_owned_tags(mut self, cluster: &Cluster, state: &State) -> Self {
+        if self.is_limited_key() {
+            let tags = cluster.tags_of(state, &self.authority).await;
+            self.authority = self.authority.with_tags(tags.as_ref());
         }
-        Ok(())
+        self
+    }
+
+    /// Describes the caller of a request for its commands.
+    pub(super) fn for_commands(&self, route: &Route, headers: &HeaderMap) -> pb::Caller {
+        let interface = if route.prefix == V2 {
+            Interface::V2
+        } else if headers.contains_key(CONSOLE_HEADER) {
+            Interface::Console
+        } else {
+            Interface::V1
+        };
+        pb::Caller {
+            credential: self.credential.clone(),
+            tags: None,
+            interface: interface.into(),
+        }
+    }
+
+    pub(super) const fn rights(&self) -> Rights {
+        self.authority.rights
+    }
+
+    /// Returns true for the token of an OAuth client that can give only certain tags.
+    pub(super) const fn is_client_with_tags(&self) -> bool {
+        self.key.is_none() && self.authority.tags().is_some()
+    }
+
+    /// Returns true for an API key that is limited to users or tags. Unlike a limited OAuth client,
+    /// it does not see what belongs to others.
+    pub(super) fn is_limited_key(&self) -> bool {
+        self.key.as_ref().is_some_and(|key| !key.is_link) && self.authority.is_limited()
     }
 
     /// Returns true unless the key is limited to other users or tags than the owners of an object.
     pub(super) fn sees(&self, user: Option<UserId>, tags: &[String]) -> bool {
-        self.owners
-            .as_ref()
-            .is_none_or(|it| it.includes(user, tags))
-    }
-
-    /// Refuses a key that is limited to users or tags, unless `subject` is within its limit.
-    pub(super) fn require_within_limit(
-        &self,
-        is_within: bool,
-        subject: &str,
-    ) -> Result<(), ApiError> {
-        let Some(owners) = self.owners.as_ref().filter(|_| !is_within) else {
-            return Ok(());
-        };
-        let detail =
-            format!("{subject} is not possible with an API key that is limited to {owners}");
-        Err(ApiError::new(ErrorKind::Forbidden, detail))
-    }
-
-    /// Like [`Self::require`], for the rights of a role that the caller gives or takes away. A key
-    /// without scopes has the authority of its user, or all without one: no role gives a key the
-    /// rights on secrets.
-    pub(super) fn require_authority(&self, needed: Rights, subject: &str) -> Result<(), ApiError> {
-        let has_no_scopes = self.key.as_ref().is_some_and(|key| key.scopes.is_empty());
-        let covers = |user: &Arc<User>| Rights::of_user(user).covers(needed);
-        if has_no_scopes && self.user.as_ref().is_none_or(covers) {
-            return Ok(());
-        }
-        self.require(needed, subject)
+        !self.is_limited_key() || self.authority.includes(user, tags)
     }
 
     /// Refuses the caller unless it has the rights that `subject` needs.
     pub(super) fn require(&self, needed: Rights, subject: &str) -> Result<(), ApiError> {
-        if self.rights.covers(needed) {
+        if self.rights().covers(needed) {
             return Ok(());
         }
         let cause = match &self.user {
-            Some(user)
-                if user.is_signed_out()
-                    || !user.is_suspended() && user.must_log_in_by().is_some() =>
-            {
-                "your session at the identity provider has ended; log in again (`hydrascale login`)"
+            _ if self.key.as_ref().is_some_and(|key| key.is_link) => {
+                "this is the key of a sign-in link; exchange it with POST /api/v1/session"
                     .to_owned()
             }
-            Some(user) if user.is_suspended() => {
+            Some(user) if user.is_suspended() && !user.is_signed_out() => {
                 "your user is suspended; ask an administrator".to_owned()
+            }
+            Some(user) if !user.is_confirmed() => {
+                "your session at the identity provider has ended; log in again (`hydrascale login`)"
+                    .to_owned()
             }
             Some(user) if !Rights::of_user(user).covers(needed) => format!(
                 "your role is {}; ask an administrator for another role",
@@ -197,7 +143,7 @@ impl Caller {
             None if self.key.is_none() => "the OAuth token lacks this scope".to_owned(),
             Some(_) | None => "the API key lacks it; see `apikeys create --scope`".to_owned(),
         };
-        let lacking = needed.without(self.rights);
+        let lacking = needed.without(self.rights());
         let detail = format!("{subject} needs the permission {lacking}, but {cause}");
         Err(ApiError::new(ErrorKind::Forbidden, detail))
     }

@@ -64,7 +64,7 @@ impl Credential {
                 None => "the API key has expired: create a new one with `apikeys create`",
             }));
         }
-        Ok(Caller::with_key(stored, state))
+        Caller::with_key(stored, state).ok_or_else(|| unauthorized("the API key is not valid"))
     }
 }
 

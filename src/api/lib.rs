@@ -20,6 +20,7 @@ mod c2n;
 mod caller;
 mod certificate;
 mod cluster;
+mod creators;
 mod credential;
 pub mod debug;
 mod device_approval;
@@ -40,6 +41,7 @@ mod pending_logins;
 mod policy;
 mod preauthkeys;
 mod recheck;
+mod reservations;
 mod routes;
 mod session;
 mod state;
@@ -118,6 +120,8 @@ fn v1_routes() -> Routes {
         .merge(session::routes())
         .merge(audit::routes())
         .merge(users::routes())
+        .merge(creators::routes())
+        .merge(reservations::routes())
         .merge(oidc::routes())
         .merge(preauthkeys::routes())
         .merge(apikeys::routes())
@@ -181,6 +185,7 @@ async fn respond(
             return error.into_response();
         }
     };
+    let caller = Box::pin(caller.with_owned_tags(&api.cluster, &state)).await;
     record_use(api, &parts, &caller);
     parts.extensions.insert(ReadState(Arc::clone(&state)));
     parts.extensions.insert(caller.clone());

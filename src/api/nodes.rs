@@ -77,7 +77,7 @@ async fn list(
         None => None,
     };
     let waiting: Option<bool> = params.parsed("waiting", "true or false")?;
-    if user.is_none() && waiting.is_none() && caller.owners.is_none() {
+    if user.is_none() && waiting.is_none() && !caller.is_limited_key() {
         return api.node_list.respond(&api.cluster, &api.clock).await;
     }
     let name = caller.name.clone();
@@ -141,17 +141,19 @@ async fn expire(
         (Some(at), false) => Some(at),
         (None, false) => Some(AT_ONCE),
     };
-    propose_expiry(&api, node_id, expires_at).await?;
+    propose_expiry(&api, node_id, expires_at, false).await?;
     node_after(&api, NodeId(node_id), NodeView::Single)
 }
 
 /// Expiry that is in the past on every clock, so that the key expires when the command is applied.
 pub(super) const AT_ONCE: Timestamp = Timestamp::from_unix_ms(0);
 
+/// Unless the expiry is `renewable`, no login before that time postpones it.
 pub(super) async fn propose_expiry(
     api: &ApiState,
     node_id: u64,
     expires_at: Option<Timestamp>,
+    renewable: bool,
 ) -> Result<(), ApiError> {
     let until = match expires_at {
         None => "never".to_owned(),
@@ -164,6 +166,7 @@ pub(super) async fn propose_expiry(
         .propose(Op::SetNodeExpiry(SetNodeExpiry {
             node_id,
             expires_at_ms,
+            renewable,
         }))
         .await?;
     Ok(())
@@ -179,6 +182,7 @@ async fn rename(
         .propose(Op::RenameNode(RenameNode {
             node_id,
             given_name,
+            follows_hostname: false,
         }))
         .await
         .map_err(|error| {
@@ -207,12 +211,10 @@ async fn move_to_user(
 async fn set_tags(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<TagsRequest>,
 ) -> Result<Json<NodeResponse>, ApiError> {
     let (node_id, tags) = (find(&state, &id)?.id, body.tags.unwrap_or_default());
-    caller.require_within_limit(caller.sees(None, &tags), "setting these tags")?;
     propose_tags(&api, &state, node_id, tags).await?;
     node_after(&api, node_id, NodeView::Single)
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
 use hydrascale_api_types::UserJson;
 use hydrascale_api_types::oidc::{
     self as endpoints, GraceDecision, GraceUsers, TestLink, TestResult,
@@ -13,9 +13,7 @@ use hydrascale_identity::oidc::TestId;
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::User;
-use hydrascale_state::rights::Rights;
 
-use super::caller::Caller;
 use super::error::ApiError;
 use super::routes::Routes;
 use super::state::{ApiState, ReadState};
@@ -37,18 +35,13 @@ async fn list(ReadState(state): ReadState) -> Json<GraceUsers> {
 
 async fn decide<const LIFT: bool>(
     AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
     ReadState(state): ReadState,
 ) -> Result<Json<GraceDecision>, ApiError> {
     let is_due = |user: &&Arc<User>| match LIFT {
         true => user.grace_until.is_some(),
         false => user.must_log_in_by().is_some(),
     };
-    let mut due = 0;
-    for user in state.users().filter(is_due) {
-        caller.require_authority(Rights::of_role(user.role), "changing a user with this role")?;
-        due += 1;
-    }
+    let due = state.users().filter(is_due).count() as u64;
     AuditEvent::set_target(format!("{due} users"));
     let mut changed = 0;
     while changed < due {

@@ -19,7 +19,7 @@ pub(super) async fn list(
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
 ) -> Result<Json<PendingLogins>, ApiError> {
-    let can_decide = caller.rights.covers(Rights::write(Area::Devices));
+    let can_decide = caller.rights().covers(Rights::write(Area::Devices));
     let auth_id = move |id: &str| can_decide.then(|| id.to_owned());
     let read = move || {
         let logins = state.pending_logins();

@@ -20,7 +20,6 @@ use hydrascale_api_types::policy::{
 };
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::PolicyMode;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, PolicyVersion, State};
 use sha2::{Digest, Sha256};
@@ -219,13 +218,14 @@ pub(super) async fn set_policy(
     let (condition, current) = (headers.get(IF_MATCH).cloned(), Arc::clone(&state));
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
     let (text, warnings) = validate(state, text).await?;
-    let op = Op::SetPolicy(SetPolicy {
+    let op = SetPolicy {
         text,
         comment,
         author,
         replaces,
-    });
-    let done = api.cluster.propose(op).await.map_err(if_match_error)?;
+        references: None,
+    };
+    let done = api.cluster.set_policy(op).await.map_err(if_match_error)?;
     let state = api.cluster.state();
     let gone = || {
         ApiError::new(

@@ -5,16 +5,17 @@ use axum::{Extension, Json};
 use hydrascale_api_types::preauthkeys::{
     self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse,
 };
-use hydrascale_api_types::{Empty, IdText, PreAuthKeyJson};
+use hydrascale_api_types::{IdText, PreAuthKeyJson, Warnings};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
-use hydrascale_state::State;
 use hydrascale_state::secret::{SecretKind, SecretText};
-use hydrascale_types::{Timestamp, UserId};
+use hydrascale_state::{Entity, State};
+use hydrascale_types::Timestamp;
 
 use super::body::{JsonBody, Params, checked_text, parse_id};
 use super::caller::Caller;
+use super::creators::deletion_warnings;
 use super::error::{ApiError, ErrorKind};
 use super::expiry::expiry;
 use super::routes::Routes;
@@ -83,10 +84,6 @@ async fn create(
         creator: caller.name.clone(),
         ..Default::default()
     };
-    let is_own = caller.sees(user_id.map(UserId), &op.tags);
-    caller.require_within_limit(is_own, "creating a key of this user or with these tags")?;
-    let skips_approval = op.preapproved && op.tags.is_empty();
-    caller.require_within_limit(!skips_approval, "creating a preapproved key of a user")?;
     AuditEvent::set_target(describe(&op));
     let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;
     let state = api.cluster.state();
@@ -113,7 +110,7 @@ async fn expire(
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<ExpireRequest>,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     let missing = || ApiError::bad_request("the id of the key is missing").at("body.id");
     let key_id = parse_id(body.id.ok_or_else(missing)?.as_str(), "body.id")?;
     check_owner(&caller, &state, key_id)?;
@@ -122,7 +119,7 @@ async fn expire(
         ..Default::default()
     };
     api.cluster.propose(Op::ExpirePreAuthKey(op)).await?;
-    Ok(Json(Empty {}))
+    Ok(deletion_warnings(&api, &Entity::AuthKey(key_id)))
 }
 
 async fn delete(
@@ -130,20 +127,20 @@ async fn delete(
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
     params: Params,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     let missing = || ApiError::bad_request("the key's id is missing: add ?id=ID").at("query.id");
     let key_id = params.id("id")?.ok_or_else(missing)?;
     check_owner(&caller, &state, key_id)?;
     api.cluster
         .propose(Op::DeletePreAuthKey(DeletePreAuthKey { key_id }))
         .await?;
-    Ok(Json(Empty {}))
+    Ok(deletion_warnings(&api, &Entity::AuthKey(key_id)))
 }
 
 /// Refuses a caller that is limited to other users or tags than the owners of the key.
 fn check_owner(caller: &Caller, state: &State, key_id: u64) -> Result<(), ApiError> {
     let key = state.pre_auth_key(key_id);
-    if caller.owners.is_none() || key.is_some_and(|key| caller.sees(key.user_id, &key.tags)) {
+    if !caller.is_limited_key() || key.is_some_and(|key| caller.sees(key.user_id, &key.tags)) {
         return Ok(());
     }
     Err(ApiError::not_found(format!(

@@ -26,7 +26,7 @@ pub(super) async fn run<F: Future<Output = Response>>(
     let Some(credential) = credential.filter(|_| api.access == Access::ApiKey) else {
         return handle(request).await;
     };
-    let (api, rights) = (api.clone(), caller.rights);
+    let (api, rights) = (api.clone(), caller.rights());
     let verify = move || {
         let caller = credential.verify(&api.cluster.state(), api.clock.now())?;
         caller.require(rights, "completing this request")

@@ -2,21 +2,29 @@
 
 use axum::extract::State as AxumState;
 use axum::{Extension, Json};
+use hydrascale_api_types::apikeys::KeyResponse;
 use hydrascale_api_types::session::{self as endpoints, SessionResponse};
 use hydrascale_api_types::{Empty, ROLES, UserJson, role_name};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_config::PolicyMode;
-use hydrascale_proto::state::v1::DeleteApiKey;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{DeleteApiKey, RedeemSignInLink};
 use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::secret::SecretKind;
 
 use super::caller::Caller;
+use super::credential::new_secret;
 use super::error::ApiError;
 use super::routes::Routes;
-use super::state::ApiState;
+use super::state::{ApiState, ReadState};
+
+/// Lifetime of the session of a sign-in link: as long as after single sign-on.
+const SESSION_MS: u64 = 12 * 3600 * 1000;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
         .serve(endpoints::GET_SESSION, get)
+        .serve(endpoints::CREATE_SESSION, create)
         .serve(endpoints::DELETE_SESSION, delete)
 }
 
@@ -24,26 +32,38 @@ async fn get(
     AxumState(api): AxumState<ApiState>,
     Extension(caller): Extension<Caller>,
 ) -> Json<SessionResponse> {
-    let grantable = ROLES.iter().filter(|(name, role)| {
-        caller.rights.covers(Rights::write(Area::Users))
-            && caller
-                .require_authority(Rights::of_role(*role), name)
-                .is_ok()
+    let grantable = ROLES.iter().filter(|(_, role)| {
+        caller.rights().covers(Rights::write(Area::Users)) && caller.authority.covers_role(*role)
     });
     Json(SessionResponse {
         grantable_roles: grantable.map(|(name, _)| (*name).to_owned()).collect(),
-        limited_to: caller
-            .owners
-            .map(|it| it.names().to_vec())
-            .unwrap_or_default(),
+        limited_to: caller.authority.limit(),
         policy_is_file: *api.policy_mode.get() != PolicyMode::Database,
         time: api.clock.now(),
+        permissions: caller.rights().scopes(),
         actor: caller.name,
         user: caller.user.as_deref().map(UserJson::new),
         role: caller.user.map(|user| role_name(user.role).to_owned()),
-        permissions: caller.rights.scopes(),
         expiration: caller.key.and_then(|key| key.expires_at),
     })
+}
+
+/// Replaces the key of a sign-in link. Apply deletes it, so of several requests only one succeeds.
+async fn create(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+) -> Result<Json<KeyResponse>, ApiError> {
+    let (secret, secret_hash) = new_secret(SecretKind::ApiKey, &state)?;
+    AuditEvent::set_target(format!("API key {}", secret.prefix()));
+    let op = RedeemSignInLink {
+        prefix: secret.prefix().to_owned(),
+        secret_hash,
+        lifetime_ms: SESSION_MS,
+        description: "console".to_owned(),
+    };
+    api.cluster.propose(op.into()).await?;
+    let api_key = secret.expose().to_string();
+    Ok(Json(KeyResponse { api_key }))
 }
 
 /// Deletes the key with which the request was sent.

@@ -1,11 +1,12 @@
 //! Tests beyond the golden cases: API keys, consistency, unusual bodies, cluster routes.
 
+mod authority;
 mod bad_input;
 mod console;
 mod decisions;
 mod headplane;
 mod limits;
-mod permissions;
+pub(crate) mod permissions;
 mod presence;
 mod scopes;
 mod stale;

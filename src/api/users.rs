@@ -3,22 +3,20 @@
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json};
 use hydrascale_api_types::UserJson;
-use hydrascale_api_types::users::{
-    self as endpoints, CreateRequest, DestroyResponse, UserResponse, UsersResponse,
-};
+use hydrascale_api_types::Warnings;
+use hydrascale_api_types::users::{self as endpoints, CreateRequest, UserResponse, UsersResponse};
 use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
 };
 use hydrascale_state::rights::{Area, Rights};
-use hydrascale_state::{State, User, UserRole};
+use hydrascale_state::{Name, State, User, UserRole};
 use hydrascale_types::UserId;
 
 use super::body::{JsonBody, Params, checked_text, parse_id, parse_role};
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
-use super::nodes::permissions;
 use super::policy::new_policy_warnings;
 use super::routes::Routes;
 use super::state::{ApiState, ReadState};
@@ -42,11 +40,8 @@ async fn list(
     params: Params,
 ) -> Result<Json<UsersResponse>, ApiError> {
     let id = params.id("id")?;
-    let can_write = |area| caller.rights.covers(Rights::write(area));
-    let policy = match can_write(Area::Users) && !can_write(Area::Policy) {
-        true => permissions(&api, &state).await.ok(),
-        false => None,
-    };
+    let can_write = |area| caller.rights().covers(Rights::write(area));
+    let locks_names = can_write(Area::Users) && !can_write(Area::Policy);
     let users = state.users().filter(|user| {
         if let Some(name) = params.text("name") {
             // A user without a name is listed with the e-mail address as name.
@@ -59,7 +54,7 @@ async fn list(
     });
     let oidc = api.oidc.get();
     let users = users.map(|user| UserJson {
-        name_is_locked: policy.as_ref().is_some_and(|it| it.names_user(&user.name)),
+        name_is_locked: locks_names && state.references_to(&Name::user(&user.name)).policy,
         role_is_managed: provider_of_role(&oidc, user).is_some(),
         ..UserJson::with_groups(user)
     });
@@ -70,15 +65,12 @@ async fn list(
 
 async fn create(
     AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let missing = || ApiError::bad_request("the user has no name").at("body.name");
     let display_name = checked_text(body.display_name, "body.displayName")?;
     let email = checked_text(body.email, "body.email")?;
     let picture_url = checked_text(body.picture_url, "body.pictureUrl")?;
-    let names = [body.name.as_deref().unwrap_or_default(), &email];
-    require_policy_right(&api, &caller, names).await?;
     let op = Op::CreateUser(CreateUser {
         name: body
             .name
@@ -96,13 +88,9 @@ async fn create(
 async fn rename(
     AxumState(api): AxumState<ApiState>,
     ReadState(before): ReadState,
-    Extension(caller): Extension<Caller>,
     Path((id, name)): Path<(String, String)>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let user_id = parse_id(&id, "path.oldId")?;
-    if let Some(user) = before.user(UserId(user_id)).filter(|it| it.name != name) {
-        require_policy_right(&api, &caller, [&user.name, &name]).await?;
-    }
     api.cluster
         .propose(Op::RenameUser(RenameUser { user_id, name }))
         .await?;
@@ -111,44 +99,22 @@ async fn rename(
     user_response(&after, UserId(user_id), warnings)
 }
 
-/// Refuses to give or take a name that the policy uses, unless the caller may change the policy: the
-/// rules and tags go with the name.
-async fn require_policy_right(
-    api: &ApiState,
-    caller: &Caller,
-    names: [&str; 2],
-) -> Result<(), ApiError> {
-    let needed = Rights::write(Area::Policy);
-    if caller.rights.covers(needed) {
-        return Ok(());
-    }
-    let permissions = permissions(api, &api.cluster.state()).await?;
-    let named = names.into_iter().find(|it| permissions.names_user(it));
-    named.map_or(Ok(()), |name| {
-        let subject = format!("giving or taking the name {name:?}, which the policy uses,");
-        caller.require(needed, &subject)
-    })
-}
-
 /// Sets the role of a user, which policies refer to as `autogroup:admin` and so on.
 async fn set_role(
     AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
     Path((id, role)): Path<(String, String)>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let user_id = parse_id(&id, "path.id")?;
     let role = parse_role(&role, "path.role")?;
-    propose_role(&api, &caller, user_id, role).await?;
+    propose_role(&api, user_id, role).await?;
     user_response(&api.cluster.state(), UserId(user_id), Vec::new())
 }
 
 pub(super) async fn propose_role(
     api: &ApiState,
-    caller: &Caller,
     user_id: u64,
     role: UserRole,
 ) -> Result<(), ApiError> {
-    caller.require_authority(Rights::of_role(role), "granting this role")?;
     let (state, oidc) = (api.cluster.state(), api.oidc.get());
     if let Some(user) = state.user(UserId(user_id))
         && let Some(provider) = provider_of_role(&oidc, user)
@@ -201,10 +167,10 @@ async fn destroy(
     AxumState(api): AxumState<ApiState>,
     ReadState(before): ReadState,
     Path(id): Path<String>,
-) -> Result<Json<DestroyResponse>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     let user_id = parse_id(&id, "path.id")?;
     let warnings = propose_deletion(&api, &before, user_id).await?;
-    Ok(Json(DestroyResponse { warnings }))
+    Ok(Json(Warnings { warnings }))
 }
 
 /// Deletes a user, and returns the parts of the policy that lost their effect.

@@ -5,10 +5,8 @@ use std::net::IpAddr;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::{AUDIT_TEXT_BYTES_MAX, User};
+use hydrascale_state::AUDIT_TEXT_BYTES_MAX;
 use hydrascale_types::ReplicaId;
-
-use super::limited::current_limit;
 
 /// Action of a person or a program. The texts may contain input of clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,11 +49,11 @@ impl AuditEvent {
     }
 
     /// Returns the operation that applies `op` and records this event.
-    pub(super) fn attach(&self, op: Op, replica: ReplicaId) -> Op {
+    pub(super) fn attach(&self, op: Op, replica: ReplicaId, caller: Option<pb::Caller>) -> Op {
         Op::Audited(Box::new(pb::Audited {
             command: Some(Box::new(pb::Command { op: Some(op) })),
             entry: Some(self.entry(replica, None)),
-            limit: current_limit(),
+            caller,
         }))
     }
 
@@ -72,16 +70,6 @@ impl AuditEvent {
             requested: false,
         }
     }
-}
-
-/// Returns the name of a user in the audit log. The ID comes first, because users choose the rest.
-pub fn audit_name(user: &User) -> String {
-    let name = if user.email.is_empty() {
-        &user.name
-    } else {
-        &user.email
-    };
-    format!("user {} ({name})", user.id)
 }
 
 /// Returns a bounded line of visible characters, without keys and IDs of logins.

@@ -43,7 +43,7 @@ pub struct Cluster {
 pub(super) struct Inner {
     pub(super) consensus: Arc<dyn Consensus>,
     machine: Arc<Machine>,
-    proposals: Proposals,
+    pub(super) proposals: Proposals,
     pub(super) audit_queues: AuditQueues,
     pub(super) key_uses: Arc<KeyUses>,
     pub(super) freshness: Freshness,
@@ -219,11 +219,10 @@ impl Cluster {
         } else {
             op
         };
-        let op = match AuditEvent::current() {
-            Some(event) => event.attach(op, self.inner.replica),
-            None => op,
-        };
-        self.inner.proposals.propose(op).await
+        match AuditEvent::current() {
+            Some(event) => Box::pin(self.propose_for_caller(op, &event)).await,
+            None => self.inner.proposals.propose(op).await,
+        }
     }
 
     /// Returns false while the queue of registrations is full.

@@ -13,6 +13,7 @@ mod audit;
 mod audit_event;
 mod audit_queue;
 pub mod backup;
+mod caller;
 mod catch_up;
 #[cfg(test)]
 mod concurrent_proposals;
@@ -29,7 +30,6 @@ pub mod imported_hash;
 mod imported_secrets;
 mod join_settings;
 mod key_uses;
-mod limited;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, reason = "helpers of tests")]
 mod local;
@@ -56,7 +56,8 @@ pub mod testing;
 mod upgrade;
 
 pub use self::announce::{Announcement, AnnouncementRefused, InitCheck, spawn_announcer};
-pub use self::audit_event::{AuditEvent, audit_name};
+pub use self::audit_event::AuditEvent;
+pub use self::caller::with_caller;
 pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 pub use self::error::{ProposeError, ReadError};
 pub use self::handle::{Cluster, StreamGuard};
@@ -65,7 +66,6 @@ pub use self::history::History;
 #[cfg(any(test, feature = "testing"))]
 pub use self::imported_secrets::testing::{argon2_of, bcrypt_of};
 pub use self::join_settings::JoinSettings;
-pub use self::limited::with_limit;
 #[cfg(any(test, feature = "testing"))]
 pub use self::local::LocalControl;
 pub use self::machine::{Applied, AppliedChange, Machine};

@@ -161,7 +161,8 @@ impl StateMachine for Machine {
     }
 
     fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
-        self.state().skip_ahead(lost)
+        let state = self.state();
+        [state.skip_ahead(lost), state.adopt_older_rows()].concat()
     }
 
     fn publish(&self, applied: u64) {

@@ -1,14 +1,60 @@
 //! Parsed form of the policy in force, shared by all callers.
 
 use hydrascale_net::blocking::spawn_blocking;
-use hydrascale_policy::{Owner, ParsedPolicy};
-use hydrascale_proto::state::v1::AddressPools;
+use hydrascale_policy::{Owner, ParsedPolicy, references};
+use hydrascale_proto::state::v1::{
+    AddressPools, Done, PolicyReferences, SetPolicy, SetPolicyReferences,
+};
+use hydrascale_raft::COMMAND_BYTES_MAX;
 use hydrascale_state::State;
+use prost::Message;
 use tokio::sync::Mutex;
 
+use super::error::ProposeError;
 use super::handle::Cluster;
 
+/// Room in a log entry for the author, the comment and the audit record of a policy.
+const METADATA_BYTES: usize = 4096;
+
 impl Cluster {
+    /// Sets a policy that has been validated, together with the names to which it refers. If both do
+    /// not fit into one entry, [`Self::complete_policy`] follows.
+    ///
+    /// # Errors
+    /// As [`Self::propose`].
+    pub async fn set_policy(&self, op: SetPolicy) -> Result<Done, ProposeError> {
+        let references = self.references(op.text.clone()).await;
+        let room = COMMAND_BYTES_MAX.saturating_sub(op.text.len() + METADATA_BYTES);
+        let references = references.filter(|it| it.encoded_len() <= room);
+        self.propose(SetPolicy { references, ..op }.into()).await
+    }
+
+    /// Stores the names to which the policy in force refers, if it was set without them: by an import,
+    /// or before an older backup was made.
+    ///
+    /// # Errors
+    /// As [`Self::propose`].
+    pub async fn complete_policy(&self) -> Result<(), ProposeError> {
+        let state = self.state();
+        let Some(policy) = state.policy().filter(|_| !state.has_policy_references()) else {
+            return Ok(());
+        };
+        let Some(references) = self.references(policy.text.clone()).await else {
+            return Ok(());
+        };
+        let op = SetPolicyReferences {
+            policy_version: policy.version,
+            references: Some(references),
+        };
+        self.propose(op.into()).await.map(drop)
+    }
+
+    /// Returns `None` while the runtime is shutting down.
+    async fn references(&self, text: String) -> Option<PolicyReferences> {
+        let state = self.state();
+        spawn_blocking(move || references(&text, &state)).await.ok()
+    }
+
     /// Returns the ranges for the IPv4 address of a new node of this owner; `None` if the policy
     /// in force in `state` has no pools, or this version cannot parse it.
     pub async fn address_pools(&self, state: &State, owner: Owner<'_>) -> Option<AddressPools> {

@@ -144,6 +144,7 @@ fn settings_values(settings: &Settings) -> Vec<(&'static str, Value)> {
         ("node.ephemeral.inactivity_timeout", json!(settings.ephemeral_inactivity)),
         ("node.max_per_user", json!(settings.nodes_per_user_max)),
         ("preauth_keys.max_nodes", json!(settings.nodes_per_key_max)),
+        ("max_lifetime", json!(settings.max_lifetimes)),
         ("tuning.register_cache_expiration", json!(settings.login_ttl)),
     ]
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_netmap::FeatureConfig;
-use hydrascale_state::Settings;
+use hydrascale_state::{MaxLifetimes, Settings};
 use hydrascale_types::Release;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::Serialize;
@@ -60,6 +60,8 @@ pub struct TailnetConfig {
     pub nodes_per_user_max: u32,
     /// Maximum number of nodes of one pre-auth key (`preauth_keys.max_nodes`); 0 = no limit.
     pub nodes_per_key_max: u32,
+    /// Maximum lifetimes of credentials (`max_lifetime`).
+    pub max_lifetimes: MaxLifetimes,
 }
 
 impl TailnetConfig {
@@ -88,6 +90,7 @@ impl TailnetConfig {
             nodes_per_key_max: reader
                 .integer("preauth_keys.max_nodes", 0, u32::MAX)
                 .unwrap_or(0),
+            max_lifetimes: read_max_lifetimes(reader),
             login_ttl: reader
                 .duration("tuning.register_cache_expiration")
                 .filter(|ttl| ttl.as_millis() > 0)
@@ -108,7 +111,23 @@ impl TailnetConfig {
             replica_grace: REPLICA_GRACE,
             nodes_per_user_max: self.nodes_per_user_max,
             nodes_per_key_max: self.nodes_per_key_max,
+            max_lifetimes: self.max_lifetimes,
         }
+    }
+}
+
+fn read_max_lifetimes(reader: &mut Reader<'_>) -> MaxLifetimes {
+    let default = MaxLifetimes::default();
+    let mut read = |key, default: Option<Duration>| {
+        let max = reader.parse(key, parse_prometheus_duration).or(default);
+        max.filter(|max| !max.is_zero())
+    };
+    MaxLifetimes {
+        auth_key: read("max_lifetime.auth_key", default.auth_key),
+        api_key: read("max_lifetime.api_key", default.api_key),
+        client_secret: read("max_lifetime.client_secret", default.client_secret),
+        api_v2: read("max_lifetime.api_v2", default.api_v2),
+        console: read("max_lifetime.console", default.console),
     }
 }
 

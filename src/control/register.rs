@@ -206,6 +206,8 @@ impl Registration {
             tag_grant: None,
             address_pools: None,
             lock: self.node_lock(),
+            source: self.session.peer.address.to_canonical().to_string(),
+            replica_id: self.session.control.cluster().replica_id().0,
         }
     }
 

@@ -84,7 +84,7 @@ fn pre_auth_key(
     now: Timestamp,
 ) -> PreAuthKey {
     let plaintext = decrypt(noise_key, &plaintext_label(&key.prefix), &key.encrypted_key);
-    let is_revoked = key.revoked || state.is_suspended(key.user_id);
+    let is_revoked = key.revoked || state.is_key_stopped(key);
     PreAuthKey {
         id: key.id,
         prefix: key.prefix.clone(),

@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 
 use super::error::ServeError;
 use super::reload::Reloader;
-use super::{boot, noise_key, policy_alarm, relay, reserved_labels};
+use super::{boot, noise_key, policy_alarm, relay, reserved_names};
 
 /// Starts the tasks that keep the cluster's records of this replica and its nodes up to date.
 pub(super) fn spawn_cluster_tasks(
@@ -75,9 +75,9 @@ pub(super) fn spawn_cluster_tasks(
     let retention = reloader.select(|config| config.tailnet.clone());
     super::key_retention::spawn(retention, cluster.clone(), tasks);
     spawn_audit_tasks(reloader, cluster, tasks);
-    let dns = reloader.select(|config| config.dns.clone());
     policy_alarm::spawn(cluster.clone(), tasks);
-    reserved_labels::spawn(dns, cluster.clone(), tasks);
+    let places = reloader.select(reserved_names::Places::of);
+    reserved_names::spawn(places, cluster.clone(), tasks);
     spawn_membership_task(cluster.clone(), tasks);
     spawn_repair_reports(cluster.clone(), tasks);
     spawn_silent_relays(cluster.clone(), config.cluster.timing_multiplier, tasks);

@@ -37,7 +37,7 @@ mod rejoin;
 mod relay;
 mod relay_hand_off;
 mod reload;
-mod reserved_labels;
+mod reserved_names;
 mod rivals;
 mod running;
 mod sealing;

@@ -17,7 +17,6 @@ use hydrascale_config::{Config, PolicyMode};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_policy::{Document, PolicyErrors, PolicyUsers, hidden_characters};
 use hydrascale_proto::state::v1::SetPolicy;
-use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{POLICY_BYTES_MAX, State};
 use tokio::io::AsyncReadExt;
@@ -177,13 +176,13 @@ impl PolicyFile {
                 Plan::Replace(version) => version,
             };
             self.check(state).await?;
-            let op = Op::SetPolicy(SetPolicy {
+            let op = SetPolicy {
                 text: self.text.clone(),
                 author: self.author.clone(),
                 replaces: Some(replaces),
                 ..Default::default()
-            });
-            let Err(error) = cluster.propose(op).await else {
+            };
+            let Err(error) = cluster.set_policy(op).await else {
                 tracing::info!(path = %self.path.display(), "policy file applied");
                 return Ok(());
             };

@@ -1,36 +1,87 @@
-//! Keeps devices from taking the names of additional DNS records as their host names.
+//! Tells the registry of names what the state machine cannot find out itself: the names and addresses
+//! to which the configuration refers, and those of a policy that was set without them.
 //!
-//! The labels depend on the configuration, which the state machine does not know. Only the leader
-//! proposes them, so that replicas with different configurations do not overwrite each other.
+//! Only the leader proposes them, so that replicas with different configurations do not overwrite
+//! each other.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_cluster::{AppliedChange, Cluster};
+use hydrascale_config::Config;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_netmap::dns::{DnsConfig, extra_records};
-use hydrascale_proto::state::v1::ReserveLabels;
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_netmap::dns::DnsConfig;
+use hydrascale_proto::state::v1::ReserveNames;
 use hydrascale_raft::Role;
 use hydrascale_runtime::timers::next_tick;
-use hydrascale_state::{EXTRA_RECORDS_MAX, State};
+use hydrascale_state::{EXTRA_RECORDS_MAX, Name, State};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;
 
-/// Interval at which the labels are compared without a change: this replica may have become leader.
+/// Interval at which the names are compared without a change: this replica may have become leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Starts the task that keeps the reserved labels up to date while this replica is the leader.
-pub(super) fn spawn(dns: Reloadable<DnsConfig>, cluster: Cluster, tasks: &mut JoinSet<()>) {
+/// Parts of the configuration that can refer to a name or an address of the tailnet.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Places {
+    dns: DnsConfig,
+    /// URLs of this server and of identity providers.
+    hosts: Vec<String>,
+}
+
+impl Places {
+    pub(super) fn of(config: &Config) -> Self {
+        let issuers = config.oidc.providers.iter().map(|it| it.issuer.clone());
+        Self {
+            dns: config.dns.clone(),
+            hosts: issuers.chain([config.server_url.to_string()]).collect(),
+        }
+    }
+
+    /// Returns the names of these places, and of the relays and the federated identities in a state.
+    fn names(&self, state: &State) -> ReserveNames {
+        let (dns, relays) = (&self.dns, state.derp_map().regions.unwrap_or_default());
+        let relays = relays.values().flat_map(|region| &region.nodes);
+        let trusts = state.oauth_clients().filter_map(|it| it.trust.as_ref());
+        let places = (self.hosts.iter().chain(&dns.global))
+            .chain(dns.split.values().flatten())
+            .chain(
+                dns.extra_records
+                    .iter()
+                    .flat_map(|it| [&it.name, &it.value]),
+            )
+            .chain(relays.map(|relay| &relay.host_name))
+            .chain(trusts.map(|trust| &trust.issuer));
+        let (mut labels, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+        for name in places.filter_map(|place| Name::in_place(place, &dns.base_domain)) {
+            match name {
+                Name::Host(label) => labels.insert(label),
+                Name::Address(ip) if state.overlaps_tailnet(ip.into()) => {
+                    addresses.insert(ip.to_string())
+                }
+                Name::Address(_) | Name::User(_) | Name::Account(_) => false,
+            };
+        }
+        let list = |all: BTreeSet<String>| all.into_iter().take(2 * EXTRA_RECORDS_MAX).collect();
+        ReserveNames {
+            labels: list(labels),
+            addresses: list(addresses),
+            base_domain: dns.base_domain.clone(),
+        }
+    }
+}
+
+/// Starts the task that keeps the names up to date while this replica is the leader.
+pub(super) fn spawn(places: Reloadable<Places>, cluster: Cluster, tasks: &mut JoinSet<()>) {
     tasks.spawn(async move {
         loop {
             let mut changes = cluster.subscribe();
-            reserve(&dns.get(), &cluster).await;
+            reserve(&places.get(), &cluster).await;
             let changed = async {
                 while changes
                     .recv()
                     .await
-                    .is_ok_and(|applied| !concerns_labels(&applied.change))
+                    .is_ok_and(|applied| !concerns_names(&applied.change))
                 {}
             };
             // Both outcomes lead to the next comparison.
@@ -39,66 +90,59 @@ pub(super) fn spawn(dns: Reloadable<DnsConfig>, cluster: Cluster, tasks: &mut Jo
     });
 }
 
-/// Returns true for new records, and for the creation of the tailnet.
-fn concerns_labels(change: &AppliedChange) -> bool {
+/// Returns true for a new policy, other relays, and the creation of the tailnet.
+fn concerns_names(change: &AppliedChange) -> bool {
     match change {
-        AppliedChange::Change(change) => change.extra_records || change.settings,
+        AppliedChange::Change(change) => change.policy || change.derp_map || change.settings,
         AppliedChange::Reset => true,
     }
 }
 
-async fn reserve(dns: &DnsConfig, cluster: &Cluster) {
+async fn reserve(places: &Places, cluster: &Cluster) {
     if cluster.status().role != Role::Leader {
         return;
     }
+    if let Err(error) = cluster.complete_policy().await {
+        tracing::debug!(%error, "cannot store the names that the policy uses, retrying");
+    }
     let state = cluster.state();
-    let labels = labels(dns, &state);
-    if state.reserved_labels().eq(&labels) || cluster.is_outvoted(&["dns.extra_records"]) {
+    let names = places.names(&state);
+    if state.configured_names() == names
+        || cluster.is_outvoted(&["dns.extra_records", "dns.base_domain"])
+    {
         return;
     }
-    // Refused until an upgrade from a version without this operation is complete.
-    let op = Op::ReserveLabels(ReserveLabels { labels });
-    if let Err(error) = cluster.propose(op).await {
-        tracing::debug!(%error, "cannot reserve labels of DNS records, retrying");
+    if let Err(error) = cluster.propose(names.into()).await {
+        tracing::debug!(%error, "cannot reserve the names that the configuration uses, retrying");
     }
-}
-
-/// Returns the sorted labels of the records whose names have the form of a node's name.
-fn labels(dns: &DnsConfig, state: &State) -> Vec<String> {
-    let records = extra_records(dns, state);
-    let names = records
-        .iter()
-        .filter_map(|record| record.name.split_once('.'));
-    let labels: BTreeSet<_> = names
-        .filter(|(_, domain)| *domain == dns.base_domain)
-        .map(|(label, _)| label.to_owned())
-        .collect();
-    labels.into_iter().take(2 * EXTRA_RECORDS_MAX).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use hydrascale_netmap::dns::ExtraRecord;
-    use hydrascale_proto::state::v1 as pb;
+    use hydrascale_state::testing::op;
 
     use super::*;
     use hydrascale_api::testing::TestTailnet;
 
-    fn dns(names: &[&str]) -> DnsConfig {
+    fn dns(names: &[&str]) -> Places {
         let record = |name: &&str| ExtraRecord {
             name: (*name).to_owned(),
             kind: "A".to_owned(),
             value: "100.64.0.9".to_owned(),
         };
-        DnsConfig {
+        let dns = DnsConfig {
             base_domain: "tn.example.org".to_owned(),
             extra_records: names.iter().map(record).collect(),
+            global: vec!["100.64.0.53".to_owned()],
             ..DnsConfig::default()
-        }
+        };
+        let hosts = vec!["https://sso.id.tn.example.org:8443/realm".to_owned()];
+        Places { dns, hosts }
     }
 
     #[tokio::test]
-    async fn only_records_of_the_base_domain_reserve_a_label_and_only_while_they_exist() {
+    async fn names_below_the_base_domain_and_addresses_are_reserved_while_they_are_configured() {
         let cluster = TestTailnet::new().await.cluster;
         let names = [
             "wiki.tn.example.org",
@@ -106,10 +150,12 @@ mod tests {
             "a.b.tn.example.org",
         ];
         reserve(&dns(&names), &cluster).await;
-        assert!(cluster.state().reserved_labels().eq(["wiki"]));
+        let names = cluster.state().configured_names();
+        assert_eq!(names.labels, ["b", "id", "wiki"]);
+        assert_eq!(names.addresses, ["100.64.0.53", "100.64.0.9"]);
         assert_eq!(cluster.state().extra_records(), None);
         reserve(&dns(&[]), &cluster).await;
-        assert_eq!(cluster.state().reserved_labels().count(), 0);
+        assert_eq!(cluster.state().configured_names().labels, ["id"]);
     }
 
     #[tokio::test]
@@ -121,27 +167,14 @@ mod tests {
         assert!(warnings.contains("nodes rename -i 1"), "{warnings}");
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_device_has_no_seconds_to_take_the_name_of_a_new_record() {
+    #[tokio::test]
+    async fn a_policy_that_was_imported_gets_its_references() {
         let cluster = TestTailnet::new().await.cluster;
-        let from_file = DnsConfig {
-            extra_records_in_state: true,
-            ..dns(&[])
-        };
-        let mut tasks = JoinSet::new();
-        spawn(from_file.into(), cluster.clone(), &mut tasks);
-        tokio::time::sleep(CHECK_INTERVAL / 4).await;
-        let name = "wiki.tn.example.org".to_owned();
-        let records = vec![pb::ExtraRecord {
-            name,
-            ..Default::default()
-        }];
-        let op = Op::SetExtraRecords(pb::SetExtraRecords {
-            records,
-            replaces: 0,
-        });
-        cluster.ok(op).await;
-        tokio::time::sleep(CHECK_INTERVAL / 4).await;
-        assert!(cluster.state().reserved_labels().eq(["wiki"]));
+        cluster
+            .ok(op::set_policy(r#"{"hosts": {"db": "100.64.0.1"}}"#))
+            .await;
+        reserve(&dns(&[]), &cluster).await;
+        let address = "address:100.64.0.1".parse().unwrap();
+        assert!(cluster.state().references_to(&address).policy);
     }
 }

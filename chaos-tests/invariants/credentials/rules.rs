@@ -13,7 +13,9 @@ use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{ApproveLogin, CreateOauthToken, NodeRow, RegisterNode, Trust};
-use hydrascale_state::{Node, PreAuthKey, RefreshDenial, RegisterMethod, State, SuspendedBy};
+use hydrascale_state::{
+    Entity, Node, PreAuthKey, RefreshDenial, RegisterMethod, State, SuspendedBy,
+};
 use hydrascale_types::{NodeId, NodeKey, UserId};
 use prost::Message;
 
@@ -107,7 +109,11 @@ fn used_by_registration(
         return Vec::new();
     };
     let mut used = vec![Credential::PreAuthKey(key.id)];
-    used.extend(accounts(key.user_id));
+    let person = it.before.person_of(&Entity::AuthKey(key.id));
+    // A lapsed session stops only the keys that act as the user.
+    let is_hard = |it: &Credential| !matches!(it, Credential::Account(_, SuspendedBy::Provider));
+    used.extend(accounts(key.user_id).filter(|it| !key.is_tagged() || is_hard(it)));
+    used.extend(accounts(person).filter(is_hard));
     let is_recent = |at| it.earlier.saturating_since(at) < REPEAT_WINDOW;
     let is_repeated = old.is_some_and(|old| {
         old.pre_auth_key_id == Some(key.id)
@@ -173,6 +179,7 @@ fn ended_keys(it: &Operation<'_>) -> Vec<Credential> {
             let key = it.valid_key(op).filter(|key| !key.reusable);
             Vec::from_iter(key.map(|key| Credential::UseOfKey(key.id)))
         }
+        Op::RotateClientSecret(op) => tokens_of(before, &op.id).collect(),
         Op::DeleteOauthClient(op) => tokens_of(before, &op.id)
             .chain([Credential::OauthClient(op.id.clone())])
             .collect(),
@@ -206,6 +213,7 @@ fn ended_access(it: &Operation<'_>) -> Vec<Credential> {
         Op::SetUserSuspended(op) if op.suspended => {
             vec![Credential::Account(UserId(op.user_id), op.by())]
         }
+        Op::OffboardUser(op) => vec![Credential::Account(UserId(op.user_id), SuspendedBy::Admin)],
         Op::PutScimUser(op) => {
             let inactive = op.user.as_ref().filter(|user| !user.active || user.deleted);
             let Some((inactive, provider)) = inactive.zip(op.provider.as_ref()) else {

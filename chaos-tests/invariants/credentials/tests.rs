@@ -56,6 +56,7 @@ fn ends() -> Vec<(Op, Invariant)> {
     let expiry = v1::SetNodeExpiry {
         node_id: 1,
         expires_at_ms: Some(0),
+        renewable: false,
     };
     let redeem = v1::RedeemCliLogin {
         prefix: OTHER_PREFIX.into(),

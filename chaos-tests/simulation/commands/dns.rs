@@ -40,9 +40,12 @@ impl Draw<'_> {
         })
     }
 
-    pub(super) fn reserve_labels(&self) -> Drawn<v1::ReserveLabels> {
-        let labels = self.texts(40, &LABELS);
-        Ok(v1::ReserveLabels { labels })
+    pub(super) fn reserve_names(&self) -> Drawn<v1::ReserveNames> {
+        Ok(v1::ReserveNames {
+            labels: self.texts(40, &LABELS),
+            addresses: self.several(3, || format!("100.64.0.{}", self.range(1..20))),
+            base_domain: self.text(&["", "example.org"]),
+        })
     }
 
     fn nameservers(&self) -> Vec<v1::Nameserver> {

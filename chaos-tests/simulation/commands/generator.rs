@@ -149,7 +149,8 @@ impl Draw<'_> {
     /// Returns a command that may be outdated, damaged or audited.
     pub(super) fn varied(&self, name: &str) -> Op {
         let op = self.possibly_invalid(name);
-        match !is_wrapper(super::name(&op)) && self.chance(self.mix.audited) {
+        let needs_caller = matches!(op, Op::RedeemSignInLink(_));
+        match !is_wrapper(super::name(&op)) && (needs_caller || self.chance(self.mix.audited)) {
             true => Op::Audited(self.with_record(op)),
             false => op,
         }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hydrascale_proto::state::v1;
 use hydrascale_state::secret::{SecretKind, SecretText};
 
-use super::draw::{Draw, Drawn, Needs};
+use super::draw::{DAY_MS, Draw, Drawn, Needs, TAGS};
 
 const SCOPES: [&str; 5] = [
     "all",
@@ -86,11 +86,24 @@ impl Draw<'_> {
     pub(super) fn create_api_key(&self) -> Drawn<v1::CreateApiKey> {
         let user_id = self.maybe(40, || self.user_id()).transpose()?;
         let (prefix, secret_hash) = self.new_credential(SecretKind::ApiKey);
+        let is_link = self.chance(20);
+        let limited = || {
+            let users = self.state.users().map(|user| format!("user:{}", user.id));
+            let owners = self.subset(75, users.take(8).chain(TAGS.map(String::from)));
+            [owners, vec!["all".to_owned()]].concat()
+        };
+        let scopes = self
+            .maybe(40, || self.scopes())
+            .or_else(|| self.maybe(50, limited));
         Ok(v1::CreateApiKey {
             prefix,
             secret_hash,
-            expires_at_ms: self.maybe(70, || self.expiry_ms()),
-            scopes: self.maybe(50, || self.scopes()).unwrap_or_default(),
+            is_link,
+            expires_at_ms: match is_link {
+                true => Some(self.now.unix_ms().saturating_add_unsigned(DAY_MS)),
+                false => self.maybe(70, || self.expiry_ms()),
+            },
+            scopes: scopes.unwrap_or_default(),
             user_id,
             description: "backups".to_owned(),
             creator: "local socket".to_owned(),

@@ -74,6 +74,8 @@ impl Draw<'_> {
             tag_grant: self.tag_grant(owner, &device.wanted_tags),
             address_pools: self.address_pools(key.user_id, &tags),
             lock: self.maybe(50, || self.node_lock(device.node_key, known)),
+            source: String::new(),
+            replica_id: 0,
         })
     }
 

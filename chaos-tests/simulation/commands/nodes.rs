@@ -135,6 +135,7 @@ impl Draw<'_> {
         Ok(v1::RenameNode {
             node_id: self.node_id()?,
             given_name: self.text(&[self.one_of(HOSTS), "web-2", "mine", "db-1"]),
+            follows_hostname: self.chance(10),
         })
     }
 
@@ -150,6 +151,7 @@ impl Draw<'_> {
         Ok(v1::SetNodeExpiry {
             node_id: self.node_id()?,
             expires_at_ms: self.one_of([None, Some(0), Some(self.expiry_ms())]),
+            renewable: self.chance(20),
         })
     }
 

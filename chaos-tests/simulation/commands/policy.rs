@@ -31,8 +31,10 @@ pub(super) struct Policy {
 
 impl Draw<'_> {
     pub(super) fn set_policy(&self) -> Drawn<v1::SetPolicy> {
+        let text = self.policy_text();
         Ok(v1::SetPolicy {
-            text: self.policy_text(),
+            references: self.maybe(85, || hydrascale_policy::references(&text, self.state)),
+            text,
             author: self.text(&["socket", "ada"]),
             replaces: self.maybe(50, || self.state.current_policy_version()),
             comment: "reviewed".to_owned(),

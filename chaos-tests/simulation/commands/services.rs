@@ -32,7 +32,6 @@ impl Draw<'_> {
             definition: Some(definition),
             must_be_new: self.chance(20),
             entropy: self.number(),
-            random_addresses: self.chance(20),
         })
     }
 

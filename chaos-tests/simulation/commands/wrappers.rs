@@ -7,7 +7,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
 use hydrascale_state::ApplyContext;
 
-use super::draw::{DAY_MS, Draw, Drawn, MINUTE_MS, TAGS};
+use super::draw::{DAY_MS, Draw, Drawn, MINUTE_MS};
 use super::generator::is_wrapper;
 
 /// Commands that can share one savepoint in a batch.
@@ -18,8 +18,15 @@ const OF_CLIENTS: [&str; 4] = [
     "CloseMapStream",
 ];
 
-/// Commands that apply checks against the limit of a credential.
-const LIMITED: [&str; 11] = [
+/// Commands whose effect depends most on their caller.
+const OF_CALLERS: [&str; 18] = [
+    "CreateApiKey",
+    "CreatePreAuthKey",
+    "CreateOauthClient",
+    "UpdateOauthClient",
+    "RotateClientSecret",
+    "RedeemSignInLink",
+    "PutService",
     "ExpirePreAuthKey",
     "DeleteNode",
     "RenameNode",
@@ -76,7 +83,7 @@ impl Draw<'_> {
 
     pub(super) fn audited(&self) -> Drawn<Box<v1::Audited>> {
         let name = match self.chance(60) {
-            true => self.one_of(LIMITED),
+            true => self.one_of(OF_CALLERS),
             false => self.plain_name(),
         };
         let mut audited = self.with_record(self.possibly_invalid(name));
@@ -94,18 +101,16 @@ impl Draw<'_> {
     }
 
     pub(super) fn with_record(&self, op: Op) -> Box<v1::Audited> {
-        let is_limited = LIMITED.contains(&super::name(&op)) && self.chance(50);
+        let caller = match super::name(&op) {
+            "RedeemSignInLink" => Some(self.link_caller()),
+            name if OF_CALLERS.contains(&name) => self.maybe(50, || self.caller()),
+            _ => self.maybe(5, || self.caller()),
+        };
         Box::new(v1::Audited {
             command: Some(Box::new(Command { op: Some(op) })),
             entry: Some(self.audit_entry()),
-            limit: is_limited.then(|| self.owners()),
+            caller,
         })
-    }
-
-    fn owners(&self) -> v1::Owners {
-        let users = self.state.users().map(|user| format!("user:{}", user.id));
-        let names = self.subset(75, users.chain(TAGS.map(String::from)));
-        v1::Owners { names }
     }
 
     fn audit_entry(&self) -> v1::AuditEntry {

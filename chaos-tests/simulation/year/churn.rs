@@ -73,7 +73,7 @@ impl Churn {
                 action: action.into(),
                 ..Default::default()
             }),
-            limit: None,
+            caller: None,
         };
         Ok(self.apply(Op::Audited(Box::new(audited)))?.id)
     }

@@ -127,6 +127,7 @@ impl AuditRecord {
             replica_name: self.replica.clone(),
             changes: self.changes.iter().cloned().map(change).collect(),
             has_more_changes: self.more_changes,
+            is_of_joins: self.chain == AuditChain::Joins.name(),
             previous_hash: HEXLOWER.decode(self.previous_hash.as_bytes()).ok()?.into(),
             hash: HEXLOWER.decode(self.hash.as_bytes()).ok()?.into(),
         };

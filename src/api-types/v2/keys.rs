@@ -13,7 +13,7 @@ use crate::Method::{Delete, Get, Post, Put};
 use crate::Permission::{ReadKeys, WriteClients, WriteKeys};
 use crate::parameter::{Kind, Parameter, path};
 use crate::schema::Time;
-use crate::{Empty, Endpoint, NoBody};
+use crate::{Endpoint, NoBody, Warnings};
 
 const ID: Parameter = path("id", Kind::Text, "Id of the key.");
 
@@ -44,7 +44,7 @@ pub const UPDATE_KEY: Endpoint<KeyRequest, KeyJson, 2> = Endpoint::v2(
 .openapi("updateKey", "Change an OAuth client or federated identity")
 .parameters(&[TAILNET, ID]);
 
-pub const DELETE_KEY: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
+pub const DELETE_KEY: Endpoint<NoBody, Warnings, 2> = Endpoint::v2(
     Delete,
     "/tailnet/{tailnet}/keys/{id}",
     WriteKeys,

@@ -187,14 +187,14 @@ async fn a_whole_key_as_prefix_is_revoked_and_not_repeated() {
     }
 }
 
-pub(super) async fn start() -> TestTailnet {
+pub(crate) async fn start() -> TestTailnet {
     let tailnet = TestTailnet::new().await;
     tailnet.cluster.finalize_upgrade().await.unwrap();
     tailnet
 }
 
 /// Creates a user with this role and name, and returns a key of the user.
-pub(super) async fn person(tailnet: &TestTailnet, role: &str) -> String {
+pub(crate) async fn person(tailnet: &TestTailnet, role: &str) -> String {
     let created = tailnet.ok("POST", "/user", json!({ "name": role })).await;
     let id: u8 = created["user"]["id"].as_str().unwrap().parse().unwrap();
     tailnet
@@ -222,7 +222,7 @@ pub(super) async fn status(tailnet: &TestTailnet, key: &str, request: &str) -> u
     call(tailnet, key, request, json!({})).await.0
 }
 
-pub(super) async fn call(
+pub(crate) async fn call(
     tailnet: &TestTailnet,
     key: &str,
     request: &str,

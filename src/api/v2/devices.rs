@@ -1,24 +1,21 @@
 //! Routes under `/device`, and the list of devices.
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Json;
 use axum::extract::{Path, Query, State as AxumState};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::v2::devices::{
     self as endpoints, AddressRequest, AuthorizedRequest, DeviceJson, DevicesResponse, KeyRequest,
     NameRequest, RoutesRequest, RoutesResponse, TagsRequest,
 };
 use hydrascale_cluster::AuditEvent;
-use hydrascale_netmap::dns::extra_records;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     ApproveNode, DeleteNode, RenameNode, RevokeNodeApproval, SetNodeIpv4,
 };
-use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Node, State, label_of};
 use hydrascale_types::NodeId;
 use serde::{Serialize, Serializer};
@@ -26,7 +23,6 @@ use serde::{Serialize, Serializer};
 use super::device_json::{DeviceView, routes_of};
 use crate::blocking::run_blocking;
 use crate::body::JsonBody;
-use crate::caller::Caller;
 use crate::error::{ApiError, ErrorKind};
 use crate::nodes;
 use crate::routes::Routes;
@@ -135,6 +131,7 @@ async fn set_name(
     let op = Op::RenameNode(RenameNode {
         node_id: node.id.0,
         given_name,
+        follows_hostname: body.name.is_empty(),
     });
     let renamed = api.cluster.propose(op).await.map_err(ApiError::from);
     renamed.map_err(|error| error.with_kind(ErrorKind::Conflict, ErrorKind::BadRequest))?;
@@ -145,13 +142,10 @@ async fn set_tags(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     Path(id): Path<String>,
-    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<TagsRequest>,
 ) -> Result<Json<Empty>, ApiError> {
     let node = find(&state, &id)?;
     let tags = body.tags.unwrap_or_default();
-    let allowed = caller.require_tags(&api.cluster, &state, &tags).await;
-    allowed.map_err(|error| error.at("body.tags"))?;
     if node.is_tagged() || !tags.is_empty() {
         nodes::propose_tags(&api, &state, node.id, tags).await?;
     }
@@ -168,7 +162,7 @@ async fn set_key(
     if body.key_expiry_disabled != node.expires_at.is_none() {
         let life = state.node_expiry().unwrap_or(KEY_LIFE);
         let expires_at = (!body.key_expiry_disabled).then(|| api.clock.now().saturating_add(life));
-        nodes::propose_expiry(&api, node.id.0, expires_at).await?;
+        nodes::propose_expiry(&api, node.id.0, expires_at, true).await?;
     }
     Ok(Json(Empty {}))
 }
@@ -178,35 +172,17 @@ async fn expire(
     ReadState(state): ReadState,
     Path(id): Path<String>,
 ) -> Result<Json<Empty>, ApiError> {
-    nodes::propose_expiry(&api, find(&state, &id)?.id.0, Some(nodes::AT_ONCE)).await?;
+    nodes::propose_expiry(&api, find(&state, &id)?.id.0, Some(nodes::AT_ONCE), false).await?;
     Ok(Json(Empty {}))
 }
 
-/// Sets the address of a device. A caller that is limited to tags cannot choose one with which the
-/// device would match other rules, or get the traffic for a DNS record.
 async fn set_ipv4(
     AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
+    ReadState(state): ReadState,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<AddressRequest>,
 ) -> Result<Json<Empty>, ApiError> {
-    // The state from the start of the request is as old as the caller has delayed the body.
-    let state = api.cluster.state();
-    let node = find(&state, &id)?;
-    let (node_id, address) = (node.id.0, body.ipv4.to_bits());
-    if caller.limit(&api.cluster, &state).await.is_some() {
-        let permissions = nodes::permissions(&api, &state).await?;
-        let old = node.ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED);
-        if permissions.distinguishes(old.into(), body.ipv4.into()) {
-            let subject = "choosing an address for which the policy has other rules";
-            caller.require(Rights::write(Area::Policy), subject)?;
-        }
-        let records = extra_records(&api.streams.config().dns, &state);
-        if old != body.ipv4 && records.iter().any(|it| it.value.parse() == Ok(body.ipv4)) {
-            let subject = "choosing an address to which a DNS record points";
-            caller.require(Rights::write(Area::Dns), subject)?;
-        }
-    }
+    let (node_id, address) = (find(&state, &id)?.id.0, body.ipv4.to_bits());
     AuditEvent::extend_target(&format!("address {}", body.ipv4));
     let op = Op::SetNodeIpv4(SetNodeIpv4 { node_id, address });
     api.cluster.propose(op).await?;

@@ -7,10 +7,11 @@ mod trust;
 mod tests;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use axum::extract::{Path, State as AxumState};
 use axum::{Extension, Json};
-use hydrascale_api_types::Empty;
+use hydrascale_api_types::Warnings;
 use hydrascale_api_types::v2::keys::{
     self as endpoints, FEDERATED, KeyJson, KeyRequest, KeysResponse,
 };
@@ -23,18 +24,20 @@ use hydrascale_proto::state::v1::{
 use hydrascale_state::rights::Area::{self, AuthKeys, FederatedKeys, OauthKeys};
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::SecretKind;
-use hydrascale_state::{PreAuthKey, State};
+use hydrascale_state::{Entity, PreAuthKey, State};
 
 use crate::body::JsonBody;
-use crate::caller::{Caller, client_name};
+use crate::caller::Caller;
+use crate::creators::deletion_warnings;
 use crate::credential::new_secret;
 use crate::error::{ApiError, ErrorKind};
+use crate::nodes::permissions;
 use crate::preauthkeys::describe;
 use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
-/// Default lifetime of a pre-auth key, as in Tailscale's API.
-const EXPIRY_SECONDS: u32 = 90 * 24 * 3600;
+/// Default lifetime of a pre-auth key, as in Tailscale's API, unless the maximum is lower.
+const DEFAULT_LIFETIME: Duration = Duration::from_hours(90 * 24);
 /// Maximum length of a description, as in Tailscale's API.
 const DESCRIPTION_CHARS_MAX: usize = 50;
 
@@ -54,7 +57,7 @@ async fn list(
     Extension(caller): Extension<Caller>,
 ) -> Json<KeysResponse> {
     let (mut keys, now) = (Vec::new(), api.clock.now());
-    if caller.rights.covers(Rights::read(AuthKeys)) {
+    if caller.rights().covers(Rights::read(AuthKeys)) {
         keys.extend(
             state
                 .pre_auth_keys()
@@ -62,7 +65,7 @@ async fn list(
         );
     }
     let clients = state.oauth_clients();
-    let clients = clients.filter(|client| caller.rights.covers(Rights::read(area_of(client))));
+    let clients = clients.filter(|client| caller.rights().covers(Rights::read(area_of(client))));
     keys.extend(clients.map(KeyJson::of_client));
     Json(KeysResponse { keys })
 }
@@ -100,16 +103,20 @@ async fn create_auth_key(
     caller: &Caller,
     body: KeyRequest,
 ) -> Result<KeyJson, ApiError> {
-    caller.require(Rights::write(AuthKeys), "creating an auth key")?;
     let devices = body.capabilities.unwrap_or_default().devices.create;
     let tags = devices.tags;
     let at_tags = |error: ApiError| error.at("body.capabilities.devices.create.tags");
-    caller
-        .require_tags(&api.cluster, state, &tags)
+    check_tags(api, state, caller, &tags)
         .await
         .map_err(at_tags)?;
     let user_id = tags.is_empty().then(|| owner(caller).map_err(at_tags));
     let seconds = body.expiry_seconds.filter(|seconds| *seconds != 0);
+    let max = state
+        .settings()
+        .map(|it| it.max_lifetimes)
+        .unwrap_or_default();
+    let limits = [max.api_v2, max.auth_key].into_iter().flatten();
+    let default = limits.fold(DEFAULT_LIFETIME, Duration::min).as_secs();
     let (secret, secret_hash) = new_secret(SecretKind::PreAuthKey, state)?;
     let op = CreatePreAuthKey {
         prefix: secret.prefix().to_owned(),
@@ -120,7 +127,7 @@ async fn create_auth_key(
         preapproved: devices.preauthorized,
         expires_at_ms: None,
         // Terraform replaces a key whose lifetime is not exactly the requested one.
-        lifetime_ms: Some(u64::from(seconds.unwrap_or(EXPIRY_SECONDS)) * 1000),
+        lifetime_ms: Some(seconds.map_or(default, u64::from) * 1000),
         creator: caller.name.clone(),
         description: checked_description(body.description)?,
         tags,
@@ -138,7 +145,7 @@ async fn create_auth_key(
 
 /// Returns the user who owns the caller's keys without tags.
 fn owner(caller: &Caller) -> Result<u64, ApiError> {
-    if caller.is_limited_to_tags() {
+    if caller.is_client_with_tags() {
         let detail = "an OAuth client must create auth keys with tags";
         return Err(ApiError::new(ErrorKind::Forbidden, detail));
     }
@@ -159,7 +166,6 @@ async fn create_client(
     area: Area,
     body: KeyRequest,
 ) -> Result<KeyJson, ApiError> {
-    caller.require(Rights::write(area), "creating this kind of key")?;
     let (secret, secret_hash) = new_secret(SecretKind::OauthClient, state)?;
     let trust =
         (area == FederatedKeys).then(|| trust::requested(api, secret.prefix(), &body, None));
@@ -193,7 +199,6 @@ async fn update(
             return Err(ApiError::bad_request(detail).at("body.keyType"));
         }
     };
-    require_rights_of(&api, &state, &caller, client).await?;
     let old = client.trust.as_ref();
     let trust = old.map(|old| trust::requested(&api, &id, &body, Some(old)));
     let changed = checked_client(&api, &state, &caller, &id, trust.transpose()?, body).await?;
@@ -207,28 +212,25 @@ async fn delete(
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
     Path((_, id)): Path<(String, String)>,
-) -> Result<Json<Empty>, ApiError> {
-    let op = match find(&state, &caller, &id)? {
+) -> Result<Json<Warnings>, ApiError> {
+    let (entity, op) = match find(&state, &caller, &id)? {
         Key::Auth(key) if key.revoked => {
             return Err(ApiError::not_found("the key is already revoked"));
         }
         Key::Auth(key) => {
-            caller.require(Rights::write(AuthKeys), "revoking an auth key")?;
-            Op::ExpirePreAuthKey(ExpirePreAuthKey {
-                key_id: key.id,
-                revoke: true,
-            })
+            let (key_id, revoke) = (key.id, true);
+            (
+                Entity::AuthKey(key_id),
+                ExpirePreAuthKey { key_id, revoke }.into(),
+            )
         }
-        Key::Client(client) => {
-            require_rights_of(&api, &state, &caller, client).await?;
-            Op::DeleteOauthClient(DeleteOauthClient { id })
-        }
+        Key::Client(_) => (Entity::Client(id.clone()), DeleteOauthClient { id }.into()),
     };
     api.cluster.propose(op).await?;
-    Ok(Json(Empty {}))
+    Ok(deletion_warnings(&api, &entity))
 }
 
-/// Returns the requested settings of a client, unless they exceed the caller's scopes or tags.
+/// Validates the requested settings of a client.
 async fn checked_client(
     api: &ApiState,
     state: &State,
@@ -252,16 +254,15 @@ async fn checked_client(
         return Err(ApiError::bad_request(detail).at("body.scopes"));
     }
     for name in &scopes {
-        let rights = Rights::of_scope(name)
+        Rights::of_scope(name)
             .map_err(|error| ApiError::bad_request(error.to_string()).at("body.scopes"))?;
-        caller.require(rights, "giving a client this scope")?;
         if tags.is_empty() && matches!(name.as_str(), "devices:core" | "auth_keys") {
             let detail = format!("tags are required with the scope {name}");
             return Err(ApiError::bad_request(detail).at("body.tags"));
         }
     }
-    let allowed = require_client_tags(api, state, caller, &scopes, &tags).await;
-    allowed.map_err(|error| error.at("body.tags"))?;
+    let defined = check_tags(api, state, caller, &tags).await;
+    defined.map_err(|error| error.at("body.tags"))?;
     AuditEvent::set_target(format!(
         "{kind} {id}, scopes [{}], tags [{}]",
         scopes.join(" "),
@@ -285,47 +286,24 @@ async fn store_client(api: &ApiState, id: &str, op: Op) -> Result<KeyJson, ApiEr
         .ok_or_else(|| not_found(id))
 }
 
-/// Refuses to change a client with scopes or tags that the caller lacks.
-async fn require_rights_of(
+/// Refuses tags that the policy does not define, as Tailscale's API does. Keys of headscale, which an
+/// API key creates, can have any tag.
+async fn check_tags(
     api: &ApiState,
     state: &State,
     caller: &Caller,
-    client: &OauthClientRow,
-) -> Result<(), ApiError> {
-    let rights = Rights::of_scopes(&client.scopes).within(Rights::ALL);
-    let subject = format!("changing {}", client_name(client));
-    caller.require(Rights::write(area_of(client)), &subject)?;
-    caller.require(rights, &subject)?;
-    require_client_tags(api, state, caller, &client.scopes, &client.tags).await
-}
-
-/// Refuses tags that the caller lacks. A client without tags can change every node, so a caller that
-/// is limited to its own nodes cannot have such a client change any.
-async fn require_client_tags(
-    api: &ApiState,
-    state: &State,
-    caller: &Caller,
-    scopes: &[String],
     tags: &[String],
 ) -> Result<(), ApiError> {
-    let rights = Rights::of_scopes(scopes);
-    let areas = [
-        Area::Devices,
-        Area::Routes,
-        Area::Posture,
-        AuthKeys,
-        OauthKeys,
-        FederatedKeys,
-    ];
-    if tags.is_empty()
-        && areas.into_iter().any(|it| rights.covers(Rights::write(it)))
-        && caller.limit(&api.cluster, state).await.is_some()
-    {
-        let detail = "a client without tags is not limited to its own nodes, but this OAuth token \
-                      is: give the client a tag";
-        return Err(ApiError::new(ErrorKind::Forbidden, detail));
+    if !caller.is_client_with_tags() {
+        return Ok(());
     }
-    caller.require_tags(&api.cluster, state, tags).await
+    let permissions = permissions(api, state).await?;
+    tags.iter()
+        .find(|tag| !permissions.defines(tag))
+        .map_or(Ok(()), |tag| {
+            let detail = format!("{tag:.64} is not defined: add it to tagOwners in the policy");
+            Err(ApiError::bad_request(detail))
+        })
 }
 
 fn requested_area(body: &KeyRequest, default: Area) -> Result<Area, ApiError> {
@@ -361,7 +339,7 @@ enum Key<'a> {
 
 /// Finds a key among those that the caller may read.
 fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<Key<'a>, ApiError> {
-    let reads = |area| caller.rights.covers(Rights::read(area));
+    let reads = |area| caller.rights().covers(Rights::read(area));
     if let Some(client) = state.oauth_client(id).filter(|it| reads(area_of(it))) {
         return Ok(Key::Client(client));
     }

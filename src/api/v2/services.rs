@@ -2,8 +2,8 @@
 
 mod hosts;
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::v2::services::{self as endpoints, ServiceJson, ServicesResponse};
 use hydrascale_cluster::AuditEvent;
@@ -11,13 +11,11 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     DeleteService, PutService, ServiceAnnotation, ServiceDefinition,
 };
-use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Service, State};
 
 use crate::body::JsonBody;
-use crate::caller::Caller;
-use crate::error::{ApiError, ErrorKind};
-use crate::nodes::{check_tags_defined, permissions};
+use crate::error::ApiError;
+use crate::nodes::check_tags_defined;
 use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
 
@@ -53,18 +51,16 @@ async fn get(
 async fn create(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<ServiceJson>,
 ) -> Result<Json<ServiceJson>, ApiError> {
     let name = body.name.clone().unwrap_or_default();
     AuditEvent::set_target(format!("name {name:.67}"));
-    put(&api, &state, &caller, definition(name, body), true).await
+    put(&api, &state, definition(name, body), true).await
 }
 
 async fn set(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
     Path((_, name)): ServicePath,
     JsonBody(body): JsonBody<ServiceJson>,
 ) -> Result<Json<ServiceJson>, ApiError> {
@@ -77,62 +73,28 @@ async fn set(
                       create a new service and delete the old one";
         return Err(ApiError::bad_request(detail).at("body.name"));
     }
-    put(&api, &state, &caller, definition(name, body), false).await
+    put(&api, &state, definition(name, body), false).await
 }
 
 async fn put(
     api: &ApiState,
     state: &State,
-    caller: &Caller,
     definition: ServiceDefinition,
     must_be_new: bool,
 ) -> Result<Json<ServiceJson>, ApiError> {
     let old = state.services().get(&definition.name);
-    let is_limited = caller.limit(&api.cluster, state).await.is_some();
-    if is_limited {
-        check_limited(api, state, caller, &definition).await?;
-    }
     let mut added = definition.tags.clone();
     added.retain(|tag| old.is_none_or(|old| !old.tags.contains(tag)));
     check_tags_defined(api, state, &added).await?;
-    // Tags decide who reaches a service and who may host it.
-    caller.require_tags(&api.cluster, state, &added).await?;
     let name = definition.name.clone();
     let op = Op::PutService(PutService {
         definition: Some(definition),
         must_be_new,
         entropy: rand::random(),
-        random_addresses: is_limited,
     });
     let proposed = api.cluster.propose(op).await;
     proposed.map_err(|error| ApiError::from(error).audit_conflict())?;
     find(&api.cluster.state(), &name).map(render).map(Json)
-}
-
-/// Refuses a name or an address by which a caller that is limited to tags would get the connections
-/// that the policy or a DNS record means for another service.
-async fn check_limited(
-    api: &ApiState,
-    state: &State,
-    caller: &Caller,
-    definition: &ServiceDefinition,
-) -> Result<(), ApiError> {
-    let old = state.services().get(&definition.name);
-    let has_address = |text: &String| {
-        old.is_some_and(|old| text.parse().is_ok_and(|ip| old.addresses.contains(&ip)))
-    };
-    if !definition.addresses.iter().all(has_address) {
-        let detail = "a credential that is limited to tags cannot choose the address of a service: \
-                      leave addrs out";
-        return Err(ApiError::new(ErrorKind::Forbidden, detail).at("body.addrs"));
-    }
-    let permissions = permissions(api, state).await?;
-    if old.is_none() && permissions.reserves_service(&definition.name, &definition.tags) {
-        let subject = "creating a service that the policy names, and whose entry in \
-                       autoApprovers.services lists none of its tags,";
-        caller.require(Rights::write(Area::Policy), subject)?;
-    }
-    Ok(())
 }
 
 async fn delete(

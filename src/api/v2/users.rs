@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
 use hydrascale_api_types::v2::users::{self as endpoints, RoleRequest, UserJson, UsersResponse};
 use hydrascale_api_types::{Empty, role_name};
 use hydrascale_cluster::AuditEvent;
@@ -14,7 +14,6 @@ use hydrascale_types::{Timestamp, UserId};
 use super::tailnet::TAILNET_ID;
 use crate::blocking::run_blocking;
 use crate::body::{JsonBody, Params, parse_role};
-use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::routes::Routes;
 use crate::state::{ApiState, ReadState};
@@ -68,14 +67,13 @@ async fn get(
 async fn set_role(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<RoleRequest>,
 ) -> Result<Json<Empty>, ApiError> {
     let user_id = find(&state, &id)?.id.0;
     let role = parse_role(&body.role, "body.role")?;
     AuditEvent::extend_target(&format!("role {}", body.role));
-    users::propose_role(&api, &caller, user_id, role).await?;
+    users::propose_role(&api, user_id, role).await?;
     Ok(Json(Empty {}))
 }
 

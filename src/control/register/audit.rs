@@ -1,4 +1,4 @@
-//! Audit records of registrations that are refused or that change a node's owner.
+//! Audit records of registrations that are refused. Apply records the others.
 
 use hydrascale_cluster::AuditEvent;
 use hydrascale_state::secret::{SecretKind, SecretText};
@@ -27,19 +27,6 @@ impl Registration {
             target: target.join(", "),
         }
     }
-
-    /// Returns true if the device has a node with another owner than the key and the request name.
-    pub(super) fn may_change_owner(&self, state: &State, key: &SecretText) -> bool {
-        let Some(key) = step::verified_key(state, key) else {
-            return false;
-        };
-        let tags = || key.tags.iter().chain(&self.requested_tags);
-        let mut nodes = state.nodes_by_machine(self.session.peer.machine_key);
-        nodes.any(|node| {
-            !tags().all(|tag| node.tags.contains(tag))
-                || !node.tags.iter().all(|tag| tags().any(|it| it == tag))
-        })
-    }
 }
 
 /// Returns the auth key of a request if it can admit a node.
@@ -49,7 +36,7 @@ pub(crate) fn valid_key<'a>(
     now: Timestamp,
 ) -> Option<&'a PreAuthKey> {
     let key = presented_key(state, request)?;
-    (step::key_refusal(key, now).is_none() && !state.is_suspended(key.user_id)).then_some(key)
+    (step::key_refusal(key, now).is_none() && !state.is_key_stopped(key)).then_some(key)
 }
 
 fn presented_key<'a>(state: &'a State, request: &RegisterRequest) -> Option<&'a PreAuthKey> {

@@ -50,10 +50,7 @@ impl Registration {
                 }
             };
             attempts += 1;
-            let result = match self.may_change_owner(state, &key) {
-                true => cluster.propose_audited(op, self.audit_event(state)).await,
-                false => cluster.propose(op).await,
-            };
+            let result = cluster.propose(op).await;
             match result {
                 Err(ProposeError::Refused(refusal))
                     if is_policy_changed(&refusal) && attempts < ATTEMPTS_MAX =>
@@ -75,10 +72,15 @@ impl Registration {
     ) -> Result<Op, pb::Refusal> {
         let cluster = self.session.control.cluster();
         let (mut tags, mut pools) = (RequestedTags::default(), None);
+        let mut is_restricted = false;
         if let Some(key) = step::verified_key(state, secret) {
             tags = RequestedTags::of(cluster, state, key, &self.requested_tags).await;
             let user = key.user_id.and_then(|id| state.user(id));
             let all_tags = [&key.tags[..], &self.requested_tags].concat();
+            is_restricted = key.requests_no_tags && !all_tags.is_empty()
+                || all_tags
+                    .iter()
+                    .any(|tag| state.retired_tags().contains(tag));
             let owner = Owner::of(user.map(AsRef::as_ref), &all_tags);
             pools = cluster.address_pools(state, owner).await;
         }
@@ -86,6 +88,7 @@ impl Registration {
         let may_be_refused = nodes.next().is_some()
             || !tags.refused.is_empty()
             || state.limits_nodes()
+            || is_restricted
             || pools.is_some();
         // A newer policy than this replica knows may have pools.
         let no_pools = (!is_current).then(|| pb::AddressPools {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_state::secret::{AuthId, SecretKind, SecretText};
-use hydrascale_state::{Node, PreAuthKey, State, USER_SUSPENDED};
+use hydrascale_state::{AUTH_KEY_STOPPED, Node, PreAuthKey, State, USER_SUSPENDED};
 use hydrascale_types::tailcfg::RegisterRequest;
 use hydrascale_types::{MachineKey, Timestamp};
 
@@ -106,10 +106,15 @@ fn admit(
     let has_prefix = |key: &SecretText| key.expose_secret().len() < text.len();
     let key = key.filter(|key| has_prefix(key) || state.has_secret(key));
     let verified = key.as_ref().and_then(|key| verified_key(state, key));
-    if verified.is_some_and(|row| state.is_suspended(row.user_id)) {
-        return known
-            .cloned()
-            .map_or(Step::Refuse(USER_SUSPENDED), Step::Known);
+    if let Some(key) = verified.filter(|row| state.is_key_stopped(row)) {
+        let user = key.user_id.and_then(|id| state.user(id));
+        let is_own = user.is_some_and(|user| !user.is_confirmed());
+        let text = if is_own {
+            USER_SUSPENDED
+        } else {
+            AUTH_KEY_STOPPED
+        };
+        return known.cloned().map_or(Step::Refuse(text), Step::Known);
     }
     let can_repeat = |row| {
         state

@@ -87,6 +87,11 @@ pub struct Document {
 impl Document {
     /// Returns the selectors of all sections that give or limit access.
     pub(super) fn selectors(&self) -> impl Iterator<Item = &Selector> {
+        self.located_selectors().map(|located| &located.selector)
+    }
+
+    /// Returns [`Self::selectors`] with their positions.
+    pub(super) fn located_selectors(&self) -> impl Iterator<Item = &LocatedSelector> {
         let acls = self.acls.iter().flatten();
         let acls = acls.flat_map(|it| it.src.iter().chain(it.dst.iter().map(|(dst, _)| dst)));
         let grants = self.grants.iter().flatten();
@@ -99,7 +104,6 @@ impl Document {
             .chain(approvers.routes.iter().flat_map(|(_, owners)| owners))
             .chain(&approvers.exit_node)
             .chain(approvers.services.iter().flat_map(|(_, owners)| owners))
-            .map(|located| &located.selector)
     }
 }
 

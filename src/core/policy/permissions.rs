@@ -3,14 +3,14 @@
 //! and one node; no rules are compiled.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{AddressPools, NodesOfPools, TagGrant};
-use hydrascale_state::{Node, Service, State, UserRole};
+use hydrascale_state::{Authority, Node, Service, State, User};
 use ipnet::IpNet;
 
 use super::document::Document;
+use super::error::Position;
 use super::funnel::IngressTags;
 use super::owner::Owner;
 use super::policy_users::{PolicyUsers, local_name};
@@ -91,33 +91,46 @@ impl Permissions {
         groups
     }
 
-    /// Returns true if the policy names a user by this name or e-mail address.
-    pub fn names_user(&self, name: &str) -> bool {
-        let is_name = |token: &str| !name.is_empty() && local_name(token) == name;
-        let mut members = self.document.names.groups.values().flatten();
-        let is_user = |it: &Selector| matches!(it, Selector::User(token) if is_name(token));
-        members.any(|member| is_name(&member.text)) || self.document.selectors().any(is_user)
+    /// Returns the places where the policy names a user, in file order.
+    pub fn mentions(&self, user: &User) -> Vec<String> {
+        let names = [&user.name, &user.email, &user.provider_id];
+        let members = self.document.names.groups.values().flatten();
+        let named = self.document.located_selectors().filter_map(|it| {
+            let Selector::User(token) = &it.selector else {
+                return None;
+            };
+            Some((it.at, token))
+        });
+        let tokens = members.map(|it| (it.at, &it.text)).chain(named);
+        let is_own = |token: &str| {
+            names
+                .iter()
+                .any(|it| !it.is_empty() && *it == local_name(token))
+        };
+        let own = BTreeSet::from_iter(tokens.filter(|(_, token)| is_own(token)));
+        let place = |(at, token): (Position, _)| {
+            format!("line {}, column {}: {token:?}", at.line, at.column)
+        };
+        own.into_iter().map(place).collect()
     }
 
-    /// Returns true if a rule names this service, and `autoApprovers.services` does not give it by
-    /// name to one of the tags.
-    pub fn reserves_service(&self, name: &str, tags: &[String]) -> bool {
-        let is_service = |it: &Selector| matches!(it, Selector::Service(it) if it == name);
-        let mut entries = self.document.auto_approvers.services.iter();
-        self.document.selectors().any(is_service)
-            && !entries.any(|(key, hosts)| key == name && self.names(Owner::Tags(tags), hosts))
-    }
-
-    /// Returns true if an address, range, host or ipset of the policy contains only one of the two
-    /// addresses.
-    pub fn distinguishes(&self, one: IpAddr, other: IpAddr) -> bool {
-        let names = &self.document.names;
-        let separates = |net: &IpNet| net.contains(&one) != net.contains(&other);
-        let is_range = |it: &Selector| matches!(it, Selector::Prefix(net) if separates(net));
-        let mut ipsets = names.ipsets.values();
-        names.hosts.values().any(separates)
-            || ipsets.any(|set| set.contains(one) != set.contains(other))
-            || self.document.selectors().any(is_range)
+    /// Returns the tags that an authority may give, if it cannot give all: its own with those that
+    /// they own, and for the key of a user no more than that user owns.
+    pub fn tags_of(&self, authority: &Authority) -> Vec<String> {
+        let own = Vec::from_iter(authority.tags().into_iter().flatten().cloned());
+        let mut tags = self.owned_tags(Owner::Tags(&own));
+        tags.retain(|_| !own.is_empty());
+        tags.extend(own.iter().map(String::as_str));
+        let user = authority.user().and_then(|id| self.users.user(id));
+        if let Some(user) = user.filter(|user| !user.owns_all_tags()) {
+            let of_user = self.owned_tags(Owner::User(user));
+            tags = if authority.is_limited() {
+                &tags & &of_user
+            } else {
+                of_user
+            };
+        }
+        tags.into_iter().map(str::to_owned).collect()
     }
 
     /// Returns the tags that list this owner, the tags that list one of those tags as owner, and so
@@ -125,7 +138,7 @@ impl Permissions {
     pub fn owned_tags(&self, owner: Owner<'_>) -> BTreeSet<&str> {
         let tag_owners = &self.document.names.tag_owners;
         let is_direct = |tag: &String, selectors: &[LocatedSelector]| match owner {
-            Owner::User(user) if manages_network(user.role) => true,
+            Owner::User(user) if user.owns_all_tags() => true,
             Owner::User(_) => self.names(owner, selectors),
             Owner::Tags(tags) => tags.contains(tag) || self.names(owner, selectors),
         };
@@ -177,14 +190,6 @@ impl Permissions {
             None => Owner::Tags(&node.tags),
         };
         approved_routes(state, &self.document, &self.users, owner, &open)
-    }
-}
-
-/// Returns true for roles that may change nodes as their owners may.
-fn manages_network(role: UserRole) -> bool {
-    match role {
-        UserRole::Owner | UserRole::Admin | UserRole::NetworkAdmin => true,
-        UserRole::Member | UserRole::ItAdmin | UserRole::BillingAdmin | UserRole::Auditor => false,
     }
 }
 

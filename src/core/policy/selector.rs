@@ -74,7 +74,8 @@ pub enum Role {
 impl Role {
     /// Returns true if the user has this role.
     pub(super) fn is_of(self, user: &User) -> bool {
-        user.role == self.user_role() || (self == Self::Admin && user.role == UserRole::Owner)
+        let role = user.role_in_force();
+        role == self.user_role() || (self == Self::Admin && role == UserRole::Owner)
     }
 
     pub(super) const fn user_role(self) -> UserRole {

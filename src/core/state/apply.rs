@@ -17,8 +17,11 @@ mod alarms;
 mod audit;
 mod authorization;
 mod batch;
+mod caller;
 mod cli_logins;
+mod creators;
 mod deadlines;
+mod decisions;
 mod derp_sources;
 mod dns_challenges;
 mod events;
@@ -28,7 +31,7 @@ mod identity;
 mod import;
 mod keys;
 mod labels;
-mod limited;
+mod leavers;
 mod lock;
 mod login;
 mod map_streams;
@@ -43,11 +46,13 @@ mod refresh_denials;
 mod refused_clients;
 mod register;
 mod replicas;
+mod reservations;
 mod reset_time;
 mod result;
 mod routers;
 mod routes;
 mod scim;
+mod scopes;
 mod secret_hash;
 mod services;
 mod settings;
@@ -59,6 +64,7 @@ mod users;
 mod webhooks;
 
 use hydrascale_machine::{Bug, FEATURE_LEVELS, RowWrite, is_planted};
+use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Audited, Command, Done, Outcome, Refusal, RefusalCode, outcome};
 
@@ -74,7 +80,6 @@ use hydrascale_types::Timestamp;
 use self::txn::Txn;
 use super::{Change, State};
 use crate::reason;
-use crate::rights::OwnerLimit;
 
 /// Result of applying a command.
 #[derive(Clone, Debug, PartialEq)]
@@ -197,11 +202,20 @@ impl Txn<'_> {
             ));
         };
         let before = self.state.clone();
-        let done = self.dispatch(op, position)?;
-        if let Some(owners) = &audited.limit {
-            self.enforce_limit(&OwnerLimit::new(owners.names.clone()), op, &before)?;
-        }
-        self.audit(entry, &before, done)
+        let done = match &audited.caller {
+            Some(caller) => self.dispatch_as((caller, &entry.actor), op, position),
+            None => self.dispatch(op, position),
+        }?;
+        // `tailscale up --client-id` creates a key for each join.
+        let credential = audited
+            .caller
+            .as_ref()
+            .and_then(|it| it.credential.as_ref());
+        let is_of_joins = matches!(
+            (credential, op),
+            (Some(Credential::OauthToken(_)), Op::CreatePreAuthKey(_))
+        );
+        self.audit(entry, &before, done, is_of_joins)
     }
 
     fn dispatch(&mut self, op: &Op, position: u32) -> OpResult {
@@ -236,7 +250,8 @@ impl Txn<'_> {
             Op::ResetTime(op) => self.reset_time(op),
             Op::RenewAcmeCertificate(_) => self.renew_acme_certificate(),
             Op::SetAcmeProgress(op) => self.set_acme_progress(op),
-            Op::ReserveLabels(op) => self.reserve_labels(op),
+            Op::ReserveNames(op) => self.reserve_names(op),
+            Op::ReleaseName(op) => self.release_name(op),
             Op::SetAlarm(op) => self.set_alarm(op),
             Op::RecordRefusedClient(op) => self.record_refused_client(op),
             Op::SetFunnelRecords(op) => self.set_funnel_records(op),
@@ -271,6 +286,12 @@ impl Txn<'_> {
             Op::UpdateOauthClient(op) => self.update_oauth_client(op),
             Op::DeleteOauthClient(op) => self.delete_oauth_client(op),
             Op::CreateOauthToken(op) => self.create_oauth_token(op),
+            Op::RotateClientSecret(op) => self.rotate_client_secret(op),
+            Op::RedeemSignInLink(op) => self.redeem_sign_in_link(op),
+            Op::RecordJoinToken(op) => self.record_join_token(op),
+            Op::RevokeStolen(op) => self.revoke_stolen(op),
+            Op::OffboardUser(op) => self.offboard_user(op),
+            Op::ConfirmSecret(op) => self.confirm_secret(op),
             Op::SetSecretHash(op) => self.set_secret_hash(op),
             Op::RegisterNode(op) => self.register_node(op),
             Op::StartLogin(op) => self.start_login(op),
@@ -314,6 +335,7 @@ impl Txn<'_> {
             Op::OpenMapStream(op) => self.open_map_stream(op, position),
             Op::CloseMapStream(op) => self.close_map_stream(op),
             Op::SetPolicy(op) => self.set_policy(op),
+            Op::SetPolicyReferences(op) => self.set_policy_references(op),
         }
     }
 }

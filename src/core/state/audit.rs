@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1::{AuditEntry, AuditRow, TrimAudit};
 use imbl::{OrdMap, OrdSet};
 use prost::Message;
 
-pub(super) use self::changes::describe_changes;
+pub(super) use self::changes::{describe_changes, describe_identity};
 
 /// Maximum size of each text of a record, in bytes: enough for an e-mail address or a reason.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
@@ -28,6 +28,9 @@ pub enum AuditChain {
     Changes,
     /// Logins, which every user can cause.
     Logins,
+    /// Logins with pre-auth keys, the keys that clients create for them, and host names: what every
+    /// machine can cause.
+    Joins,
     /// Refused attempts of authenticated callers.
     Refusals,
     /// Refused attempts without valid credentials, which any host can cause.
@@ -37,7 +40,11 @@ pub enum AuditChain {
 impl AuditChain {
     /// Returns the chain of a record.
     pub fn of(row: &AuditRow) -> Self {
-        row.entry.as_ref().map_or(Self::Changes, Self::of_entry)
+        match &row.entry {
+            _ if row.is_of_joins => Self::Joins,
+            Some(entry) => Self::of_entry(entry),
+            None => Self::Changes,
+        }
     }
 
     fn of_entry(entry: &AuditEntry) -> Self {
@@ -61,6 +68,7 @@ impl AuditChain {
         match self {
             Self::Changes => "changes",
             Self::Logins => "logins",
+            Self::Joins => "joins",
             Self::Refusals => "refusals",
             Self::Anonymous => "anonymous",
         }
@@ -68,7 +76,7 @@ impl AuditChain {
 
     const fn bytes_max(self, limits: &TrimAudit) -> u64 {
         match self {
-            Self::Changes | Self::Logins => limits.bytes_max,
+            Self::Changes | Self::Logins | Self::Joins => limits.bytes_max,
             Self::Refusals | Self::Anonymous => limits.bytes_max / 4,
         }
     }

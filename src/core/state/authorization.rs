@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hydrascale_types::{Timestamp, UserId};
 
-use super::{Node, PreAuthKey, RefreshDenial, State, SuspendedBy, User};
+use super::{Node, PreAuthKey, RefreshDenial, State, SuspendedBy, User, UserRole};
 use crate::reason::USER_SUSPENDED;
 
 /// Time after the use of a single-use key in which its node can repeat the login.
@@ -39,6 +39,41 @@ impl User {
     /// Returns true if any source has suspended the user.
     pub fn is_suspended(&self) -> bool {
         !self.suspended_by.is_empty()
+    }
+
+    /// Returns true if the user is neither suspended nor in a grace period.
+    pub fn is_confirmed(&self) -> bool {
+        !self.is_suspended() && self.must_log_in_by().is_none()
+    }
+
+    /// Returns the role that the policy sees. A grace period keeps a user's nodes connected, but
+    /// gives nothing that comes from a role.
+    pub fn role_in_force(&self) -> UserRole {
+        match self.must_log_in_by() {
+            Some(_) => UserRole::Member,
+            None => self.role,
+        }
+    }
+
+    /// Returns true if the user's role owns every tag, whatever `tagOwners` says.
+    pub fn owns_all_tags(&self) -> bool {
+        match self.role_in_force() {
+            UserRole::Owner | UserRole::Admin | UserRole::NetworkAdmin => true,
+            UserRole::Member | UserRole::ItAdmin | UserRole::BillingAdmin | UserRole::Auditor => {
+                false
+            }
+        }
+    }
+
+    /// Returns the name of the user in the audit log. The ID comes first, because users choose the
+    /// rest.
+    pub fn audit_name(&self) -> String {
+        let name = if self.email.is_empty() {
+            &self.name
+        } else {
+            &self.email
+        };
+        format!("user {} ({name})", self.id)
     }
 
     /// Returns true if a token refresh has suspended the user.

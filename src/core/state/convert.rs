@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1;
 use hydrascale_types::Timestamp;
 use ipnet::{Ipv4Net, Ipv6Net};
 
-use super::{Endpoint, MapStreamNo, Relay, Settings};
+use super::{Endpoint, MapStreamNo, MaxLifetimes, Relay, Settings};
 use crate::reason::{self, Reason};
 
 /// Maximum number of endpoints per node. Real clients have a few, hosts with many interfaces some
@@ -64,6 +64,7 @@ pub(super) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, F
         replica_grace: Duration::from_millis(settings.replica_grace_ms),
         nodes_per_user_max: settings.nodes_per_user_max,
         nodes_per_key_max: settings.nodes_per_key_max,
+        max_lifetimes: MaxLifetimes::from_proto(settings.max_lifetimes),
     })
 }
 
@@ -85,6 +86,7 @@ pub(super) fn settings_to_proto(settings: &Settings) -> v1::Settings {
         replica_grace_ms: millis(settings.replica_grace),
         nodes_per_user_max: settings.nodes_per_user_max,
         nodes_per_key_max: settings.nodes_per_key_max,
+        max_lifetimes: settings.max_lifetimes.to_proto(),
     }
 }
 
@@ -195,7 +197,7 @@ fn positive(field: &str, ms: u64) -> Result<Duration, FieldError> {
     Ok(Duration::from_millis(ms))
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -93,6 +93,8 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         owner_suspended: row.owner_suspended,
         hostname: row.hostname,
         given_name: row.given_name,
+        name_is_chosen: row.name_is_chosen,
+        scheduled_expiry: timestamp(row.scheduled_expiry_ms),
         tags: row.tags,
         pre_auth_key_id: row.pre_auth_key_id,
         ephemeral: row.ephemeral,
@@ -112,6 +114,7 @@ pub(super) fn pre_auth_key(row: v1::PreAuthKeyRow) -> Result<PreAuthKey, RowErro
         reusable: row.reusable,
         ephemeral: row.ephemeral,
         preapproved: row.preapproved,
+        requests_no_tags: row.requests_no_tags,
         used: row.used,
         ended_at: timestamp(row.ended_at_ms),
         revoked: row.revoked,
@@ -140,6 +143,7 @@ pub(super) fn api_key(row: v1::ApiKeyRow) -> Result<ApiKey, RowError> {
         description: row.description,
         creator: row.creator,
         is_session: row.is_session,
+        is_link: row.is_link,
         imported_hash: row.imported_hash,
         owner_id: row.owner_id.map(UserId),
         user_id: row.user_id.map(UserId),
@@ -219,6 +223,8 @@ pub(super) fn extra_records(row: v1::ExtraRecordsRow) -> ExtraRecords {
         version: row.version,
         records: row.records.into_iter().map(extra_record).collect(),
         reserved_labels: row.reserved_labels.into_iter().collect(),
+        reserved_addresses: row.reserved_addresses.into_iter().collect(),
+        base_domain: row.base_domain,
         added: row.added.into_iter().map(extra_record).collect(),
     }
 }

@@ -18,6 +18,7 @@ mod labels;
 mod lock;
 mod oauth;
 mod overrides;
+mod rights;
 mod routers;
 mod scim;
 mod services;
@@ -41,7 +42,7 @@ use super::{ApplyContext, State};
 type Scenario = fn() -> Tailnet;
 
 /// Files of the recorded logs, and the scenarios that they contain.
-const LOGS: [(&str, Scenario); 19] = [
+const LOGS: [(&str, Scenario); 20] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
@@ -59,6 +60,7 @@ const LOGS: [(&str, Scenario); 19] = [
     ("commands_scim.log", scim::scenario),
     ("commands_overrides.log", overrides::scenario),
     ("commands_dns.log", dns::scenario),
+    ("commands_rights.log", rights::scenario),
     ("commands_routers.log", routers::scenario),
     ("commands_identity.log", identity::scenario),
 ];

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use hydrascale_machine::{Bug, Row, is_planted};
 use hydrascale_proto::state::v1::{
-    AuditRow, CliLoginRow, OauthClientRow, OauthTokenRow, OriginRow, PrimaryRow, RefreshTokenRow,
-    RouterRow, SignInRow,
+    AuditRow, CliLoginRow, CreatorRow, OauthClientRow, OauthTokenRow, OriginRow, PrimaryRow,
+    RefreshTokenRow, ReservationRow, RouterRow, SignInRow,
 };
 use hydrascale_types::{NodeId, ReplicaId, UserId};
 use prost::Message;
@@ -105,6 +105,9 @@ impl Loader {
             Table::Overrides => self.overrides(row),
             Table::RefusedClients => self.refused_clients(row),
             Table::FunnelRecords => self.funnel_records(row),
+            Table::PolicyReferences => self.policy_references(row),
+            Table::Reservations => self.reservation(row),
+            Table::Creators => self.creator(row),
             Table::LockUpdates => self.lock_update(row),
             Table::PendingLock => self.pending_lock(row),
             Table::NodeLocks => self.node_lock(row),
@@ -118,6 +121,7 @@ impl Loader {
     /// Returns the state after the last row.
     pub fn finish(mut self) -> State {
         self.state.refresh_all_deadlines();
+        self.state.refresh_references();
         if is_planted(Bug::IndexNotRebuilt) {
             self.state.index.oauth_tokens_by_client = Default::default();
         }
@@ -212,6 +216,26 @@ impl Loader {
         let token: OauthTokenRow = message(row)?;
         check_key(row, &Table::OauthTokens.name_key(&token.prefix))?;
         self.state.put_oauth_token(token);
+        Ok(())
+    }
+
+    fn policy_references(&mut self, row: &Row) -> Result<(), RowError> {
+        self.state.registry.policy = Arc::new(message(row)?);
+        check_key(row, &Table::PolicyReferences.name_key(""))
+    }
+
+    fn reservation(&mut self, row: &Row) -> Result<(), RowError> {
+        let stored: Arc<ReservationRow> = Arc::new(message(row)?);
+        check_key(row, &Table::Reservations.name_key(&stored.name))?;
+        let reservations = &mut self.state.registry.reservations;
+        reservations.insert(stored.name.clone(), stored);
+        Ok(())
+    }
+
+    fn creator(&mut self, row: &Row) -> Result<(), RowError> {
+        let creation: CreatorRow = message(row)?;
+        check_key(row, &Table::Creators.name_key(&creation.entity))?;
+        self.state.creators.insert(creation);
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use super::attributes::NodeAttributes;
 use super::duplicates::Processes;
 use super::hostinfo::HostinfoSummary;
+use super::lifetimes::MaxLifetimes;
 
 /// Person or service account that owns nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,6 +70,8 @@ pub struct Node {
     pub hostname: String,
     /// DNS label, unique in the tailnet.
     pub given_name: String,
+    /// True if an administrator chose the label, which then does not follow the host name.
+    pub name_is_chosen: bool,
     /// IPv4 address; absent if the tailnet has no IPv4 prefix.
     pub ipv4: Option<Ipv4Addr>,
     /// IPv6 address; absent if the tailnet has no IPv6 prefix.
@@ -109,6 +112,8 @@ pub struct Node {
     pub ephemeral: bool,
     /// Time at which the node key expires; `None` means never.
     pub expires_at: Option<Timestamp>,
+    /// Expiry that an administrator has set. Until that time, no login extends the key beyond it.
+    pub scheduled_expiry: Option<Timestamp>,
     /// True if an administrator or a logout ended the node key: it is expired at any time.
     pub expired_on_request: bool,
     /// True if the node key has expired only because the node logged out.
@@ -149,6 +154,9 @@ pub struct PreAuthKey {
     pub ephemeral: bool,
     /// True if nodes that register with the key need no device approval.
     pub preapproved: bool,
+    /// True if its nodes cannot request the tags that its user owns, because its creator may not
+    /// give them.
+    pub requests_no_tags: bool,
     /// True if a node registered with the key; always false for reusable keys.
     pub used: bool,
     /// Time of that registration, or of the import of a key that was already used or expired.
@@ -204,6 +212,8 @@ pub struct ApiKey {
     pub creator: String,
     /// True if a sign-in issued the key.
     pub is_session: bool,
+    /// True if the key is a sign-in link: it works once, to get a session with its rights.
+    pub is_link: bool,
 }
 
 /// Interactive login that is pending approval or was decided recently.
@@ -342,9 +352,12 @@ pub struct ExtraRecords {
     pub records: Vec<DnsRecord>,
     /// Records that administrators added, oldest first. They do not count for the version.
     pub added: Vec<DnsRecord>,
-    /// Labels of the base domain that no node can get: the labels of these records, and of records
-    /// in the configuration.
+    /// Labels of the base domain to which the configuration refers.
     pub reserved_labels: BTreeSet<String>,
+    /// Addresses of the records and name servers in the configuration.
+    pub reserved_addresses: BTreeSet<String>,
+    /// Domain of the nodes' names.
+    pub base_domain: String,
 }
 
 /// Replica, as it announced itself.
@@ -438,4 +451,6 @@ pub struct Settings {
     pub nodes_per_user_max: u32,
     /// The same for the nodes that registered with one pre-auth key.
     pub nodes_per_key_max: u32,
+    /// Maximum lifetimes of credentials.
+    pub max_lifetimes: MaxLifetimes,
 }

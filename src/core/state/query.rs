@@ -4,14 +4,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_proto::state::v1::TokenKeysRow;
+use hydrascale_proto::state::v1::{ReserveNames, TokenKeysRow};
 use hydrascale_types::tailcfg::DnsRecord;
 use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 use imbl::OrdMap;
 
 use super::{
-    ApiKey, Directories, ExtraRecords, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey,
-    Replica, Settings, SshCheck, SshLogin, State, Tailnet, User, hostinfo, names,
+    ApiKey, Directories, ExtraRecords, MapStream, Name, Node, PendingLogin, PolicyVersion,
+    PreAuthKey, Replica, Settings, SshCheck, SshLogin, State, Tailnet, User, hostinfo, names,
 };
 
 /// Maximum number of pending interactive logins in the tailnet; a new login replaces the oldest.
@@ -360,17 +360,19 @@ impl State {
             .map_or(&[], |extra| &extra.added)
     }
 
-    /// Returns the labels that DNS records of the base domain have, in ascending order.
-    pub fn reserved_labels(&self) -> impl Iterator<Item = &String> {
-        self.extra_records
-            .iter()
-            .flat_map(|extra| &extra.reserved_labels)
+    /// Returns the names to which the configuration refers, as the leader has reported them.
+    pub fn configured_names(&self) -> ReserveNames {
+        let extra = self.extra_records.as_deref();
+        extra.map_or_else(ReserveNames::default, |it| ReserveNames {
+            labels: it.reserved_labels.iter().cloned().collect(),
+            addresses: it.reserved_addresses.iter().cloned().collect(),
+            base_domain: it.base_domain.clone(),
+        })
     }
 
     /// Returns the reason for which no node can get this label, which is in lower case.
     pub fn reserved_because(&self, label: &str) -> Option<names::Reserved> {
-        let extra = self.extra_records.as_ref();
-        let is_published = extra.is_some_and(|extra| extra.reserved_labels.contains(label));
+        let is_published = self.references_to(&Name::Host(label.to_owned())).dns;
         let published = is_published.then_some(names::Reserved::Record);
         let service = self.services.with_label(label);
         let service = service.map(|_| names::Reserved::Service);

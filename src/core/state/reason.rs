@@ -8,10 +8,20 @@ pub(crate) use hydrascale_machine::Reason;
 /// Message for a suspended user.
 pub const USER_SUSPENDED: &str = "the user is suspended: ask an administrator";
 
+/// Message for a client whose key was created by a user who is suspended.
+pub const AUTH_KEY_STOPPED: &str =
+    "the user who created this auth key is suspended: ask an administrator for a new key";
+
 hydrascale_machine::reasons! {
+    account_removed()
+        "an administrator has suspended and removed this account: ask an administrator to run \
+         `reservations release`";
     acme_data_too_long(max) "ACME data is longer than {max} bytes";
     acme_off() "ACME is off: set tls_letsencrypt_hostname, and run `certificate enable`";
     acme_order_outdated() "another replica has continued the order of the certificate";
+    address_changes_range(ip, range)
+        "the policy has other rules for address {ip}, because of its range or pool {range}: \
+         choose another address, or use a credential with the permission policy_file";
     address_in_use(ip, id) "address {ip} is in use by node {id}: choose another";
     address_not_allowed(ip) "address {ip} is reserved or outside prefixes.v4: choose another";
     address_of_service(ip, name) "address {ip} is in use by the service {name}: choose another";
@@ -40,15 +50,33 @@ hydrascale_machine::reasons! {
          to raise preauth_keys.max_nodes";
     auth_key_not_found(id) "auth-key not found: no id {id}";
     auth_key_revoked() "authkey revoked";
+    auth_key_stopped() "{AUTH_KEY_STOPPED}";
     auth_key_used() "authkey already used";
     auth_key_without_owner()
         "auth-key must be either tagged or owned by user: name a user or at least one tag";
     batch_nested() "a batch must not hold a batch";
+    caller_ended() "the credential of this request has expired or was revoked";
+    caller_is_limited(limit)
+        "a credential without tags is not limited to its own nodes, keys and services, but the \
+         caller is limited to [{limit}]: give the credential one of these tags";
+    caller_lacks_role(role, rights)
+        "this concerns a user with the role {role} and needs the permission {rights}, which the \
+         caller lacks: ask an administrator";
+    caller_lacks_scope(rights)
+        "this needs the permission {rights}, which the caller lacks: ask an administrator";
+    caller_lacks_tag(tag)
+        "the caller cannot use {tag}: list the caller, or one of its tags, as an owner in \
+         tagOwners";
     capver_not_u16(capver) "capver {capver} is no u16";
     capver_too_large(capver) "capver {capver} is above 65535";
     cli_login_code_in_use() "the code is in use: log in again";
     cli_login_not_found() "the command line login has expired or was used: log in again";
     cli_login_text_too_long(max) "a text of a command line login can have at most {max} bytes";
+    client_secret_expired(id, max)
+        "the secret of OAuth client {id} is older than {max} (max_lifetime.client_secret): run \
+         `oauth-clients rotate`";
+    credential_not_found(kind)
+        "there is no {kind} with this id, and none that has left anything behind";
     derp_port_too_large(port) "derp_port {port} is above 65535";
     derp_sources_invalid() "the DERP sources are invalid or too large";
     disco_key_invalid() "disco key is not 32 bytes";
@@ -61,6 +89,9 @@ hydrascale_machine::reasons! {
     duration_zero(field) "{field} is 0: set a positive time";
     endpoint_invalid(address) "endpoint {address:?} is not an address and a port";
     endpoint_type_too_large(kind, addr) "endpoint type {kind} of {addr} is above 255";
+    entity_invalid()
+        "invalid id of a credential: write a kind and an id, such as api-key:3, auth-key:7 or \
+         client:0123456789ab";
     federated_claim_invalid(name)
         "invalid claim rule {name:?}: names must be unique, sorted, and not iss, aud or sub";
     federated_field_empty(field) "{field} of a federated identity must not be empty";
@@ -68,6 +99,8 @@ hydrascale_machine::reasons! {
     federated_identity_open(issuer, remedy)
         "the rules could admit strangers who have a token of {issuer}: {remedy}, or add a claim rule \
          for the ID of your organization";
+    federated_identity_without_secret(id)
+        "federated identity {id} has no secret: update its rules instead";
     federated_token_expired() "the ID token has expired: request a new one";
     funnel_records_invalid(name, max)
         "the records of {name:?} need a DNS name and at most {max} IP addresses";
@@ -112,7 +145,7 @@ hydrascale_machine::reasons! {
         "node name {label:?} is reserved: clients take their proxy settings from a host with this \
          name; choose another";
     label_reserved_record(label)
-        "node name {label:?} is reserved: an additional DNS record has this name; choose another";
+        "node name {label:?} is reserved: a DNS record or the configuration uses this name; choose another";
     label_reserved_router(label)
         "node name {label:?} is reserved: Windows uses a host with this name as a router; choose \
          another";
@@ -123,18 +156,25 @@ hydrascale_machine::reasons! {
     label_too_long(length, max)
         "given name is not a valid DNS label: {length} bytes are more than {max}";
     last_tag_removed() "cannot remove all tags from node: name at least one";
-    limit_excludes_auth_key(id, limit)
-        "auth key {id} is outside the limit of this credential, which is [{limit}]: use a \
-         credential without such a limit";
-    limit_excludes_node(id, limit)
-        "node {id} is outside the limit of this credential, which is [{limit}]: use a credential \
+    leftover_must_end(entity)
+        "{entity} cannot be handed over: it is also listed to end, or it acts as the user";
+    leftover_undecided(entity, kind)
+        "the user leaves {entity} behind: end it or hand it over, by this id or as one of the \
+         kind {kind}";
+    leftover_unknown(text)
+        "{text:?} is neither \"all\", nor a kind such as node or client, nor something that the \
+         user leaves behind";
+    lifetime_too_long(max, setting)
+        "a key can be valid for at most {max} ({setting}): request an earlier expiry";
+    limit_excludes(subject, limit)
+        "{subject} is outside the limit of this credential, which is [{limit}]: use a credential \
          without such a limit";
     limit_excludes_service(name, limit)
         "{name} needs tags within the limit of this credential, which is [{limit}]: use such tags, \
          or a credential without a limit";
-    limit_excludes_tags(limit)
-        "one of these tags is outside the limit of this credential, which is [{limit}]: use a \
-         credential without such a limit";
+    limit_keeps_approval()
+        "a credential that is limited to users or tags cannot create a preapproved key of a user: \
+         leave out preapproved";
     limit_keeps_expiry(id)
         "node {id} has a key expiry, which a credential that is limited to users or tags cannot \
          undo: ask an administrator";
@@ -147,6 +187,7 @@ hydrascale_machine::reasons! {
     limit_keeps_suspension(id)
         "node {id} belongs to a suspended user, which a credential that is limited to users or \
          tags cannot undo: ask an administrator";
+    link_needed() "this API key is not a sign-in link: create one with `apikeys link`";
     lock_enabled() "Tailnet Lock is already enabled";
     lock_full() "the lock has too many updates: run `tailscale lock disable`, then `init` again";
     lock_init_outdated()
@@ -188,6 +229,17 @@ hydrascale_machine::reasons! {
     machine_key_invalid() "machine key is not 32 bytes, or zero";
     machine_mismatch() "node exists with a different machine key";
     map_stream_outdated(node_id) "node {node_id} has a newer map stream on another replica";
+    name_invalid() "invalid name: write user:NAME, host:NAME, address:IP or account:ISSUER/SUBJECT";
+    name_not_reserved(name) "{name:?} is not reserved: see `reservations list`";
+    name_reserved(name, holder)
+        "{name} is reserved for its former holder, {holder}: choose another, or ask an \
+         administrator with the permission policy_file to run `reservations release {name}`";
+    name_used_by_dns(name)
+        "a DNS record, a name server or the configuration uses {name}: choose another, or use a \
+         credential with the permission dns";
+    name_used_by_policy(name)
+        "the policy uses {name}, and its rules go with it: choose another, or use a credential \
+         with the permission policy_file";
     node_ids_exhausted() "node ids are used up";
     node_key_expired() "node key expired: log in again";
     node_key_extended() "extending key is not allowed";
@@ -240,6 +292,9 @@ hydrascale_machine::reasons! {
     requested_expiry_in_past() "requested expiry is in the past: log the node out instead";
     role_number_unknown(role) "there is no user role with number {role}";
     role_unknown() "role is not a known user role";
+    route_inside_tailnet(route)
+        "route {route} lies inside the prefixes of the tailnet, so its approval needs the \
+         permission policy_file: ask an administrator";
     route_invalid(text) "route {text:?} is no prefix like 10.0.0.0/24";
     routes_owner_changed(id) "the owner was changed in the meantime: look at node {id} again";
     routes_policy_changed(id) "the policy was changed in the meantime: look at node {id} again";
@@ -253,6 +308,10 @@ hydrascale_machine::reasons! {
     scim_user_too_long(max) "the limit of {max} bytes in a user is exceeded; provision fewer";
     scim_user_without_id() "the SCIM user has no id";
     scim_value_taken(attribute, value) "{attribute} \"{value}\" is already in use";
+    secret_confirms_itself(entity)
+        "{entity} and what descends from it cannot confirm its secret: use another credential";
+    secret_not_exposed(entity)
+        "no user who has left has seen the secret of {entity}: nothing needs a confirmation";
     service_address_invalid(text)
         "invalid address {text:?}: a service has one IPv4 and one IPv6 address, such as 100.64.0.9";
     service_address_not_allowed(ip)
@@ -287,8 +346,12 @@ hydrascale_machine::reasons! {
     ssh_tailnet_limit() "too many SSH logins wait for approval in this network: try again later";
     stun_port_invalid(stun_port) "stun_port {stun_port} is not -1 to 65535";
     subscription_unknown(name) "unknown subscription {name}";
+    successor_invalid(id) "user {id} cannot take over: choose another user, who is not suspended";
     suspension_source_unknown() "the suspension has no known source";
     tag_not_lower_case(tag) "tag should be lowercase: {tag:?}";
+    tag_retired(tag)
+        "{tag} has been removed from tagOwners, so no new node can have it: ask an administrator \
+         to add it to the policy again, or use other tags";
     tag_with_space(tag) "tags must not contain spaces: {tag:?}";
     tag_without_name(tag) "tag must have a name behind 'tag:': {tag:?}";
     tag_without_prefix(tag) "tag must start with the string 'tag:': {tag:?}";
@@ -300,6 +363,9 @@ hydrascale_machine::reasons! {
         "requested tags [{tags}] are invalid or not permitted: tagOwners in the policy must list \
          the user for each";
     tags_not_permitted(tags) "requested tags [{tags}] are invalid or not permitted";
+    tags_withheld(tags)
+        "requested tags [{tags}] are invalid or not permitted: the creator of this auth key may \
+         not give them; use a key with these tags";
     tailnet_exists() "the tailnet exists already: join this replica to it instead";
     tailnet_missing() "the tailnet does not exist yet";
     tailnet_not_initialised() "the tailnet does not exist yet: run `hydrascale cluster init`";

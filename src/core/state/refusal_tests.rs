@@ -129,10 +129,7 @@ fn ssh_logins() {
 fn names_tags_and_routes_of_nodes() {
     let mut net = Tailnet::new();
     let node_id = net.add_node(1).0;
-    let rename = |name: &str| v1::RenameNode {
-        node_id,
-        given_name: name.into(),
-    };
+    let rename = |name: &str| crate::testing::op::rename_node(node_id, name);
     let text =
         r#"given name is not a valid DNS label: "a b"; use letters, digits and, inside, dashes"#;
     refused(&mut net, rename("a b"), text);
@@ -148,10 +145,13 @@ fn names_tags_and_routes_of_nodes() {
         ),
         ("isatap", "Windows uses a host with this name as a router"),
         ("123", "programs read it as an IPv4 address"),
-        ("wiki", "an additional DNS record has this name"),
+        ("wiki", "a DNS record or the configuration uses this name"),
     ];
     let labels = vec!["wiki".to_owned()];
-    net.ok(v1::ReserveLabels { labels });
+    net.ok(v1::ReserveNames {
+        labels,
+        ..Default::default()
+    });
     for (name, reason) in reserved {
         let text = format!("node name {name:?} is reserved: {reason}; choose another");
         refused(&mut net, rename(name), &text);

@@ -4,8 +4,6 @@
 
 use std::fmt;
 
-use hydrascale_types::UserId;
-
 use crate::{ApiKey, State, User, UserRole};
 
 /// Part of the tailnet or the cluster that can be read or changed.
@@ -50,6 +48,30 @@ use Area::{
     Routes, Secrets, Services, Settings, Users, Webhooks,
 };
 
+impl Area {
+    /// Returns true if a limit to users or tags restricts the area, or must be passed on through it.
+    pub(super) const fn has_owners(self) -> bool {
+        match self {
+            Self::Devices
+            | Self::Routes
+            | Self::Posture
+            | Self::Services
+            | Self::AuthKeys
+            | Self::ApiKeys
+            | Self::OauthKeys
+            | Self::FederatedKeys => true,
+            Self::Users
+            | Self::Policy
+            | Self::Dns
+            | Self::Settings
+            | Self::Audit
+            | Self::Cluster
+            | Self::Secrets
+            | Self::Webhooks => false,
+        }
+    }
+}
+
 /// Names of the scopes. The suffix `:read` limits a scope to reading.
 const SCOPES: [(&str, Area); 16] = [
     ("devices:core", Devices),
@@ -86,6 +108,11 @@ impl Rights {
     /// The scope `all`, which excludes [`Area::Secrets`]: also the rights of a key without scopes.
     pub const ALL: Self = Self::UNLIMITED.without(Self::write(Secrets));
 
+    /// Rights that an API key can have if it is limited to users or tags.
+    pub const OF_LIMITED_KEYS: Self = Self::write(Devices).with(Self::write(AuthKeys));
+    /// Rights that the off-boarding of a user needs.
+    pub const OFFBOARDING: Self = Self::OF_LIMITED_KEYS.with(Self::write(Users));
+
     /// Returns the rights of a role.
     pub fn of_role(role: UserRole) -> Self {
         let writes: &[Area] = match role {
@@ -104,7 +131,7 @@ impl Rights {
 
     /// Returns the rights of a user; one who is suspended or in a grace period has none.
     pub fn of_user(user: &User) -> Self {
-        if user.is_suspended() || user.must_log_in_by().is_some() {
+        if !user.is_confirmed() {
             return Self::NONE;
         }
         Self::of_role(user.role)
@@ -167,6 +194,12 @@ impl Rights {
         needed.without(self) == Self::NONE
     }
 
+    /// Returns true if these rights can change an area that meets a condition.
+    pub(super) fn writes_any(self, is_meant: fn(Area) -> bool) -> bool {
+        let mut areas = SCOPES.iter().map(|(_, area)| *area);
+        areas.any(|area| is_meant(area) && self.covers(Self::write(area)))
+    }
+
     /// Returns the permissions that `other` lacks.
     pub const fn without(self, other: Self) -> Self {
         Self {
@@ -207,7 +240,7 @@ impl Rights {
         Self { write: 0, ..self }
     }
 
-    const fn with(self, other: Self) -> Self {
+    pub(super) const fn with(self, other: Self) -> Self {
         Self {
             read: self.read | other.read,
             write: self.write | other.write,
@@ -218,52 +251,6 @@ impl Rights {
 impl fmt::Display for Rights {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.scopes().join(", "))
-    }
-}
-
-/// Users and tags to whose nodes and pre-auth keys a credential is limited: an API key by its scopes
-/// `user:ID` and `tag:NAME`, or an OAuth client by its tags.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OwnerLimit(Vec<String>);
-
-impl OwnerLimit {
-    /// Rights that such a key can have.
-    pub const RIGHTS: Rights = Rights::write(Devices).with(Rights::write(AuthKeys));
-
-    /// Creates the limit to these users and tags; an empty one includes nothing.
-    pub const fn new(owners: Vec<String>) -> Self {
-        Self(owners)
-    }
-
-    /// Returns the users and tags.
-    pub fn names(&self) -> &[String] {
-        &self.0
-    }
-
-    /// Returns true if the scope names a user or a tag instead of a permission.
-    pub fn is_owner(scope: &str) -> bool {
-        scope.starts_with("user:") || scope.starts_with("tag:")
-    }
-
-    /// Returns the limit of a key with these scopes; `None` if it has none.
-    pub fn of_scopes(scopes: &[String]) -> Option<Self> {
-        let owners = scopes.iter().filter(|scope| Self::is_owner(scope));
-        Some(Self(owners.cloned().collect())).filter(|limit| !limit.0.is_empty())
-    }
-
-    /// Returns true if the limit includes the user and all tags of an object that has an owner.
-    pub fn includes(&self, user: Option<UserId>, tags: &[String]) -> bool {
-        (user.is_some() || !tags.is_empty())
-            && user.is_none_or(|id| self.0.contains(&format!("user:{id}")))
-            && tags
-                .iter()
-                .all(|tag| tag.starts_with("tag:") && self.0.contains(tag))
-    }
-}
-
-impl fmt::Display for OwnerLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.join(", "))
     }
 }
 

@@ -29,6 +29,8 @@ use super::{
 impl State {
     /// Returns all rows in key order, equal to the stored rows after the same commands.
     pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
+        let references = Some(&self.registry.policy).into_iter();
+        let references = references.filter(|row| row.references.is_some());
         let first = self.tailnet.iter().map(|row| tailnet(row));
         first
             .chain(self.users.values().map(|row| user(row)))
@@ -46,6 +48,14 @@ impl State {
             .chain(overrides(&self.overrides))
             .chain(refused_clients(&self.refused_clients))
             .chain(self.funnel_records.iter().map(funnel_records))
+            .chain(references.map(|row| policy_references(row)))
+            .chain(
+                self.registry
+                    .reservations
+                    .values()
+                    .map(|row| reservation(row)),
+            )
+            .chain(self.creations().map(creator))
             .chain(lock::all(&self.lock))
             .chain(self.dns_challenges.iter().map(dns_challenges))
             .chain(self.routers.values().map(router))
@@ -142,6 +152,8 @@ pub(super) fn node(node: &Node) -> Row {
         register_method: node.register_method.into(),
         hostname: node.hostname.clone(),
         given_name: node.given_name.clone(),
+        name_is_chosen: node.name_is_chosen,
+        scheduled_expiry_ms: node.scheduled_expiry.map(|at| at.unix_ms()),
         ipv4: node.ipv4.map(|ip| ip.to_string()).unwrap_or_default(),
         ipv6: node.ipv6.map(|ip| ip.to_string()).unwrap_or_default(),
         hostinfo_json: node.hostinfo_json.to_vec().into(),
@@ -180,6 +192,7 @@ pub(super) fn pre_auth_key(key: &PreAuthKey) -> Row {
         reusable: key.reusable,
         ephemeral: key.ephemeral,
         preapproved: key.preapproved,
+        requests_no_tags: key.requests_no_tags,
         used: key.used,
         ended_at_ms: key.ended_at.map(|at| at.unix_ms()),
         revoked: key.revoked,
@@ -209,6 +222,7 @@ pub(super) fn api_key(key: &ApiKey) -> Row {
         description: key.description.clone(),
         creator: key.creator.clone(),
         is_session: key.is_session,
+        is_link: key.is_link,
         imported_hash: key.imported_hash.clone(),
         owner_id: key.owner_id.map(|id| id.0),
         user_id: key.user_id.map(|id| id.0),
@@ -222,6 +236,18 @@ pub(super) fn oauth_client(client: &v1::OauthClientRow) -> Row {
 
 pub(super) fn oauth_token(token: &v1::OauthTokenRow) -> Row {
     row(Table::OauthTokens.name_key(&token.prefix), token)
+}
+
+pub(super) fn creator(creation: &v1::CreatorRow) -> Row {
+    row(Table::Creators.name_key(&creation.entity), creation)
+}
+
+pub(super) fn reservation(reservation: &v1::ReservationRow) -> Row {
+    row(Table::Reservations.name_key(&reservation.name), reservation)
+}
+
+pub(super) fn policy_references(references: &v1::PolicyReferencesRow) -> Row {
+    row(Table::PolicyReferences.name_key(""), references)
 }
 
 pub(super) fn cli_login(login: &v1::CliLoginRow) -> Row {
@@ -374,6 +400,8 @@ pub(super) fn extra_records(extra: &ExtraRecords) -> Row {
         version: extra.version,
         records: extra.records.iter().map(record).collect(),
         reserved_labels: extra.reserved_labels.iter().cloned().collect(),
+        reserved_addresses: extra.reserved_addresses.iter().cloned().collect(),
+        base_domain: extra.base_domain.clone(),
         added: extra.added.iter().map(record).collect(),
     };
     row(Table::ExtraRecords.name_key(""), &message)

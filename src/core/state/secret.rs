@@ -97,9 +97,14 @@ pub struct SecretText {
 impl SecretText {
     /// Creates a key from random bytes.
     pub fn from_random(kind: SecretKind, prefix: [u8; 6], secret: &[u8; 32]) -> Self {
+        Self::with_prefix(kind, &HEXLOWER.encode(&prefix), secret)
+    }
+
+    /// Creates a new secret for the credential with this public part.
+    pub fn with_prefix(kind: SecretKind, prefix: &str, secret: &[u8; 32]) -> Self {
         Self {
             kind,
-            prefix: HEXLOWER.encode(&prefix),
+            prefix: prefix.to_owned(),
             secret: Zeroizing::new(HEXLOWER.encode(secret)),
         }
     }

@@ -13,9 +13,11 @@ use imbl::OrdMap;
 use ipnet::IpNet;
 
 use super::audit::AuditLog;
+use super::creators::Creators;
 use super::derp_sources::DerpSources;
 use super::index::Index;
 use super::lock_state::Lock;
+use super::reservations::Registry;
 use super::scim::Directories;
 use super::services::Services;
 use super::webhooks::Webhooks;
@@ -66,6 +68,8 @@ pub struct State {
     pub(super) refused_clients: Arc<RefusedClientsRow>,
     /// Addresses that the DNS provider may have, by name; no set is empty.
     pub(super) funnel_records: OrdMap<String, BTreeSet<IpAddr>>,
+    pub(super) creators: Creators,
+    pub(super) registry: Registry,
     pub(super) index: Index,
 }
 

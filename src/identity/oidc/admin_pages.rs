@@ -3,8 +3,10 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_cluster::audit_name;
+use hydrascale_cluster::with_caller;
 use hydrascale_net::page::{Form, Page};
+use hydrascale_proto::state::v1::Caller;
+use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, DecideCliLogin, DeleteNode};
 use hydrascale_state::{Node, SIGN_IN_LIFE, State};
@@ -84,7 +86,7 @@ impl Visit {
         let user = state.user(UserId(session.user_id));
         let user = user.filter(|_| self.sso.now() < session.expires_at);
         let user = user.ok_or_else(|| Reason::Expired.because("the session has ended"))?;
-        self.event.actor = audit_name(user);
+        self.event.actor = user.audit_name();
         if user.is_suspended() {
             return Err(Reason::Suspended.because("the user is suspended"));
         }
@@ -94,7 +96,14 @@ impl Visit {
         session.task.authorize(user)?;
         match session.task {
             AdminTask::Test(_) => Err(Reason::Malformed.because("a test gives no access")),
-            AdminTask::ApproveDevices => self.decide_device(&state, form).await,
+            AdminTask::ApproveDevices => {
+                let credential = Some(Credential::UserId(user.id.0));
+                let caller = Caller {
+                    credential,
+                    ..Caller::default()
+                };
+                with_caller(caller, self.decide_device(&state, form)).await
+            }
             AdminTask::DeviceCode | AdminTask::Loopback(_) | AdminTask::Console(_) => {
                 self.decide_code(&state, user.id, form).await
             }
@@ -245,7 +254,7 @@ pub(super) fn without_provider(task: AdminTask) -> Page {
 
 fn describe(page: Page, state: &State, node: &Node) -> Page {
     let user = node.user_id.and_then(|id| state.user(id));
-    let owner = user.map_or_else(|| node.tags.join(", "), |user| audit_name(user));
+    let owner = user.map_or_else(|| node.tags.join(", "), |user| user.audit_name());
     page.heading(&node.given_name)
         .fact("Owner", shorten(&owner))
         .fact("Operating system", shorten(&node.hostinfo.os))

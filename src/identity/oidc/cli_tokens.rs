@@ -7,7 +7,7 @@ use axum::extract::rejection::FormRejection;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
-use hydrascale_cluster::{ProposeError, audit_name};
+use hydrascale_cluster::ProposeError;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::retry_after::retry_after;
 use hydrascale_proto::state::v1::command::Op;
@@ -159,7 +159,10 @@ async fn redeem(
 ) -> Result<Response, OauthError> {
     let key = SecretText::from_random(SecretKind::ApiKey, rand::random(), &rand::random());
     let pepper = state.secret_pepper().ok_or(OauthError::Unavailable)?;
-    visit.event.actor = audit_name(state.user(user).ok_or(OauthError::UnknownCode)?);
+    visit.event.actor = state
+        .user(user)
+        .ok_or(OauthError::UnknownCode)?
+        .audit_name();
     visit.event.target = format!("API key {}", key.prefix());
     let op = Op::RedeemCliLogin(RedeemCliLogin {
         id,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_cluster::{AuditEvent, ProposeError, audit_name};
+use hydrascale_cluster::{AuditEvent, ProposeError};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{RefreshDenial, RefreshTokenRow, RefreshUser};
@@ -216,7 +216,7 @@ impl Refresh<'_> {
             action: action.to_owned(),
             target: format!(
                 "{}, name {}: {note}",
-                audit_name(&self.user),
+                self.user.audit_name(),
                 self.user.name
             ),
         }

@@ -255,7 +255,7 @@ impl<'a> EngineComparison<'a> {
             return AffectedNodes::All;
         }
         let mut affected = self.changed_nodes.clone();
-        affected.add(&self.nodes_of_changed_users(|user| user.role));
+        affected.add(&self.nodes_of_changed_users(User::role_in_force));
         for grant in old {
             affected.add(&self.changed_matches(grant.targets.as_deref().unwrap_or_default()));
         }

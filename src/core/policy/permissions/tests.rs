@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use hydrascale_state::User;
+use hydrascale_state::UserRole;
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::*;

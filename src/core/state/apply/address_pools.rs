@@ -62,7 +62,7 @@ impl Txn<'_> {
     }
 
     /// Returns the first free address of a range, from the free address `first` on, that is in none
-    /// of the smaller pools inside the range and does not belong to a service.
+    /// of the smaller pools inside the range and is not kept for another holder.
     fn skip_pools(
         &self,
         (range, addresses): (Ipv4Net, Pool),
@@ -76,9 +76,9 @@ impl Txn<'_> {
         };
         let (mut candidate, mut skipped) = (first, BTreeSet::new());
         while let IpAddr::V4(ip) = candidate {
-            let service = self.state.services.with_address(candidate);
+            let kept = self.is_address_kept(candidate).then(|| ip.into());
             let pool = inside().find(|pool| pool.contains(&ip)).copied();
-            let Some(pool) = pool.or_else(|| service.map(|_| ip.into())) else {
+            let Some(pool) = pool.or(kept) else {
                 return Some(ip);
             };
             // The search has wrapped around if it reaches a pool again.

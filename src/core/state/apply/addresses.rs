@@ -85,6 +85,10 @@ impl Txn<'_> {
             ));
         }
         self.refuse_service_address(ip.into())?;
+        if node.ipv4 != Some(ip) {
+            let holder = self.state.holder_of(&node);
+            self.give_address(node.ipv4.map(IpAddr::V4), ip.into(), &holder)?;
+        }
         node.ipv4 = Some(ip);
         self.put_node(node);
         Ok(done(op.node_id))
@@ -107,8 +111,8 @@ impl Txn<'_> {
             pool.after(cursor, used)
         };
         // The index has only the addresses of nodes. The limit ends the search in a full pool.
-        for _ in 0..=SERVICES_MAX {
-            if found.is_none_or(|ip| self.state.services.with_address(ip).is_none()) {
+        for _ in 0..=SERVICES_MAX + self.state.registry_size() {
+            if found.is_none_or(|ip| !self.is_address_kept(ip)) {
                 return Ok(found);
             }
             found = pool.after(found, used);

@@ -107,11 +107,19 @@ impl Txn<'_> {
                 credential.key.filter(|_| validity.is_ok()),
             ),
             (Outcome::Add(owner) | Outcome::Renew(owner), node) => {
+                let mut tags = permitted?;
+                // The repeat of a login only replaces the node key.
+                if let Some(node) = node
+                    .as_ref()
+                    .filter(|_| credential.key.is_some_and(|it| it.used && !it.reusable))
+                {
+                    tags.clone_from(&node.tags);
+                }
                 let admission = Admission {
                     registration,
                     credential,
                     user_id: credential.user.filter(|_| owner == Owner::User),
-                    tags: permitted?,
+                    tags,
                 };
                 self.store_login(node.as_deref(), &admission, hostinfo)
             }
@@ -206,7 +214,12 @@ impl Txn<'_> {
             Some(key) if key.used && !key.reusable && !is_repeated(key) => {
                 Err(refuse(RefusalCode::AuthKeyUsed, reason::auth_key_used()))
             }
-            Some(_) | None => self.check_not_suspended(credential.user),
+            Some(key) if self.state.is_key_stopped(key) => Err(refuse(
+                RefusalCode::Precondition,
+                self.state.reason_of_stop(key),
+            )),
+            Some(_) => Ok(()),
+            None => self.check_not_suspended(credential.user),
         }
     }
 
@@ -245,11 +258,14 @@ impl Txn<'_> {
         {
             return Err(refuse(RefusalCode::Precondition, reason::policy_changed()));
         }
-        let granted = registration.tag_grant.map_or(&[][..], |grant| &grant.tags);
+        let is_withheld = credential.key.is_some_and(|key| key.requests_no_tags);
+        let grant = registration.tag_grant.filter(|_| !is_withheld);
+        let granted = grant.map_or(&[][..], |grant| &grant.tags);
         let refused = beyond().filter(|tag| !granted.contains(tag));
         let refused: Vec<&str> = refused.map(String::as_str).collect();
         if !refused.is_empty() {
             let reason = match credential.tags() {
+                [] if is_withheld => reason::tags_withheld(refused.join(" ")),
                 [] => reason::tags_not_owned_by_user(refused.join(" ")),
                 _ => reason::tags_not_owned_by_key(refused.join(" ")),
             };

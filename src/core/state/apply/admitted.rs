@@ -11,7 +11,7 @@ use super::result::refuse;
 use super::txn::Txn;
 use crate::hostinfo::{self, ParsedHostinfo};
 use crate::reason;
-use crate::{Node, PreAuthKey, names};
+use crate::{Entity, Node, PreAuthKey, names};
 
 /// Login that the rules accept.
 pub(super) struct Admission<'a> {
@@ -37,11 +37,28 @@ impl Txn<'_> {
         hostinfo: ParsedHostinfo,
     ) -> Result<NodeId, Refusal> {
         self.check_node_limits(node, admission.user_id, admission.credential.key)?;
+        let is_gained = |tag: &&String| node.is_none_or(|node| !node.tags.contains(tag));
+        let mut gained = admission.tags.iter().filter(is_gained);
+        if let Some(tag) = gained.find(|tag| self.state.retired_tags().contains(tag)) {
+            return Err(refuse(RefusalCode::Precondition, reason::tag_retired(tag)));
+        }
         self.use_key(admission.credential.key);
         match node {
             Some(node) => self.renew_node(node, admission),
             None => self.add_node(admission, hostinfo),
         }
+    }
+
+    /// Records the key, the caller or the user that has admitted a node.
+    fn record_admission(&mut self, id: NodeId, credential: &Credential<'_>) {
+        let key = credential.key.map(|key| Entity::AuthKey(key.id));
+        let user = credential
+            .user
+            .filter(|_| credential.key.is_none_or(|it| !it.is_tagged()));
+        let person = user.or_else(|| self.state.person_of(key.as_ref()?));
+        let signed_in = user.filter(|_| self.caller.is_none()).map(Entity::User);
+        let creator = key.or_else(|| self.caller_entity().cloned()).or(signed_in);
+        self.record_creator(&Entity::Node(id), creator.as_ref(), person);
     }
 
     /// Refuses to count a node towards a user or a key that has reached its limit.
@@ -124,6 +141,10 @@ impl Txn<'_> {
             },
             ..old.clone()
         };
+        if is_planted(Bug::ScheduledExpiryCleared) {
+            node.scheduled_expiry = None;
+        }
+        self.record_admission(node.id, credential);
         self.replace_hostinfo(&mut node, registration.hostinfo_json)?;
         self.replace_localhost(&mut node);
         if !node.has_owner_of(old) {
@@ -150,7 +171,8 @@ impl Txn<'_> {
             node.ipv4 = self.ipv4_of_pools(registration.address_pools, registration.entropy)?;
             node.ipv6 = self.next_ipv6(registration.entropy)?;
             let model = &node.hostinfo.device_model;
-            node.given_name = self.free_label(&node.hostname, model, Some(old));
+            node.given_name = self.free_label(&node.hostname, model, node);
+            node.name_is_chosen = false;
         }
         Ok(())
     }
@@ -176,14 +198,16 @@ impl Txn<'_> {
             .as_ref()
             .and_then(|net| net.home_derp());
         let hostname = names::stored_hostname(&parsed.decoded.hostname);
-        let node = Node {
+        let mut node = Node {
             id: self.next_node_id()?,
             machine_key: registration.machine_key,
             node_key: registration.node_key,
             disco_key: None,
             user_id: admission.user_id,
             register_method: credential.method,
-            given_name: self.free_label(&hostname, &parsed.decoded.device_model, None),
+            given_name: String::new(),
+            name_is_chosen: false,
+            scheduled_expiry: None,
             hostname,
             ipv4: self.ipv4_of_pools(registration.address_pools, registration.entropy)?,
             ipv6: self.next_ipv6(registration.entropy)?,
@@ -209,6 +233,8 @@ impl Txn<'_> {
             last_seen: None,
         };
         let id = node.id;
+        self.record_admission(id, credential);
+        node.given_name = self.free_label(&node.hostname, &node.hostinfo.device_model, &node);
         self.put_node(node);
         Ok(id)
     }

@@ -4,14 +4,14 @@ use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     AuditChange, AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit,
 };
-use hydrascale_types::ReplicaId;
+use hydrascale_types::{NodeId, ReplicaId};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
-use crate::audit::describe_changes;
+use crate::audit::{describe_changes, describe_identity};
 use crate::reason;
 use crate::rows::{self, Table};
-use crate::{AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, State};
+use crate::{AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, Node, State};
 
 /// Maximum number of records that one command deletes; the leader proposes further ones.
 const TRIMMED_MAX: usize = 2000;
@@ -35,7 +35,13 @@ impl Txn<'_> {
     }
 
     /// Records the operation that started in `before` and had this result, and returns the result.
-    pub(super) fn audit(&mut self, entry: &AuditEntry, before: &State, result: Done) -> OpResult {
+    pub(super) fn audit(
+        &mut self,
+        entry: &AuditEntry,
+        before: &State,
+        result: Done,
+        is_of_joins: bool,
+    ) -> OpResult {
         let mut entry = entry.clone();
         if let Some((kind, _)) = entry.action.split_once('.')
             && entry.target.is_empty()
@@ -50,10 +56,50 @@ impl Txn<'_> {
         let record = AuditRow {
             changes,
             has_more_changes,
+            is_of_joins,
             ..AuditRow::default()
         };
         self.append_record(entry, record)?;
         Ok(result)
+    }
+
+    /// Records a login with a pre-auth key, or a name that a node has taken itself.
+    pub(super) fn audit_node(
+        &mut self,
+        id: NodeId,
+        old: Option<&Node>,
+        source: &str,
+        replica_id: u64,
+    ) -> Result<(), Refusal> {
+        let Some(new) = self.state.node(id) else {
+            return Ok(());
+        };
+        let is_same_login = old.is_some_and(|old| {
+            (old.node_key, old.user_id, &old.tags) == (new.node_key, new.user_id, &new.tags)
+        });
+        let target = || format!("node {id} ({})", new.given_name);
+        let (actor, action) = match new.pre_auth_key_id {
+            Some(key) if !is_same_login => (format!("pre-auth key {key}"), "node.login"),
+            _ if old.is_some_and(|old| old.given_name != new.given_name) => {
+                (target(), "node.set_hostname")
+            }
+            _ => return Ok(()),
+        };
+        let entry = AuditEntry {
+            actor,
+            source: source.to_owned(),
+            replica_id,
+            action: action.to_owned(),
+            target: target(),
+            count: 1,
+            ..AuditEntry::default()
+        };
+        let record = AuditRow {
+            changes: describe_identity(old, new),
+            is_of_joins: true,
+            ..AuditRow::default()
+        };
+        self.append_record(entry, record)
     }
 
     pub(super) fn trim_audit(&mut self, op: &TrimAudit) -> OpResult {

@@ -8,7 +8,7 @@ use hydrascale_types::{NodeId, UserId};
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::{Node, SuspendedBy};
+use crate::{Approval, Entity, Node, SuspendedBy};
 
 impl Txn<'_> {
     pub(super) fn set_user_suspended(&mut self, op: &SetUserSuspended) -> OpResult {
@@ -32,7 +32,7 @@ impl Txn<'_> {
         Ok(done(id.0))
     }
 
-    /// Refuses a login of a suspended user, or with one of their pre-auth keys.
+    /// Refuses a login of a suspended user.
     pub(super) fn check_not_suspended(&self, user: Option<UserId>) -> Result<(), Refusal> {
         if self.state.is_suspended(user) {
             return Err(refuse(RefusalCode::Precondition, reason::user_suspended()));
@@ -51,17 +51,25 @@ impl Txn<'_> {
     pub(super) fn revoke_node_approval(&mut self, op: &RevokeNodeApproval) -> OpResult {
         let mut node = self.existing_node(NodeId(op.node_id))?;
         node.awaits_approval = true;
-        node.approval_revoked = true;
+        // A limited credential can take back a revocation of its own.
+        node.approval_revoked |= !self.authority().is_limited();
         self.put_node(node);
         Ok(done(op.node_id))
     }
 
     pub(super) fn approve_node(&mut self, op: &ApproveNode) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
+        let (approval, is_new) = (
+            Entity::Approval(node.id, Approval::Device),
+            node.awaits_approval,
+        );
         self.put_node(Node {
             awaits_approval: false,
             ..node
         });
+        if is_new {
+            self.record_creation(&approval, None);
+        }
         Ok(done(op.node_id))
     }
 }

@@ -1,7 +1,7 @@
 //! DNS records that clients get in addition to the names of the nodes.
 
 use hydrascale_proto::state::v1::{
-    AddDnsRecord, DeleteDnsRecords, Refusal, RefusalCode, ReserveLabels, SetExtraRecords,
+    AddDnsRecord, DeleteDnsRecords, Refusal, RefusalCode, ReserveNames, SetExtraRecords,
 };
 use hydrascale_types::tailcfg::DnsRecord;
 
@@ -68,13 +68,17 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    pub(super) fn reserve_labels(&mut self, op: &ReserveLabels) -> OpResult {
-        // Configured and added records have a maximum each.
-        check_count(op.labels.len().div_ceil(2))?;
-        let mut row = self.extra_records_row();
-        let labels = op.labels.iter().cloned().collect();
-        if row.reserved_labels != labels {
-            row.reserved_labels = labels;
+    pub(super) fn reserve_names(&mut self, op: &ReserveNames) -> OpResult {
+        // Records have a maximum, and other names are far fewer.
+        check_count(op.labels.len().max(op.addresses.len()).div_ceil(2))?;
+        let old = self.extra_records_row();
+        let row = ExtraRecords {
+            reserved_labels: op.labels.iter().cloned().collect(),
+            reserved_addresses: op.addresses.iter().cloned().collect(),
+            base_domain: op.base_domain.clone(),
+            ..old.clone()
+        };
+        if row != old {
             self.put_extra_records(row);
         }
         Ok(done(0))

@@ -17,7 +17,7 @@ use crate::index::addresses;
 use crate::load_error::RowError;
 use crate::reason::{self, Reason};
 use crate::rows::{self, Table};
-use crate::{ApiKey, Node, PreAuthKey, Tailnet, User, decode, hostinfo, names};
+use crate::{ApiKey, Entity, Node, PreAuthKey, Tailnet, User, decode, hostinfo, names};
 
 /// Greatest imported ID. It leaves room for later rows below [`NodeId::MAX`].
 pub const IMPORTED_ID_MAX: u64 = NodeId::MAX.0 / 2;
@@ -137,6 +137,7 @@ impl Txn<'_> {
         }
         let id = node.id;
         self.put_node(node);
+        self.adopt(&Entity::Node(id));
         Ok(done(id.0))
     }
 
@@ -194,7 +195,9 @@ impl Txn<'_> {
             }
             Some(_) => return Err(prefix_taken(&key.prefix)),
         }
+        let entity = Entity::AuthKey(key.id);
         self.put_pre_auth_key(key);
+        self.adopt(&entity);
         Ok(done(0))
     }
 
@@ -210,7 +213,9 @@ impl Txn<'_> {
             Some(old) if old.id == key.id => key.expired_on_request |= old.expired_on_request,
             Some(_) => return Err(prefix_taken(&key.prefix)),
         }
+        let entity = Entity::ApiKey(key.id);
         self.put_api_key(key);
+        self.adopt(&entity);
         Ok(done(0))
     }
 
@@ -222,7 +227,9 @@ impl Txn<'_> {
         if client.trust.is_some() || old.is_some_and(|old| old.trust.is_some()) {
             return Err(invalid(reason::oauth_client_kind_fixed(&client.id)));
         }
+        let entity = Entity::Client(client.id.clone());
         self.put_oauth_client(client);
+        self.adopt(&entity);
         Ok(done(0))
     }
 

@@ -5,16 +5,22 @@ use std::time::Duration;
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
-    RecordApiKeyUses, Refusal, RefusalCode,
+    Interface, RecordApiKeyUses, RedeemSignInLink, Refusal, RefusalCode,
 };
 use hydrascale_types::{Timestamp, UserId};
 
-use super::result::{OpResult, done, invalid, refuse};
+use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
 use crate::convert::timestamp;
+use crate::lifetimes::lifetime_text;
 use crate::reason;
-use crate::secret::{PREFIX_DIGITS, is_hex};
-use crate::{ApiKey, PreAuthKey, names, storable_text};
+use crate::secret::{PREFIX_DIGITS, SecretKind, is_hex};
+use crate::{ApiKey, Entity, LifetimeLimit, PreAuthKey, names, storable_text};
+
+/// Time by which an expiry can exceed its limit if the caller has computed it with its own clock.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
+/// Maximum lifetime of a sign-in link, which stays in messages and in the history of browsers.
+const LINK_LIFETIME_MAX: Duration = Duration::from_hours(24);
 
 impl Txn<'_> {
     pub(super) fn create_pre_auth_key(&mut self, op: &CreatePreAuthKey) -> OpResult {
@@ -31,6 +37,22 @@ impl Txn<'_> {
         if self.state.pre_auth_key_by_prefix(&op.prefix).is_some() {
             return Err(prefix_taken(&op.prefix));
         }
+        if op.preapproved && tags.is_empty() && self.authority().is_limited() {
+            return Err(forbidden(reason::limit_keeps_approval()));
+        }
+        let (expires_at, tolerance) = match op.lifetime_ms {
+            Some(ms) => (
+                Some(self.now().saturating_add(Duration::from_millis(ms))),
+                Duration::ZERO,
+            ),
+            None => (timestamp(op.expires_at_ms), CLOCK_TOLERANCE),
+        };
+        if let Some(at) = expires_at {
+            self.check_lifetime(SecretKind::PreAuthKey, Some(at.saturating_sub(tolerance)))?;
+        }
+        let person = self.authority().user().filter(|it| Some(*it) != user_id);
+        let person = person.and_then(|id| self.state.user(id));
+        let requests_no_tags = tags.is_empty() && person.is_some_and(|it| !it.owns_all_tags());
         if is_planted(Bug::IdReused) {
             let greatest = self.state.pre_auth_keys().last().map_or(0, |key| key.id);
             self.with_tailnet(|tailnet| tailnet.last_pre_auth_key_id = greatest)?;
@@ -49,20 +71,20 @@ impl Txn<'_> {
             preapproved: op.preapproved,
             description: op.description.clone(),
             creator: storable_text(&op.creator),
-            expires_at: match op.lifetime_ms {
-                Some(ms) => Some(self.now().saturating_add(Duration::from_millis(ms))),
-                None => timestamp(op.expires_at_ms),
-            },
+            expires_at,
+            requests_no_tags,
             created_at: self.now(),
             tags,
             ..Default::default()
         });
+        self.record_creation(&Entity::AuthKey(id), user_id);
         Ok(done(id))
     }
 
     /// Expires or revokes a key now. A key that expired earlier keeps its expiry.
     pub(super) fn expire_pre_auth_key(&mut self, op: &ExpirePreAuthKey) -> OpResult {
         let key = self.existing_pre_auth_key(op.key_id)?;
+        self.touch(|| Entity::AuthKey(key.id));
         let now = self.now();
         if op.revoke && !key.revoked {
             self.put_pre_auth_key(PreAuthKey {
@@ -87,7 +109,78 @@ impl Txn<'_> {
     }
 
     pub(super) fn create_api_key(&mut self, op: &CreateApiKey) -> OpResult {
+        let expires_at = timestamp(op.expires_at_ms).map(|at| at.saturating_sub(CLOCK_TOLERANCE));
+        self.check_lifetime(SecretKind::ApiKey, expires_at)?;
+        if op.is_link {
+            self.check_limit((LINK_LIFETIME_MAX, "a sign-in link"), expires_at)?;
+        }
         self.issue_api_key(op, false)
+    }
+
+    /// Refuses a key that would outlast the limit of its kind, or of its caller's interface.
+    fn check_lifetime(
+        &self,
+        kind: SecretKind,
+        expires_at: Option<Timestamp>,
+    ) -> Result<(), Refusal> {
+        let max = self.settings()?.max_lifetimes;
+        let interface = self.caller.as_ref().map(|it| it.interface);
+        let session = self.caller_key().filter(|key| key.is_session);
+        let interfaces = interface
+            .into_iter()
+            .chain(session.map(|_| Interface::Console));
+        let limits = interfaces
+            .filter_map(|it| max.of_interface(it))
+            .chain(max.of_kind(kind));
+        limits
+            .min()
+            .map_or(Ok(()), |limit| self.check_limit(limit, expires_at))
+    }
+
+    fn check_limit(
+        &self,
+        (max, source): LifetimeLimit,
+        expires_at: Option<Timestamp>,
+    ) -> Result<(), Refusal> {
+        if expires_at.is_none_or(|at| at > self.now().saturating_add(max))
+            && !is_planted(Bug::LifetimeNotLimited)
+        {
+            return Err(invalid(reason::lifetime_too_long(
+                lifetime_text(max),
+                source,
+            )));
+        }
+        Ok(())
+    }
+
+    fn caller_key(&self) -> Option<&ApiKey> {
+        let Some(Entity::ApiKey(id)) = self.caller_entity() else {
+            return None;
+        };
+        self.state.api_key(*id).map(AsRef::as_ref)
+    }
+
+    pub(super) fn redeem_sign_in_link(&mut self, op: &RedeemSignInLink) -> OpResult {
+        let link = self.caller_key().filter(|key| key.is_link).cloned();
+        let link = link.ok_or_else(|| invalid(reason::link_needed()))?;
+        let now = self.now();
+        self.delete_api_keys(|key| {
+            (key.is_link || key.is_session && key.user_id == link.user_id) && key.is_expired(now)
+        });
+        let expires_at = now.saturating_add(Duration::from_millis(op.lifetime_ms));
+        let session = CreateApiKey {
+            prefix: op.prefix.clone(),
+            secret_hash: op.secret_hash.clone(),
+            expires_at_ms: Some(expires_at.unix_ms()),
+            scopes: link.scopes,
+            user_id: link.user_id.map(|id| id.0),
+            description: storable_text(&op.description),
+            creator: format!("sign-in link {}", link.prefix),
+            is_link: false,
+        };
+        let done = self.issue_api_key(&session, true)?;
+        self.delete_api_key_row(link.id);
+        Ok(done)
     }
 
     pub(super) fn issue_api_key(&mut self, op: &CreateApiKey, is_session: bool) -> OpResult {
@@ -114,15 +207,20 @@ impl Txn<'_> {
             description: op.description.clone(),
             creator: storable_text(&op.creator),
             is_session,
+            is_link: op.is_link,
             user_id,
             ..Default::default()
         });
+        let signed_in = user_id.filter(|_| is_session).map(Entity::User);
+        let creator = self.caller_entity().cloned().or(signed_in);
+        self.record_creator(&Entity::ApiKey(id), creator.as_ref(), user_id);
         Ok(done(id))
     }
 
     /// Expires a key now. A key that expired earlier keeps its expiry.
     pub(super) fn expire_api_key(&mut self, op: &ExpireApiKey) -> OpResult {
         let key = self.existing_api_key(op.key_id)?;
+        self.touch(|| Entity::ApiKey(key.id));
         let now: Timestamp = self.now();
         if !key.expired_on_request {
             self.put_api_key(ApiKey {

@@ -1,24 +1,23 @@
 //! DNS label of a node, derived from its host name or its device model.
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::Refusal;
 
 use super::result::invalid;
 use super::txn::Txn;
-use crate::{Node, names};
+use crate::{Name, Node, names};
 
 impl Txn<'_> {
     /// Returns the label for a host name and a device model, with a number if the label is reserved
     /// or another node has it. A node that already has such a label keeps it.
-    pub(super) fn free_label(
-        &self,
-        hostname: &str,
-        device_model: &str,
-        own: Option<&Node>,
-    ) -> String {
-        let own = own.map(|node| node.given_name.as_str());
+    pub(super) fn free_label(&self, hostname: &str, device_model: &str, node: &Node) -> String {
+        let own = Some(node.given_name.as_str());
         let is_taken = |label: &str| {
             let is_used = Some(label) != own && self.state.node_by_given_name(label).is_some();
-            is_used || self.state.reserved_because(label).is_some()
+            let name = Name::Host(label.to_owned());
+            is_used
+                || self.state.reserved_because(label).is_some()
+                || !self.state.is_open_to(&name, || self.state.holder_of(node))
         };
         let first_free = |base: &str| {
             let free = self.state.index.free_number(base);
@@ -43,8 +42,13 @@ impl Txn<'_> {
         let is_derived = [old, node.hostname.as_str()]
             .into_iter()
             .any(|source| names::is_derived(&node.given_name, source));
-        if is_derived && old != names::label_source(&hostname, device_model) {
-            node.given_name = self.free_label(&hostname, device_model, Some(node));
+        if old != names::label_source(&hostname, device_model) {
+            // The row of an imported or older node does not say who chose its label.
+            node.name_is_chosen =
+                !is_derived || node.name_is_chosen && !is_planted(Bug::RenameUndone);
+            if !node.name_is_chosen {
+                node.given_name = self.free_label(&hostname, device_model, node);
+            }
         }
         node.hostname = hostname;
     }
@@ -53,7 +57,7 @@ impl Txn<'_> {
     pub(super) fn replace_localhost(&self, node: &mut Node) {
         if node.given_name == names::LOCALHOST {
             let device_model = &node.hostinfo.device_model;
-            node.given_name = self.free_label(&node.hostname, device_model, Some(node));
+            node.given_name = self.free_label(&node.hostname, device_model, node);
         }
     }
 
@@ -68,9 +72,7 @@ impl Txn<'_> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{
-        RefusalCode, RegisterNode, RenameNode, ReserveLabels, UpdateNode,
-    };
+    use hydrascale_proto::state::v1::{RefusalCode, RegisterNode, ReserveNames, UpdateNode};
     use hydrascale_types::NodeId;
 
     use super::*;
@@ -135,7 +137,10 @@ mod tests {
     fn a_device_cannot_take_the_name_of_a_published_record() {
         let (mut net, key) = tailnet();
         let labels = vec!["wiki".to_owned()];
-        net.ok(ReserveLabels { labels });
+        net.ok(ReserveNames {
+            labels,
+            ..Default::default()
+        });
         let label = register(&mut net, &key, 1, 1, r#"{"Hostname":"wiki"}"#);
         assert_eq!(label, "wiki-1");
     }
@@ -144,12 +149,12 @@ mod tests {
     fn an_administrator_cannot_choose_a_reserved_name() {
         let mut net = Tailnet::new();
         let node_id = net.add_node(1).0;
-        let rename = |name: &str| RenameNode {
-            node_id,
-            given_name: name.to_owned(),
-        };
+        let rename = |name: &str| op::rename_node(node_id, name);
         let labels = vec!["wiki".to_owned()];
-        net.ok(ReserveLabels { labels });
+        net.ok(ReserveNames {
+            labels,
+            ..Default::default()
+        });
         for name in ["localhost", "WPAD", "10", "wiki"] {
             let (code, message) = refusal(&net.apply(rename(name)));
             assert_eq!(code, RefusalCode::Invalid);

@@ -9,7 +9,7 @@ use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::convert::timestamp;
 use crate::reason;
-use crate::{Node, names};
+use crate::{Name, Node, names};
 
 impl Txn<'_> {
     pub(super) fn existing_node(&self, id: NodeId) -> Result<Node, Refusal> {
@@ -37,7 +37,17 @@ impl Txn<'_> {
                 reason::node_name_taken(&given_name, holder.id),
             ));
         }
-        self.put_node(Node { given_name, ..node });
+        if given_name != node.given_name {
+            self.give(
+                &Name::Host(given_name.clone()),
+                &self.state.holder_of(&node),
+            )?;
+        }
+        self.put_node(Node {
+            given_name,
+            name_is_chosen: !op.follows_hostname,
+            ..node
+        });
         Ok(done(op.node_id))
     }
 
@@ -73,8 +83,17 @@ impl Txn<'_> {
             Some(at) if at <= now && node.is_expired(now) => node.expires_at,
             at => at.map(|at| at.max(now)),
         };
+        // A later time for an expired key gives its user time to log in.
+        let is_scheduled = !op.renewable && !node.is_expired(now);
+        let scheduled_expiry = match expires_at {
+            Some(at) if at <= now => node.scheduled_expiry,
+            // An earlier time from a limited caller must not end the schedule when it passes.
+            _ if self.authority().is_limited() => node.scheduled_expiry,
+            at => at.filter(|_| is_scheduled),
+        };
         self.put_node(Node {
             expires_at,
+            scheduled_expiry,
             expired_on_request: expires_at.is_some_and(|at| at <= now),
             logged_out: false,
             ..node
@@ -90,13 +109,19 @@ impl Txn<'_> {
         if tags.is_empty() {
             return Err(invalid(reason::last_tag_removed()));
         }
-        let expires_at = node.expires_at.filter(|_| node.is_expired(self.now()));
-        self.put_node(Node {
+        let mut tagged = Node {
             tags,
             user_id: None,
-            expires_at,
-            ..node
-        });
+            ..node.clone()
+        };
+        let is_limited = self.authority().is_limited();
+        if is_limited && !tagged.has_owner_of(&node) {
+            tagged.end_grants();
+        }
+        if !is_limited && !node.is_expired(self.now()) {
+            (tagged.expires_at, tagged.scheduled_expiry) = (None, None);
+        }
+        self.put_node(tagged);
         Ok(done(op.node_id))
     }
 }

@@ -7,15 +7,18 @@ use bytes::Bytes;
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreateOauthToken, DeleteOauthClient, OauthClientRow, OauthTokenRow, Refusal,
-    RefusalCode, Trust, UpdateOauthClient,
+    RefusalCode, RotateClientSecret, Trust, UpdateOauthClient,
 };
+use hydrascale_types::{Timestamp, UserId};
 
 use super::keys::{checked_secret, prefix_taken};
-use super::result::{OpResult, done, invalid, refuse};
+use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
+use crate::lifetimes::lifetime_text;
 use crate::reason;
 use crate::rows::{self, Table};
-use crate::{OAUTH_TOKEN_LIFETIME, names};
+use crate::secret::SecretKind;
+use crate::{Entity, OAUTH_TOKEN_LIFETIME, names};
 
 /// Maximum number of clients. A tailnet has about one per program or pipeline.
 const CLIENTS_MAX: usize = 512;
@@ -57,6 +60,7 @@ impl Txn<'_> {
             created_at_ms: self.now().unix_ms(),
             ..Default::default()
         });
+        self.record_creation(&Entity::Client(op.id.clone()), op.creator_id.map(UserId));
         Ok(done(0))
     }
 
@@ -69,6 +73,7 @@ impl Txn<'_> {
         if client.trust != op.trust {
             // The workloads that have these tokens may no longer match.
             self.trim_oauth_tokens(&op.id, 0);
+            self.record_replacement(&Entity::Client(op.id.clone()));
         }
         self.put_oauth_client(OauthClientRow {
             trust: op.trust.as_ref().map(checked_trust).transpose()?,
@@ -81,16 +86,39 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
+    pub(super) fn rotate_client_secret(&mut self, op: &RotateClientSecret) -> OpResult {
+        let client = self.existing_oauth_client(&op.id)?.clone();
+        if client.trust.is_some() {
+            return Err(invalid(reason::federated_identity_without_secret(
+                &client.id,
+            )));
+        }
+        let secret_hash: [u8; 32] = (op.secret_hash.as_ref().try_into())
+            .map_err(|_| invalid(reason::key_hash_invalid(&client.id, op.secret_hash.len())))?;
+        self.trim_oauth_tokens(&op.id, 0);
+        self.put_oauth_client(OauthClientRow {
+            secret_hash: secret_hash.to_vec().into(),
+            imported_hash: String::new(),
+            rotated_at_ms: Some(self.now().unix_ms()),
+            ..client
+        });
+        self.record_replacement(&Entity::Client(op.id.clone()));
+        Ok(done(0))
+    }
+
     pub(super) fn delete_oauth_client(&mut self, op: &DeleteOauthClient) -> OpResult {
         self.existing_oauth_client(&op.id)?;
         self.trim_oauth_tokens(&op.id, usize::from(is_planted(Bug::TokenOutlivesClient)));
         self.delete(Table::OauthClients.name_key(&op.id));
         self.state.oauth_clients.remove(&op.id);
+        self.touch(|| Entity::Client(op.id.clone()));
+        self.forget(Entity::Client(op.id.clone()));
         Ok(done(0))
     }
 
     pub(super) fn create_oauth_token(&mut self, op: &CreateOauthToken) -> OpResult {
         self.check_id_token(op)?;
+        self.use_client(&op.client_id)?;
         let secret_hash = checked_secret(&op.prefix, &op.secret_hash)?;
         if self.state.oauth_token(&op.prefix).is_some() {
             return Err(prefix_taken(&op.prefix));
@@ -108,6 +136,30 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
+    /// Records the use of a client, unless its secret is too old.
+    fn use_client(&mut self, id: &str) -> Result<(), Refusal> {
+        let client = self.existing_oauth_client(id)?.clone();
+        let issued_at =
+            Timestamp::from_unix_ms(client.rotated_at_ms.unwrap_or(client.created_at_ms));
+        let limit = self
+            .settings()?
+            .max_lifetimes
+            .of_kind(SecretKind::OauthClient);
+        if let Some((max, _)) = limit.filter(|_| client.trust.is_none())
+            && self.now().saturating_since(issued_at) >= max
+        {
+            return Err(forbidden(reason::client_secret_expired(
+                id,
+                lifetime_text(max),
+            )));
+        }
+        self.put_oauth_client(OauthClientRow {
+            last_used_at_ms: Some(self.now().unix_ms()),
+            ..client
+        });
+        Ok(())
+    }
+
     /// Refuses a token whose proposer has verified an ID token under other rules, or too long ago.
     fn check_id_token(&self, op: &CreateOauthToken) -> Result<(), Refusal> {
         let client = self.existing_oauth_client(&op.client_id)?;
@@ -123,6 +175,7 @@ impl Txn<'_> {
     }
 
     pub(super) fn put_oauth_client(&mut self, client: OauthClientRow) {
+        self.touch(|| Entity::Client(client.id.clone()));
         self.put(rows::oauth_client(&client));
         self.state
             .oauth_clients

@@ -74,6 +74,7 @@ impl Txn<'_> {
                 ..*self.state.overrides
             });
             self.change.dns_overrides = true;
+            self.state.refresh_references();
         }
         Ok(done(0))
     }

@@ -48,6 +48,9 @@ impl Txn<'_> {
             comment: op.comment.clone(),
             created_at: self.now(),
         });
+        if let Some(references) = &op.references {
+            self.put_policy_references(references);
+        }
         self.delete_old_policies();
         Ok(done(version + 1))
     }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_proto::state::v1::{Refusal, SyncUser};
+use hydrascale_proto::state::v1::{Refusal, RefusalCode, SyncUser};
 use hydrascale_types::UserId;
 
-use super::result::{OpResult, done, invalid};
+use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::{USER_GROUPS_MAX, User, UserRole, names};
+use crate::{Entity, Name, USER_GROUPS_MAX, User, UserRole, names};
 
 /// Maximum length of a provider ID: an issuer, and a subject of 255 bytes that are all escaped.
 pub(super) const PROVIDER_ID_BYTES_MAX: usize = 1024;
@@ -45,6 +45,7 @@ impl Txn<'_> {
     /// Stores a user unless it is unchanged, and returns its ID.
     pub(super) fn put_changed_user(&mut self, user: User) -> u64 {
         let id = user.id;
+        self.touch(|| Entity::User(id));
         if self.state.user(id).is_none_or(|old| **old != user) {
             self.put_user(user);
         }
@@ -58,6 +59,13 @@ impl Txn<'_> {
         let is_printable = provider_id.bytes().all(|byte| byte.is_ascii_graphic());
         if !has_subject || !is_printable || provider_id.len() > PROVIDER_ID_BYTES_MAX {
             return Err(invalid(reason::provider_id_invalid(PROVIDER_ID_BYTES_MAX)));
+        }
+        if self
+            .state
+            .reservation(&Name::Account(provider_id.to_owned()))
+            .is_some()
+        {
+            return Err(refuse(RefusalCode::Precondition, reason::account_removed()));
         }
         if let Some(user) = self.state.imported_user(provider_id, &op.email).cloned() {
             return Ok(User {
@@ -83,7 +91,13 @@ impl Txn<'_> {
     fn claim(&self, user: &User, current: &str, wanted: &str, is_valid: bool) -> String {
         let others = self.state.users().filter(|other| other.id != user.id);
         let mut taken = others.flat_map(|other| [&other.name, &other.email]);
-        if wanted == current || is_valid && !taken.any(|it| it.eq_ignore_ascii_case(wanted)) {
+        // A name that nobody has held goes to its first login, also if the policy uses it.
+        let name = Name::user(wanted);
+        let is_open =
+            self.state.reservation(&name).is_none() || self.state.is_open_to(&name, || user.into());
+        if wanted == current
+            || is_valid && is_open && !taken.any(|it| it.eq_ignore_ascii_case(wanted))
+        {
             wanted.to_owned()
         } else {
             String::new()

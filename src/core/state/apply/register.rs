@@ -35,11 +35,15 @@ impl Txn<'_> {
         {
             return Err(invalid(reason::requested_expiry_in_past()));
         }
+        let before = Vec::from_iter(self.state.nodes_by_machine(machine_key).cloned());
         let node = match op.auth_key.as_ref().map(|proof| self.proven_key(proof)) {
             Some(Ok(key)) => self.register_with_key(&registration, &key),
             Some(Err(refusal)) if !self.is_known(&registration) => Err(refusal),
             Some(Err(_)) | None => self.refresh(&registration),
         }?;
+        let id = NodeId(node.id);
+        let old = before.iter().find(|old| old.id == id);
+        self.audit_node(id, old.map(AsRef::as_ref), &op.source, op.replica_id)?;
         self.set_node_lock(node.id, op.lock.as_ref())
     }
 

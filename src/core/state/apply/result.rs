@@ -36,6 +36,11 @@ pub(super) fn invalid(reason: Reason) -> Refusal {
     refuse(RefusalCode::Invalid, reason)
 }
 
+/// Creates the refusal of a command whose caller lacks a right.
+pub(super) fn forbidden(reason: Reason) -> Refusal {
+    refuse(RefusalCode::Forbidden, reason)
+}
+
 impl From<FieldError> for Refusal {
     fn from(error: FieldError) -> Self {
         invalid(error.0)

@@ -4,10 +4,11 @@ use hydrascale_proto::state::v1::{ApproveRoutes, Refusal, RefusalCode, SetApprov
 use hydrascale_types::NodeId;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use super::result::{OpResult, done, invalid, refuse};
+use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
-use crate::Node;
 use crate::reason;
+use crate::rights::{Area, Rights};
+use crate::{Approval, Entity, Node};
 
 /// Maximum number of approved routes per node: each is an entry in the netmap of every peer.
 const MAX_ROUTES: usize = 1024;
@@ -21,6 +22,19 @@ impl Txn<'_> {
             routes.extend(exits);
         }
         let approved_routes = normalize(routes)?;
+        let gained = || {
+            approved_routes
+                .iter()
+                .filter(|it| !node.approved_routes.contains(it))
+        };
+        if let Some(route) = gained().find(|route| self.state.is_tailnet_route(**route))
+            && !self.authority().rights.covers(Rights::write(Area::Policy))
+        {
+            return Err(forbidden(reason::route_inside_tailnet(route)));
+        }
+        let approval = gained()
+            .next()
+            .map(|_| Entity::Approval(node.id, Approval::Routes));
         let texts = approved_routes.iter().map(ToString::to_string);
         let is_normal = texts.eq(op.routes.iter().map(String::as_str));
         self.put_node(Node {
@@ -33,6 +47,9 @@ impl Txn<'_> {
             routes_set_under: self.state.current_policy_version(),
             ..node
         });
+        if let Some(approval) = approval {
+            self.record_creation(&approval, None);
+        }
         Ok(done(op.node_id))
     }
 

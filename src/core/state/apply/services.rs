@@ -21,7 +21,9 @@ use crate::allocate::Pool;
 use crate::reason;
 use crate::rows::{Table, services as rows};
 use crate::services::check_ports;
-use crate::{Node, SERVICES_MAX, Service, is_advertised_port, is_service_name, names};
+use crate::{
+    Approval, Entity, Name, Node, SERVICES_MAX, Service, is_advertised_port, is_service_name, names,
+};
 
 /// Maximum size of an encoded definition, in bytes. The Kubernetes operator stores about 100 bytes
 /// of annotations for each cluster.
@@ -37,16 +39,22 @@ impl Txn<'_> {
         let old = self.state.services.get(&service.name).cloned();
         match &old {
             Some(_) if op.must_be_new => return Err(taken(reason::service_exists(&service.name))),
-            Some(old) => service.decisions.clone_from(&old.decisions),
+            Some(old) => {
+                service.decisions.clone_from(&old.decisions);
+                // A host was approved for those who reach the service by its former tags.
+                service
+                    .decisions
+                    .retain(|_, approved| !*approved || old.tags == service.tags);
+            }
             None => self.check_new_service(&service)?,
         }
         let kept = old.as_ref().map_or(&[][..], |old| &old.addresses);
-        service.addresses = self.service_addresses(&service.addresses, kept, op)?;
+        service.addresses = self.service_addresses(&service, kept, op.entropy)?;
         self.store_service(service);
         Ok(done(0))
     }
 
-    fn check_new_service(&self, service: &Service) -> Result<(), Refusal> {
+    fn check_new_service(&mut self, service: &Service) -> Result<(), Refusal> {
         if self.state.services.rows.len() >= SERVICES_MAX {
             let reason = reason::too_many_services(SERVICES_MAX);
             return Err(refuse(RefusalCode::Precondition, reason));
@@ -57,33 +65,38 @@ impl Txn<'_> {
         }
         match self.state.reserved_because(label) {
             Some(_) => Err(taken(reason::service_name_reserved(name))),
-            None => Ok(()),
+            None if self.state.is_meant_for(name, &service.tags) => Ok(()),
+            None => self.give(&Name::Host(label.to_owned()), &self.service_holder(service)),
         }
     }
 
     /// Returns one address of each family: the wanted one, else the kept one, else a new one.
     fn service_addresses(
         &mut self,
-        wanted: &[IpAddr],
+        service: &Service,
         kept: &[IpAddr],
-        op: &PutService,
+        entropy: u64,
     ) -> Result<Vec<IpAddr>, Refusal> {
+        let wanted = &service.addresses;
         for address in wanted.iter().filter(|it| !kept.contains(it)) {
             self.check_service_address(*address)?;
+            let old = kept.iter().find(|it| it.is_ipv4() == address.is_ipv4());
+            self.give_address(old.copied(), *address, &self.service_holder(service))?;
         }
         let known = |is_v4| wanted.iter().chain(kept).find(|it| it.is_ipv4() == is_v4);
-        let order = if op.random_addresses {
+        // A caller could otherwise create and delete services until it reaches a range of the policy.
+        let order = if self.authority().is_limited() {
             Order::Random
         } else {
             Order::Configured
         };
         let v4 = match known(true) {
             Some(address) => Some(*address),
-            None => self.next_ipv4_in(order, op.entropy)?.map(IpAddr::V4),
+            None => self.next_ipv4_in(order, entropy)?.map(IpAddr::V4),
         };
         let v6 = match known(false) {
             Some(address) => Some(*address),
-            None => self.next_ipv6_in(order, op.entropy)?.map(IpAddr::V6),
+            None => self.next_ipv6_in(order, entropy)?.map(IpAddr::V6),
         };
         Ok(v4.into_iter().chain(v6).collect())
     }
@@ -120,16 +133,20 @@ impl Txn<'_> {
     }
 
     pub(super) fn delete_service(&mut self, op: &DeleteService) -> OpResult {
-        let name = self.existing_service(&op.name)?.name;
+        let old = self.existing_service(&op.name)?;
+        let name = old.name.clone();
         self.delete(Table::Services.name_key(&name));
         self.state.services.set(&name, None);
         self.change.services = true;
+        self.follow_service(&old, None);
         Ok(done(0))
     }
 
     pub(super) fn decide_service_host(&mut self, op: &DecideServiceHost) -> OpResult {
         let mut service = self.existing_service(&op.name)?;
         let node = self.existing_node(NodeId(op.node_id))?;
+        self.touch(|| Entity::Node(node.id));
+        let is_new = op.approved == Some(true) && service.decisions.get(&node.id) != Some(&true);
         let unmet = |reason| Err(refuse(RefusalCode::Precondition, reason));
         match op.approved {
             Some(true) if node.tags.is_empty() => {
@@ -142,6 +159,12 @@ impl Txn<'_> {
             return unmet(reason::too_many_service_hosts(DECISIONS_MAX));
         }
         self.store_service(service);
+        if is_new {
+            self.record_creation(
+                &Entity::Approval(node.id, Approval::Host(op.name.clone())),
+                None,
+            );
+        }
         Ok(done(op.node_id))
     }
 
@@ -219,10 +242,25 @@ impl Txn<'_> {
     /// Stores a service; an equal one is skipped.
     fn store_service(&mut self, service: Service) {
         let name = service.name.clone();
-        if self.state.services.get(&name).map(|old| &**old) != Some(&service) {
+        let old = self.state.services.get(&name).cloned();
+        if old.as_deref() != Some(&service) {
+            let service = Arc::new(service);
             self.put(rows::service(&service));
-            self.state.services.set(&name, Some(Arc::new(service)));
+            self.state.services.set(&name, Some(Arc::clone(&service)));
             self.change.services = true;
+            if let Some(old) = old {
+                self.follow_service(&old, Some(&service));
+            }
+        }
+    }
+
+    /// Reserves the names that a service has lost, and forgets who approved its former hosts.
+    fn follow_service(&mut self, old: &Service, new: Option<&Service>) {
+        self.reserve_names_of_service(old, new);
+        for (id, approved) in &old.decisions {
+            if new.is_none_or(|new| new.decisions.get(id) != Some(approved)) {
+                self.forget(Entity::Approval(*id, Approval::Host(old.name.clone())));
+            }
         }
     }
 

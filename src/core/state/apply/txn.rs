@@ -8,12 +8,14 @@ use hydrascale_machine::{Bug, Row, RowWrite, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_types::{NodeId, RegionId, Timestamp, UserId};
 
+use super::caller::Caller;
 use super::result::refuse;
 use crate::reason;
 use crate::rows::{self, Table};
 use crate::{
-    ApiKey, Change, ExtraRecords, MapStream, Node, NodeChange, PendingLogin, PolicyVersion,
-    PreAuthKey, Replica, Settings, SshApproval, SshCheck, SshLogin, State, Tailnet, User,
+    ApiKey, Approval, Change, Entity, ExtraRecords, MapStream, Node, NodeChange, PendingLogin,
+    PolicyVersion, PreAuthKey, Replica, Settings, SshApproval, SshCheck, SshLogin, State, Tailnet,
+    User,
 };
 
 /// Log position of a command, the replicated time at which it takes effect, and the feature level
@@ -39,6 +41,8 @@ pub(super) struct Txn<'a> {
     /// three times.
     stored_tailnet: Option<Arc<Tailnet>>,
     pub(super) change: Change,
+    /// Caller of the operation in progress, if it comes from the API.
+    pub(super) caller: Option<Caller>,
 }
 
 /// State to restore if an operation is refused.
@@ -58,6 +62,7 @@ impl<'a> Txn<'a> {
             set_time: None,
             writes: Vec::new(),
             change: Change::default(),
+            caller: None,
         }
     }
 
@@ -150,22 +155,33 @@ impl<'a> Txn<'a> {
     }
 
     pub(super) fn put_user(&mut self, user: User) {
+        self.touch(|| Entity::User(user.id));
+        let old = self.state.user(user.id).cloned();
+        self.reserve_names_of_user(old.as_deref(), Some(&user));
         self.put(rows::user(&user));
         self.change.users.insert(user.id);
         self.state.set_user(user.id, Some(Arc::new(user)));
     }
 
     pub(super) fn delete_user(&mut self, id: UserId) {
+        self.touch(|| Entity::User(id));
+        let old = self.state.user(id).cloned();
+        self.reserve_names_of_user(old.as_deref(), None);
         self.delete_refresh_token(id);
         self.delete(Table::Users.id_key(id.0));
         self.change.users.insert(id);
         self.state.set_user(id, None);
+        self.forget(Entity::User(id));
     }
 
     /// Stores a new or changed node; an equal one is skipped. If the owner or the advertised routes
     /// change, an administrator's decision about the routes no longer applies.
     pub(super) fn put_node(&mut self, mut node: Node) {
+        self.touch(|| Entity::Node(node.id));
         node.owner_suspended = self.state.is_suspended(node.user_id);
+        if let Some(limit) = node.scheduled_expiry.filter(|at| *at > self.now()) {
+            node.expires_at = Some(node.expires_at.map_or(limit, |at| at.min(limit)));
+        }
         // A login or an administrator has given the node a new expiry.
         node.expired_on_request &= node.expires_at.is_some_and(|at| at <= self.now());
         node.logged_out &= node.expired_on_request;
@@ -195,6 +211,11 @@ impl<'a> Txn<'a> {
             return;
         }
         let id = node.id;
+        self.reserve_names_of_node(old.as_deref(), Some(&node));
+        let loses_approval = old.as_ref().is_some_and(|old| {
+            old.approved_routes != node.approved_routes
+                || old.awaits_approval != node.awaits_approval
+        });
         let (old_home, home) = (old.as_ref().and_then(|node| node.home_derp), node.home_derp);
         let change = match &old {
             Some(old) => NodeChange::between(old, &node),
@@ -210,12 +231,22 @@ impl<'a> Txn<'a> {
         self.change_home(old_home, home, |txn| {
             txn.state.set_node(id, Some(Arc::new(node)))
         });
+        if loses_approval {
+            self.forget_approvals(id);
+        }
+    }
+
+    fn forget_approvals(&mut self, id: NodeId) {
+        self.forget(Entity::Approval(id, Approval::Device));
+        self.forget(Entity::Approval(id, Approval::Routes));
     }
 
     /// Deletes a node, its map stream, the SSH checks from and to it, and the approvals of SSH
     /// logins from it.
     pub(super) fn delete_node_row(&mut self, node: &Node) {
         let id = node.id;
+        self.touch(|| Entity::Node(id));
+        self.reserve_names_of_node(Some(node), None);
         self.delete_ssh_logins_from(id);
         self.delete_ssh_checks(|check| check.dst == id);
         self.delete_marks(id);
@@ -231,9 +262,12 @@ impl<'a> Txn<'a> {
         self.change.node(id, NodeChange::REMOVED);
         self.change.retired_node_keys.insert(node.node_key);
         self.change_home(node.home_derp, None, |txn| txn.state.set_node(id, None));
+        self.forget_approvals(id);
+        self.forget(Entity::Node(id));
     }
 
     pub(super) fn put_pre_auth_key(&mut self, key: PreAuthKey) {
+        self.touch(|| Entity::AuthKey(key.id));
         self.put(rows::pre_auth_key(&key));
         self.change.keys = true;
         self.state.set_pre_auth_key(key.id, Some(Arc::new(key)));
@@ -243,9 +277,12 @@ impl<'a> Txn<'a> {
         self.delete(Table::PreAuthKeys.id_key(id));
         self.change.keys = true;
         self.state.set_pre_auth_key(id, None);
+        self.touch(|| Entity::AuthKey(id));
+        self.forget(Entity::AuthKey(id));
     }
 
     pub(super) fn put_api_key(&mut self, key: ApiKey) {
+        self.touch(|| Entity::ApiKey(key.id));
         self.put(rows::api_key(&key));
         self.change.keys = true;
         self.state.set_api_key(key.id, Some(Arc::new(key)));
@@ -255,6 +292,8 @@ impl<'a> Txn<'a> {
         self.delete(Table::ApiKeys.id_key(id));
         self.change.keys = true;
         self.state.set_api_key(id, None);
+        self.touch(|| Entity::ApiKey(id));
+        self.forget(Entity::ApiKey(id));
     }
 
     pub(super) fn put_login(&mut self, login: PendingLogin) {
@@ -375,6 +414,7 @@ impl<'a> Txn<'a> {
         self.put(rows::extra_records(&extra));
         self.change.extra_records = true;
         self.state.extra_records = Some(Arc::new(extra));
+        self.state.refresh_references();
     }
 
     /// Stores a replica's row; an equal one is skipped.

@@ -9,7 +9,7 @@ use hydrascale_types::UserId;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::{User, UserRole, names};
+use crate::{Entity, User, UserRole, names};
 
 impl Txn<'_> {
     pub(super) fn create_user(&mut self, op: &CreateUser) -> OpResult {
@@ -37,7 +37,7 @@ impl Txn<'_> {
             tailnet.last_user_id += 1;
             UserId(tailnet.last_user_id)
         })?;
-        self.put_user(User {
+        let user = User {
             id,
             name: op.name.clone(),
             display_name: op.display_name.clone(),
@@ -49,7 +49,10 @@ impl Txn<'_> {
             role: UserRole::Member,
             imported: !op.provider.is_empty(),
             ..User::default()
-        });
+        };
+        self.give_user_name(&user.name, &user)?;
+        self.give_user_name(&user.email, &user)?;
+        self.put_user(user);
         Ok(done(id.0))
     }
 
@@ -63,6 +66,8 @@ impl Txn<'_> {
         }
         if user.name != op.name {
             self.check_local_name(&op.name)?;
+            self.give_user_name(&user.name, &user)?;
+            self.give_user_name(&op.name, &user)?;
             self.put_user(User {
                 name: op.name.clone(),
                 ..user
@@ -75,10 +80,7 @@ impl Txn<'_> {
         let user = self.existing_user(UserId(op.user_id))?;
         let role = UserRole::try_from(op.role)
             .map_err(|_| invalid(reason::role_number_unknown(op.role)))?;
-        if user.role != role {
-            self.put_user(User { role, ..user });
-        }
-        Ok(done(op.user_id))
+        Ok(done(self.put_changed_user(User { role, ..user })))
     }
 
     pub(super) fn destroy_user(&mut self, op: &DestroyUser) -> OpResult {
@@ -90,10 +92,9 @@ impl Txn<'_> {
                 reason::user_has_nodes(node.id),
             ));
         }
-        let keys = self
-            .state
-            .pre_auth_keys()
-            .filter(|key| key.user_id == Some(id));
+        let keys = self.state.pre_auth_keys().filter(|key| {
+            key.user_id == Some(id) || self.state.person_of(&Entity::AuthKey(key.id)) == Some(id)
+        });
         let keys: Vec<u64> = keys.map(|key| key.id).collect();
         for key in keys {
             self.delete_pre_auth_key_row(key);

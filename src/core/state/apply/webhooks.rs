@@ -8,8 +8,8 @@ use hydrascale_proto::state::v1::{
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::event_types::subscription_names;
-use crate::reason;
 use crate::rows::{Table, webhooks as rows};
+use crate::{Entity, reason};
 
 /// Maximum number of webhooks. Each has a queue, and can have an alarm.
 const WEBHOOKS_MAX: usize = 16;
@@ -38,6 +38,7 @@ impl Txn<'_> {
             modified_at_ms: self.now().unix_ms(),
             last_drop_at_ms: None,
         });
+        self.record_creation(&Entity::Webhook(id), None);
         self.state.refresh_all_deadlines();
         Ok(done(id))
     }
@@ -49,6 +50,9 @@ impl Txn<'_> {
         }
         if !op.encrypted_secret.is_empty() {
             webhook.encrypted_secret = op.encrypted_secret.to_vec().into();
+            // The creator stays: the events go to the URL that the creator chose.
+            let seen_by_id = self.authority().user().map(|id| id.0);
+            self.edit_creation(&Entity::Webhook(op.id), |row| row.seen_by_id = seen_by_id);
         }
         webhook.modified_at_ms = self.now().unix_ms();
         self.put_webhook(webhook);
@@ -62,6 +66,7 @@ impl Txn<'_> {
         self.delete(Table::Webhooks.id_key(op.id));
         self.state.webhooks.rows.remove(&op.id);
         self.state.webhooks.queues.remove(&op.id);
+        self.forget(Entity::Webhook(op.id));
         self.state.refresh_all_deadlines();
         Ok(done(op.id))
     }

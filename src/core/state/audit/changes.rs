@@ -10,6 +10,7 @@ use hydrascale_proto::state::v1::{AuditChange, Nameserver, OauthClientRow, Webho
 use imbl::OrdMap;
 
 use super::AUDIT_TEXT_BYTES_MAX;
+use crate::authority::role_text;
 use crate::difference::differing;
 use crate::{ApiKey, Change, Node, PreAuthKey, Replica, Service, State, User};
 
@@ -59,6 +60,12 @@ pub(crate) fn describe_changes(
         all.by_ref().take(CHANGES_MAX).collect(),
         all.next().is_some(),
     )
+}
+
+/// Returns the differences in the name, the owner and the IPv4 address of a node.
+pub(crate) fn describe_identity(old: Option<&Node>, new: &Node) -> Vec<AuditChange> {
+    let old = old.map(identity).unwrap_or_default();
+    compare(&format!("node {}", new.id), &old, &identity(new))
 }
 
 /// Compares the rows of a table that [`Change`] does not list.
@@ -163,25 +170,31 @@ fn user(user: &User) -> Fields {
         ("display name", user.display_name.clone()),
         ("email", user.email.clone()),
         ("provider ID", user.provider_id.clone()),
-        ("role", word(user.role.as_str_name(), "USER_ROLE_")),
+        ("role", role_text(user.role)),
         ("groups", list(&user.groups)),
         ("suspended by", list(suspended_by)),
         ("must log in by", list(user.must_log_in_by())),
     ])
 }
 
-fn node(node: &Node) -> Fields {
-    let mut all = fields([
+fn identity(node: &Node) -> Fields {
+    fields([
         ("name", node.given_name.clone()),
         ("user", list(node.user_id)),
         ("tags", list(&node.tags)),
-        ("node key", node.node_key.to_string()),
         ("IPv4", list(node.ipv4)),
+    ])
+}
+
+fn node(node: &Node) -> Fields {
+    let mut all = identity(node);
+    all.extend(fields([
+        ("node key", node.node_key.to_string()),
         ("IPv6", list(node.ipv6)),
         ("approved routes", list(&node.approved_routes)),
         ("expiry", list(node.expires_at)),
         ("authorized", node.is_authorized().to_string()),
-    ]);
+    ]));
     let attributes = node.attributes.0.iter();
     all.extend(attributes.map(|it| (format!("attribute {}", it.name), it.json.clone())));
     all
@@ -281,7 +294,7 @@ fn list(items: impl IntoIterator<Item: Display>) -> String {
     texts.join(" ")
 }
 
-/// Converts the name of a protobuf enum value, such as `USER_ROLE_IT_ADMIN`, to `it-admin`.
+/// Converts the name of a protobuf enum value, such as `SUSPENDED_BY_ADMIN`, to `admin`.
 fn word(name: &str, prefix: &str) -> String {
     let name = name.trim_start_matches(prefix);
     name.to_ascii_lowercase().replace('_', "-")

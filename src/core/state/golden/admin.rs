@@ -24,7 +24,7 @@ pub(super) fn scenario() -> Tailnet {
         ..Default::default()
     }));
     net.ok(Op::Audited(Box::new(v1::Audited {
-        limit: None,
+        caller: None,
         command: Some(Box::new(v1::Command { op })),
         entry: Some(entry.clone()),
     })));
@@ -63,7 +63,7 @@ fn audited(net: &mut Tailnet, op: Op) {
         ..Default::default()
     };
     net.ok(Op::Audited(Box::new(v1::Audited {
-        limit: None,
+        caller: None,
         command: Some(Box::new(v1::Command { op: Some(op) })),
         entry: Some(entry),
     })));

@@ -35,7 +35,10 @@ pub(super) fn scenario() -> Tailnet {
 /// Registers devices whose host names give no label, and renames one.
 fn labels(net: &mut Tailnet) {
     let labels = vec!["wiki".into()];
-    net.ok(v1::ReserveLabels { labels });
+    net.ok(v1::ReserveNames {
+        labels,
+        ..Default::default()
+    });
     let user = net.create_user("ann");
     let key = net.auth_key(user);
     for (device, hostinfo) in [

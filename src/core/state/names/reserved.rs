@@ -25,7 +25,7 @@ pub enum Reserved {
     Router,
     /// Programs read it as an IPv4 address.
     Number,
-    /// An additional DNS record has this name.
+    /// A DNS record, a name server, a relay or an issuer has this name, or a name below it.
     Record,
     /// A service has this name.
     Service,
@@ -56,7 +56,7 @@ impl fmt::Display for Reserved {
             Self::Proxy => "clients take their proxy settings from a host with this name",
             Self::Router => "Windows uses a host with this name as a router",
             Self::Number => "programs read it as an IPv4 address",
-            Self::Record => "an additional DNS record has this name",
+            Self::Record => "a DNS record or the configuration uses this name",
             Self::Service => "a service has this name",
         })
     }

@@ -254,12 +254,13 @@ impl Model {
     }
 
     fn change(&mut self, limit: Option<&[&str]>, id: u64, change: &Change, before: &State) {
-        let op = Some(operation(id, change));
-        let applied = self.net.apply(Op::Audited(Box::new(v1::Audited {
-            command: Some(Box::new(v1::Command { op })),
-            entry: Some(v1::AuditEntry::default()),
-            limit: limit.map(|it| v1::Owners { names: strings(it) }),
-        })));
+        let mut op = operation(id, change);
+        if let Some(limit) = limit {
+            let scopes = [&["all"], limit].concat();
+            let key = self.net.ok(op::api_key(self.net.index, None, &scopes));
+            op = op::with_key(crate::testing::done_id(&key), op);
+        }
+        let applied = self.net.apply(op);
         let (Some(outcome::Result::Done(_)), id) = (applied.outcome.result, NodeId(id)) else {
             return;
         };

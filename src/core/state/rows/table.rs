@@ -52,6 +52,9 @@ tables! {
     Overrides = 0xb5, "overrides";
     RefusedClients = 0xb6, "refused_clients";
     FunnelRecords = 0xb7, "funnel_records";
+    PolicyReferences = 0xb8, "policy_references";
+    Reservations = 0xb9, "reservations";
+    Creators = 0xba, "creators";
     LockUpdates = 0xc0, "lock_updates";
     PendingLock = 0xc1, "pending_lock";
     NodeLocks = 0xc2, "node_locks";

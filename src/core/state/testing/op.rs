@@ -1,6 +1,7 @@
 //! Commands that many tests need.
 
 use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 
 use super::{proof_of, registration_with};
@@ -63,6 +64,7 @@ pub fn rename_node(node_id: u64, name: &str) -> Op {
     Op::RenameNode(v1::RenameNode {
         node_id,
         given_name: name.to_owned(),
+        follows_hostname: false,
     })
 }
 
@@ -71,6 +73,7 @@ pub fn set_expiry(node_id: u64, expires_at_ms: Option<i64>) -> Op {
     Op::SetNodeExpiry(v1::SetNodeExpiry {
         node_id,
         expires_at_ms,
+        renewable: false,
     })
 }
 
@@ -123,6 +126,41 @@ pub fn replica_down(replica_id: u64, incarnation: u64) -> Op {
     })
 }
 
-pub(super) fn owned(texts: &[&str]) -> Vec<String> {
+/// Creates an API key whose prefix is the number.
+pub fn api_key(number: u64, user_id: Option<u64>, scopes: &[&str]) -> v1::CreateApiKey {
+    v1::CreateApiKey {
+        prefix: format!("{number:012x}"),
+        secret_hash: vec![1; 32].into(),
+        scopes: owned(scopes),
+        user_id,
+        ..Default::default()
+    }
+}
+
+/// Wraps a command as the API does for a request with the API key of this ID.
+pub fn with_key(key_id: u64, op: impl Into<Op>) -> Op {
+    with_caller(Credential::ApiKeyId(key_id), op)
+}
+
+/// Wraps a command as the API does for a request with this credential.
+pub fn with_caller(credential: Credential, op: impl Into<Op>) -> Op {
+    let entry = v1::AuditEntry {
+        actor: "caller".to_owned(),
+        ..Default::default()
+    };
+    let caller = v1::Caller {
+        credential: Some(credential),
+        ..Default::default()
+    };
+    Op::Audited(Box::new(v1::Audited {
+        command: Some(Box::new(v1::Command {
+            op: Some(op.into()),
+        })),
+        entry: Some(entry),
+        caller: Some(caller),
+    }))
+}
+
+pub(crate) fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().map(ToString::to_string).collect()
 }

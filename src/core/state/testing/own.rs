@@ -106,6 +106,30 @@ impl Tailnet {
         UserId(done_id(&self.ok(op::create_user(name))))
     }
 
+    /// Signs in a user of an identity provider, who gets a refresh token.
+    pub(crate) fn sign_in(&mut self, subject: &str, role: v1::UserRole) -> UserId {
+        let (id, provider_id) = (
+            self.index.to_string(),
+            format!("https://id.example/{subject}"),
+        );
+        self.ok(v1::StartSignIn {
+            id: id.clone(),
+            provider_id: provider_id.clone(),
+            details: "details".into(),
+            refresh_token: "token".into(),
+        });
+        let user = Some(v1::SyncUser {
+            provider_id,
+            role: Some(role.into()),
+            ..Default::default()
+        });
+        UserId(done_id(&self.ok(v1::FinishSignIn {
+            id,
+            user,
+            decision: None,
+        })))
+    }
+
     pub(crate) fn create_key(&mut self, command: v1::CreatePreAuthKey) -> Key {
         let number = self.index;
         let secret_hash = hash_secret(&PEPPER, SecretKind::PreAuthKey, &number.to_be_bytes());

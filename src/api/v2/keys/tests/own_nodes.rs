@@ -124,7 +124,7 @@ async fn a_client_without_tags_sets_the_posture_of_every_node() {
 }
 
 #[tokio::test]
-async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
+async fn only_services_with_its_tags_can_be_changed_and_not_to_the_address_of_a_record() {
     let oauth = OauthCaller::new(&["services", "devices:core"]).await;
     let path = |name| format!("/api/v2/tailnet/-/services/svc:{name}");
     let definition = hydrascale_proto::state::v1::ServiceDefinition {
@@ -139,6 +139,8 @@ async fn only_services_with_its_tags_can_be_changed_and_not_their_addresses() {
     oauth.tailnet.cluster.ok(op).await;
     let own = json!({"tags": ["tag:owned"]});
     let placed = json!({"tags": ["tag:owned"], "addrs": ["100.64.9.9"]});
+    let record = json!({"name": "wiki.example.com", "type": "A", "value": "100.64.9.9"});
+    oauth.tailnet.ok("POST", "/dns/record", record).await;
     for (status, method, name, body) in [
         (200, "PUT", "own", &own),
         (403, "PUT", "own", &placed),
@@ -186,4 +188,67 @@ async fn the_refusal_of_a_host_is_not_undone_by_deleting_the_service() {
     ] {
         oauth.expect(status, method, path, body).await;
     }
+}
+
+#[tokio::test]
+async fn a_client_with_services_creates_none_without_tags() {
+    let oauth = OauthCaller::new(&["services", "oauth_keys"]).await;
+    let body = json!({"keyType": "client", "scopes": ["services"]});
+    oauth.expect(403, "POST", KEYS, body).await;
+}
+
+#[tokio::test]
+async fn the_refusal_of_a_host_outlasts_its_deletion_and_an_approval_ends_with_the_tags() {
+    let mut oauth = OauthCaller::new(&["services", "devices:core"]).await;
+    oauth.tailnet.node("eve", "runner", &["tag:owned"]).await;
+    let (admin, service) = (&oauth.tailnet, "/api/v2/tailnet/-/services/svc:web");
+    let host = format!("{service}/device/1/approved");
+    admin
+        .ok("PUT", service, json!({"tags": ["tag:owned"]}))
+        .await;
+    admin.ok("POST", &host, json!({"approved": true})).await;
+    admin
+        .ok("PUT", service, json!({"tags": ["tag:other"]}))
+        .await;
+    assert_eq!(admin.ok("GET", &host, json!({})).await["approved"], false);
+    admin.ok("POST", &host, json!({"approved": false})).await;
+    oauth
+        .expect(403, "DELETE", "/api/v2/device/1", json!({}))
+        .await;
+}
+
+#[tokio::test]
+async fn a_client_takes_its_own_former_address_but_not_a_name_server_a_pool_or_a_tailnet_route() {
+    let mut oauth = world().await;
+    let policy = json!({
+        "tagOwners": {"tag:own": [], "tag:owned": ["tag:own"], "tag:other": []},
+        "hosts": {"runner": "100.64.0.3"},
+        "nodeAttrs": [{"target": ["tag:other"], "ipPool": ["100.81.0.0/16"]}],
+    });
+    let admin = &mut oauth.tailnet;
+    admin
+        .ok("PUT", "/policy", json!({"policy": policy.to_string()}))
+        .await;
+    let servers = json!({"dns": ["100.64.0.53"]});
+    admin
+        .ok("POST", "/api/v2/tailnet/-/dns/nameservers", servers)
+        .await;
+    admin.ok("DELETE", "/node/3", json!({})).await;
+    admin.node("own", "own", &["tag:own"]).await;
+    admin.node("new", "runner", &["tag:owned"]).await;
+    for (status, node, address) in [
+        (403, 5, "100.64.0.53"),
+        (403, 5, "100.81.0.1"),
+        (403, 4, "100.64.0.3"),
+        (200, 5, "100.64.0.3"),
+    ] {
+        let path = format!("/api/v2/device/{node}/ip");
+        oauth
+            .expect(status, "POST", &path, json!({"ipv4": address}))
+            .await;
+    }
+    let routes = json!({"routes": ["100.64.0.1/32"]});
+    oauth
+        .expect(403, "POST", "/api/v2/device/5/routes", routes)
+        .await;
 }

@@ -172,13 +172,18 @@ fn a_host_that_serves_nothing_is_ready_only_if_ports_are_not_validated() {
 }
 
 #[test]
-fn a_random_address_is_not_the_next_one_and_does_not_move_the_sequence() {
+fn the_address_for_a_limited_caller_is_not_the_next_one_and_does_not_move_the_sequence() {
     let mut net = Tailnet::new();
-    net.ok(PutService {
-        entropy: 1_000_000,
-        random_addresses: true,
-        ..put("svc:web", &[])
-    });
+    net.ok(op::api_key(1, None, &["services", "tag:web"]));
+    let mut service = put("svc:web", &[]);
+    service.definition.as_mut().unwrap().tags = vec!["tag:web".into()];
+    net.ok(op::with_key(
+        1,
+        PutService {
+            entropy: 1_000_000,
+            ..service
+        },
+    ));
     assert_ne!(web(&net).addresses[0].to_string(), "100.64.0.1");
     let node = net.add_node(1);
     assert_eq!(

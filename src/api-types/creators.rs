@@ -1,0 +1,162 @@
+//! Creators of credentials and nodes, revocation of stolen credentials, and off-boarding.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Method::{Get, Post};
+use crate::Permission::{Read, Write};
+use crate::parameter::Kind::{Id, Text};
+use crate::parameter::path;
+use crate::{Empty, Endpoint, IdText, NoBody};
+use hydrascale_state::rights::Area::{Audit, AuthKeys, OauthKeys, Users};
+
+const ENTITY: &str =
+    "Kind and id: node:5, auth-key:7, api-key:3, client:ID, webhook:1 or join-token:ID.";
+
+pub const GET_LINEAGE: Endpoint<NoBody, LineageResponse, 1> =
+    Endpoint::v1(Get, "/lineage/{entity}", Read(Audit), "lineage.get")
+        .openapi(
+            "getLineage",
+            "Show who created a credential or node, and what descends from it",
+        )
+        .parameters(&[path("entity", Text, ENTITY)])
+        .expensive();
+
+pub const REVOKE_STOLEN: Endpoint<RevokeRequest, EndedResponse, 1> = Endpoint::v1(
+    Post,
+    "/credential/{entity}/revoke",
+    Write(AuthKeys),
+    "credential.revoke_stolen",
+)
+.openapi(
+    "revokeStolenCredential",
+    "End a credential and all that descends from it",
+)
+.parameters(&[path("entity", Text, ENTITY)]);
+
+pub const CONFIRM_SECRET: Endpoint<NoBody, Empty, 1> = Endpoint::v1(
+    Post,
+    "/credential/{entity}/confirm",
+    Write(AuthKeys),
+    "credential.confirm",
+)
+.openapi(
+    "confirmSecret",
+    "Accept that a user who has left knows a secret",
+)
+.parameters(&[path("entity", Text, ENTITY)]);
+
+pub const ROTATE_CLIENT_SECRET: Endpoint<NoBody, SecretResponse, 1> = Endpoint::v1(
+    Post,
+    "/oauth-client/{id}/rotate",
+    Write(OauthKeys),
+    "client.rotate",
+)
+.openapi(
+    "rotateClientSecret",
+    "Replace the secret of an OAuth client, and end its tokens",
+)
+.parameters(&[path("id", Text, "")]);
+
+pub const LIST_LEFTOVERS: Endpoint<NoBody, LeftoversResponse, 1> = Endpoint::v1(
+    Get,
+    "/user/{id}/offboard",
+    Read(Audit),
+    "user.list_leftovers",
+)
+.openapi("listLeftovers", "List all that a user would leave behind")
+.parameters(&[path("id", Id, "")])
+.expensive();
+
+pub const OFFBOARD_USER: Endpoint<OffboardRequest, OffboardResponse, 1> =
+    Endpoint::v1(Post, "/user/{id}/offboard", Write(Users), "user.offboard")
+        .openapi(
+            "offboardUser",
+            "Suspend a user, and end or hand over all that the user leaves behind",
+        )
+        .parameters(&[path("id", Id, "")]);
+
+/// Person, credential, node or approval.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = Entity)]
+pub struct EntityJson {
+    /// Kind and id, such as `auth-key:7`.
+    pub id: String,
+    /// `user`, `api-key`, `auth-key`, `client`, `webhook`, `join-token`, `node` or `approval`.
+    pub kind: String,
+    pub name: String,
+    /// Its description, user, scopes and tags, as far as it has any.
+    pub details: String,
+    /// False if it is deleted, revoked, used up or expired.
+    pub active: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LineageResponse {
+    pub entity: EntityJson,
+    /// Its creator, the creator of that, and so on. Of more than 64, the first 63 and the last.
+    pub creators: Vec<EntityJson>,
+    /// Caller without a credential that started the chain, such as the local socket; empty if a
+    /// person did, or if it is not known.
+    pub first_caller: String,
+    /// User who is responsible for it.
+    pub responsible: Option<EntityJson>,
+    /// Active credentials, nodes and approvals that descend from it.
+    pub descendants: Vec<EntityJson>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct RevokeRequest {
+    /// Also deletes the nodes that descend from it, and withdraws the approvals.
+    pub with_nodes: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct EndedResponse {
+    pub ended: Vec<EntityJson>,
+    /// Nodes and approvals that descend from the credential, and stay.
+    pub remaining: Vec<EntityJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct SecretResponse {
+    /// New secret; it is shown only here.
+    pub key: String,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct LeftoversResponse {
+    pub leftovers: Vec<LeftoverJson>,
+    /// Places where the policy names the user, such as `line 4, column 20: "ann@"`.
+    pub mentions: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[schema(as = Leftover)]
+pub struct LeftoverJson {
+    pub entity: EntityJson,
+    /// True if it acts as the user. It ends in any case, and needs no decision.
+    pub personal: bool,
+    /// Id of the user's client from which it descends. It needs a decision only if that client ends.
+    pub through: Option<String>,
+}
+
+/// An entry is an id such as `node:5`, a kind such as `node`, or `all`. The most specific one decides.
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct OffboardRequest {
+    pub end: Vec<String>,
+    pub hand_over: Vec<String>,
+    /// Id of the user who takes over; by default the caller's user, or nobody.
+    pub successor: Option<IdText>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct OffboardResponse {
+    pub ended: Vec<EntityJson>,
+    pub kept: Vec<EntityJson>,
+    /// What is still to do: secrets that the user has seen, and mentions in the policy.
+    pub warnings: Vec<String>,
+}

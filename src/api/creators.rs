@@ -1,0 +1,279 @@
+//! Routes that show what a credential or a person has created, and that end it.
+
+use axum::extract::{Path, State as AxumState};
+use axum::{Extension, Json};
+use hydrascale_api_types::creators::{
+    self as endpoints, EndedResponse, EntityJson, LeftoverJson, LeftoversResponse, LineageResponse,
+    OffboardRequest, OffboardResponse, RevokeRequest, SecretResponse,
+};
+use hydrascale_api_types::{Empty, Warnings};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_proto::state::v1::{ConfirmSecret, OffboardUser, RevokeStolen, RotateClientSecret};
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::{Entity, State, User};
+use hydrascale_types::{Timestamp, UserId};
+
+use super::body::{JsonBody, parse_id};
+use super::caller::Caller;
+use super::error::ApiError;
+use super::nodes::permissions;
+use super::routes::Routes;
+use super::state::{ApiState, ReadState};
+
+/// Maximum number of creators in a response. A key that replaces itself every day has a long chain.
+const CREATORS_MAX: usize = 64;
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_LINEAGE, lineage)
+        .serve(endpoints::REVOKE_STOLEN, revoke_stolen)
+        .serve(endpoints::CONFIRM_SECRET, confirm)
+        .serve(endpoints::ROTATE_CLIENT_SECRET, rotate)
+        .serve(endpoints::LIST_LEFTOVERS, leftovers)
+        .serve(endpoints::OFFBOARD_USER, offboard)
+}
+
+async fn lineage(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(entity): Path<String>,
+) -> Result<Json<LineageResponse>, ApiError> {
+    let (entity, now) = (find(&state, &entity)?, api.clock.now());
+    let render = |entity: &Entity| render(&state, entity, now);
+    let mut rows = Vec::from_iter(state.lineage(&entity));
+    let first_caller = rows.last().map(|row| row.actor.clone()).unwrap_or_default();
+    if rows.len() > CREATORS_MAX + 1 {
+        rows.drain(CREATORS_MAX..rows.len() - 1);
+    }
+    let creators = rows
+        .iter()
+        .skip(1)
+        .filter_map(|row| row.entity.parse().ok());
+    Ok(Json(LineageResponse {
+        entity: render(&entity),
+        creators: creators.map(|it| render(&it)).collect(),
+        first_caller,
+        responsible: state.person_of(&entity).map(|id| render(&Entity::User(id))),
+        descendants: active_descendants(&state, &entity, now)
+            .iter()
+            .map(render)
+            .collect(),
+    }))
+}
+
+async fn revoke_stolen(
+    AxumState(api): AxumState<ApiState>,
+    Path(entity): Path<String>,
+    JsonBody(RevokeRequest { with_nodes }): JsonBody<RevokeRequest>,
+) -> Result<Json<EndedResponse>, ApiError> {
+    let (before, now) = (api.cluster.state(), api.clock.now());
+    let entity = find(&before, &entity)?;
+    AuditEvent::set_target(render(&before, &entity, now).name);
+    let credential = entity.to_string();
+    let op = RevokeStolen {
+        credential,
+        with_nodes,
+    };
+    api.cluster.propose(op.into()).await?;
+    let mut all = Vec::from_iter(Some(entity.clone()).filter(|it| before.is_active(it, now)));
+    all.extend(active_descendants(&before, &entity, now));
+    let (remaining, ended) = outcome(&api, &before, &all);
+    Ok(Json(EndedResponse { ended, remaining }))
+}
+
+/// Splits entities of an earlier state into those that are still active, and those that have ended.
+fn outcome(api: &ApiState, before: &State, all: &[Entity]) -> (Vec<EntityJson>, Vec<EntityJson>) {
+    let (after, now) = (api.cluster.state(), api.clock.now());
+    let rendered = all.iter().map(|entity| EntityJson {
+        active: after.is_active(entity, now),
+        ..render(before, entity, now)
+    });
+    rendered.partition(|it| it.active)
+}
+
+async fn confirm(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(entity): Path<String>,
+) -> Result<Json<Empty>, ApiError> {
+    let entity = find(&state, &entity)?;
+    AuditEvent::set_target(render(&state, &entity, api.clock.now()).name);
+    let credential = entity.to_string();
+    api.cluster
+        .propose(ConfirmSecret { credential }.into())
+        .await?;
+    Ok(Json(Empty {}))
+}
+
+async fn rotate(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<SecretResponse>, ApiError> {
+    let unknown =
+        || ApiError::not_found("there is no OAuth client with this id: see `oauth-clients list`");
+    let pepper = state
+        .secret_pepper()
+        .filter(|_| state.oauth_client(&id).is_some())
+        .ok_or_else(unknown)?;
+    let secret = SecretText::with_prefix(SecretKind::OauthClient, &id, &rand::random());
+    let secret_hash = secret.hash(pepper).to_vec().into();
+    api.cluster
+        .propose(RotateClientSecret { id, secret_hash }.into())
+        .await?;
+    let key = secret.expose().to_string();
+    Ok(Json(SecretResponse { key }))
+}
+
+async fn leftovers(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Path(id): Path<String>,
+) -> Result<Json<LeftoversResponse>, ApiError> {
+    let (user, now) = (find_user(&state, &id)?, api.clock.now());
+    let leftovers = state.leftovers(user.id).into_iter().map(|it| LeftoverJson {
+        entity: render(&state, &it.entity, now),
+        personal: it.is_personal,
+        through: it.through.map(|client| client.to_string()),
+    });
+    Ok(Json(LeftoversResponse {
+        leftovers: leftovers.filter(|it| it.entity.active).collect(),
+        mentions: permissions(&api, &state).await?.mentions(user),
+    }))
+}
+
+async fn offboard(
+    AxumState(api): AxumState<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    JsonBody(body): JsonBody<OffboardRequest>,
+) -> Result<Json<OffboardResponse>, ApiError> {
+    let (before, now) = (api.cluster.state(), api.clock.now());
+    let user = find_user(&before, &id)?;
+    let successor = body
+        .successor
+        .map(|it| parse_id(it.as_str(), "body.successor"));
+    let own = caller.authority.user().filter(|own| *own != user.id);
+    let op = OffboardUser {
+        user_id: user.id.0,
+        end: body.end,
+        hand_over: body.hand_over,
+        successor_id: successor.transpose()?.or_else(|| own.map(|id| id.0)),
+    };
+    let (end, hand_over) = (op.end.join(" "), op.hand_over.join(" "));
+    AuditEvent::extend_target(&format!("end [{end}], hand over [{hand_over}]"));
+    let mentions = permissions(&api, &before).await?.mentions(user);
+    api.cluster.propose(op.into()).await?;
+    let all = before.leftovers(user.id).into_iter().map(|it| it.entity);
+    let all = Vec::from_iter(all.filter(|it| before.is_active(it, now)));
+    let (kept, ended) = outcome(&api, &before, &all);
+    let after = api.cluster.state();
+    let seen = after.exposed_secrets(now).filter(|it| it.1 == user.id);
+    let seen = seen.map(|(entity, user)| after.exposure_warning(&entity, user));
+    let mentions = mentions
+        .iter()
+        .map(|it| format!("the policy names the user at {it}: remove the name"));
+    let warnings = seen.chain(mentions).collect();
+    Ok(Json(OffboardResponse {
+        ended,
+        kept,
+        warnings,
+    }))
+}
+
+/// Returns a warning if the plain deletion of a credential leaves what it has created.
+pub(super) fn deletion_warnings(api: &ApiState, entity: &Entity) -> Json<Warnings> {
+    let left = active_descendants(&api.cluster.state(), entity, api.clock.now());
+    let count = |kind| left.iter().filter(|it| it.kind() == kind).count();
+    let kinds = Entity::KINDS.map(|kind| (count(kind), kind));
+    let kinds = kinds.iter().filter(|(count, _)| *count > 0);
+    let kinds = Vec::from_iter(kinds.map(|(count, kind)| format!("{count} of the kind {kind}")));
+    let warning = format!(
+        "what {entity} has created stays: {}; if it was stolen, run `credentials revoke {entity}`",
+        kinds.join(", ")
+    );
+    let warnings = Vec::from_iter((!left.is_empty()).then_some(warning));
+    Json(Warnings { warnings })
+}
+
+fn active_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Entity> {
+    let mut descendants = state.descendants(entity);
+    descendants.retain(|it| state.is_active(it, now));
+    descendants
+}
+
+/// Finds an entity, also a deleted one that has descendants. An API key can be named by its prefix,
+/// as in the audit log.
+fn find(state: &State, text: &str) -> Result<Entity, ApiError> {
+    let name = text
+        .strip_prefix("api-key:")
+        .map(|it| format!("API key {it}"));
+    let named = name.and_then(|name| state.creations().find(|row| row.name == name));
+    let parsed = named.map_or(text, |row| &row.entity).parse::<Entity>();
+    let entity =
+        parsed.map_err(|error| ApiError::bad_request(error.to_string()).at("path.entity"))?;
+    let is_user = matches!(entity, Entity::User(id) if state.user(id).is_some());
+    if state.creation(&entity).is_none() && !is_user {
+        let kind = entity.kind();
+        let detail =
+            format!("there is no {kind} with this id, and none that has left anything behind");
+        return Err(ApiError::not_found(detail));
+    }
+    Ok(entity)
+}
+
+fn find_user<'a>(state: &'a State, id: &str) -> Result<&'a User, ApiError> {
+    let id = UserId(parse_id(id, "path.id")?);
+    let user = state.user(id).map(AsRef::as_ref);
+    user.ok_or_else(|| ApiError::not_found(format!("there is no user {id}")))
+}
+
+fn render(state: &State, entity: &Entity, now: Timestamp) -> EntityJson {
+    let former = || state.creation(entity).map(|row| row.name.clone());
+    let name = state.name_of(entity).or_else(former);
+    EntityJson {
+        id: entity.to_string(),
+        kind: entity.kind().to_owned(),
+        name: name.unwrap_or_else(|| entity.to_string()),
+        details: details(state, entity).unwrap_or_default(),
+        active: state.is_active(entity, now),
+    }
+}
+
+fn details(state: &State, entity: &Entity) -> Option<String> {
+    let (description, user, lists): (&str, _, [&[String]; 2]) = match entity {
+        Entity::ApiKey(id) => {
+            let key = state.api_key(*id)?;
+            (&key.description, key.user_id, [&key.scopes, &[]])
+        }
+        Entity::AuthKey(id) => {
+            let key = state.pre_auth_key(*id)?;
+            (
+                &key.description,
+                key.user_id.filter(|_| !key.is_tagged()),
+                [&key.tags, &[]],
+            )
+        }
+        Entity::Client(id) => {
+            let client = state.oauth_client(id)?;
+            (&client.description, None, [&client.scopes, &client.tags])
+        }
+        Entity::Node(id) => {
+            let node = state.node(*id)?;
+            ("", node.user_id, [&node.tags, &[]])
+        }
+        Entity::User(_) | Entity::Webhook(_) | Entity::JoinToken(_) | Entity::Approval(..) => {
+            return None;
+        }
+    };
+    let user = user.and_then(|id| state.name_of(&Entity::User(id)));
+    let parts = [
+        description.to_owned(),
+        user.unwrap_or_default(),
+        lists.concat().join(" "),
+    ];
+    Some(Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join(", "))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,90 @@
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::testing::TestTailnet;
+use crate::tests::permissions::{call, person, start};
+
+/// Returns a tailnet in which the admin, user 1, has made a tagged key and a client.
+async fn tailnet() -> (TestTailnet, String) {
+    let tailnet = start().await;
+    let policy = "{\n\"tagOwners\": {\"tag:ci\": [\"admin@\"]}, \"grants\": []}";
+    tailnet
+        .ok("PUT", "/policy", json!({"policy": policy}))
+        .await;
+    let admin = person(&tailnet, "admin").await;
+    let key = json!({"aclTags": ["tag:ci"], "expiration": tailnet.after(Duration::from_secs(60))});
+    assert_eq!(call(&tailnet, &admin, "POST /preauthkey", key).await.0, 200);
+    let client = json!({"keyType": "client", "scopes": ["dns"]});
+    let (_, client) = call(&tailnet, &admin, "POST /api/v2/tailnet/-/keys", client).await;
+    (tailnet, client["id"].as_str().unwrap().to_owned())
+}
+
+#[tokio::test]
+async fn a_plain_deletion_says_what_it_leaves_and_a_revocation_can_follow() {
+    let (tailnet, _) = tailnet().await;
+    let deleted = tailnet
+        .ok("DELETE", "/apikey/010101010101", json!({}))
+        .await;
+    let warning = "what api-key:1 has created stays: 1 of the kind auth-key, 1 of the kind client; if \
+                   it was stolen, run `credentials revoke api-key:1`";
+    assert_eq!(deleted["warnings"], json!([warning]));
+    let preview = tailnet
+        .ok("GET", "/lineage/api-key:010101010101", json!({}))
+        .await;
+    assert_eq!(preview["creators"], json!([]));
+    assert_eq!(preview["descendants"][0]["details"], "tag:ci");
+    let revoked = tailnet
+        .ok("POST", "/credential/api-key:1/revoke", json!({}))
+        .await;
+    assert_eq!(revoked["ended"].as_array().unwrap().len(), 2, "{revoked}");
+    assert_eq!(tailnet.call("GET", "/lineage/node:9", None).await.0, 404);
+}
+
+#[tokio::test]
+async fn offboarding_lists_the_mentions_and_warns_of_a_kept_secret_until_it_is_rotated() {
+    let (tailnet, client) = tailnet().await;
+    let preview = tailnet.ok("GET", "/user/1/offboard", json!({})).await;
+    assert_eq!(
+        preview["leftovers"].as_array().unwrap().len(),
+        3,
+        "{preview}"
+    );
+    assert_eq!(
+        preview["mentions"],
+        json!([r#"line 2, column 26: "admin@""#])
+    );
+    assert_eq!(
+        tailnet
+            .call("POST", "/user/1/offboard", Some(json!({})))
+            .await
+            .0,
+        400
+    );
+    let body = json!({"end": ["all"], "handOver": ["client"]});
+    let done = tailnet.ok("POST", "/user/1/offboard", body).await;
+    assert!(
+        done["warnings"][0]
+            .as_str()
+            .unwrap()
+            .contains("oauth-clients rotate"),
+        "{done}"
+    );
+    let rotated = tailnet
+        .ok("POST", &format!("/oauth-client/{client}/rotate"), json!({}))
+        .await;
+    assert!(
+        rotated["key"]
+            .as_str()
+            .unwrap()
+            .starts_with(&format!("hskey-client-{client}-"))
+    );
+    assert_eq!(
+        tailnet
+            .cluster
+            .state()
+            .exposed_secrets(tailnet.control.now())
+            .count(),
+        0
+    );
+}

@@ -1,0 +1,64 @@
+//! Routes under `/reservation`.
+
+use axum::Json;
+use axum::extract::State as AxumState;
+use hydrascale_api_types::Empty;
+use hydrascale_api_types::reservations::{
+    self as endpoints, ReleaseRequest, ReservationJson, ReservationsResponse,
+};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_proto::state::v1::ReleaseName;
+use hydrascale_state::Name;
+use hydrascale_types::Timestamp;
+
+use super::body::JsonBody;
+use super::error::ApiError;
+use super::routes::Routes;
+use super::state::{ApiState, ReadState};
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_RESERVATIONS, list)
+        .serve(endpoints::RELEASE_NAME, release)
+}
+
+/// Leaves out the names that a node or a service has at present.
+async fn list(ReadState(state): ReadState) -> Json<ReservationsResponse> {
+    let services = state.services();
+    let is_freed = |name: &Name| match name {
+        Name::Host(it) => {
+            state.node_by_given_name(it).is_none() && services.with_label(it).is_none()
+        }
+        Name::Address(ip) => {
+            state.node_by_ip(*ip).is_none() && services.with_address(*ip).is_none()
+        }
+        Name::User(_) | Name::Account(_) => true,
+    };
+    let freed = state.reservations().filter(|(name, _)| is_freed(name));
+    let reservations = freed.map(|(name, row)| {
+        let (by, holder) = (
+            state.references_to(&name),
+            row.holder.clone().unwrap_or_default(),
+        );
+        let places = [by.policy.then_some("policy"), by.dns.then_some("dns")];
+        ReservationJson {
+            name: row.name.clone(),
+            former_holder: holder.description,
+            tags: holder.tags,
+            used_by: places.into_iter().flatten().map(str::to_owned).collect(),
+            since: Timestamp::from_unix_ms(row.since_ms),
+        }
+    });
+    Json(ReservationsResponse {
+        reservations: reservations.collect(),
+    })
+}
+
+async fn release(
+    AxumState(api): AxumState<ApiState>,
+    JsonBody(ReleaseRequest { name }): JsonBody<ReleaseRequest>,
+) -> Result<Json<Empty>, ApiError> {
+    AuditEvent::set_target(name.clone());
+    api.cluster.propose(ReleaseName { name }.into()).await?;
+    Ok(Json(Empty {}))
+}

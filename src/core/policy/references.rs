@@ -1,0 +1,95 @@
+//! Names and addresses to which a policy refers, for the registry of the state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hydrascale_proto::state::v1::{PolicyReferences, ServiceReference};
+use hydrascale_state::{SERVICE_PREFIX, State};
+use ipnet::IpNet;
+
+use super::document::Document;
+use super::policy_users::{PolicyUsers, local_name};
+use super::selector::Selector;
+
+/// Returns the references of a policy. One that this version cannot parse allows nothing, so it has
+/// none, and removes no tag.
+pub fn references(text: &str, state: &State) -> PolicyReferences {
+    let Ok(document) = Document::parse(text, &PolicyUsers::default()) else {
+        return PolicyReferences {
+            defines_all_tags: true,
+            ..PolicyReferences::default()
+        };
+    };
+    let regions = document
+        .derp_map
+        .iter()
+        .flat_map(|map| map.regions.values());
+    let relays = regions.flatten().flat_map(|region| &region.nodes);
+    let mut prefixes = prefixes(&document);
+    prefixes.retain(|prefix| state.overlaps_tailnet(*prefix));
+    PolicyReferences {
+        users: users(&document).into_iter().collect(),
+        prefixes: prefixes.iter().map(ToString::to_string).collect(),
+        services: services(&document),
+        hosts: relays.map(|relay| relay.host_name.clone()).collect(),
+        tags: document.names.tag_owners.keys().cloned().collect(),
+        defines_all_tags: document.is_legacy,
+    }
+}
+
+fn users(document: &Document) -> BTreeSet<String> {
+    let members = document.names.groups.values().flatten().map(|it| &it.text);
+    let named = document.selectors().filter_map(|selector| {
+        let Selector::User(token) = selector else {
+            return None;
+        };
+        Some(token)
+    });
+    let tokens = members.chain(named);
+    tokens
+        .map(|it| local_name(it).to_ascii_lowercase())
+        .collect()
+}
+
+fn prefixes(document: &Document) -> BTreeSet<IpNet> {
+    let names = &document.names;
+    let written = document.selectors().filter_map(|selector| {
+        let Selector::Prefix(prefix) = selector else {
+            return None;
+        };
+        Some(*prefix)
+    });
+    let pools = document.node_attrs.iter().flat_map(|it| &it.ip_pool);
+    written
+        .chain(names.hosts.values().chain(pools).copied())
+        .chain(names.ipsets.values().flat_map(|set| set.prefixes()))
+        .collect()
+}
+
+/// Returns the services that rules or `autoApprovers` name.
+fn services(document: &Document) -> Vec<ServiceReference> {
+    let approvers = &document.auto_approvers.services;
+    let named = document.selectors().filter_map(|selector| {
+        let Selector::Service(name) = selector else {
+            return None;
+        };
+        Some(name)
+    });
+    let mut services = BTreeMap::from_iter(named.map(|name| (name, Vec::new())));
+    for (name, hosts) in approvers
+        .iter()
+        .filter(|it| it.0.starts_with(SERVICE_PREFIX))
+    {
+        let tags = hosts.iter().filter_map(|host| {
+            let Selector::Tag(tag) = &host.selector else {
+                return None;
+            };
+            Some(tag.clone())
+        });
+        services.entry(name).or_default().extend(tags);
+    }
+    let reference = |(name, host_tags): (&String, _)| ServiceReference {
+        name: name.clone(),
+        host_tags,
+    };
+    services.into_iter().map(reference).collect()
+}

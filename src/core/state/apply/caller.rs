@@ -1,0 +1,194 @@
+//! Enforcement of rule 1 for the commands of the API.
+//!
+//! A command first needs the scope of its kind. It then runs, and the transaction notes each entity
+//! that it touches. Finally the caller's [`Authority`] is compared with each of them, before and
+//! after. No command has a check of its own, so a new one cannot lack it.
+
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::caller::Credential;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self, Interface, Refusal, RefusalCode};
+use hydrascale_types::{NodeId, UserId};
+
+use super::result::{OpResult, forbidden, refuse};
+use super::txn::Txn;
+use super::{decisions, scopes};
+use crate::reason::{self, Reason};
+use crate::rights::{Area, Rights};
+use crate::{Authority, Entity, State};
+
+/// Caller of the command that is being applied.
+pub(super) struct Caller {
+    /// `None` for the local socket.
+    pub(super) entity: Option<Entity>,
+    /// Name in the audit log.
+    pub(super) actor: String,
+    pub(super) authority: Authority,
+    pub(super) interface: Interface,
+    touched: BTreeSet<Entity>,
+}
+
+impl Txn<'_> {
+    /// Runs an operation within the authority of its caller.
+    pub(super) fn dispatch_as(
+        &mut self,
+        (caller, actor): (&v1::Caller, &str),
+        op: &Op,
+        position: u32,
+    ) -> OpResult {
+        let before = self.state.clone();
+        let caller = self.identify(caller, actor)?;
+        require(&caller.authority, scopes::needed_by(op))?;
+        let outer = self.caller.replace(caller);
+        let result = self.dispatch(op, position);
+        let caller = std::mem::replace(&mut self.caller, outer);
+        let done = result?;
+        if let Some(caller) = caller.filter(|it| it.entity.is_some()) {
+            let states = (&before, &self.state);
+            let lack = |entity| caller.lack(entity, op, states);
+            if let Some(reason) = caller.touched.iter().find_map(lack) {
+                return Err(forbidden(reason));
+            }
+            decisions::check_services(&caller.authority, op, states).map_err(forbidden)?;
+        }
+        Ok(done)
+    }
+
+    fn identify(&self, caller: &v1::Caller, actor: &str) -> Result<Caller, Refusal> {
+        let ended = || forbidden(reason::caller_ended());
+        let credential = caller.credential.as_ref();
+        let entity = credential.map(|it| self.entity_of(it).ok_or_else(ended));
+        let authority = Authority::of_caller(&self.state, credential).ok_or_else(ended)?;
+        let version = self.state.current_policy_version();
+        if caller.tags.iter().any(|it| it.policy_version != version) {
+            return Err(refuse(RefusalCode::Precondition, reason::policy_changed()));
+        }
+        Ok(Caller {
+            entity: entity.transpose()?,
+            actor: actor.to_owned(),
+            authority: authority.with_tags(caller.tags.as_ref()),
+            interface: caller.interface(),
+            touched: BTreeSet::new(),
+        })
+    }
+
+    /// Returns the entity behind a credential that has not expired.
+    fn entity_of(&self, credential: &Credential) -> Option<Entity> {
+        let entity = match credential {
+            Credential::UserId(id) => Entity::User(UserId(*id)),
+            Credential::ApiKeyId(id) => Entity::ApiKey(*id),
+            Credential::OauthToken(prefix) => {
+                let token = self.state.oauth_token(prefix);
+                let token = token.filter(|it| it.expires_at_ms > self.now().unix_ms())?;
+                Entity::Client(token.client_id.clone())
+            }
+        };
+        self.state.is_active(&entity, self.now()).then_some(entity)
+    }
+
+    /// Notes that the command creates, changes or ends an entity, even if it stays as it is.
+    pub(super) fn touch(&mut self, entity: impl FnOnce() -> Entity) {
+        if let Some(caller) = &mut self.caller {
+            caller.touched.insert(entity());
+        }
+    }
+
+    /// Returns the authority of the caller. A command without one comes from the cluster itself.
+    pub(super) fn authority(&self) -> &Authority {
+        static UNLIMITED: Authority = Authority::UNLIMITED;
+        self.caller.as_ref().map_or(&UNLIMITED, |it| &it.authority)
+    }
+
+    /// Returns the credential or the person that the command comes from.
+    pub(super) fn caller_entity(&self) -> Option<&Entity> {
+        self.caller.as_ref()?.entity.as_ref()
+    }
+}
+
+pub(super) fn require(authority: &Authority, needed: Rights) -> Result<(), Refusal> {
+    lack_of_rights(authority, needed).map_or(Ok(()), |reason| Err(forbidden(reason)))
+}
+
+fn lack_of_rights(authority: &Authority, needed: Rights) -> Option<Reason> {
+    let missing = needed.without(authority.rights);
+    (missing != Rights::NONE).then(|| reason::caller_lacks_scope(missing))
+}
+
+/// States before and after an operation.
+pub(super) type States<'a> = (&'a State, &'a State);
+
+impl Caller {
+    /// Returns what the caller lacks for the effect of an operation on an entity.
+    fn lack(&self, entity: &Entity, op: &Op, states: States<'_>) -> Option<Reason> {
+        let (before, after) = states;
+        // Who may remove a person may end what that person has, except the clients of the tailnet.
+        let ends_person = matches!(op, Op::DestroyUser(_) | Op::OffboardUser(_));
+        // These keep the rights of each key as they are.
+        let keeps_rights = matches!(op, Op::RedeemSignInLink(_) | Op::ResetTime(_));
+        match entity {
+            _ if keeps_rights => None,
+            Entity::User(id) => {
+                let mut versions = [before, after].into_iter().filter_map(|it| it.user(*id));
+                versions.find_map(|user| self.authority.lack_of_role(user.role))
+            }
+            Entity::Client(_) => self.lack_for_credential(entity, states),
+            _ if ends_person => None,
+            Entity::Node(id) => self.lack_for_node(*id, states),
+            Entity::ApiKey(_) if self.entity.as_ref() == Some(entity) => None,
+            Entity::ApiKey(_)
+            | Entity::AuthKey(_)
+            | Entity::Webhook(_)
+            | Entity::JoinToken(_)
+            | Entity::Approval(..) => self.lack_for_credential(entity, states),
+        }
+    }
+
+    /// The caller needs all that a credential has and all that it had, but the scope `all` can end
+    /// every credential.
+    fn lack_for_credential(&self, entity: &Entity, (before, after): States<'_>) -> Option<Reason> {
+        let [old, new] = [before, after].map(|state| Authority::of_entity(state, entity));
+        let has_all = self.authority.rights.covers(Rights::ALL);
+        let is_new = old.is_none();
+        // A client is the only credential that can change without ending.
+        let new = new.filter(|_| is_new || matches!(entity, Entity::Client(_)));
+        let area = entity.area(if is_new { after } else { before });
+        lack_of_rights(&self.authority, Rights::write(area)).or_else(|| {
+            let mut versions = old.iter().filter(|_| !has_all).chain(&new);
+            versions.find_map(|it| self.authority.lack(it, after))
+        })
+    }
+
+    /// The caller needs the user and the tags that a node gains, and all of them for a new login.
+    fn lack_for_node(&self, id: NodeId, states: States<'_>) -> Option<Reason> {
+        let (old, new) = (states.0.node(id), states.1.node(id));
+        let owner = old.and_then(|node| node.user_id).map(Entity::User);
+        let only_follows_user = old.zip(new).is_some_and(|(old, new)| new.has_owner_of(old));
+        if only_follows_user && owner.is_some_and(|it| self.touched.contains(&it)) {
+            return None;
+        }
+        if let Some(old) = old.filter(|it| !self.authority.includes(it.user_id, &it.tags)) {
+            let (node, limit) = (format!("node {}", old.id), self.authority.limit_text());
+            return Some(reason::limit_excludes(node, limit));
+        }
+        let gained = match new {
+            None => lack_of_rights(&self.authority, Rights::write(Area::Devices)),
+            Some(new) => {
+                let kept = old.filter(|old| old.node_key == new.node_key);
+                let user = new
+                    .user_id
+                    .filter(|_| kept.is_none_or(|it| it.user_id != new.user_id));
+                let tags = new
+                    .tags
+                    .iter()
+                    .filter(|tag| kept.is_none_or(|it| !it.tags.contains(tag)));
+                self.authority
+                    .lack(&Authority::of_owner(user, tags.cloned()), states.1)
+            }
+        };
+        gained.or_else(|| decisions::undone_for_node(&self.authority, id, states))
+    }
+}
+
+#[cfg(test)]
+mod tests;

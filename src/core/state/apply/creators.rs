@@ -1,0 +1,225 @@
+//! Recording of creators, and deletion of their rows.
+
+use std::time::Duration;
+
+use hydrascale_machine::RowWrite;
+use hydrascale_proto::state::v1::{CreatorRow, RecordJoinToken};
+use hydrascale_types::{Timestamp, UserId};
+
+use super::result::{OpResult, done, invalid};
+use super::txn::{ApplyContext, Txn};
+use crate::rows::{self, Table};
+use crate::{Entity, Node, RegisterMethod, State, reason};
+
+impl Txn<'_> {
+    /// Records the caller as the creator of an entity. `user` is responsible unless the caller is a
+    /// person.
+    pub(super) fn record_creation(&mut self, entity: &Entity, user: Option<UserId>) {
+        let creator = self.caller_entity().cloned();
+        self.record_creator(entity, creator.as_ref(), self.authority().user().or(user));
+    }
+
+    /// Records that the caller has replaced the secret or the rules of a credential, and so controls
+    /// it. A credential cannot leave its ancestors by replacing its own secret.
+    pub(super) fn record_replacement(&mut self, entity: &Entity) {
+        let caller = self.caller_entity();
+        if !caller.is_some_and(|caller| self.state.descends_from(caller, entity)) {
+            self.record_creation(entity, None);
+        }
+    }
+
+    pub(super) fn record_creator(
+        &mut self,
+        entity: &Entity,
+        creator: Option<&Entity>,
+        person: Option<UserId>,
+    ) {
+        if let Some(creator) = creator.filter(|it| self.state.creation(it).is_none()) {
+            self.put_creation(self.new_creation(creator));
+        }
+        let former = self.state.creation(entity).map(|row| row.creator.clone());
+        let caller = self.caller.as_ref().filter(|_| creator.is_none());
+        self.put_creation(CreatorRow {
+            creator: creator.map(ToString::to_string).unwrap_or_default(),
+            actor: caller.map(|it| it.actor.clone()).unwrap_or_default(),
+            person_id: person.map(|id| id.0),
+            seen_by_id: self.first_to_see(entity, creator, person),
+            ..self.new_creation(entity)
+        });
+        if let Some(Ok(former)) = former.map(|text| text.parse()) {
+            self.forget(former);
+        }
+    }
+
+    /// Who knows the secret of a client can also know that of a client that it creates.
+    fn first_to_see(
+        &self,
+        entity: &Entity,
+        creator: Option<&Entity>,
+        person: Option<UserId>,
+    ) -> Option<u64> {
+        let person = person.map(|id| id.0);
+        if let Entity::Client(id) = entity {
+            let has_secret = self.state.oauth_client(id)?.trust.is_none();
+            let inherited = || self.state.creation(creator?)?.seen_by_id;
+            return person.or_else(inherited).filter(|_| has_secret);
+        }
+        person.filter(|_| entity.is_credential())
+    }
+
+    fn new_creation(&self, entity: &Entity) -> CreatorRow {
+        // Nodes and approvals have no children, so their rows end with them.
+        let has_name = !matches!(entity, Entity::Node(_) | Entity::Approval(..));
+        let name = has_name.then(|| self.state.name_of(entity)).flatten();
+        CreatorRow {
+            entity: entity.to_string(),
+            name: name.unwrap_or_default(),
+            ..CreatorRow::default()
+        }
+    }
+
+    pub(super) fn put_creation(&mut self, row: CreatorRow) {
+        if self.state.creators.rows.get(&row.entity).map(AsRef::as_ref) != Some(&row) {
+            self.put(rows::creator(&row));
+            self.state.creators.insert(row);
+        }
+    }
+
+    /// Deletes the row of an entity that no longer exists and has no children, and so on for its
+    /// creators.
+    pub(super) fn forget(&mut self, mut entity: Entity) {
+        while let Some(row) = self.state.creation(&entity).cloned()
+            && !self.exists(&entity)
+            && !self.state.creators.has_children(&row.entity)
+        {
+            self.delete(Table::Creators.name_key(&row.entity));
+            self.state.creators.remove(&row.entity);
+            match row.creator.parse() {
+                Ok(creator) => entity = creator,
+                Err(_) => return,
+            }
+        }
+    }
+
+    fn exists(&self, entity: &Entity) -> bool {
+        let expires_at_ms = self.state.creation(entity).and_then(|it| it.expires_at_ms);
+        self.state.name_of(entity).is_some()
+            && expires_at_ms.is_none_or(|at| at > self.now().unix_ms())
+    }
+
+    /// Also deletes the rows of expired join tokens.
+    pub(super) fn record_join_token(&mut self, op: &RecordJoinToken) -> OpResult {
+        let parsed = Entity::JoinToken(op.id.clone()).to_string().parse();
+        let token: Entity = parsed.map_err(|_| invalid(reason::entity_invalid()))?;
+        crate::names::check_text(&op.id)?;
+        let tokens = self
+            .state
+            .creations()
+            .filter(|it| it.expires_at_ms.is_some());
+        for token in Vec::from_iter(tokens.filter_map(|row| row.entity.parse().ok())) {
+            self.forget(token);
+        }
+        if self.state.creation(&token).is_none() {
+            self.record_creation(&token, None);
+            let expires_at = self
+                .now()
+                .saturating_add(Duration::from_millis(op.lifetime_ms));
+            self.edit_creation(&token, |row| row.expires_at_ms = Some(expires_at.unix_ms()));
+        }
+        Ok(done(0))
+    }
+
+    pub(super) fn edit_creation(&mut self, entity: &Entity, edit: impl FnOnce(&mut CreatorRow)) {
+        if let Some(mut row) = self.state.creation(entity).cloned() {
+            edit(&mut row);
+            self.put_creation(row);
+        }
+    }
+
+    /// Records the creator that the row of an imported or older entity names, unless one is recorded.
+    pub(super) fn adopt(&mut self, entity: &Entity) {
+        if self.state.creation(entity).is_some() {
+            return;
+        }
+        let (creator, person) = self.stated_creator(entity).unwrap_or_default();
+        let person = person.filter(|id| self.state.user(*id).is_some());
+        let creator = creator.filter(|it| self.state.name_of(it).is_some());
+        let creator = creator.filter(|it| !self.state.descends_from(it, entity));
+        self.record_creator(
+            entity,
+            creator.or_else(|| person.map(Entity::User)).as_ref(),
+            person,
+        );
+    }
+
+    fn stated_creator(&self, entity: &Entity) -> Option<(Option<Entity>, Option<UserId>)> {
+        let state = &self.state;
+        Some(match entity {
+            Entity::ApiKey(id) => {
+                let key = state.api_key(*id)?;
+                (parse_caller(state, &key.creator).0, key.user_id)
+            }
+            Entity::AuthKey(id) => {
+                let key = state.pre_auth_key(*id)?;
+                let (creator, person) = parse_caller(state, &key.creator);
+                (creator, person.or(key.user_id))
+            }
+            Entity::Client(id) => (None, state.oauth_client(id)?.creator_id.map(UserId)),
+            Entity::Node(id) => {
+                let node: &Node = state.node(*id)?;
+                let has_key = node.register_method == RegisterMethod::AuthKey;
+                let key = node
+                    .pre_auth_key_id
+                    .filter(|_| has_key)
+                    .map(Entity::AuthKey);
+                let person = node.user_id.or_else(|| state.person_of(key.as_ref()?));
+                (key, person)
+            }
+            Entity::User(_) | Entity::Webhook(_) | Entity::JoinToken(_) | Entity::Approval(..) => {
+                return None;
+            }
+        })
+    }
+}
+
+/// Reads a caller's name in the audit log: `API key PREFIX of user ID (NAME)`, `OAuth client ID` or
+/// `federated identity ID`.
+fn parse_caller(state: &State, name: &str) -> (Option<Entity>, Option<UserId>) {
+    match Vec::from_iter(name.split(' ')).as_slice() {
+        ["API", "key", prefix, rest @ ..] => (
+            state
+                .api_key_by_prefix(prefix)
+                .map(|it| Entity::ApiKey(it.id)),
+            rest.get(2).and_then(|id| id.parse().ok()).map(UserId),
+        ),
+        ["OAuth", "client", id] | ["federated", "identity", id] => {
+            (Some(Entity::Client((*id).to_owned())), None)
+        }
+        _ => (None, None),
+    }
+}
+
+impl State {
+    /// Returns the writes that add the creators and the reservations that an older backup lacks.
+    pub fn adopt_older_rows(&self) -> Vec<RowWrite> {
+        let ctx = ApplyContext {
+            index: 0,
+            now: Timestamp::default(),
+            level: 0,
+        };
+        let mut txn = Txn::new(self.clone(), &ctx);
+        // Creators come before what they can have created.
+        let entities = (self.api_keys().map(|it| Entity::ApiKey(it.id)))
+            .chain(self.oauth_clients().map(|it| Entity::Client(it.id.clone())))
+            .chain(self.pre_auth_keys().map(|it| Entity::AuthKey(it.id)))
+            .chain(self.webhooks.rows.keys().copied().map(Entity::Webhook))
+            .chain(self.nodes().map(|it| Entity::Node(it.id)));
+        for entity in entities {
+            txn.adopt(&entity);
+        }
+        for node in self.nodes() {
+            txn.reserve_names_of_node(None, Some(node));
+        }
+        txn.finish().1
+    }
+}

@@ -1,0 +1,188 @@
+//! Commands that end what a stolen credential or a person has created.
+
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::{
+    ConfirmSecret, DecideServiceHost, DeleteNode, DeleteOauthClient, DeleteWebhook, ExpireApiKey,
+    ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode, RevokeNodeApproval, RevokeStolen,
+    SetApprovedRoutes, SetUserSuspended,
+};
+use hydrascale_types::UserId;
+
+use super::result::{OpResult, done, forbidden, invalid, refuse};
+use super::txn::Txn;
+use crate::{Approval, Entity, Leftover, PreAuthKey, SuspendedBy, reason};
+
+/// Entry of [`OffboardUser::end`] and [`OffboardUser::hand_over`] that stands for every entity.
+const ALL: &str = "all";
+
+impl Txn<'_> {
+    pub(super) fn revoke_stolen(&mut self, op: &RevokeStolen) -> OpResult {
+        let stolen = self.known_credential(&op.credential)?;
+        let mut entities = self.state.descendants(&stolen);
+        entities.retain(|entity| op.with_nodes || entity.is_credential());
+        // The rows of the descendants keep that of the credential.
+        for entity in std::iter::once(&stolen).chain(&entities) {
+            self.end(entity)?;
+        }
+        Ok(done(0))
+    }
+
+    pub(super) fn confirm_secret(&mut self, op: &ConfirmSecret) -> OpResult {
+        let entity = self.known_credential(&op.credential)?;
+        if !self
+            .state
+            .exposed_secrets(self.now())
+            .any(|it| it.0 == entity)
+        {
+            let reason = reason::secret_not_exposed(&entity);
+            return Err(refuse(RefusalCode::Precondition, reason));
+        }
+        if (self.caller_entity()).is_some_and(|it| self.state.descends_from(it, &entity)) {
+            return Err(forbidden(reason::secret_confirms_itself(&entity)));
+        }
+        self.touch(|| entity.clone());
+        self.edit_creation(&entity, |row| row.seen_by_id = None);
+        Ok(done(0))
+    }
+
+    fn known_credential(&self, text: &str) -> Result<Entity, Refusal> {
+        let entity = text.parse().ok().filter(Entity::is_credential);
+        let entity = entity.ok_or_else(|| invalid(reason::entity_invalid()))?;
+        match self.state.creation(&entity) {
+            Some(_) => Ok(entity),
+            None => Err(refuse(
+                RefusalCode::NotFound,
+                reason::credential_not_found(entity.kind()),
+            )),
+        }
+    }
+
+    pub(super) fn offboard_user(&mut self, op: &OffboardUser) -> OpResult {
+        let user = self.existing_user(UserId(op.user_id))?.id;
+        let leftovers = self.state.leftovers(user);
+        self.check_offboarding(op, &leftovers)?;
+        self.set_user_suspended(&SetUserSuspended {
+            user_id: user.0,
+            by: SuspendedBy::Admin.into(),
+            suspended: true,
+        })?;
+        let mut kept = BTreeSet::new();
+        let mut ended = Vec::new();
+        for leftover in leftovers {
+            let entity = leftover.entity;
+            let is_covered = leftover
+                .through
+                .is_some_and(|client| kept.contains(&client));
+            let has_choice = !leftover.is_personal && self.state.is_active(&entity, self.now());
+            let is_named = op.end.contains(&entity.to_string());
+            match is_kept(op, &entity) {
+                _ if is_covered && !is_named && !leftover.is_personal => {}
+                Some(true) if has_choice => {
+                    self.hand_over(&entity, op.successor_id);
+                    kept.insert(entity);
+                }
+                None if has_choice => {
+                    let reason = reason::leftover_undecided(&entity, entity.kind());
+                    return Err(refuse(RefusalCode::Precondition, reason));
+                }
+                Some(_) | None => ended.push(entity),
+            }
+        }
+        ended.iter().try_for_each(|entity| self.end(entity))?;
+        Ok(done(user.0))
+    }
+
+    /// Refuses a successor who cannot take over, and decisions that are mistyped or contradictory.
+    fn check_offboarding(&self, op: &OffboardUser, leftovers: &[Leftover]) -> Result<(), Refusal> {
+        if let Some(id) = op.successor_id.map(UserId)
+            && (self.existing_user(id)?.is_suspended() || id.0 == op.user_id)
+        {
+            return Err(invalid(reason::successor_invalid(id)));
+        }
+        let personal = |it: &Leftover| (it.entity.to_string(), it.is_personal);
+        let known: std::collections::BTreeMap<_, _> = leftovers.iter().map(personal).collect();
+        let ended: BTreeSet<&String> = op.end.iter().collect();
+        for text in op.end.iter().chain(&op.hand_over) {
+            if text != ALL && !Entity::KINDS.contains(&text.as_str()) && !known.contains_key(text) {
+                return Err(invalid(reason::leftover_unknown(format_args!(
+                    "{text:.24}"
+                ))));
+            }
+        }
+        let is_wrong = |text: &&String| ended.contains(text) || known.get(*text) == Some(&true);
+        match op.hand_over.iter().find(is_wrong) {
+            Some(text) => Err(invalid(reason::leftover_must_end(text))),
+            None => Ok(()),
+        }
+    }
+
+    fn hand_over(&mut self, entity: &Entity, successor: Option<u64>) {
+        self.touch(|| entity.clone());
+        self.edit_creation(entity, |row| {
+            (row.person_id, row.handed_over) = (successor, true)
+        });
+        // The user of a tagged key is its creator, with whom it would stop.
+        if let Entity::AuthKey(id) = entity
+            && let Some(key) = self.state.pre_auth_key(*id).filter(|it| it.is_tagged())
+        {
+            let key = PreAuthKey::clone(key);
+            self.put_pre_auth_key(PreAuthKey {
+                user_id: None,
+                ..key
+            });
+        }
+    }
+
+    /// Ends an entity for good, unless it is gone. Keys stay in their lists, as revoked.
+    fn end(&mut self, entity: &Entity) -> Result<(), Refusal> {
+        if self.state.name_of(entity).is_none() {
+            return Ok(());
+        }
+        self.touch(|| entity.clone());
+        let ended = match entity.clone() {
+            Entity::ApiKey(key_id) => self.expire_api_key(&ExpireApiKey { key_id }),
+            Entity::AuthKey(key_id) => self.expire_pre_auth_key(&ExpirePreAuthKey {
+                key_id,
+                revoke: true,
+            }),
+            Entity::Client(id) => self.delete_oauth_client(&DeleteOauthClient { id }),
+            Entity::Webhook(id) => self.delete_webhook(&DeleteWebhook { id }),
+            Entity::JoinToken(_) => {
+                self.edit_creation(entity, |row| row.ended = true);
+                Ok(done(0))
+            }
+            Entity::Node(id) => self.delete_node(&DeleteNode { node_id: id.0 }),
+            Entity::Approval(id, approval) => self.withdraw(id.0, approval),
+            Entity::User(_) => Ok(done(0)),
+        };
+        ended.map(drop)
+    }
+
+    fn withdraw(&mut self, node_id: u64, approval: Approval) -> OpResult {
+        match approval {
+            Approval::Device => self.revoke_node_approval(&RevokeNodeApproval { node_id }),
+            Approval::Routes => self.set_approved_routes(&SetApprovedRoutes {
+                node_id,
+                routes: Vec::new(),
+            }),
+            Approval::Host(name) => self.decide_service_host(&DecideServiceHost {
+                name,
+                node_id,
+                approved: None,
+            }),
+        }
+    }
+}
+
+/// Returns true if the entity is handed over, and false if it ends; `None` without a decision.
+fn is_kept(op: &OffboardUser, entity: &Entity) -> Option<bool> {
+    let texts = [entity.to_string(), entity.kind().to_owned(), ALL.to_owned()];
+    texts.iter().find_map(|text| {
+        let is_kept = op.hand_over.contains(text);
+        (is_kept || op.end.contains(text)).then_some(is_kept)
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,236 @@
+//! Rule 2: everything knows who made it, and can be ended from there.
+//!
+//! Each [`Entity`] has a row that names its creator, so the rows form trees. The row of a deleted
+//! entity stays while it has children.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use hydrascale_machine::{Bug, is_planted};
+use hydrascale_proto::state::v1::CreatorRow;
+use hydrascale_types::{Timestamp, UserId};
+use imbl::OrdMap;
+
+use crate::index::OrdMultimap;
+use crate::reason::{self, Reason};
+use crate::{Entity, PreAuthKey, State};
+
+/// Rows by the text of their entity.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Creators {
+    pub(super) rows: OrdMap<String, Arc<CreatorRow>>,
+    children: OrdMultimap<String, String>,
+}
+
+impl Creators {
+    pub(super) fn insert(&mut self, row: CreatorRow) {
+        self.remove(&row.entity);
+        if !row.creator.is_empty() {
+            self.children
+                .insert(row.creator.clone(), row.entity.clone());
+        }
+        self.rows.insert(row.entity.clone(), Arc::new(row));
+    }
+
+    pub(super) fn remove(&mut self, entity: &str) {
+        if let Some(old) = self.rows.get(entity).cloned() {
+            self.rows.remove(entity);
+            self.children
+                .remove(old.creator.clone(), old.entity.clone());
+        }
+    }
+
+    pub(super) fn has_children(&self, entity: &str) -> bool {
+        self.children.contains_key(entity.to_owned())
+    }
+
+    fn children(&self, entity: &str) -> impl Iterator<Item = &CreatorRow> {
+        let children = self.children.get(entity.to_owned());
+        children.filter_map(|child| self.rows.get(child).map(Arc::as_ref))
+    }
+}
+
+/// Entity that a person leaves behind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leftover {
+    /// The entity; it may have expired.
+    pub entity: Entity,
+    /// True if it acts as the person, so that nobody else can take it over.
+    pub is_personal: bool,
+    /// Client of the person from which it descends. It needs a decision only if that client ends.
+    pub through: Option<Entity>,
+}
+
+impl State {
+    /// Returns the row of an entity, also of a deleted one that has descendants.
+    pub fn creation(&self, entity: &Entity) -> Option<&CreatorRow> {
+        self.creators.rows.get(&entity.to_string()).map(Arc::as_ref)
+    }
+
+    /// Returns all rows, ordered by the text of their entity.
+    pub fn creations(&self) -> impl Iterator<Item = &CreatorRow> {
+        self.creators.rows.values().map(Arc::as_ref)
+    }
+
+    /// Returns the row of an entity, the row of its creator, and so on up to a person or a caller
+    /// without a credential.
+    pub fn lineage(&self, entity: &Entity) -> impl Iterator<Item = &CreatorRow> + use<'_> {
+        let rows = &self.creators.rows;
+        let parent = |row: &&CreatorRow| rows.get(&row.creator).map(Arc::as_ref);
+        // Apply creates no cycle, but a damaged row could.
+        std::iter::successors(self.creation(entity), parent).take(rows.len())
+    }
+
+    /// Returns true if `entity` is `ancestor` or descends from it.
+    pub(super) fn descends_from(&self, entity: &Entity, ancestor: &Entity) -> bool {
+        let text = ancestor.to_string();
+        entity == ancestor || self.lineage(entity).any(|row| row.creator == text)
+    }
+
+    /// Returns the entities that exist and descend from this one, each after its creator.
+    pub fn descendants(&self, entity: &Entity) -> Vec<Entity> {
+        let start = entity.to_string();
+        let mut rows = Vec::from_iter(self.creators.children(&start));
+        let mut next = 0;
+        while let Some(row) = rows.get(next).copied()
+            && rows.len() <= self.creators.rows.len()
+            && !is_planted(Bug::GrandchildrenSurvive)
+        {
+            rows.extend(self.creators.children(&row.entity));
+            next += 1;
+        }
+        let entities = rows.into_iter().filter_map(|row| row.entity.parse().ok());
+        entities.filter(|it| self.name_of(it).is_some()).collect()
+    }
+
+    /// Returns all that a user has, has created, or has taken over, and that is not handed over to
+    /// someone else. A client comes before what descends from it.
+    pub fn leftovers(&self, user: UserId) -> Vec<Leftover> {
+        let is_own = |row: &CreatorRow| {
+            let owner = row.entity.parse().ok().and_then(|it| self.user_of(&it));
+            row.person_id == Some(user.0) || owner == Some(user)
+        };
+        let mut due = Vec::from_iter(self.creators.children(&Entity::User(user).to_string()));
+        due.extend(self.creations().filter(|row| is_own(row)));
+        let mut due = Vec::from_iter(due.into_iter().map(|row| (row, None::<Entity>)));
+        let (mut next, mut seen, mut found) = (0, BTreeSet::new(), Vec::new());
+        while let Some((row, through)) = due.get(next).cloned() {
+            next += 1;
+            let is_of_successor = row.handed_over && !is_own(row);
+            let entity = row.entity.parse::<Entity>().ok();
+            let Some(entity) = entity.filter(|it| !is_of_successor && seen.insert(it.clone()))
+            else {
+                continue;
+            };
+            let exists = self.name_of(&entity).is_some();
+            let client =
+                Some(entity.clone()).filter(|it| exists && matches!(it, Entity::Client(_)));
+            let children = self.creators.children(&row.entity);
+            due.extend(children.map(|child| (child, through.clone().or_else(|| client.clone()))));
+            if exists {
+                found.push(Leftover {
+                    is_personal: self.user_of(&entity) == Some(user),
+                    entity,
+                    through,
+                });
+            }
+        }
+        found
+    }
+
+    /// Returns the user as whom an entity acts.
+    fn user_of(&self, entity: &Entity) -> Option<UserId> {
+        match entity {
+            Entity::ApiKey(id) => self.api_key(*id)?.user_id,
+            Entity::AuthKey(id) => self.pre_auth_key(*id).filter(|it| !it.is_tagged())?.user_id,
+            Entity::Node(id) | Entity::Approval(id, _) => self.node(*id)?.user_id,
+            Entity::User(_) | Entity::Client(_) | Entity::Webhook(_) | Entity::JoinToken(_) => None,
+        }
+    }
+
+    /// Returns the user who is responsible for an entity: its creator, the user of the key that
+    /// created it, or a successor. Nobody is responsible for what a client creates.
+    pub fn person_of(&self, entity: &Entity) -> Option<UserId> {
+        self.creation(entity)?.person_id.map(UserId)
+    }
+
+    /// Returns true if a user is deleted, or is suspended for more than a lapsed session.
+    pub fn has_left(&self, user: UserId) -> bool {
+        self.user(user)
+            .is_none_or(|user| user.is_suspended() && !user.is_signed_out())
+    }
+
+    /// Returns true if a pre-auth key admits no node at present because of a user. A key without
+    /// tags acts as its user, so it also stops while the identity provider does not confirm the user.
+    pub fn is_key_stopped(&self, key: &PreAuthKey) -> bool {
+        let person = self.person_of(&Entity::AuthKey(key.id));
+        let person = person.filter(|_| !is_planted(Bug::TaggedKeysOfLeaver));
+        let user = key.user_id.filter(|_| !key.is_tagged());
+        let user = user.and_then(|id| self.user(id));
+        user.is_some_and(|user| !user.is_confirmed())
+            || person
+                .into_iter()
+                .chain(key.user_id)
+                .any(|it| self.has_left(it))
+    }
+
+    /// Returns the message for a client whose key is stopped.
+    pub(super) fn reason_of_stop(&self, key: &PreAuthKey) -> Reason {
+        let user = key.user_id.and_then(|id| self.user(id));
+        match user.filter(|user| !user.is_confirmed()) {
+            Some(_) => reason::user_suspended(),
+            None => reason::auth_key_stopped(),
+        }
+    }
+
+    /// Returns true if a join token was revoked with its creator, or its creator has left.
+    pub fn is_join_token_stopped(&self, id: &str) -> bool {
+        let row = self.creation(&Entity::JoinToken(id.to_owned()));
+        row.is_some_and(|row| {
+            row.ended || row.person_id.is_some_and(|it| self.has_left(UserId(it)))
+        })
+    }
+
+    /// Returns the warning about one of [`Self::exposed_secrets`].
+    pub fn exposure_warning(&self, entity: &Entity, user: UserId) -> String {
+        let name = |entity: &Entity| {
+            let former = || self.creation(entity).map(|row| row.name.clone());
+            (self.name_of(entity).or_else(former)).unwrap_or_else(|| entity.to_string())
+        };
+        let remedy = match entity {
+            Entity::Client(id) => format!("run `oauth-clients rotate {id}`"),
+            Entity::Webhook(id) => format!("run `webhooks rotate {id}`"),
+            Entity::User(_)
+            | Entity::ApiKey(_)
+            | Entity::AuthKey(_)
+            | Entity::JoinToken(_)
+            | Entity::Node(_)
+            | Entity::Approval(..) => "replace it".to_owned(),
+        };
+        format!(
+            "{} has left, and has seen the secret of {}: {remedy}, or accept that with \
+             `credentials confirm {entity}`",
+            name(&Entity::User(user)),
+            name(entity)
+        )
+    }
+
+    /// Returns the credentials that still work although a user who has left has seen their secrets,
+    /// each with that user.
+    pub fn exposed_secrets(&self, now: Timestamp) -> impl Iterator<Item = (Entity, UserId)> {
+        self.creations().filter_map(move |row| {
+            let user = row.seen_by_id.map(UserId).filter(|it| self.has_left(*it))?;
+            let entity: Entity = row.entity.parse().ok()?;
+            let is_stopped = match &entity {
+                Entity::AuthKey(id) => self.is_key_stopped(self.pre_auth_key(*id)?),
+                Entity::JoinToken(id) => self.is_join_token_stopped(id),
+                Entity::Client(_) | Entity::Webhook(_) => false,
+                // The API key of a user has no rights without the user.
+                Entity::ApiKey(_) | Entity::User(_) | Entity::Node(_) | Entity::Approval(..) => {
+                    true
+                }
+            };
+            (!is_stopped && self.is_active(&entity, now)).then_some((entity, user))
+        })
+    }
+}
