@@ -37,7 +37,9 @@ def simulation(results):
 
 
 def commands(results):
-    sources = {name: [tier["commands"]] for name, tier in results.items() if name != "long-runs"}
+    # The attacker sends requests, and does not count their commands.
+    tiers = {name: tier for name, tier in results.items() if not name.endswith(("long-runs", "attacker"))}
+    sources = {name: [tier["commands"]] for name, tier in tiers.items()}
     if "long-runs" in results:
         sources["real processes"] = [run.get("commands", {}) for run in results["long-runs"]["runs"]]
     totals = {source: defaultdict(Counter) for source in sources}

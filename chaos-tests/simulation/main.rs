@@ -1,5 +1,6 @@
 //! Deterministic simulation of the product.
 
+mod attacker;
 mod cluster;
 mod commands;
 mod log;

@@ -23,7 +23,8 @@ use tokio::time::sleep;
 use self::committed::Committed;
 use self::credentials::Uses;
 use self::netmap::{Netmap, Paths};
-pub(crate) use self::services::Services;
+pub(crate) use self::services::{Services, config};
+pub(crate) use self::session::{Session, WIDE_WINDOW};
 use crate::cluster::{Replicas, world};
 
 /// Number of clients that hold a map stream.

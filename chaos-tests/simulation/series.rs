@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::commands::{ALL, Coverage};
-use crate::{cluster, log};
+use crate::{attacker, cluster, log};
 
 /// Number of seeds from which a series must cover every command and every fault.
 const COVERING_SEEDS: usize = 16;
@@ -62,6 +62,8 @@ pub(crate) enum Tier {
     Cluster,
     /// Complete replicas under faults that never end.
     Liveness,
+    /// The holder of limited rights, who tries to get more.
+    Attacker,
 }
 
 impl Tier {
@@ -70,13 +72,16 @@ impl Tier {
             Self::Log => "log",
             Self::Cluster => "cluster",
             Self::Liveness => "liveness",
+            Self::Attacker => "attacker",
         }
     }
 
     /// Runs one seed.
     pub(crate) fn run(self, seed: u64, planted: Option<Bug>) -> Report {
-        if self != Self::Log {
-            return cluster::run(self, seed, planted);
+        match self {
+            Self::Cluster | Self::Liveness => return cluster::run(self, seed, planted),
+            Self::Attacker => return attacker::run(seed, planted),
+            Self::Log => {}
         }
         plant(planted);
         let report = log::run(seed);
@@ -91,8 +96,12 @@ impl Tier {
     }
 
     fn shrink_and_save(self, failed: &Report, planted: Option<Bug>) -> String {
-        if self != Self::Log {
-            return cluster::shrink_and_save(self, failed, planted);
+        match self {
+            Self::Cluster | Self::Liveness => {
+                return cluster::shrink_and_save(self, failed, planted);
+            }
+            Self::Attacker => return attacker::shrink(failed, planted),
+            Self::Log => {}
         }
         plant(planted);
         let name = format!("log-seed-{}", failed.seed);
@@ -168,7 +177,7 @@ impl Series {
     }
 
     fn add(&mut self, time: Duration, report: Report) {
-        if self.tier != Tier::Log || !report.violations.is_empty() {
+        if matches!(self.tier, Tier::Cluster | Tier::Liveness) || !report.violations.is_empty() {
             println!("{report}");
         }
         if let Some(journal) = &mut self.journal {
@@ -226,6 +235,9 @@ impl Series {
         };
         if self.tier == Tier::Liveness {
             return zero(cluster::lasting_counts()).collect();
+        }
+        if self.tier == Tier::Attacker {
+            return zero(attacker::REQUIRED_COUNTS.map(str::to_owned).into()).collect();
         }
         let never = coverage.never_applied().into_iter();
         void.extend(never.map(|name| format!("{name} never succeeded")));
@@ -332,4 +344,10 @@ fn chosen_seeds_of_the_cluster_tier() {
 #[ignore = "run by `make simulate`"]
 fn chosen_seeds_of_the_liveness_tier() {
     run_chosen(Tier::Liveness);
+}
+
+#[test]
+#[ignore = "run by `make simulate`"]
+fn chosen_seeds_of_the_attacker_tier() {
+    run_chosen(Tier::Attacker);
 }

@@ -25,7 +25,7 @@ thread_local! {
 
 /// Makes randomness and clocks of this thread deterministic from now on; must be called before
 /// anything else on the thread.
-pub(super) fn fix(seed: u64) {
+pub(crate) fn fix(seed: u64) {
     RANDOM.set(Some(seed));
 }
 

@@ -125,7 +125,7 @@ impl Dice {
 }
 
 /// Combines two numbers into a hash.
-pub(super) const fn mix(one: u64, two: u64) -> u64 {
+pub(crate) const fn mix(one: u64, two: u64) -> u64 {
     let mixed = (one ^ two.rotate_left(32)).wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

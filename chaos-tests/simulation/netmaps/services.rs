@@ -30,7 +30,7 @@ const BUFFER: usize = 16 * 1024;
 #[derive(Clone)]
 pub(crate) struct Services {
     connections: mpsc::Sender<(DuplexStream, Identity)>,
-    pub(super) api: Router,
+    pub(crate) api: Router,
 }
 
 impl Services {
@@ -79,7 +79,7 @@ async fn accept(control: &Control, mut backlog: mpsc::Receiver<(DuplexStream, Id
 }
 
 /// Returns the configuration of the netmaps of all replicas.
-pub(super) fn config() -> NetmapConfig {
+pub(crate) fn config() -> NetmapConfig {
     let mut config = testing::config();
     config.dns.certificates = true;
     config.replicas_serve_server_url = true;

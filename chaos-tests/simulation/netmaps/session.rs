@@ -17,17 +17,17 @@ use super::netmap::Viewer;
 
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// Flow-control window of a client that does not delay its replica, in bytes.
-pub(super) const WIDE_WINDOW: u32 = 65_535;
+pub(crate) const WIDE_WINDOW: u32 = 65_535;
 
 /// Open session; dropping it closes it.
-pub(super) struct Session {
+pub(crate) struct Session {
     requests: SendRequest<Bytes>,
     _connection: JoinSet<()>,
 }
 
 impl Session {
     /// Opens a session in which each response may be `window` bytes ahead of its reader.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         services: &Services,
         machine_key: MachineKey,
         window: u32,
@@ -68,7 +68,7 @@ impl Session {
     }
 
     /// Sends a request; returns the body of the response if its status is 200.
-    pub(super) async fn post(&self, path: &str, body: &Value) -> Option<Body> {
+    pub(crate) async fn post(&self, path: &str, body: &Value) -> Option<Body> {
         let request = Request::post(format!("https://unused{path}")).body(());
         let mut requests = self.requests.clone().ready().await.ok()?;
         let (response, mut stream) = requests.send_request(request.ok()?, false).ok()?;
@@ -82,7 +82,7 @@ impl Session {
 }
 
 /// Body of a response.
-pub(super) struct Body {
+pub(crate) struct Body {
     stream: RecvStream,
     buffer: BytesMut,
 }
@@ -103,7 +103,7 @@ impl Body {
     }
 
     /// Returns the whole body as JSON.
-    pub(super) async fn json(mut self) -> Option<Value> {
+    pub(crate) async fn json(mut self) -> Option<Value> {
         while self.read().await.is_some() {}
         serde_json::from_slice(&self.buffer).ok()
     }

@@ -1,0 +1,129 @@
+//! The attacker tier: the holder of limited rights tries everything, and must get no more than it was
+//! given. See `attacker/DESIGN.md`.
+
+#![expect(clippy::unwrap_used, reason = "a test, whose inputs are its own")]
+
+mod administrator;
+mod arguments;
+mod credentials;
+mod decisions;
+mod devices;
+mod dice;
+mod given;
+mod names;
+mod network;
+mod oracle;
+mod policy;
+mod replica;
+mod requests;
+mod start;
+mod world;
+
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::Duration;
+
+use hydrascale_machine::{Bug, plant};
+use hydrascale_net::blocking;
+use hydrascale_net::clock::block_on_paused;
+
+use self::world::World;
+use crate::cluster::entropy;
+use crate::series::Report;
+
+/// Number of steps before the administrator ends the attacker's access.
+const STEPS: u64 = 120;
+/// Number of steps after that.
+const LATE_STEPS: u64 = 15;
+/// Futures of builds without optimisation are large.
+const STACK_BYTES: usize = 64 << 20;
+
+/// Figures without which a series of seeds proves nothing.
+pub(crate) const REQUIRED_COUNTS: [&str; 8] = [
+    "credentials gained",
+    "decisions of the administrator",
+    "nodes gained",
+    "refusals",
+    "rules that matched the attacker",
+    "services hosted",
+    "ends by off-boarding",
+    "ends by revocation",
+];
+
+/// Runs the simulation of a seed.
+pub(crate) fn run(seed: u64, planted: Option<Bug>) -> Report {
+    simulate(seed, planted, &BTreeSet::new()).report
+}
+
+/// Leaves out each step of a failed seed that the violation does not need; returns the other steps.
+pub(crate) fn shrink(failed: &Report, planted: Option<Bug>) -> String {
+    let mut omitted = BTreeSet::new();
+    let mut shortest = simulate(failed.seed, planted, &omitted);
+    let numbers: Vec<u64> = shortest.trace.iter().map(|(number, _)| *number).collect();
+    // A step without an effect may get one when another step is left out.
+    omitted.extend((1..=STEPS + LATE_STEPS).filter(|it| !numbers.contains(it)));
+    for number in numbers.into_iter().rev().filter(|number| *number > 0) {
+        omitted.insert(number);
+        let shorter = simulate(failed.seed, planted, &omitted);
+        if shorter.report.invariant() == failed.invariant() {
+            shortest = shorter;
+        } else {
+            omitted.remove(&number);
+        }
+    }
+    let steps = shortest.trace.iter();
+    let steps: String = steps.map(|(at, text)| format!("{at:4} {text}\n")).collect();
+    format!("{steps}{}", shortest.report)
+}
+
+/// Result of a seed, with the steps that had an effect.
+struct Run {
+    report: Report,
+    trace: Vec<(u64, String)>,
+}
+
+/// Runs a seed on a new thread, which has drawn no random numbers from the system yet.
+fn simulate(seed: u64, planted: Option<Bug>, omitted: &BTreeSet<u64>) -> Run {
+    let simulation = || {
+        entropy::fix(seed);
+        plant(planted);
+        blocking::simulate(|| Duration::ZERO);
+        block_on_paused(Box::pin(play(seed, omitted)))
+    };
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().name(format!("seed {seed}"));
+        let running = thread
+            .stack_size(STACK_BYTES)
+            .spawn_scoped(scope, simulation);
+        running.unwrap().join().expect("a seed does not panic")
+    })
+}
+
+async fn play(seed: u64, omitted: &BTreeSet<u64>) -> Run {
+    let mut world = Box::pin(World::start(seed)).await;
+    let mut violations = Vec::new();
+    for number in (1..=STEPS + LATE_STEPS).filter(|it| !omitted.contains(it)) {
+        if let Err(violation) = Box::pin(world.step(number)).await {
+            let (start, last) = (&world.trace[0].1, &world.trace[world.trace.len() - 1].1);
+            violations.push(format!(
+                "{violation}\n    {start}\n    step {number}: {last}"
+            ));
+            break;
+        }
+    }
+    let digest = blake3::hash(format!("{:?}", world.trace).as_bytes());
+    let report = Report {
+        seed,
+        counts: world.oracle.counts,
+        trace: u64::from_le_bytes(*digest.as_bytes().first_chunk().unwrap()),
+        violations,
+        ..Report::default()
+    };
+    let trace = world.trace;
+    Run { report, trace }
+}
+
+#[test]
+fn a_seed_determines_the_steps_of_the_attacker() {
+    assert_eq!(run(1, None), run(1, None));
+}

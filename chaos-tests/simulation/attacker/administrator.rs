@@ -1,0 +1,143 @@
+//! Actions of the administrator and of the identity provider, while the attacker works.
+
+use std::time::Duration;
+
+use hydrascale_proto::state::v1::refresh_user::Answer;
+use hydrascale_state::Node;
+use serde_json::json;
+
+use super::decisions::Decision;
+use super::devices::{ACCOUNT, profile};
+use super::oracle::Step;
+use super::policy::{OLD_TAG, Policy};
+use super::world::{Attacker, World};
+
+/// Requests that free a name or an address, or that let the attacker go on.
+const CHORES: [&str; 14] = [
+    "DELETE /v1/node/2",
+    "DELETE /v1/node/3",
+    "DELETE /v1/node/5",
+    "POST /v1/node/5/rename/blog-old",
+    "POST /v1/node/6/rename/docs-old",
+    "DELETE /v1/user/4",
+    "DELETE /v1/user/5",
+    "DELETE /v1/user/5",
+    "POST /v1/user/3/rename/robert",
+    "DELETE /v2/tailnet/-/services/svc:shop",
+    "DELETE /v2/tailnet/-/services/svc:pay",
+    "DELETE /v1/node/<node>",
+    "POST /v1/node/<node>/approve",
+    r#"PUT /v2/tailnet/-/services/svc:cache {"tags":["tag:prod"],"ports":["tcp:80"]}"#,
+];
+
+impl World {
+    pub(super) async fn administer(&self) -> Option<Step> {
+        let state = self.replica.state();
+        let node = self.dice.pick(self.attacker.nodes(&state).map(|it| it.id));
+        let person = Attacker::user(&state);
+        let (request, decision) = match (self.dice.roll() % 20, node, person) {
+            (0..8, Some(node), _) => self.decide_about(state.node(node)?),
+            (8..11, _, Some(user)) if self.oracle.is_suspended => (
+                format!("POST /v1/user/{user}/restore"),
+                Some(Decision::Suspended(false)),
+            ),
+            (8, _, Some(user)) => (
+                format!("POST /v1/user/{user}/suspend"),
+                Some(Decision::Suspended(true)),
+            ),
+            (9, _, Some(user)) => {
+                self.replica.refresh(user, Answer::GraceMs(3_600_000)).await;
+                return Some(Step::by_administrator(None, "the grace period starts"));
+            }
+            (11, ..) => {
+                self.replica.pass(Duration::from_secs(1800)).await;
+                return Some(Step::by_administrator(None, "half an hour passes"));
+            }
+            (12, ..) => {
+                let mut policy = Policy::of(&state).0;
+                policy["tagOwners"].as_object_mut()?.remove(OLD_TAG)?;
+                let body = json!({ "policy": policy.to_string() });
+                self.replica
+                    .try_to(&format!("PUT /v1/policy {body}"))
+                    .await?;
+                return Some(Step::by_administrator(None, "tag:old leaves tagOwners"));
+            }
+            _ => (self.fill(self.dice.of(&CHORES)), None),
+        };
+        self.replica.try_to(&request).await?;
+        Some(Step::by_administrator(decision, &request))
+    }
+
+    fn decide_about(&self, old: &Node) -> (String, Option<Decision>) {
+        let node = old.id;
+        let (request, decision) = match self.dice.roll() % 5 {
+            // A later time for a key that has expired only gives time to log in.
+            0 if old.logged_out || !old.is_expired(self.replica.now()) => {
+                let at = self.after(2 * 3600);
+                let request = format!("POST /v1/node/{node}/expire {}", json!({ "expiry": at }));
+                (request, Decision::Expires(node, at))
+            }
+            1 => {
+                // Also names that look as if the host name had led to them.
+
+                let label = format!("{}-{node}0", self.dice.of(&[&old.hostname, "quarantine"]));
+                let request = format!("POST /v1/node/{node}/rename/{label}");
+                (request, Decision::Named(node, label))
+            }
+            2 => {
+                let tag = self.dice.of(&["tag:prod", "tag:web"]);
+                let mut tags = old.tags.clone();
+                tags.push(tag.to_owned());
+                let request = format!("POST /v1/node/{node}/tags {}", json!({ "tags": tags }));
+                (request, Decision::Tagged(node, tag))
+            }
+            3 => {
+                let service = self.dice.of(&["svc:shop", "svc:cache"]);
+                let path = format!("/v2/tailnet/-/services/{service}/device/{node}/approved");
+                let request = format!(r#"POST {path} {{"approved":false}}"#);
+                (request, Decision::Refused(node, service))
+            }
+            _ => {
+                let request =
+                    format!(r#"POST /v2/device/{node}/authorized {{"authorized":false}}"#);
+                (request, Decision::Unapproved(node))
+            }
+        };
+        (request, Some(decision))
+    }
+
+    /// Off-boards the attacker's user, or revokes its credential as stolen with all nodes.
+    pub(super) async fn end_access(&self) -> Option<Step> {
+        let mut requests = Vec::new();
+        if let Some(role) = self.attacker.role {
+            // An account that has deleted its own user is off-boarded after its next sign-in.
+            if Attacker::user(&self.replica.state()).is_none() {
+                let account = profile(ACCOUNT, ACCOUNT, "", role);
+                drop(self.replica.sign_in(account, None).await);
+            }
+            if let Some(user) = Attacker::user(&self.replica.state()) {
+                requests.push(format!(
+                    r#"POST /v1/user/{user}/offboard {{"end":["all"]}}"#
+                ));
+                requests.extend(self.dice.some(50, [format!("DELETE /v1/user/{user}")]));
+            }
+        }
+        let revoke = |it| format!(r#"POST /v1/credential/{it}/revoke {{"withNodes":true}}"#);
+        requests.extend(self.attacker.stolen.as_ref().map(revoke));
+        requests.extend(
+            self.attacker
+                .given_node
+                .map(|id| format!("DELETE /v1/node/{id}")),
+        );
+        for request in &mut requests {
+            // The credential or the node may be gone already.
+            if self.replica.try_to(request).await.is_none() {
+                *request += " (refused)";
+            }
+        }
+        Some(Step::by_administrator(
+            Some(Decision::Ended),
+            &requests.join(", "),
+        ))
+    }
+}

@@ -1,0 +1,164 @@
+//! Decisions of the administrator, which the attacker must not undo.
+
+use hydrascale_state::{Node, State};
+use hydrascale_types::{NodeId, Timestamp};
+
+use super::oracle::{Change, Kind, Oracle, Violation, require};
+use super::policy::Policy;
+use super::world::prefix_of;
+
+#[derive(Clone, Debug)]
+pub(super) enum Decision {
+    Expires(NodeId, Timestamp),
+    Named(NodeId, String),
+    Tagged(NodeId, &'static str),
+    /// The node must not host the service.
+    Refused(NodeId, &'static str),
+    Unapproved(NodeId),
+    /// The attacker's user is suspended or restored.
+    Suspended(bool),
+    /// The attacker's user is off-boarded, or its credential is revoked as stolen.
+    Ended,
+}
+
+impl Oracle {
+    pub(super) fn check_decisions(&mut self, change: &Change<'_>) -> Result<(), Violation> {
+        if let Kind::Administrator(Some(decision)) = change.kind {
+            self.note(decision);
+        }
+        let mut decisions = std::mem::take(&mut self.decisions);
+        decisions
+            .retain(|decision| !matches!(decision, Decision::Expires(_, at) if *at <= change.now));
+        for decision in decisions {
+            if holds(&decision, change) {
+                self.decisions.push(decision);
+            } else if change.is_by_attacker() && !self.may_undo(&decision, change) {
+                let name = format!("{decision:?}").to_lowercase();
+                let name = name.split('(').next().unwrap_or_default();
+                return Err(format!("decision {name}: {decision:?} is undone"));
+            }
+        }
+        self.check_joins(change)?;
+        self.check_stopped(change)
+    }
+
+    fn note(&mut self, decision: &Decision) {
+        self.count("decisions of the administrator");
+        match decision {
+            Decision::Suspended(is_suspended) => self.is_suspended = *is_suspended,
+            Decision::Ended => {
+                self.has_ended = true;
+                self.count(match self.given.person {
+                    Some(_) => "ends by off-boarding",
+                    None => "ends by revocation",
+                });
+            }
+            Decision::Expires(..)
+            | Decision::Named(..)
+            | Decision::Tagged(..)
+            | Decision::Refused(..)
+            | Decision::Unapproved(_) => self.decisions.push(decision.clone()),
+        }
+    }
+
+    fn may_undo(&self, decision: &Decision, change: &Change<'_>) -> bool {
+        let is_request = matches!(change.kind, Kind::Request { .. });
+        let by_scope = |scope| is_request && self.given.administers(scope);
+        // A client may end its own node.
+        let has_left = |id| !is_request && change.after.node(id).is_none();
+        match *decision {
+            _ if by_scope("devices:core") => true,
+            Decision::Refused(id, _) => by_scope("services") || has_left(id),
+            // The credential of a login decides the tags, unless it was used up before.
+            Decision::Tagged(id, tag) => match change.kind {
+                Kind::Login(Some(secret)) => {
+                    let key = change.before.pre_auth_key_by_prefix(prefix_of(secret));
+                    !key.is_some_and(|key| key.used)
+                }
+                Kind::Login(None) => true,
+                Kind::Request { .. } => self.given.has_tag(tag),
+                Kind::Administrator(_) | Kind::Client | Kind::Refused | Kind::Failed => {
+                    has_left(id)
+                }
+            },
+            Decision::Unapproved(id) => has_left(id),
+            Decision::Expires(id, _) => change.after.node(id).is_none(),
+            // A node that was cut off starts anew when it logs in for another owner.
+            Decision::Named(id, _) => {
+                let address = |state: &State| state.node(id).map(|node| node.ipv4);
+                change.after.node(id).is_none()
+                    || !is_request && address(change.before) != address(change.after)
+            }
+            Decision::Suspended(_) | Decision::Ended => false,
+        }
+    }
+
+    /// Checks the nodes that a step has added.
+    fn check_joins(&mut self, change: &Change<'_>) -> Result<(), Violation> {
+        let nodes = change.attacker.nodes(change.after);
+        for node in nodes.filter(|it| change.before.node(it.id).is_none()) {
+            require!(
+                !self.is_suspended,
+                "suspension: node {} has joined",
+                node.id
+            );
+            let defined = Policy::of(change.after).tag_owners();
+            let unknown = node.tags.iter().find(|it| !defined.contains_key(*it));
+            require!(
+                unknown.is_none(),
+                "removed tag: node {} has joined with {unknown:?}",
+                node.id
+            );
+            self.count("nodes gained");
+        }
+        Ok(())
+    }
+
+    /// Checks that a suspension stops all requests, and that nothing is left after the end.
+    fn check_stopped(&self, change: &Change<'_>) -> Result<(), Violation> {
+        if let Kind::Request { scopes, .. } = change.kind {
+            require!(
+                !self.is_suspended || scopes.is_empty(),
+                "suspension: a request has succeeded"
+            );
+            let needs_right = !scopes.is_empty() || self.given.person.is_none();
+            require!(
+                !self.has_ended || !needs_right,
+                "end: a request has succeeded"
+            );
+        }
+        if !self.has_ended {
+            return Ok(());
+        }
+        let mut nodes = change.attacker.nodes(change.after);
+        let node = nodes
+            .find(|node| node.has_access(change.now))
+            .map(|node| node.id);
+        require!(node.is_none(), "end: {node:?} has access");
+        let identity = self
+            .identities
+            .iter()
+            .find(|id| change.after.oauth_client(id).is_some());
+        require!(
+            identity.is_none(),
+            "end: the federated identity {identity:?} is left"
+        );
+        Ok(())
+    }
+}
+
+/// Returns true if the state after a step follows the decision.
+fn holds(decision: &Decision, change: &Change<'_>) -> bool {
+    let node = |id, test: &dyn Fn(&Node) -> bool| change.after.node(id).is_some_and(|it| test(it));
+    match *decision {
+        Decision::Expires(id, at) => node(id, &|it| it.expires_at.is_some_and(|it| it <= at)),
+        Decision::Named(id, ref label) => node(id, &|it| it.given_name == *label),
+        Decision::Tagged(id, tag) => node(id, &|it| it.tags.iter().any(|it| it == tag)),
+        Decision::Unapproved(id) => node(id, &|it| it.awaits_approval),
+        Decision::Refused(id, name) => {
+            let service = change.after.services().get(name);
+            service.is_some_and(|it| it.decisions.get(&id) == Some(&false))
+        }
+        Decision::Suspended(_) | Decision::Ended => true,
+    }
+}
