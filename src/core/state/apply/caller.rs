@@ -126,8 +126,14 @@ impl Caller {
         let ends_person = matches!(op, Op::DestroyUser(_) | Op::OffboardUser(_));
         // These keep the rights of each key as they are.
         let keeps_rights = matches!(op, Op::RedeemSignInLink(_) | Op::ResetTime(_));
+        // After these, off-boarding would no longer find what the person has created.
+        let leaves_behind = matches!(op, Op::DestroyUser(_))
+            || matches!(op, Op::OffboardUser(op) if !op.hand_over.is_empty());
         match entity {
             _ if keeps_rights => None,
+            Entity::User(id) if leaves_behind && self.authority.user() == Some(*id) => {
+                Some(reason::caller_leaves_itself())
+            }
             Entity::User(id) => {
                 let mut versions = [before, after].into_iter().filter_map(|it| it.user(*id));
                 versions.find_map(|user| self.authority.lack_of_role(user.role))

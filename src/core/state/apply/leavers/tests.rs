@@ -290,3 +290,18 @@ fn the_rows_of_an_older_backup_get_the_creators_that_they_name() {
     );
     assert_eq!(restored.person_of(&Entity::AuthKey(1)), Some(UserId(1)));
 }
+
+#[test]
+fn a_user_cannot_keep_a_node_by_handing_it_over_or_by_deleting_their_own_user() {
+    let mut net = tailnet();
+    net.ok(op::with_key(1, tagged_key("prod")));
+    net.ok(join(1, "prod"));
+    for escape in [
+        op::with_key(1, offboard(&[], &["all"])),
+        op::with_key(1, v1::DestroyUser { user_id: 1 }),
+    ] {
+        assert!(refusal(&net.apply(escape)).1.contains("their own user"));
+    }
+    net.ok(op::with_key(1, offboard(&["all"], &[])));
+    assert_eq!(net.state.node_count(), 0);
+}
