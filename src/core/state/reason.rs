@@ -181,6 +181,9 @@ hydrascale_machine::reasons! {
     limit_keeps_expiry(id)
         "node {id} has a key expiry, which a credential that is limited to users or tags cannot \
          undo: ask an administrator";
+    limit_keeps_name(id)
+        "node {id} has its name from an administrator, which a credential that is limited to users \
+         or tags cannot undo: ask an administrator";
     limit_keeps_refusal(id, name)
         "node {id} is refused as a host of {name}, which a credential that is limited to users or \
          tags cannot undo: ask an administrator to run `services reset`";

@@ -28,6 +28,8 @@ pub(super) fn undone_for_node(
         Some(reason::limit_keeps_expiry(id))
     } else if old.approval_revoked && new.is_none_or(|new| !new.awaits_approval) {
         Some(reason::limit_keeps_revocation(id))
+    } else if old.name_is_chosen && new.is_some_and(|new| new.given_name != old.given_name) {
+        Some(reason::limit_keeps_name(id))
     } else {
         None
     }

@@ -42,11 +42,13 @@ impl Txn<'_> {
         let is_derived = [old, node.hostname.as_str()]
             .into_iter()
             .any(|source| names::is_derived(&node.given_name, source));
-        if old != names::label_source(&hostname, device_model) {
-            // The row of an imported or older node does not say who chose its label.
-            node.name_is_chosen =
-                !is_derived || node.name_is_chosen && !is_planted(Bug::RenameUndone);
-            if !node.name_is_chosen {
+        let new = names::label_source(&hostname, device_model);
+        if old != new {
+            if !is_derived {
+                // The row of an imported or older node does not say who chose its label, and from
+                // now on the label may look derived.
+                node.name_is_chosen |= names::is_derived(&node.given_name, new);
+            } else if !node.name_is_chosen || is_planted(Bug::RenameUndone) {
                 node.given_name = self.free_label(&hostname, device_model, node);
             }
         }

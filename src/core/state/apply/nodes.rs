@@ -43,9 +43,14 @@ impl Txn<'_> {
                 &self.state.holder_of(&node),
             )?;
         }
+        // The choice of a limited caller is no decision of an administrator.
+        let name_is_chosen = match self.authority().is_limited() {
+            true => node.name_is_chosen,
+            false => !op.follows_hostname,
+        };
         self.put_node(Node {
             given_name,
-            name_is_chosen: !op.follows_hostname,
+            name_is_chosen,
             ..node
         });
         Ok(done(op.node_id))
@@ -83,8 +88,9 @@ impl Txn<'_> {
             Some(at) if at <= now && node.is_expired(now) => node.expires_at,
             at => at.map(|at| at.max(now)),
         };
-        // A later time for an expired key gives its user time to log in.
-        let is_scheduled = !op.renewable && !node.is_expired(now);
+        // A later time for an expired key gives its user time to log in. A logout does not count,
+        // because a node could otherwise avoid every schedule.
+        let is_scheduled = !op.renewable && (node.logged_out || !node.is_expired(now));
         let scheduled_expiry = match expires_at {
             Some(at) if at <= now => node.scheduled_expiry,
             // An earlier time from a limited caller must not end the schedule when it passes.

@@ -114,3 +114,28 @@ fn a_client_secret_gets_no_tokens_beyond_its_maximum_lifetime_until_it_is_rotate
     });
     net.ok(oauth::token(1, 2));
 }
+
+#[test]
+fn a_node_does_not_avoid_a_scheduled_expiry_by_logging_out_before_it() {
+    let mut net = Tailnet::builder().user("ann").nodes(1).build();
+    net.ok(v1::LogoutNode {
+        machine_key: vec![1; 32].into(),
+        node_key: vec![101; 32].into(),
+    });
+    let at = net.now.saturating_add(Duration::from_secs(100));
+    net.ok(op::set_expiry(1, Some(at.unix_ms())));
+    net.ok(registration_with(1, 2, proof_of("ann")));
+    assert_eq!(expiry(&net), Some(at));
+}
+
+#[test]
+fn a_limited_key_changes_the_name_that_it_gave_but_not_that_of_an_administrator() {
+    let mut net = Tailnet::builder().user("ann").nodes(1).build();
+    net.ok(op::api_key(1, None, &["devices:core", "user:1"]));
+    net.ok(op::with_key(1, op::rename_node(1, "first")));
+    net.ok(op::with_key(1, op::rename_node(1, "second")));
+    net.ok(op::rename_node(1, "quarantine"));
+    net.ok(op::with_key(1, op::rename_node(1, "quarantine")));
+    let refused = net.apply(op::with_key(1, op::rename_node(1, "third")));
+    assert!(refusal(&refused).1.contains("name from an administrator"));
+}
