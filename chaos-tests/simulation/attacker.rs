@@ -29,7 +29,7 @@ use hydrascale_net::clock::block_on_paused;
 
 use self::world::World;
 use crate::cluster::entropy;
-use crate::series::Report;
+use crate::series::{Report, Series, Tier};
 
 /// Number of steps before the administrator ends the attacker's access.
 const STEPS: u64 = 120;
@@ -126,4 +126,10 @@ async fn play(seed: u64, omitted: &BTreeSet<u64>) -> Run {
 #[test]
 fn a_seed_determines_the_steps_of_the_attacker() {
     assert_eq!(run(1, None), run(1, None));
+}
+
+#[test]
+fn the_attacker_gets_no_more_than_it_was_given() {
+    let series = Series::new(Tier::Attacker, 1..25).run();
+    series.extend_until_covered(60).judge();
 }

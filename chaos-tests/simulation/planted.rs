@@ -35,6 +35,8 @@ fn every_planted_bug_is_found() {
         let is_of_state = Bug::OF_STATE.contains(&bug) || bug == Bug::ApplyPanics;
         let tier = if is_of_state {
             Tier::Log
+        } else if Bug::OF_RIGHTS.contains(&bug) {
+            Tier::Attacker
         } else {
             Tier::Cluster
         };

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tower::ServiceExt;
 
-use crate::netmaps::{Services, Session, WIDE_WINDOW};
+use crate::netmaps::{Services, Session, WIDE_WINDOW, config};
 
 const START: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
 /// Lifetime of the keys of sessions, and of the administrator's key: longer than a simulation.
@@ -49,6 +49,12 @@ impl Replica {
         });
         let (cluster, log) = Tailnet::builder().at(START).with(key).start().await;
         cluster.ok(LocalControl::up(OTHER_REPLICA)).await;
+        // As the leader's task for reserved names does.
+        let names = pb::ReserveNames {
+            base_domain: config().dns.base_domain,
+            ..Default::default()
+        };
+        cluster.ok(Op::ReserveNames(names)).await;
         let mut tasks = JoinSet::new();
         spawn_route_approval(cluster.clone(), &mut tasks);
         Self {
