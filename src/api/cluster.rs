@@ -8,17 +8,20 @@ mod upgrade;
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::{Path, State as AxumState};
+use axum::{Extension, Json};
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::Empty;
 use hydrascale_api_types::cluster::{
     self as endpoints, ClusterHistory, ClusterReport, CreateJoinToken, CreatedJoinToken, Digest,
     JoinTokens,
 };
+use hydrascale_cluster::AuditEvent;
+use hydrascale_proto::state::v1::RecordJoinToken;
 
 use super::blocking::run_blocking;
 use super::body::JsonBody;
+use super::caller::Caller;
 use super::error::ApiError;
 use super::expiry::expiry;
 use super::routes::Routes;
@@ -28,6 +31,8 @@ use super::state::{ApiState, ReadState};
 const TOKEN_TTL: Duration = Duration::from_secs(3600);
 /// Maximum lifetime of a join token, which gives a host access to all data of the cluster.
 const TOKEN_TTL_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Time by which the record of a token's creator outlasts the token, whose expiry another clock sets.
+const RECORD_MARGIN: Duration = Duration::from_secs(60);
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -74,6 +79,7 @@ async fn digest(ReadState(state): ReadState) -> Result<Json<Digest>, ApiError> {
 /// Creates a one-time token for a new replica. Only this response contains the token.
 async fn create_join_token(
     AxumState(api): AxumState<ApiState>,
+    Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<CreateJoinToken>,
 ) -> Result<Json<CreatedJoinToken>, ApiError> {
     let expiration = expiry(api.clock.now(), body.expiration, body.lifetime_ms)?;
@@ -84,7 +90,20 @@ async fn create_join_token(
         let detail = "a join token must expire between now and 7 days from now";
         return Err(ApiError::bad_request(detail).at("body.expiration"));
     }
-    let join_token = api.cluster.create_join_token(ttl, body.replaces).await?;
+    let (id, join_token) = api.cluster.create_join_token(ttl, body.replaces).await?;
+    // Nobody gets the secret before the token can end with its creator.
+    if caller.key.is_some() {
+        let event = AuditEvent {
+            actor: caller.name,
+            source: None,
+            action: endpoints::CREATE_JOIN_TOKEN.route.action.to_owned(),
+            target: format!("join token {id}"),
+        };
+        let lifetime_ms =
+            u64::try_from(ttl.saturating_add(RECORD_MARGIN).as_millis()).unwrap_or(u64::MAX);
+        let op = RecordJoinToken { id, lifetime_ms };
+        api.cluster.propose_audited(op.into(), event).await?;
+    }
     Ok(Json(CreatedJoinToken {
         join_token,
         expiration,

@@ -14,7 +14,7 @@ use super::handle::Cluster;
 
 impl Cluster {
     /// Creates a one-time token that admits a new replica within `ttl`; with `replaces` the new
-    /// replica replaces that one once it has caught up.
+    /// replica replaces that one once it has caught up. Returns its ID and its text.
     ///
     /// # Errors
     /// As [`Self::propose`].
@@ -22,7 +22,7 @@ impl Cluster {
         &self,
         ttl: Duration,
         replaces: Option<ReplicaId>,
-    ) -> Result<String, ProposeError> {
+    ) -> Result<(String, String), ProposeError> {
         let consensus = &self.inner.consensus;
         consensus.create_join_token(ttl, replaces).await
     }

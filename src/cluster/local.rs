@@ -317,7 +317,7 @@ impl LocalConsensus {
         &self,
         ttl: Duration,
         replaces: Option<ReplicaId>,
-    ) -> Result<String, ProposeError> {
+    ) -> Result<(String, String), ProposeError> {
         let mut log = self.control.log.lock();
         if let Some(id) = replaces {
             log.member(id)?;
@@ -330,7 +330,8 @@ impl LocalConsensus {
             ..JoinTokenStatus::default()
         };
         log.tokens.push(token);
-        Ok(format!("hydra-join-{id}"))
+        let text = format!("hydra-join-{id}");
+        Ok((id, text))
     }
 }
 
@@ -384,7 +385,7 @@ impl Consensus for LocalConsensus {
         &self,
         ttl: Duration,
         replaces: Option<ReplicaId>,
-    ) -> BoxFuture<'_, Result<String, ProposeError>> {
+    ) -> BoxFuture<'_, Result<(String, String), ProposeError>> {
         ready(self.add_token(ttl, replaces)).boxed()
     }
 

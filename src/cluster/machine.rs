@@ -165,6 +165,10 @@ impl StateMachine for Machine {
         [state.skip_ahead(lost), state.adopt_older_rows()].concat()
     }
 
+    fn stops_join_token(&self, id: &str) -> bool {
+        self.working.lock().state.is_join_token_stopped(id)
+    }
+
     fn publish(&self, applied: u64) {
         let mut working = self.working.lock();
         let change = std::mem::take(&mut working.change);

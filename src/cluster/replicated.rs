@@ -71,10 +71,10 @@ impl Consensus for Replica {
         &self,
         ttl: Duration,
         replaces: Option<ReplicaId>,
-    ) -> BoxFuture<'_, Result<String, ProposeError>> {
+    ) -> BoxFuture<'_, Result<(String, String), ProposeError>> {
         map_admin_error(async move {
             let token = Self::create_join_token(self, ttl, replaces).await?;
-            Ok(token.to_string())
+            Ok((token.id().to_owned(), token.to_string()))
         })
     }
 

@@ -101,4 +101,10 @@ pub trait StateMachine: Send + Sync + 'static {
     fn prepare_new_cluster(&self, _lost: Duration) -> Vec<RowWrite> {
         Vec::new()
     }
+
+    /// Returns true if the join token with this ID must admit no replica after the last applied
+    /// command. Like [`Self::apply`], it must be deterministic.
+    fn stops_join_token(&self, _id: &str) -> bool {
+        false
+    }
 }

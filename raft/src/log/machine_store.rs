@@ -289,7 +289,9 @@ impl MachineStore {
                 Ok(effects.outcome)
             }
             Some(proposal::Body::Admin(admin @ Admin { op: Some(_) })) => {
-                let (rows, outcome) = self.loaded.records.apply(index, now_ms, &admin);
+                let is_stopped = |token: &str| self.machine.stops_join_token(token);
+                let records = &mut self.loaded.records;
+                let (rows, outcome) = records.apply_unless(index, now_ms, &admin, is_stopped);
                 self.write_records(chunk, rows);
                 Ok(outcome.encode_to_vec().into())
             }

@@ -83,15 +83,31 @@ impl ClusterRecords {
         Ok(records)
     }
 
-    /// Applies one command at log index `index` and replicated time `now_ms`. Returns the rows to
-    /// write and the outcome. A refused command changes nothing.
+    #[cfg(test)]
     pub(crate) fn apply(
         &mut self,
         index: u64,
         now_ms: i64,
         admin: &Admin,
     ) -> (Vec<RowWrite>, AdminOutcome) {
+        self.apply_unless(index, now_ms, admin, |_| false)
+    }
+
+    /// Applies one command at log index `index` and replicated time `now_ms`. Returns the rows to
+    /// write and the outcome. A refused command changes nothing. `is_stopped` tells by its ID
+    /// whether the application forbids the first use of a join token.
+    pub(crate) fn apply_unless(
+        &mut self,
+        index: u64,
+        now_ms: i64,
+        admin: &Admin,
+        is_stopped: impl Fn(&str) -> bool,
+    ) -> (Vec<RowWrite>, AdminOutcome) {
+        let is_unused = |id| self.tokens.get(id).is_some_and(|it| it.r#use.is_none());
         let done = match &admin.op {
+            Some(admin::Op::UseJoinToken(op)) if is_unused(&op.id) && is_stopped(&op.id) => {
+                Err(refusals::token_stopped(&op.id))
+            }
             Some(admin::Op::Init(op)) => self.init_cluster(now_ms, op),
             Some(admin::Op::CreateJoinToken(op)) => self.create_join_token(now_ms, op),
             Some(admin::Op::RevokeJoinToken(op)) => self.revoke_join_token(op),

@@ -44,6 +44,9 @@ hydrascale_machine::reasons! {
          `--non-voting` (`cluster.non_voting`), and run `cluster demote` then";
     token_revoked(id) "join token {id} was revoked";
     token_secret_wrong(id) "the secret of join token {id} is wrong";
+    token_stopped(id)
+        "join token {id} was created by a user who is suspended, or with a key that was revoked as \
+         stolen: create another";
     token_unknown(id) "join token {id} is unknown";
     token_used(id, joined) "join token {id} was used by replica {joined} already";
     too_many_tokens(max) "{max} join tokens exist, the most that are kept";
