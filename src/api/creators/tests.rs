@@ -32,7 +32,7 @@ async fn a_plain_deletion_says_what_it_leaves_and_a_revocation_can_follow() {
     let preview = tailnet
         .ok("GET", "/lineage/api-key:010101010101", json!({}))
         .await;
-    assert_eq!(preview["creators"], json!([]));
+    assert_eq!(preview["creators"][0]["name"], "user 1 (admin)");
     assert_eq!(preview["descendants"][0]["details"], "tag:ci");
     let revoked = tailnet
         .ok("POST", "/credential/api-key:1/revoke", json!({}))

@@ -211,8 +211,8 @@ impl Txn<'_> {
             user_id,
             ..Default::default()
         });
-        let signed_in = user_id.filter(|_| is_session).map(Entity::User);
-        let creator = self.caller_entity().cloned().or(signed_in);
+        let user = user_id.map(Entity::User);
+        let creator = self.caller_entity().cloned().or(user);
         self.record_creator(&Entity::ApiKey(id), creator.as_ref(), user_id);
         Ok(done(id))
     }
