@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::{
 };
 use hydrascale_types::{NodeId, UserId};
 
-use super::result::{OpResult, done, invalid, refuse};
+use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
 use crate::convert::timestamp;
 use crate::reason;
@@ -97,6 +97,10 @@ impl Txn<'_> {
             _ if self.authority().is_limited() => node.scheduled_expiry,
             at => at.filter(|_| is_scheduled),
         };
+        let limit = scheduled_expiry.filter(|at| *at > now);
+        if limit.is_some_and(|limit| expires_at.is_none_or(|at| at > limit)) {
+            return Err(forbidden(reason::limit_keeps_expiry(node.id)));
+        }
         self.put_node(Node {
             expires_at,
             scheduled_expiry,
