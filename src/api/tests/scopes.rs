@@ -108,6 +108,8 @@ async fn a_key_of_a_user_or_tag_sees_and_changes_only_their_nodes_and_keys() {
     tailnet.node("bob", "phone", &[]).await;
     tailnet.node("carol", "builder", &["tag:ci"]).await;
     tailnet.node("dave", "both", &["tag:ci", "tag:db"]).await;
+    let policy = json!({"policy": r#"{"tagOwners": {"tag:ci": [], "tag:db": []}}"#});
+    tailnet.ok("PUT", "/policy", policy).await;
     for (limit, own, new_key) in [
         ("user:1", 1, json!({"user": 1})),
         ("tag:ci", 3, json!({"aclTags": ["tag:ci"]})),

@@ -101,7 +101,7 @@ async fn a_known_device_that_asks_another_owners_key_for_tags_costs_no_log_entry
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_login_and_a_change_of_owner_have_audit_records() {
+async fn a_join_a_refused_login_and_a_change_of_owner_have_audit_records() {
     let (server, ann, bob) = server().await;
     let anns = server.create_key(ann, |_| {}).await;
     let bobs = server.create_key(bob, |_| {}).await;
@@ -114,9 +114,10 @@ async fn a_refused_login_and_a_change_of_owner_have_audit_records() {
     }
     let state = server.cluster.state();
     let records: Vec<_> = state.audit_log().before(u64::MAX).collect();
-    let [changed, refused] = &records[..] else {
+    let [changed, refused, joined] = &records[..] else {
         panic!("{records:?}");
     };
+    assert_eq!(joined.entry.as_ref().unwrap().actor, "pre-auth key 1");
     let entry = refused.entry.as_ref().unwrap();
     assert_eq!(entry.actor, "pre-auth key 2");
     assert_eq!(entry.target, "node 1 (device), pre-auth key 2");
