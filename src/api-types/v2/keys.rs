@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use super::TAILNET;
 use crate::Method::{Delete, Get, Post, Put};
 use crate::Permission::{ReadKeys, WriteClients, WriteKeys};
-use crate::parameter::{Kind, Parameter, path};
+use crate::parameter::{DETAILS, Kind, Parameter, path};
 use crate::schema::Time;
 use crate::{Endpoint, NoBody, Warnings};
 
@@ -23,7 +23,7 @@ pub const FEDERATED: &str = "federated";
 pub const LIST_KEYS: Endpoint<NoBody, KeysResponse, 1> =
     Endpoint::v2(Get, "/tailnet/{tailnet}/keys", ReadKeys, "key.list")
         .openapi("listKeys", "List keys of all types")
-        .parameters(&[TAILNET]);
+        .parameters(&[TAILNET, DETAILS]);
 
 pub const CREATE_KEY: Endpoint<KeyRequest, KeyJson, 1> =
     Endpoint::v2(Post, "/tailnet/{tailnet}/keys", WriteKeys, "key.create")
@@ -142,6 +142,13 @@ pub struct KeyJson {
     pub subject: String,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub custom_claim_rules: BTreeMap<String, String>,
+    /// Creator of an OAuth client or federated identity, only in a list with `details`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
+    /// Time of its newest access token, only in a list with `details`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
+    pub last_used: Option<Timestamp>,
 }
 
 impl KeyJson {

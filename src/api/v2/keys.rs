@@ -25,8 +25,10 @@ use hydrascale_state::rights::Area::{self, AuthKeys, FederatedKeys, OauthKeys};
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::SecretKind;
 use hydrascale_state::{Entity, PreAuthKey, State};
+use hydrascale_types::{Timestamp, UserId};
 
 use crate::body::JsonBody;
+use crate::body::Params;
 use crate::caller::Caller;
 use crate::creators::deletion_warnings;
 use crate::credential::new_secret;
@@ -55,7 +57,9 @@ async fn list(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
-) -> Json<KeysResponse> {
+    params: Params,
+) -> Result<Json<KeysResponse>, ApiError> {
+    let has_details = params.flag("details")?;
     let (mut keys, now) = (Vec::new(), api.clock.now());
     if caller.rights().covers(Rights::read(AuthKeys)) {
         keys.extend(
@@ -66,8 +70,31 @@ async fn list(
     }
     let clients = state.oauth_clients();
     let clients = clients.filter(|client| caller.rights().covers(Rights::read(area_of(client))));
-    keys.extend(clients.map(KeyJson::of_client));
-    Json(KeysResponse { keys })
+    keys.extend(clients.map(|client| {
+        let last_used_ms = client.last_used_at_ms.filter(|_| has_details);
+        KeyJson {
+            creator: has_details.then(|| creator_of(&state, client)),
+            last_used: last_used_ms.map(Timestamp::from_unix_ms),
+            ..KeyJson::of_client(client)
+        }
+    }));
+    Ok(Json(KeysResponse { keys }))
+}
+
+/// Names the creator of a client, and the person or caller at the start of its chain.
+fn creator_of(state: &State, client: &OauthClientRow) -> String {
+    let rows = Vec::from_iter(state.lineage(&Entity::Client(client.id.clone())));
+    let mut names = Vec::from_iter(rows.iter().skip(1).map(|row| row.name.as_str()));
+    names.extend(rows.last().map(|row| row.actor.as_str()));
+    names.retain(|name| !name.is_empty());
+    match names.as_slice() {
+        [] => client
+            .creator_id
+            .and_then(|id| state.name_of(&Entity::User(UserId(id))))
+            .unwrap_or_else(|| "unknown".to_owned()),
+        [only] => (*only).to_owned(),
+        [creator, .., first] => format!("{first}, through {creator}"),
+    }
 }
 
 async fn get(

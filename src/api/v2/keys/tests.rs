@@ -256,3 +256,19 @@ async fn invalid_keys_are_refused_with_their_field() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_list_with_details_shows_creator_and_last_use_of_a_client() {
+    let oauth = OauthCaller::new(&["oauth_keys"]).await;
+    for (query, has_details) in [("", false), ("?details=true", true)] {
+        let path = format!("{KEYS}{query}");
+        let listed = oauth.expect(200, "GET", &path, Value::Null).await;
+        for field in ["creator", "lastUsed"] {
+            assert_eq!(
+                listed["keys"][0][field].is_string(),
+                has_details,
+                "{listed}"
+            );
+        }
+    }
+}
