@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use hydrascale_api_types::apikeys::{
-    CREATE_API_KEY, CreateRequest, DELETE_API_KEY, EXPIRE_API_KEY, ExpireRequest, LIST_API_KEYS,
+    CREATE_API_KEY, CREATE_SIGN_IN_LINK, CreateRequest, DELETE_API_KEY, EXPIRE_API_KEY,
+    ExpireRequest, LIST_API_KEYS,
 };
 use hydrascale_api_types::{ApiKeyJson, IdText};
 use hydrascale_config::parse_prometheus_duration;
@@ -32,6 +33,15 @@ pub enum ApikeysCommand {
         /// Purpose of the key, shown in lists
         #[arg(long)]
         description: Option<String>,
+    },
+    /// Print a link that signs in to the console once
+    Link {
+        /// Time for which the unused link is valid
+        #[arg(short, long, default_value = "5m", value_parser = parse_prometheus_duration)]
+        expiration: Duration,
+        /// Limit the session to these scopes, as for `apikeys create`
+        #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',')]
+        scopes: Vec<String>,
     },
     /// List API keys
     #[command(visible_aliases = ["ls", "show"])]
@@ -73,6 +83,16 @@ pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyh
             let created = context.api()?.send(CREATE_API_KEY.call([]), &body).await?;
             context.out.result(&created.api_key, &created.api_key)
         }
+        ApikeysCommand::Link { expiration, scopes } => {
+            let body = CreateRequest {
+                lifetime_ms: Some(time::lifetime_ms(expiration)),
+                scopes: Some(scopes.into_iter().collect()),
+                ..CreateRequest::default()
+            };
+            let call = CREATE_SIGN_IN_LINK.call([]);
+            let link = context.api()?.send(call, &body).await?;
+            context.out.result(&link.url, &link)
+        }
         ApikeysCommand::List => list(context).await,
         ApikeysCommand::Expire(which) => {
             let body = ExpireRequest {
@@ -80,11 +100,13 @@ pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyh
                 id: which.id.map(IdText::from),
             };
             let answer = context.api()?.send(EXPIRE_API_KEY.call([]), &body).await?;
+            context.warn(&answer.warnings);
             context.out.result("Key expired", &answer)
         }
         ApikeysCommand::Delete(which) => {
             let prefix = find_prefix(context.api()?, &which).await?;
             let answer = context.api()?.call(DELETE_API_KEY.call([&prefix])).await?;
+            context.warn(&answer.warnings);
             context.out.result("Key deleted", &answer)
         }
     }

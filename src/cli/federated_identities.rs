@@ -6,12 +6,13 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::keys::{
-    CREATE_KEY, DELETE_KEY, FEDERATED, GET_KEY, KeyJson, KeyRequest, LIST_KEYS, UPDATE_KEY,
+    CREATE_KEY, DELETE_KEY, FEDERATED, GET_KEY, KeyJson, KeyRequest, UPDATE_KEY,
 };
 use hydrascale_config::OutputForm;
 
 use crate::args::without_empty;
 use crate::context::Context;
+use crate::oauth_clients::{add_details, list_of_type};
 use crate::table::Table;
 use crate::value::Value;
 
@@ -148,7 +149,8 @@ pub async fn run(
         FederatedIdentitiesCommand::Delete { id } => {
             get(context, &id).await?;
             let call = DELETE_KEY.call([&OWN_TAILNET, &id]);
-            context.api()?.call(call).await?;
+            let answer = context.api()?.call(call).await?;
+            context.warn(&answer.warnings);
             let text = format!("Federated identity {id} deleted");
             context.out.result(&text, &Value::object(&[("id", &id)]))
         }
@@ -166,9 +168,7 @@ async fn get(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<KeyJson>
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.call(LIST_KEYS.call([&OWN_TAILNET])).await?;
-    let mut identities = answer.keys;
-    identities.retain(|key| key.key_type == FEDERATED);
+    let identities = list_of_type(context, FEDERATED).await?;
     let mut table = Table::new(&[
         "ID",
         "Issuer",
@@ -193,5 +193,6 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
             identity.description.as_str().into(),
         ]);
     }
+    add_details(&mut table, &identities);
     context.out.list(&table, &identities)
 }

@@ -34,6 +34,8 @@ pub use crate::device_approval::ApprovalCommand;
 #[derive(Debug, Subcommand)]
 pub enum NodesCommand {
     /// List nodes
+    ///
+    /// `credentials show node:ID` shows with which key a node joined, and who created that key.
     #[command(visible_aliases = ["ls", "show"])]
     List(ListArgs),
     /// List the advertised and approved routes of nodes

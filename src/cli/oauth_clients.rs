@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use hydrascale_api_types::creators::ROTATE_CLIENT_SECRET;
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::keys::{
     CREATE_KEY, DELETE_KEY, GET_KEY, KeyJson, KeyRequest, LIST_KEYS, UPDATE_KEY,
@@ -51,6 +52,11 @@ pub enum OauthClientsCommand {
         /// Properties to change.
         #[command(flatten)]
         changes: Changes,
+    },
+    /// Replace the secret of an OAuth client and end its tokens; the new secret is shown only once
+    Rotate {
+        /// Id of the client
+        id: String,
     },
     /// Delete an OAuth client and its tokens
     #[command(visible_aliases = ["remove", "del"])]
@@ -110,12 +116,18 @@ pub async fn run(
         }
         OauthClientsCommand::List => list(context).await,
         OauthClientsCommand::Update { id, changes } => update(context, &id, changes).await,
+        OauthClientsCommand::Rotate { id } => {
+            let answer = context
+                .api()?
+                .call(ROTATE_CLIENT_SECRET.call([&id]))
+                .await?;
+            context.out.result(&answer.key, &answer)
+        }
         OauthClientsCommand::Delete { id } => {
             get(context, &id).await?;
-            context
-                .api()?
-                .call(DELETE_KEY.call([&OWN_TAILNET, &id]))
-                .await?;
+            let call = DELETE_KEY.call([&OWN_TAILNET, &id]);
+            let answer = context.api()?.call(call).await?;
+            context.warn(&answer.warnings);
             context.out.result(
                 &format!("OAuth client {id} deleted"),
                 &Value::object(&[("id", &id)]),
@@ -128,7 +140,7 @@ async fn get(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<KeyJson>
     let call = GET_KEY.call([&OWN_TAILNET, &id]);
     let key = context.api()?.call(call).await?;
     ensure!(
-        is_client(&key),
+        key.key_type == KEY_TYPE,
         "{id} is not the id of an OAuth client: see `oauth-clients list`"
     );
     Ok(key)
@@ -150,9 +162,7 @@ async fn update(context: &mut Context<'_, '_>, id: &str, changes: Changes) -> an
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.call(LIST_KEYS.call([&OWN_TAILNET])).await?;
-    let mut clients = answer.keys;
-    clients.retain(is_client);
+    let clients = list_of_type(context, KEY_TYPE).await?;
     let mut table = Table::new(&["ID", "Scopes", "Tags", "Description", "Created"]);
     for client in &clients {
         table.row([
@@ -163,9 +173,31 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
             time::shown(client.created).into(),
         ]);
     }
+    add_details(&mut table, &clients);
     context.out.list(&table, &clients)
 }
 
-fn is_client(key: &KeyJson) -> bool {
-    key.key_type == KEY_TYPE
+/// Returns the keys of a type, with creator and last use unless scripts expect headscale's results.
+pub(super) async fn list_of_type(
+    context: &mut Context<'_, '_>,
+    key_type: &str,
+) -> anyhow::Result<Vec<KeyJson>> {
+    let details = (!context.is_headscale()).then_some("true");
+    let call = LIST_KEYS
+        .call([&OWN_TAILNET])
+        .optional_query("details", details);
+    let mut keys = context.api()?.call(call).await?.keys;
+    keys.retain(|key| key.key_type == key_type);
+    Ok(keys)
+}
+
+/// Adds the columns for creator and last use.
+pub(super) fn add_details(table: &mut Table, keys: &[KeyJson]) {
+    table.optional_column("Creator", keys, |key| {
+        key.creator.clone().unwrap_or_default()
+    });
+    table.optional_column("Last used", keys, |key| match key.last_used {
+        None if key.creator.is_some() => "never".to_owned(),
+        at => time::shown(at),
+    });
 }

@@ -93,6 +93,7 @@ pub async fn run(command: PreauthkeysCommand, context: &mut Context<'_, '_>) -> 
                 .api()?
                 .send(EXPIRE_PRE_AUTH_KEY.call([]), &body)
                 .await?;
+            context.warn(&answer.warnings);
             context.out.result("Key expired", &answer)
         }
         PreauthkeysCommand::Delete(which) => {
@@ -102,6 +103,7 @@ pub async fn run(command: PreauthkeysCommand, context: &mut Context<'_, '_>) -> 
             }
             let call = DELETE_PRE_AUTH_KEY.call([]).query("id", id);
             let answer = context.api()?.call(call).await?;
+            context.warn(&answer.warnings);
             context.out.result("Key deleted", &answer)
         }
     }

@@ -1,5 +1,7 @@
 //! The `users` commands.
 
+mod offboard;
+
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::users::{
@@ -13,6 +15,8 @@ use crate::client::ApiClient;
 use crate::context::Context;
 use crate::table::{Table, or_empty};
 use crate::time;
+
+pub use self::offboard::OffboardArgs;
 
 /// The `users` commands.
 #[derive(Debug, Subcommand)]
@@ -29,10 +33,13 @@ pub enum UsersCommand {
     /// Delete a user who owns no nodes
     #[command(visible_alias = "delete")]
     Destroy(UserArgs),
-    /// Cut off all nodes of a user, and refuse the user's logins and pre-auth keys
+    /// Cut off all nodes of a user, and stop the user's logins and the keys that the user created
     Suspend(UserArgs),
     /// Undo `users suspend`
     Restore(UserArgs),
+    /// List all that a user leaves behind; with --end or --hand-over, suspend the user and decide
+    /// on each
+    Offboard(OffboardArgs),
     /// Manage roles, which determine the members of policy groups such as autogroup:admin
     #[command(subcommand, visible_alias = "roles")]
     Role(RoleCommand),
@@ -129,6 +136,7 @@ pub async fn run(
         UsersCommand::Destroy(args) => destroy(args, context).await,
         UsersCommand::Suspend(args) => set_suspended(args, &SUSPEND_USER, context).await,
         UsersCommand::Restore(args) => set_suspended(args, &RESTORE_USER, context).await,
+        UsersCommand::Offboard(args) => offboard::run(args, context).await,
         UsersCommand::Role(RoleCommand::Set { user, role }) => {
             set_role(&user, &role, context).await
         }

@@ -9,6 +9,7 @@ use hydrascale_cli::apikeys::ApikeysCommand;
 use hydrascale_cli::audit::AuditCommand;
 use hydrascale_cli::auth::AuthCommand;
 use hydrascale_cli::certificate::CertificateCommand;
+use hydrascale_cli::credentials::CredentialsCommand;
 use hydrascale_cli::debug::DebugCommand;
 use hydrascale_cli::dns::DnsCommand;
 use hydrascale_cli::federated_identities::FederatedIdentitiesCommand;
@@ -18,6 +19,7 @@ use hydrascale_cli::oauth_clients::OauthClientsCommand;
 use hydrascale_cli::oidc::OidcCommand;
 use hydrascale_cli::policy::PolicyCommand;
 use hydrascale_cli::preauthkeys::PreauthkeysCommand;
+use hydrascale_cli::reservations::ReservationsCommand;
 use hydrascale_cli::routes::RoutesCommand;
 use hydrascale_cli::services::ServicesCommand;
 use hydrascale_cli::settings::SettingsCommand;
@@ -117,6 +119,12 @@ pub(super) enum Command {
     /// Manage federated identities, with which workloads log in without a stored secret
     #[command(subcommand, visible_aliases = ["federated-identity", "federated"])]
     FederatedIdentities(FederatedIdentitiesCommand),
+    /// Show who created a credential or a node, and revoke stolen credentials
+    #[command(subcommand, visible_alias = "credential")]
+    Credentials(CredentialsCommand),
+    /// Manage the names and addresses that are kept for a former holder
+    #[command(subcommand, visible_alias = "reservation")]
+    Reservations(ReservationsCommand),
     /// Test single sign-on, and manage its grace period
     #[command(subcommand)]
     Oidc(OidcCommand),

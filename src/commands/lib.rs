@@ -29,9 +29,9 @@ use std::path::Path;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 use hydrascale_cli::{
-    Context, Output, Spelling, apikeys, audit, auth, certificate, debug, dns, federated_identities,
-    health, login, nodes, oauth_clients, oidc, policy, preauthkeys, routes, services, settings,
-    users, webhooks,
+    Context, Output, Spelling, apikeys, audit, auth, certificate, credentials, debug, dns,
+    federated_identities, health, login, nodes, oauth_clients, oidc, policy, preauthkeys,
+    reservations, routes, services, settings, users, webhooks,
 };
 use hydrascale_config::{ClientConfig, Config, Environment, FolderContent, OutputForm};
 use hydrascale_demo::DemoArgs;
@@ -193,6 +193,8 @@ fn execute(
         | Command::Apikeys(_)
         | Command::OauthClients(_)
         | Command::FederatedIdentities(_)
+        | Command::Credentials(_)
+        | Command::Reservations(_)
         | Command::Oidc(_)
         | Command::Login(_)
         | Command::Logout
@@ -260,6 +262,8 @@ async fn run_async(command: Command, context: &mut Context<'_, '_>) -> anyhow::R
         Command::Apikeys(command) => apikeys::run(command, context).await,
         Command::FederatedIdentities(command) => federated_identities::run(command, context).await,
         Command::OauthClients(command) => oauth_clients::run(command, context).await,
+        Command::Credentials(command) => credentials::run(command, context).await,
+        Command::Reservations(command) => reservations::run(command, context).await,
         Command::Audit(command) => audit::run(command, context).await,
         Command::Certificate(command) => certificate::run(command, context).await,
         Command::Dns(command) => dns::run(command, context).await,

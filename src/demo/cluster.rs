@@ -182,10 +182,9 @@ impl Demo {
 
     /// Returns a link that signs in to the console once.
     pub(super) async fn console_link(&self) -> anyhow::Result<String> {
-        let create = ["apikeys", "create", "--expiration", LINK_LIFETIME];
+        let create = ["apikeys", "link", "--expiration", LINK_LIFETIME];
         let created = self.query(&create).await?;
-        let key = created.as_str().context("the response is not a key")?;
-        Ok(format!("{}/console#/sign-in?once={key}", self.server_url))
+        Ok(text(&created, "url")?.to_owned())
     }
 
     /// Creates the demo's user if it does not exist, and a new pre-auth key for it.

@@ -33,7 +33,7 @@ Connect this host (the key is valid for 24 hours and for any number of devices):
 
     tailscale up --login-server {server_url} --auth-key {key}
 
-Open the console. The link contains an API key that ends when the link is opened, or after an hour.
+Open the console. The link signs in once, and is valid for an hour.
 The command prints a new link:
 
     {link}

@@ -1,0 +1,122 @@
+//! The `credentials` commands.
+
+use clap::Subcommand;
+use hydrascale_api_types::creators::{
+    CONFIRM_SECRET, EntityJson, GET_LINEAGE, REVOKE_STOLEN, RevokeRequest,
+};
+
+use crate::context::Context;
+use crate::table::Table;
+
+/// The `credentials` commands.
+#[derive(Debug, Subcommand)]
+pub enum CredentialsCommand {
+    /// Show who created a credential or a node, and what descends from it
+    Show {
+        /// node:ID, auth-key:ID, api-key:ID, api-key:PREFIX, client:ID, webhook:ID or join-token:ID
+        entity: String,
+    },
+    /// Revoke a stolen credential and all credentials that descend from it, after a preview
+    Revoke {
+        /// auth-key:ID, api-key:ID, api-key:PREFIX, client:ID, webhook:ID or join-token:ID
+        entity: String,
+        /// Also delete the nodes that descend from it, and withdraw the approvals that it gave
+        #[arg(long)]
+        with_nodes: bool,
+    },
+    /// Accept that a user who has left knows the secret of a credential
+    Confirm {
+        /// Credential that the warning of `cluster status` names, such as client:ID
+        entity: String,
+    },
+}
+
+/// Runs a command of this group.
+pub async fn run(command: CredentialsCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    match command {
+        CredentialsCommand::Show { entity } => show(&entity, context).await,
+        CredentialsCommand::Revoke { entity, with_nodes } => {
+            revoke(&entity, with_nodes, context).await
+        }
+        CredentialsCommand::Confirm { entity } => {
+            let answer = context.api()?.call(CONFIRM_SECRET.call([&entity])).await?;
+            context.out.result("Secret confirmed", &answer)
+        }
+    }
+}
+
+async fn show(entity: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let lineage = context.api()?.call(GET_LINEAGE.call([&entity])).await?;
+    let mut lines = vec![describe(&lineage.entity)];
+    let creators = lineage.creators.iter().map(describe);
+    let caller = Some(lineage.first_caller.clone()).filter(|it| !it.is_empty());
+    lines.extend(
+        creators
+            .chain(caller)
+            .map(|it| format!("  created by {it}")),
+    );
+    if lines.len() == 1 {
+        lines.push("  no creator is recorded".to_owned());
+    }
+    let responsible = lineage.responsible.iter();
+    lines.extend(responsible.map(|it| format!("Responsible: {}", describe(it))));
+    lines.push(section("Descendants", &lineage.descendants));
+    context.out.result(&lines.join("\n"), &lineage)
+}
+
+async fn revoke(
+    entity: &str,
+    with_nodes: bool,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    const STAYING: &str = "Stays without --with-nodes";
+    let mut id = entity.to_owned();
+    // A caller who may revoke the credential need not have the right to read its descendants.
+    if !context.is_forced() {
+        let lineage = context.api()?.call(GET_LINEAGE.call([&entity])).await?;
+        id.clone_from(&lineage.entity.id);
+        let question = format!("Do you want to revoke {} as stolen?", lineage.entity.name);
+        let all = [lineage.entity].into_iter().chain(lineage.descendants);
+        let (staying, ending): (Vec<_>, Vec<_>) = all
+            .filter(|it| it.active)
+            .partition(|it| !with_nodes && matches!(it.kind.as_str(), "node" | "approval"));
+        context.out.note(&section("Will end", &ending));
+        if !staying.is_empty() {
+            context.out.note(&section(STAYING, &staying));
+        }
+        if !context.confirm(&question, "Credential not revoked")? {
+            return Ok(());
+        }
+    }
+    let (call, body) = (REVOKE_STOLEN.call([&id]), RevokeRequest { with_nodes });
+    let answer = context.api()?.send(call, &body).await?;
+    let mut sections = vec![section("Ended", &answer.ended)];
+    if !answer.remaining.is_empty() {
+        sections.push(section(STAYING, &answer.remaining));
+    }
+    context.out.result(&sections.join("\n"), &answer)
+}
+
+fn describe(entity: &EntityJson) -> String {
+    let ended = if entity.active { "" } else { "ended" };
+    let parts = [entity.id.as_str(), &entity.details, ended];
+    let parts = Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty()));
+    format!("{} [{}]", entity.name, parts.join("; "))
+}
+
+/// Returns a title and a table of entities.
+pub(super) fn section(title: &str, entities: &[EntityJson]) -> String {
+    if entities.is_empty() {
+        return format!("{title}: none");
+    }
+    format!("{title}:\n{}", table(entities).render(false))
+}
+
+/// Returns a table with one row for each entity.
+pub(super) fn table<'a>(entities: impl IntoIterator<Item = &'a EntityJson>) -> Table {
+    let mut table = Table::new(&["ID", "Name", "Details"]);
+    for entity in entities {
+        table.row([&entity.id, &entity.name, &entity.details].map(|it| it.as_str().into()));
+    }
+    table
+}

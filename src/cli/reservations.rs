@@ -1,0 +1,51 @@
+//! The `reservations` commands.
+
+use clap::Subcommand;
+use hydrascale_api_types::reservations::{LIST_RESERVATIONS, RELEASE_NAME, ReleaseRequest};
+
+use crate::context::Context;
+use crate::table::Table;
+use crate::time;
+
+/// The `reservations` commands.
+#[derive(Debug, Subcommand)]
+pub enum ReservationsCommand {
+    /// List the names and addresses that are kept for a former holder
+    #[command(visible_aliases = ["ls", "show"])]
+    List,
+    /// Let others take a reserved name or address, with the rights that it carries
+    Release {
+        /// Name as shown by `reservations list`, such as user:carol or host:wiki
+        name: String,
+    },
+}
+
+/// Runs a command of this group.
+pub async fn run(
+    command: ReservationsCommand,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    match command {
+        ReservationsCommand::List => list(context).await,
+        ReservationsCommand::Release { name } => {
+            let body = ReleaseRequest { name };
+            let answer = context.api()?.send(RELEASE_NAME.call([]), &body).await?;
+            context.out.result("Reservation released", &answer)
+        }
+    }
+}
+
+async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let answer = context.api()?.call(LIST_RESERVATIONS.call([])).await?;
+    let mut table = Table::new(&["Name", "Former holder", "Tags", "Used by", "Since"]);
+    for it in &answer.reservations {
+        table.row([
+            it.name.as_str().into(),
+            it.former_holder.as_str().into(),
+            it.tags.join(",").into(),
+            it.used_by.join(",").into(),
+            time::shown(it.since).into(),
+        ]);
+    }
+    context.out.list(&table, &answer.reservations)
+}

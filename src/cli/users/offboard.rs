@@ -1,0 +1,110 @@
+//! The command `users offboard`.
+
+use clap::Args;
+use hydrascale_api_types::creators::{
+    EntityJson, LIST_LEFTOVERS, LeftoverJson, LeftoversResponse, OFFBOARD_USER, OffboardRequest,
+};
+
+use super::{UserArgs, find, find_id};
+use crate::context::Context;
+use crate::credentials::{section, table};
+
+/// Arguments of `users offboard`.
+#[derive(Debug, Args)]
+pub struct OffboardArgs {
+    #[command(flatten)]
+    user: UserArgs,
+    /// End this: an id such as node:5, a kind such as auth-key, or all; can be repeated
+    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
+    end: Vec<String>,
+    /// Keep this, and hand it over; written as for --end, and the most specific entry decides
+    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
+    hand_over: Vec<String>,
+    /// User who takes over (id or name) [default: the user of the caller, or nobody]
+    #[arg(long, value_name = "USER")]
+    to: Option<String>,
+}
+
+pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let name = args.user.named.as_deref().or(args.user.name.as_deref());
+    let user = find(context.api()?, args.user.identifier, name).await?;
+    let successor = match &args.to {
+        Some(to) => Some(find_id(context.api()?, to).await?.into()),
+        None => None,
+    };
+    let body = OffboardRequest {
+        end: args.end,
+        hand_over: args.hand_over,
+        successor,
+    };
+    let only_lists = body.end.is_empty() && body.hand_over.is_empty();
+    if only_lists || !context.is_forced() {
+        let left = context.api()?.call(LIST_LEFTOVERS.call([&user.id])).await?;
+        let preview = preview(&left, &body);
+        if only_lists {
+            context.out.result(&preview, &left)?;
+            context.out.hint(&format!(
+                "Nothing was changed. To go on, run `users offboard -i {}` with --end and \
+                 --hand-over, each with an id, a kind or `all`, such as `--end all --hand-over node`.",
+                user.id
+            ));
+            return Ok(());
+        }
+        context.out.note(&preview);
+        let question = format!(
+            "Do you want to suspend the user {:?} ({}) and apply these decisions?",
+            user.name, user.id
+        );
+        if !context.confirm(&question, "User not off-boarded")? {
+            return Ok(());
+        }
+    }
+    let call = OFFBOARD_USER.call([&user.id]);
+    let answer = context.api()?.send(call, &body).await?;
+    context.warn(&answer.warnings);
+    let (ended, kept) = (
+        section("Ended", &answer.ended),
+        section("Kept", &answer.kept),
+    );
+    let text = format!("User off-boarded\n{ended}\n{kept}");
+    context.out.result(&text, &answer)
+}
+
+fn preview(left: &LeftoversResponse, request: &OffboardRequest) -> String {
+    let mut table = table(left.leftovers.iter().map(|it| &it.entity));
+    table.optional_column("Decision", &left.leftovers, |it| {
+        decision(it, &left.leftovers, request)
+    });
+    let mut lines = vec![match left.leftovers.is_empty() {
+        true => "The user leaves no credential, node or approval behind.".to_owned(),
+        false => table.render(false),
+    }];
+    let mentions = left.mentions.iter();
+    lines.extend(mentions.map(|it| format!("The policy names the user at {it}")));
+    lines.join("\n")
+}
+
+/// Describes what the request does with one of `all`.
+fn decision(it: &LeftoverJson, all: &[LeftoverJson], request: &OffboardRequest) -> String {
+    let mut entities = all.iter().map(|it| &it.entity);
+    let client = entities.find(|of| it.through.as_ref() == Some(&of.id));
+    let kept_client = client.filter(|client| ends(client, request) != Some(true));
+    match (kept_client, ends(&it.entity, request)) {
+        _ if it.personal => "ends in any case".to_owned(),
+        _ if request.end.contains(&it.entity.id) => "end".to_owned(),
+        (Some(client), _) => format!("stays if {} stays", client.id),
+        (None, Some(true)) => "end".to_owned(),
+        (None, Some(false)) => "hand over".to_owned(),
+        (None, None) => "needed".to_owned(),
+    }
+}
+
+/// Returns true if the most specific entry for an entity ends it; `None` if it has no entry.
+fn ends(entity: &EntityJson, request: &OffboardRequest) -> Option<bool> {
+    [entity.id.as_str(), &entity.kind, "all"]
+        .into_iter()
+        .find_map(|entry| {
+            let has = |list: &[String]| list.iter().any(|it| it == entry);
+            (has(&request.end) || has(&request.hand_over)).then(|| has(&request.end))
+        })
+}
