@@ -44,6 +44,7 @@ mod refused_reports;
 mod repairs;
 mod replicated;
 mod report;
+mod rights_report;
 mod rivals;
 mod route_approval;
 mod sealing;

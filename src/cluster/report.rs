@@ -9,6 +9,7 @@ use hydrascale_types::{ReplicaId, Timestamp};
 use super::config_report::Configs;
 use super::handle::Cluster;
 use super::health;
+use super::rights_report;
 use super::stopping::count_home_nodes;
 use super::upgrade::upgrade_status;
 
@@ -37,6 +38,9 @@ impl Cluster {
         report.warnings.splice(..0, self.inner.rivals.warnings());
         report.warnings.extend(self.acme_warnings(&state));
         report.warnings.extend(refused_clients(&state, self.now()));
+        report
+            .warnings
+            .extend(rights_report::warnings(&state, self.now()));
         report.warnings.extend(configs.warnings());
         report.warnings.extend(self.unrecorded_damage(&state));
         if let Some(in_force) = state.settings() {

@@ -1,0 +1,298 @@
+//! Warnings about credentials, routes and names that break a rule on rights. Apply refuses to create
+//! most of them, but keeps what an import, an older backup or an earlier setting has brought.
+
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::{Interface, OauthClientRow};
+use hydrascale_state::rights::Area::{AuthKeys, Devices, Routes, Services};
+use hydrascale_state::rights::Rights;
+use hydrascale_state::secret::SecretKind;
+use hydrascale_state::{Entity, MaxLifetimes, Name, PreAuthKey, State, admits_strangers};
+use hydrascale_types::Timestamp;
+
+/// Maximum number of warnings of one kind, and of the entries in one warning.
+const LISTED_MAX: usize = 10;
+
+/// Returns the warnings for the status.
+pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<String> {
+    let max = state.settings().map(|it| it.max_lifetimes);
+    let max = max.unwrap_or_default();
+    let exposed = state.exposed_secrets(now).take(LISTED_MAX);
+    exposed
+        .map(|(entity, user)| state.exposure_warning(&entity, user))
+        .chain(retired_tags(state, now))
+        .chain(route_conflicts(state))
+        .chain(open_identities(state))
+        .chain(lasting_keys(state, &max, now))
+        .chain(old_secrets(state, &max, now))
+        .chain(beyond_creators(state, now))
+        .chain(nameless_users(state))
+        .collect()
+}
+
+/// Joins the first entries and counts the others; `None` if there are none.
+fn listed(mut entries: impl Iterator<Item = impl ToString>) -> Option<String> {
+    let first = entries.by_ref().take(LISTED_MAX).map(|it| it.to_string());
+    let first = Vec::from_iter(first).join(", ");
+    (!first.is_empty()).then(|| match entries.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    })
+}
+
+fn retired_tags(state: &State, now: Timestamp) -> impl Iterator<Item = String> {
+    // One pass finds the tags in use, so that the other retired tags cost nothing.
+    let mut in_use = BTreeSet::new();
+    if !state.retired_tags().is_empty() {
+        let keys = state.pre_auth_keys();
+        let keys = keys.filter(|it| state.is_active(&Entity::AuthKey(it.id), now));
+        in_use.extend(keys.flat_map(|it| &it.tags));
+        in_use.extend(state.oauth_clients().flat_map(|it| &it.tags));
+        in_use.extend(state.nodes().flat_map(|it| &it.tags));
+    }
+    let tags = state.retired_tags().iter();
+    let tags = tags.filter(move |tag| in_use.contains(tag));
+    tags.take(LISTED_MAX).filter_map(move |tag| {
+        let holders = state.entities_with_tag(tag);
+        let holders = listed(holders.filter(|it| state.is_active(it, now)))?;
+        Some(format!(
+            "{tag} has left tagOwners and joins no new node, but these still have it: {holders}; \
+             delete them, change their tags, or define the tag again"
+        ))
+    })
+}
+
+fn route_conflicts(state: &State) -> impl Iterator<Item = String> {
+    state.route_conflicts().take(LISTED_MAX).map(|it| {
+        let (route, router, address) = (it.route, it.router, it.address);
+        let effect = match it.carries_others {
+            true => "carries only its other addresses",
+            false => "carries nothing",
+        };
+        format!(
+            "the approved route {route} of node {router} contains {address}, the address of a \
+             node or a service, and {effect}: withdraw it with `nodes approve-routes -i {router}`, \
+             or change that address"
+        )
+    })
+}
+
+fn open_identities(state: &State) -> impl Iterator<Item = String> {
+    let warnings = state.oauth_clients().filter_map(|client| {
+        let (id, remedy) = (&client.id, admits_strangers(client.trust.as_ref()?)?);
+        Some(format!(
+            "federated identity {id} accepts the tokens of strangers: {remedy} \
+             (`federated-identities update -i {id}`)"
+        ))
+    });
+    warnings.take(LISTED_MAX)
+}
+
+fn creator(state: &State, entity: &Entity) -> Option<Entity> {
+    state.creation(entity)?.creator.parse().ok()
+}
+
+/// Returns the interface through which a key was created, as far as its creator shows it.
+fn interface(state: &State, key: &Entity) -> Interface {
+    let creator = creator(state, key);
+    let is_session = |id| state.api_key(id).is_some_and(|it| it.is_session);
+    if matches!(creator, Some(Entity::Client(_))) {
+        Interface::V2
+    } else if matches!(creator, Some(Entity::ApiKey(id)) if is_session(id)) {
+        Interface::Console
+    } else {
+        Interface::V1
+    }
+}
+
+fn lasting_keys(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<String> {
+    let auth_keys = state.pre_auth_keys().map(|it| {
+        let kind = SecretKind::PreAuthKey;
+        (Entity::AuthKey(it.id), kind, it.created_at, it.expires_at)
+    });
+    let api_keys = state.api_keys().filter(|it| !it.is_session).map(|it| {
+        let kind = SecretKind::ApiKey;
+        (Entity::ApiKey(it.id), kind, it.created_at, it.expires_at)
+    });
+    let keys = auth_keys.chain(api_keys);
+    let keys = keys.filter(|(key, ..)| state.is_active(key, now));
+    let keys = listed(keys.filter_map(|(key, kind, start, end)| {
+        let limits = [max.of_kind(kind), max.of_interface(interface(state, &key))];
+        let (limit, setting) = limits.into_iter().flatten().min()?;
+        let outlasts = end.is_none_or(|end| end.saturating_since(start) > limit);
+        outlasts.then(|| format!("{key} ({setting})"))
+    }))?;
+    Some(format!(
+        "keys that are valid for longer than their maximum lifetime: {keys}; replace them, and \
+         run `preauthkeys expire` or `apikeys expire`"
+    ))
+}
+
+fn old_secrets(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<String> {
+    let (limit, setting) = max.of_kind(SecretKind::OauthClient)?;
+    let clients = state.oauth_clients().filter(|it| {
+        let issued_at = Timestamp::from_unix_ms(it.rotated_at_ms.unwrap_or(it.created_at_ms));
+        it.trust.is_none() && now.saturating_since(issued_at) >= limit
+    });
+    let ids = listed(clients.map(|it| &it.id))?;
+    Some(format!(
+        "OAuth clients that get no tokens, because their secrets are older than {setting}: {ids}; \
+         run `oauth-clients rotate ID`"
+    ))
+}
+
+fn beyond_creators(state: &State, now: Timestamp) -> Option<String> {
+    let clients = state.oauth_clients().filter(|it| drops_tags(state, it));
+    let clients = clients.map(|it| Entity::Client(it.id.clone()));
+    let keys = state.pre_auth_keys().filter(|it| gains_role(state, it));
+    let keys = keys.map(|it| Entity::AuthKey(it.id));
+    let all = listed(clients.chain(keys).filter(|it| state.is_active(it, now)))?;
+    Some(format!(
+        "credentials with more rights than their creators have: {all}; check each with \
+         `credentials show`, and replace it or run `credentials revoke`"
+    ))
+}
+
+/// Returns true if a client is not limited to tags, although the client that created it is, and
+/// changes nodes, keys or services.
+fn drops_tags(state: &State, client: &OauthClientRow) -> bool {
+    let rights = Rights::of_scopes(&client.scopes);
+    let areas = [AuthKeys, Devices, Routes, Services];
+    let changes_owned = areas.into_iter().any(|it| rights.covers(Rights::write(it)));
+    let Some(Entity::Client(id)) = creator(state, &Entity::Client(client.id.clone())) else {
+        return false;
+    };
+    let is_limited = |it: &OauthClientRow| {
+        !it.tags.is_empty() && !Rights::of_scopes(&it.scopes).covers(Rights::ALL)
+    };
+    changes_owned && client.tags.is_empty() && state.oauth_client(&id).is_some_and(is_limited)
+}
+
+/// Returns true if a key joins nodes as a user whose role has rights that its creator's role lacks.
+fn gains_role(state: &State, key: &PreAuthKey) -> bool {
+    let rights = |user| Some(Rights::of_role(state.user(user)?.role));
+    let given = key.user_id.filter(|_| !key.is_tagged()).and_then(rights);
+    let own = state.person_of(&Entity::AuthKey(key.id)).and_then(rights);
+    given
+        .zip(own)
+        .is_some_and(|(given, own)| !own.covers(given))
+}
+
+fn nameless_users(state: &State) -> Option<String> {
+    let mut reserved = state.reservations();
+    reserved.find(|(name, _)| matches!(name, Name::User(_)))?;
+    let users = state.users();
+    let users = users.filter(|it| it.name.is_empty() && !it.provider_id.is_empty());
+    let users = listed(users.map(|it| Entity::User(it.id)))?;
+    Some(format!(
+        "users of an identity provider who have no name, possibly because it is reserved: {users}; \
+         see `reservations list`, and run `reservations release` if the name is theirs"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use hydrascale_proto::state::v1;
+    use hydrascale_state::testing::{Tailnet, auth_key, op};
+
+    use super::*;
+
+    #[test]
+    fn a_long_list_is_cut_and_counted() {
+        assert_eq!(listed(0..0), None);
+        assert_eq!(listed(0..2).unwrap(), "0, 1");
+        assert!(listed(0..13).unwrap().ends_with("8, 9 and 3 more"));
+    }
+
+    #[test]
+    fn a_tailnet_that_keeps_the_rules_has_no_warning() {
+        let tailnet = Tailnet::builder().user("alice").nodes(2).build();
+        assert_eq!(warnings(&tailnet.state, tailnet.now), [""; 0]);
+    }
+
+    #[track_caller]
+    fn assert_warns(tailnet: &Tailnet, part: &str) {
+        let all = warnings(&tailnet.state, tailnet.now);
+        assert!(all.iter().any(|it| it.contains(part)), "{all:?}");
+    }
+
+    fn client() -> v1::CreateOauthClient {
+        v1::CreateOauthClient {
+            id: "0123456789ab".to_owned(),
+            secret_hash: vec![1; 32].into(),
+            scopes: vec!["dns".to_owned()],
+            ..Default::default()
+        }
+    }
+
+    /// Returns a tailnet in which the admin ann has the API key 1, and bob is another admin.
+    fn with_admins() -> Tailnet {
+        let builder = Tailnet::builder().user("ann").user("bob");
+        let builder = builder.with(op::set_role(1, v1::UserRole::Admin));
+        let builder = builder.with(op::set_role(2, v1::UserRole::Admin));
+        builder.with(op::api_key(1, Some(1), &[])).build()
+    }
+
+    #[test]
+    fn a_secret_that_a_leaver_has_seen_is_named() {
+        let mut tailnet = with_admins();
+        tailnet.ok(op::with_key(1, client()));
+        tailnet.ok(op::suspend(1, true));
+        assert_warns(&tailnet, "`oauth-clients rotate 0123456789ab`");
+    }
+
+    #[test]
+    fn a_key_for_a_higher_role_than_that_of_its_creator_is_named() {
+        let mut tailnet = with_admins();
+        tailnet.ok(op::with_key(1, auth_key("third", 2)));
+        assert_eq!(beyond_creators(&tailnet.state, tailnet.now), None);
+        tailnet.ok(op::set_role(1, v1::UserRole::ItAdmin));
+        assert_warns(&tailnet, "creators have: auth-key:3;");
+    }
+
+    #[test]
+    fn a_retired_tag_is_named_only_while_something_has_it() {
+        let policy = |tags: &[&str]| v1::SetPolicy {
+            text: format!("{{}} // {tags:?}"),
+            references: Some(v1::PolicyReferences {
+                tags: tags.iter().map(|it| (*it).to_owned()).collect(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let mut tailnet = Tailnet::builder().user("alice").nodes(1).build();
+        tailnet.ok(policy(&["tag:a", "tag:b"]));
+        tailnet.ok(op::set_tags(1, &["tag:a"]));
+        tailnet.ok(policy(&[]));
+        assert_eq!(retired_tags(&tailnet.state, tailnet.now).count(), 1);
+        assert_warns(&tailnet, "still have it: node:1;");
+    }
+
+    #[test]
+    fn a_client_secret_is_named_from_the_end_of_its_maximum_lifetime() {
+        let tailnet = Tailnet::builder().with(client()).build();
+        let max = MaxLifetimes {
+            client_secret: Some(Duration::from_secs(60)),
+            ..MaxLifetimes::default()
+        };
+        let later = Timestamp::from_unix_ms(tailnet.now.unix_ms() + 60_000);
+        assert_eq!(old_secrets(&tailnet.state, &max, tailnet.now), None);
+        assert!(old_secrets(&tailnet.state, &max, later).is_some());
+    }
+
+    #[test]
+    fn a_key_from_before_a_lower_maximum_is_named_with_the_setting() {
+        let tailnet = Tailnet::builder().user("alice").nodes(1).build();
+        let max = MaxLifetimes {
+            auth_key: Some(Duration::from_secs(1)),
+            ..MaxLifetimes::default()
+        };
+        let warning = lasting_keys(&tailnet.state, &max, tailnet.now).unwrap();
+        assert!(
+            warning.contains("auth-key:1 (max_lifetime.auth_key)"),
+            "{warning}"
+        );
+    }
+}
