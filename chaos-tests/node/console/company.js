@@ -97,4 +97,4 @@ async function createCompany(admin) {
   }
 }
 
-module.exports = { createCompany };
+module.exports = { createCompany, send };

@@ -1,5 +1,6 @@
 // The first minutes with the console: the link of the demo, two devices and a policy, and a killed leader.
 const assert = require('node:assert/strict');
+const { send } = require('./company');
 const { FIRST_POLICY, ask, clientSees, createKey, leader } = require('./fixture');
 const { checkSchemas } = require('./schemas');
 
@@ -18,15 +19,20 @@ module.exports = async ({ open }) => {
   await clientSees('laptop', 'status', 'postgres');
 };
 
+async function createLink({ page, serverUrl }) {
+  const { key } = await send({ page, serverUrl, key: await createKey() }, 'POST /v1/apikey/link', {});
+  return `${serverUrl}/console#/sign-in?once=${key}`;
+}
+
 /** The link of the demo. */
 async function aLinkSignsInOnce(open) {
-  const [first, second, key] = [await open(), await open(), await createKey()];
-  const link = `${first.serverUrl}/console#/sign-in?once=${key}`;
+  const [first, second] = [await open(), await open()];
+  const link = await createLink(first);
   await first.page.goto(`${first.serverUrl}/console`);
   await first.see('Sign in to Hydrascale');
   await first.page.goto(link);
   await first.see('Sign out');
-  assert.ok(!first.page.url().includes(key));
+  assert.ok(!first.page.url().includes('once='));
   await aLinkReplacesASession(first);
   await aLateAnswerOfAnotherTabKeepsTheLink(first);
   await aLinkAsksAlthoughNoOtherTabAnswers(first);
@@ -37,7 +43,7 @@ async function aLinkSignsInOnce(open) {
 
 async function aLinkReplacesASession(admin) {
   const old = await admin.page.evaluate(() => sessionStorage.getItem('hydrascale.key'));
-  await admin.page.goto(`${admin.serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await admin.page.goto(await createLink(admin));
   await admin.confirm('Use the link');
   const headers = { Authorization: `Bearer ${old}` };
   assert.equal((await admin.page.request.get(`${admin.serverUrl}/api/v1/session`, { headers })).status(), 401);
@@ -47,7 +53,7 @@ async function aLinkReplacesASession(admin) {
 async function aLateAnswerOfAnotherTabKeepsTheLink({ page, serverUrl }) {
   const tab = await page.context().newPage();
   await tab.addInitScript(() => (BroadcastChannel.prototype.postMessage = () => {}));
-  await tab.goto(`${serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await tab.goto(await createLink({ page, serverUrl }));
   await tab.getByText('You have opened a sign-in link').waitFor();
   await page.evaluate(() => new BroadcastChannel('hydrascale').postMessage({ kind: 'ask' }));
   await tab.getByText('Replace this session?').waitFor();
@@ -58,7 +64,7 @@ async function aLinkAsksAlthoughNoOtherTabAnswers({ page, serverUrl }) {
   const tab = await page.context().newPage();
   // As if the browser had frozen the other tabs.
   await tab.addInitScript(() => (BroadcastChannel.prototype.postMessage = () => {}));
-  await tab.goto(`${serverUrl}/console#/sign-in?once=${await createKey()}`);
+  await tab.goto(await createLink({ page, serverUrl }));
   await tab.getByRole('button', { name: 'Use the link' }).click();
   await tab.getByText('Sign out').waitFor();
   await tab.close();

@@ -1,6 +1,7 @@
 // The ten most common tasks, checked at the clients. In the second round, the leader serves the page and is killed
 // before each task.
 const assert = require('node:assert/strict');
+const { send } = require('./company');
 const { administer, ask, clientSees, createKey, leader, register, startTailnet } = require('./fixture');
 
 const TASKS = {
@@ -154,6 +155,44 @@ async function helpDesk(admin) {
   await admin.see('This machine cannot connect. Its user alice is suspended.');
 }
 
+async function choose(admin, subject, item) {
+  await admin.click(`Actions for ${subject}`);
+  await admin.page.getByRole('menuitem', { name: item, exact: true }).click();
+}
+
+/** The administrator's key has no user, so the user of the new key counts as its creator. */
+async function offboard(admin) {
+  const { user } = await send(admin, 'POST /v1/user', { name: 'leaver' });
+  const body = { user: user.id, aclTags: ['tag:web'], lifetimeMs: 3600_000 };
+  const { preAuthKey } = await send(admin, 'POST /v1/preauthkey', body);
+  await admin.goTo('Users');
+  await choose(admin, 'leaver', 'Off-board');
+  const choice = admin.field(`pre-auth key ${preAuthKey.id}`);
+  assert.equal(await choice.inputValue(), '', 'nothing ends without a choice');
+  await choice.selectOption('end');
+  await admin.checkAxe('off-boarding');
+  await admin.click('Off-board');
+  await admin.see('Off-boarded leaver');
+  await admin.page.getByRole('heading', { name: 'Ended', exact: true }).waitFor();
+  await admin.seeRow(`pre-auth key ${preAuthKey.id}`, 'tag:web');
+  await admin.confirm('Close');
+}
+
+async function revokeAsStolen(admin) {
+  const body = { user: '1', description: 'Leaked', lifetimeMs: 3600_000, reusable: true };
+  const { preAuthKey } = await send(admin, 'POST /v1/preauthkey', body);
+  await ask({ register: [preAuthKey.key, ['intruder']] });
+  await admin.goTo('Keys');
+  await choose(admin, 'Leaked', 'Revoke as stolen');
+  await admin.seeRow('intruder');
+  await admin.field('Also remove its machines and approvals').check();
+  await admin.click('Revoke as stolen');
+  await admin.see('Revoked Leaked');
+  await admin.confirm('Close');
+  const { nodes } = await send(admin, 'GET /v1/node');
+  assert.ok(!nodes.some((it) => it.name === 'intruder'));
+}
+
 module.exports = async ({ open }) => {
   await startTailnet();
   const [admin, key] = [await open(), await createKey()];
@@ -170,5 +209,7 @@ module.exports = async ({ open }) => {
     await admin.page.close();
     await ask({ start: victim });
   }
+  await offboard(admin);
+  await revokeAsStolen(admin);
   await helpDesk(admin);
 };

@@ -45,7 +45,11 @@ export function storeKey(key: string, isOwned: boolean) {
 /** Sends one request, such as `GET /v1/node`, and returns a successful response. */
 export async function send(request: string, options: Options = {}): Promise<Response> {
   const [method, path] = request.split(' ');
-  const headers: Record<string, string> = { Authorization: `Bearer ${options.key ?? storedKey()}` };
+  const headers: Record<string, string> = {
+    Authorization: `Bearer ${options.key ?? storedKey()}`,
+    // Selects the console's limit on the lifetime of new keys.
+    'X-Hydrascale-Console': '1',
+  };
   if (options.body) headers['Content-Type'] = 'application/json';
   if (options.ifMatch) headers['If-Match'] = options.ifMatch;
   const signal = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);

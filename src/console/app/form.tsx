@@ -201,7 +201,15 @@ export function showSecret(title: string, secret: string, command?: string) {
 }
 
 export function showWarnings(title: string, warnings: string[] = []) {
-  if (warnings.length > 0) openDialog({ title, content: warnings.map((text) => <p>{text}</p>) });
+  if (warnings.length > 0)
+    openDialog({
+      title,
+      content: warnings.map((text) => (
+        <p>
+          <Message text={text} />
+        </p>
+      )),
+    });
 }
 
 export function OpenDialog() {

@@ -69,7 +69,17 @@ export const PAGES: Record<string, PageEntry[]> = {
   Operations: [
     page('cluster', 'Cluster', Activity, Cluster, 'cluster'),
     page('audit', 'Audit log', ScrollText, Audit, 'logs:configuration'),
-    page('settings', 'Settings', Gear, Settings, 'feature_settings', 'oauth_keys', 'federated_keys', 'webhooks'),
+    page(
+      'settings',
+      'Settings',
+      Gear,
+      Settings,
+      'feature_settings',
+      'oauth_keys',
+      'federated_keys',
+      'webhooks',
+      'policy_file',
+    ),
   ],
 };
 

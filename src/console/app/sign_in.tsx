@@ -1,7 +1,7 @@
 // Sign-in with an API key, with a link that works once, or at an identity provider (authorization code with PKCE, RFC 7636).
 
 import { ApiError, OWNS_KEY, WAS_SIGNED_IN, asError, call, storeKey, storedKey } from './api';
-import type { CreateApiKeyResponse } from './openapi';
+import type { CreateSessionResponse } from './openapi';
 import { redraw } from './redraw';
 import { Form, openDialog } from './form';
 import { live, probe } from './live';
@@ -11,8 +11,6 @@ import { announceSignIn, announceSignOut } from './tabs';
 import { Logo, Message, Notice } from './ui';
 
 const LOGIN = 'hydrascale.login';
-/** Lifetime of a key that replaces the key of a link: as long as after single sign-on. */
-const SESSION_MS = 12 * 3600_000;
 
 /** Key of a link that waits for the user's consent. */
 let offeredKey: string | undefined;
@@ -90,19 +88,12 @@ function offerReplacement(key: string) {
   openDialog({ title: 'Replace this session?', content, submit: 'Use the link', action: () => redeemLink(key) });
 }
 
-/** Replaces the key of a link by a new one, because the browser's history keeps the link. */
+/** Exchanges the key of a link for that of a session. The server does this only once. */
 async function redeemLink(key: string) {
-  const body = { lifetimeMs: SESSION_MS, description: 'Console, opened with a link' };
-  const explain = (error: unknown) => {
+  const { apiKey } = await call<CreateSessionResponse>('POST /v1/session', { key }).catch((error) => {
     throw [401, 404].includes(asError(error).status)
       ? new ApiError('the link was already used or has expired; get a new one')
       : error;
-  };
-  const { apiKey } = await call<CreateApiKeyResponse>('POST /v1/apikey', { key, body }).catch(explain);
-  // Of two browsers that open the link at once, only one deletes its key.
-  await call('DELETE /v1/session', { key }).catch(async (error) => {
-    await call('DELETE /v1/session', { key: apiKey });
-    explain(error);
   });
   offeredKey = undefined;
   const replaced = storedKey();

@@ -11,7 +11,7 @@ import { words } from '../text';
 import type { User } from '../types';
 import { canTag, ownUsers } from '../users/list';
 
-const DAYS_MAX = 3650;
+const DAYS_MAX = 365;
 const DAY_MS = 86_400_000;
 
 const lifetime = (days: number): Field => ({ name: 'days', label: 'Valid for days', type: 'number', value: `${days}` });

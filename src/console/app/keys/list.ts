@@ -26,7 +26,7 @@ export const CREDENTIALS = '/v2/tailnet/-/keys';
 /** The server's clock can be ahead, and a key that was just revoked must not look valid. */
 const CLOCK_AHEAD_MS = 5000;
 
-export const readCredentials = () => read<ListKeysResponse>(CREDENTIALS);
+export const readCredentials = () => read<ListKeysResponse>(`${CREDENTIALS}?details=true`);
 
 export const hasExpired = ({ expiration = null }: AuthKey | ApiKey) => hasPassed(expiration, now() + CLOCK_AHEAD_MS);
 

@@ -3,13 +3,14 @@
 import { Ban, MonitorSmartphone } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import { dialogItem, openDialog } from '../form';
-import { can, change } from '../live';
+import { can } from '../live';
 import { Menu } from '../menu';
 import { Table } from '../table';
 import { count } from '../text';
 import type { Machine } from '../types';
 import { Badge, Chip, Time } from '../ui';
 import { readUsers, userLink } from '../users/list';
+import { endCredential, revokeAsStolen } from './lineage';
 import { type ApiKey, type AuthKey, hasExpired } from './list';
 import { prefixOf, shortCaller } from './origin';
 
@@ -38,7 +39,7 @@ function revoke(key: Key, name: string, route: string, effect: string) {
   const dialog = () => ({
     title: `Revoke ${name}`,
     content: <p>The key stops working at once. {effect}</p>,
-    action: () => change(`POST ${route}`, { id: key.id }),
+    action: () => endCredential(`POST ${route}`, { id: key.id }),
   });
   return !hasExpired(key) && dialogItem('Revoke', dialog, { icon: Ban, isDestructive: true });
 }
@@ -94,6 +95,7 @@ export function AuthKeyTable({ keys, empty }: { keys: AuthKey[]; empty: Componen
       onSelect: () => showMachines(it),
     },
     can('auth_keys') && revoke(it, nameOf(it), '/v1/preauthkey/expire', 'Machines that have joined with it stay.'),
+    revokeAsStolen(`auth-key:${it.id}`, nameOf(it)),
   ];
   return (
     <Table
@@ -137,7 +139,9 @@ export function ApiKeyTable({ keys, empty }: { keys: ApiKey[]; empty: ComponentC
     const [name, effect] = [prefixOf(it.prefix), it.isCurrent ? 'This page uses it, so your session ends.' : ''];
     const item =
       (it.isCurrent ? can('api_access_tokens') : canRevoke(it)) && revoke(it, name, '/v1/apikey/expire', effect);
-    return <Menu label={`Actions for ${name}`} items={[item]} />;
+    return (
+      <Menu label={`Actions for ${name}`} items={[item, canRevoke(it) && revokeAsStolen(`api-key:${it.id}`, name)]} />
+    );
   }
   return <Table rows={keys} columns={columns} id={(it) => it.id} actions={actions} empty={empty} />;
 }

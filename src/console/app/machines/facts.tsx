@@ -2,6 +2,7 @@
 
 import { path } from '../api';
 import { DialogButton } from '../form';
+import { creatorsOf } from '../keys/lineage';
 import { can, read } from '../live';
 import type { GetNodeConnectionResponse, GetNodePostureResponse } from '../openapi';
 import { link } from '../route';
@@ -77,6 +78,7 @@ export function Identity({ machine }: Props) {
     ) : (
       METHODS[machine.registerMethod]
     ),
+    'Created by': creatorsOf(`node:${machine.id}`),
     'Key expiry': machine.expiry ? <Time at={machine.expiry} /> : 'Never',
     'Node key': key(machine.nodeKey),
     'Machine key': key(machine.machineKey),

@@ -3,6 +3,7 @@
 import { can } from '../live';
 import { Clients } from '../settings/clients';
 import { MachineSettings } from '../settings/machines';
+import { Reservations } from '../settings/reservations';
 import { SingleSignOn } from '../settings/sso';
 import { Webhooks } from '../settings/webhooks';
 import { Page } from '../ui';
@@ -14,5 +15,6 @@ export const Settings = () => (
     {can('oauth_keys:read') && <Clients kind="client" />}
     {can('federated_keys:read') && <Clients kind="federated" />}
     {can('webhooks:read') && <Webhooks />}
+    {can('policy_file:read') && <Reservations />}
   </Page>
 );

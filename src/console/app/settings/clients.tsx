@@ -1,12 +1,15 @@
 // OAuth clients and federated identities.
 
-import { Pencil, Trash2 } from 'lucide-preact';
-import { ApiError, call } from '../api';
-import { DialogButton, type Field, type Values, dialogItem, openDialog } from '../form';
+import { Pencil, RefreshCw, Trash2 } from 'lucide-preact';
+import { ApiError, call, path } from '../api';
+import { DialogButton, type Field, type Values, dialogItem, openDialog, showSecret } from '../form';
+import { endCredential, revokeAsStolen } from '../keys/lineage';
 import { CREDENTIALS, type Credential, readCredentials } from '../keys/list';
+import { shortCaller } from '../keys/origin';
 import { chips } from '../keys/tables';
 import { can, change } from '../live';
 import { Menu } from '../menu';
+import type { RotateClientSecretResponse } from '../openapi';
 import { scopesField, tagsField } from '../pickers';
 import { server } from '../settings';
 import { Table } from '../table';
@@ -49,7 +52,9 @@ export function Clients({ kind }: { kind: Kind }) {
     ...(kind === 'federated' && { Accepts: trust }),
     Scopes: (it: Credential) => chips(it.scopes),
     Tags: (it: Credential) => chips(it.tags),
-    Created: (it: Credential) => <Time at={it.created} />,
+    'Last used': (it: Credential) =>
+      it.lastUsed ? <Time at={it.lastUsed} /> : <span class="quiet">Not recorded</span>,
+    Created: (it: Credential) => [<Time at={it.created} />, it.creator && <small>by {shortCaller(it.creator)}</small>],
   };
   function actions(it: Credential) {
     // The server refuses to change a client that has more rights than the session.
@@ -57,7 +62,9 @@ export function Clients({ kind }: { kind: Kind }) {
     const items = [
       kind === 'federated' && { label: 'Show how to log in', onSelect: () => showUse(nameOf(it), it) },
       canChange && dialogItem('Edit', () => edit(kind, tags, it), { icon: Pencil }),
+      canChange && kind === 'client' && dialogItem('Rotate secret', () => rotate(it), { icon: RefreshCw }),
       canChange && dialogItem('Delete', () => remove(it), { icon: Trash2, isDestructive: true }),
+      canChange && revokeAsStolen(`client:${it.id}`, nameOf(it)),
     ];
     return <Menu label={`Actions for ${nameOf(it)}`} items={items} />;
   }
@@ -103,6 +110,9 @@ function trustOf({ issuer, subject, audience, ...values }: Values) {
   return { issuer: issuer.trim(), subject: subject.trim(), audience: audience.trim() || undefined, customClaimRules };
 }
 
+/** Leaves out the details, which only the list has. */
+const settingsOf = (it: Credential) => JSON.stringify({ ...it, creator: undefined, lastUsed: undefined });
+
 /** Returns the dialog that changes a client, or that creates one. */
 function edit(kind: Kind, tags: string[], old?: Credential) {
   const fields = [
@@ -120,7 +130,7 @@ function edit(kind: Kind, tags: string[], old?: Credential) {
       ...(kind === 'federated' && trustOf(values)),
     };
     if (!old) return showUse(`New ${KINDS[kind].noun}`, await change(`POST ${CREDENTIALS}`, body));
-    if (JSON.stringify(await call(`GET ${CREDENTIALS}/${old.id}`)) !== JSON.stringify(old))
+    if (settingsOf(await call(`GET ${CREDENTIALS}/${old.id}`)) !== settingsOf(old))
       throw new ApiError('another administrator has changed the client; copy your input, and open it again');
     await change(`PUT ${CREDENTIALS}/${old.id}`, body);
   }
@@ -149,8 +159,18 @@ function showUse(title: string, { id, key, audience, tags }: Credential) {
   openDialog({ title, content });
 }
 
+const rotate = (client: Credential) => ({
+  title: `Rotate the secret of ${nameOf(client)}`,
+  content: <p>The old secret and its access tokens stop working at once.</p>,
+  isDestructive: true,
+  async action() {
+    const { key } = await change<RotateClientSecretResponse>(path`POST /v1/oauth-client/${client.id}/rotate`);
+    showSecret(`New secret of ${nameOf(client)}`, key);
+  },
+});
+
 const remove = (client: Credential) => ({
   title: `Delete ${nameOf(client)}`,
   content: <p>Its access tokens stop working at once. The machines and keys that it has created stay.</p>,
-  action: () => change(`DELETE ${CREDENTIALS}/${client.id}`),
+  action: () => endCredential(`DELETE ${CREDENTIALS}/${client.id}`),
 });

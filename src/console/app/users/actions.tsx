@@ -1,13 +1,16 @@
 // Changes of users.
 
-import { Ban, Mail, Pencil, RotateCcw, ShieldCheck, Trash2 } from 'lucide-preact';
+import { Ban, Mail, Pencil, RotateCcw, ShieldCheck, Trash2, UserMinus } from 'lucide-preact';
 import { path } from '../api';
 import { type Values, dialogItem, showWarnings } from '../form';
+import { Entities, canSeeCreators } from '../keys/lineage';
 import { can, change, live } from '../live';
+import { useRedraw } from '../redraw';
 import { route } from '../route';
 import type { User } from '../types';
 import { invite } from './invite';
 import type { Person } from './list';
+import { createdBy, offboard } from './offboard';
 
 const ROLES = {
   member: 'no access to the console',
@@ -31,6 +34,7 @@ export function userActions(user: Person) {
     user.suspendedBy?.includes('admin')
       ? dialogItem('Restore', () => restore(user), { icon: RotateCcw })
       : dialogItem('Suspend', () => suspend(user), { icon: Ban, isDestructive: true }),
+    canSeeCreators() && dialogItem('Off-board', () => offboard(user), { icon: UserMinus, isDestructive: true }),
     user.activity?.deviceCount === 0 && dialogItem('Delete', () => remove(user), { icon: Trash2, isDestructive: true }),
   ];
 }
@@ -67,16 +71,29 @@ function setRole({ id, name, role = 'member' }: User) {
   };
 }
 
-const suspend = ({ id, name }: User) => ({
-  title: `Suspend ${name}`,
-  content: (
-    <p>
-      The machines and keys of this user stop working until an administrator restores the user.
-      {id === live.session?.user?.id && ' You are this user, so your session ends.'}
-    </p>
-  ),
-  action: () => change(path`POST /v1/user/${id}/suspend`),
+const suspend = (user: User) => ({
+  title: `Suspend ${user.name}`,
+  content: <Suspension user={user} />,
+  action: () => change(path`POST /v1/user/${user.id}/suspend`),
 });
+
+function Suspension({ user }: { user: User }) {
+  useRedraw();
+  const created = createdBy(user) ?? [];
+  return (
+    <>
+      <p>
+        The user's own machines stop working until an administrator restores the user. So do the auth keys, API keys and
+        join tokens that the user has created, also those with tags.
+        {user.id === live.session?.user?.id && ' You are this user, so your session ends.'}
+      </p>
+      <p>
+        Machines with tags, OAuth clients, federated identities and webhooks go on. To end them, off-board the user.
+      </p>
+      <Entities title="Created by this user" entities={created} />
+    </>
+  );
+}
 
 const restore = ({ id, name, suspendedBy = [] }: User) => ({
   title: `Restore ${name}`,

@@ -2,7 +2,8 @@
 
 import { History } from '../audit/history';
 import { ApiKeyTable, AuthKeyTable } from '../keys/tables';
-import { readApiKeys, readAuthKeys } from '../keys/list';
+import { EntityTable } from '../keys/lineage';
+import { type AuthKey, readApiKeys, readAuthKeys } from '../keys/list';
 import { can } from '../live';
 import { actionItems } from '../machines/actions';
 import { Labels, LastSeen, MachineLink, System } from '../machines/labels';
@@ -14,6 +15,7 @@ import type { Machine } from '../types';
 import { Copyable, Facts, Loaded, Notice, Page, Section, Time } from '../ui';
 import { userActions } from './actions';
 import { type Person, hasYamlPolicy } from './list';
+import { createdBy } from './offboard';
 import { UserState, groupChips, lastSeen, roleOf, sourceOf } from './table';
 
 export function UserPage({ user }: { user: Person }) {
@@ -33,17 +35,9 @@ export function UserPage({ user }: { user: Person }) {
       )}
       <Profile user={user} />
       {can('devices:core:read') && <Machines user={user} />}
-      {can('auth_keys:read') && (
-        <Section title="Auth keys">
-          <Loaded
-            from={readAuthKeys()}
-            show={(keys) => (
-              <AuthKeyTable keys={keys.filter((it) => it.user?.id === user.id)} empty="This user has no auth key." />
-            )}
-          />
-        </Section>
-      )}
+      {can('auth_keys:read') && <AuthKeys user={user} />}
       <ApiKeys user={user} />
+      <Created user={user} />
       {can('logs:configuration:read') && <History target={`user ${user.id}`} />}
     </Page>
   );
@@ -105,6 +99,33 @@ function Machines({ user }: { user: Person }) {
       <Loaded from={readMachines()} show={show} />
     </Section>
   );
+}
+
+function AuthKeys({ user }: { user: Person }) {
+  const created = createdBy(user);
+  const ids = new Set(created?.map((it) => it.id));
+  const show = (keys: AuthKey[]) => (
+    <AuthKeyTable
+      keys={keys.filter((it) => it.user?.id === user.id || ids.has(`auth-key:${it.id}`))}
+      empty={
+        created ? 'This user has no auth key.' : 'No auth key acts as this user. The user may have created others.'
+      }
+    />
+  );
+  return (
+    <Section title="Auth keys">
+      <Loaded from={readAuthKeys()} show={show} />
+    </Section>
+  );
+}
+
+function Created({ user }: { user: Person }) {
+  const created = createdBy(user);
+  return created?.length ? (
+    <Section title="Created by this user" summary="When you off-board the user, you end or hand over each of these.">
+      <EntityTable entities={created} />
+    </Section>
+  ) : null;
 }
 
 function ApiKeys({ user }: { user: Person }) {

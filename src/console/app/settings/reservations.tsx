@@ -1,0 +1,48 @@
+// Names and addresses that are kept for their former holder.
+
+import { DialogButton } from '../form';
+import { chips } from '../keys/tables';
+import { can, change, read } from '../live';
+import type { ListReservationsResponse, Reservation } from '../openapi';
+import { Table } from '../table';
+import { Loaded, Section, Time } from '../ui';
+
+const SUMMARY = 'A name or address that carries rights is kept for its former holder, until you release it.';
+
+const COLUMNS = {
+  Name: (it: Reservation) => <code>{it.name}</code>,
+  'Former holder': (it: Reservation) => [it.formerHolder, ' ', chips(it.tags)],
+  'Used by': (it: Reservation) => it.usedBy.join(', '),
+  Since: (it: Reservation) => <Time at={it.since} />,
+};
+
+function release({ name }: Reservation) {
+  const dialog = () => ({
+    title: `Release ${name}`,
+    content: <p>Whoever takes it next gets the rights and the traffic that belong to it.</p>,
+    isDestructive: true,
+    action: () => change('POST /v1/reservation/release', { name }),
+  });
+  return (
+    <DialogButton about={name} dialog={dialog}>
+      Release
+    </DialogButton>
+  );
+}
+
+export function Reservations() {
+  const show = ({ reservations }: ListReservationsResponse) => (
+    <Table
+      rows={reservations}
+      columns={COLUMNS}
+      id={(it) => it.name}
+      actions={can('policy_file') ? release : undefined}
+      empty="Nothing is reserved."
+    />
+  );
+  return (
+    <Section title="Reserved names and addresses" summary={SUMMARY}>
+      <Loaded from={read<ListReservationsResponse>('/v1/reservation')} show={show} />
+    </Section>
+  );
+}

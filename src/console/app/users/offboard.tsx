@@ -1,0 +1,90 @@
+// What a user leaves behind, and the dialog that ends it or hands it over.
+
+import { path } from '../api';
+import { type Field, type Values, openDialog } from '../form';
+import { Entities, Warnings, canSeeCreators } from '../keys/lineage';
+import { type Resource, change, live, read } from '../live';
+import type { Leftover, ListLeftoversResponse, OffboardUserResponse } from '../openapi';
+import { useRedraw } from '../redraw';
+import type { User } from '../types';
+import { readUsers } from './list';
+
+const CHOICES: [string, string][] = [
+  ['handOver', 'Hand over'],
+  ['end', 'End'],
+];
+
+const readLeftovers = ({ id }: User) => read<ListLeftoversResponse>(path`/v1/user/${id}/offboard`);
+
+/** Returns what the user has created or taken over, and what does not act as the user; nothing if it is not known. */
+export function createdBy(user: User) {
+  const leftovers = canSeeCreators() ? readLeftovers(user).data?.leftovers : undefined;
+  return leftovers?.filter((it) => !it.personal).map((it) => it.entity);
+}
+
+export const offboard = (user: User) => ({
+  title: `Off-board ${user.name}`,
+  content: <Preview user={user} />,
+  isWide: true,
+  readFields: () => readFields(user),
+  async action({ successor, ...choices }: Values) {
+    const chosen = (choice: string) => Object.keys(choices).filter((id) => choices[id] === choice);
+    const body = { end: chosen('end'), handOver: chosen('handOver'), successor: successor || undefined };
+    const result = await change<OffboardUserResponse>(path`POST /v1/user/${user.id}/offboard`, body);
+    const content = (
+      <>
+        <p>The user is suspended.</p>
+        <Warnings texts={result.warnings} />
+        <Entities title="Ended" entities={result.ended} />
+        <Entities title="Handed over" entities={result.kept} />
+      </>
+    );
+    openDialog({ title: `Off-boarded ${user.name}`, content, isWide: true });
+  },
+});
+
+function Preview({ user }: { user: User }) {
+  useRedraw();
+  const { leftovers = [], mentions = [] } = readLeftovers(user).data ?? {};
+  const personal = leftovers.filter((it) => it.personal).map((it) => it.entity);
+  return (
+    <>
+      <p>
+        This suspends the user, and ends the user's own machines and keys. Restoring the user does not bring back what
+        has ended.{user.id === live.session?.user?.id && ' You are this user, so your session ends.'}
+      </p>
+      <Warnings texts={mentions.map((it) => `The policy names this user at ${it}. Remove the name afterwards.`)} />
+      <Entities title="Ends in any case" entities={personal} />
+    </>
+  );
+}
+
+function readFields(user: User): Resource<Field[]> {
+  const [{ data, error }, users] = [readLeftovers(user), readUsers()];
+  if (!data || !users.data) return { error: error ?? users.error };
+  const choices = data.leftovers.filter((it) => !it.personal).map((it) => choiceField(it, data.leftovers));
+  return { data: choices.length > 0 ? [...choices, successorField(user, users.data.users)] : [], error };
+}
+
+function choiceField({ entity, through }: Leftover, all: Leftover[]): Field {
+  const client = through && (all.find((it) => it.entity.id === through)?.entity.name ?? through);
+  return {
+    name: entity.id,
+    label: entity.name,
+    options: [['', client ? `Stays if ${client} is handed over` : 'Choose…'], ...CHOICES],
+    hint: entity.details,
+    isOptional: !!client,
+  };
+}
+
+function successorField(leaver: User, users: User[]): Field {
+  const own = live.session?.user?.id === leaver.id ? undefined : live.session?.user;
+  const others = users.filter((it) => !it.suspendedBy && it.id !== leaver.id && it.id !== own?.id);
+  return {
+    name: 'successor',
+    label: 'Successor',
+    options: [['', own ? `${own.name} (you)` : 'Nobody'], ...others.map((it): [string, string] => [it.id, it.name])],
+    hint: 'Becomes responsible for what you hand over.',
+    isOptional: true,
+  };
+}
