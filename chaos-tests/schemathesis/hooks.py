@@ -11,7 +11,7 @@ import schemathesis
 
 # These get the id of no replica.
 DISRUPTIVE = {"demoteReplica", "drainReplica", "removeReplica", "replaceReplica"}
-REVOKING = {"deleteApiKey", "deleteSession", "expireApiKey"}
+REVOKING = {"deleteApiKey", "deleteSession", "expireApiKey", "revokeStolenCredential"}
 LOGINS = [f"hskey-authreq-{number:024}" for number in range(3)]
 POLICY = {"policy": '{"tagOwners": {"tag:server": []}}'}
 # Valid values that random generation does not find.

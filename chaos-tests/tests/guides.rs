@@ -1,7 +1,8 @@
-//! The commands of the README and of two guides, read from those files and run in their order.
+//! The commands of the README and of three guides, read from those files and run in their order.
 
 mod headscale;
 mod hosts;
+mod offboarding;
 mod reader;
 mod text;
 
@@ -40,6 +41,7 @@ pub(crate) fn group() -> Group {
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl];
         "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,
         "HEADSCALE.md leads from headscale to three replicas and back" => from_headscale,
+        "OFFBOARDING.md ends what a person and a stolen key leave behind" => offboarding::follow,
     };
     // The hosts change their copies of /etc and /usr, whose files belong to the real root.
     Group::new("guides")

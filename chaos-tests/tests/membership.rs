@@ -12,8 +12,9 @@ use hydrascale_kit::joins::{Load, check_kept};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::observer::{Observer, PeerChangeKind};
 use hydrascale_kit::program::Program;
+use hydrascale_kit::rest::Rest;
 use hydrascale_kit::{Context, Group, http, scenarios, wait};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(420);
 /// Time limit until all replicas report a membership change.
@@ -46,6 +47,7 @@ pub(crate) fn group() -> Group {
             LIMIT, &[Program::Server];
             "a cluster grows, shrinks, replaces a dead replica and drains under load" => drill,
             "a non-voting replica serves like any other, and no change waits for it" => serve_without_vote,
+            "a join token of a key that is revoked as stolen admits no replica" => stolen_join_token,
         })
 }
 
@@ -201,6 +203,37 @@ async fn drain(context: &Context, cluster: &Cluster) -> Result<()> {
     let words = ["cluster", "undrain", &id];
     cluster.retry_command(asked, &words).await?;
     Ok(())
+}
+
+/// Two keys each create a token. Only that of the key that is not revoked adds the third replica.
+async fn stolen_join_token(context: Context) -> Result<()> {
+    let mut cluster = Cluster::start(&context, 2).await?;
+    let (stolen_key, stolen_token) = key_with_join_token(&cluster).await?;
+    let (_, other_token) = key_with_join_token(&cluster).await?;
+    let prefix = stolen_key.split('-').nth(2).context("no prefix")?;
+    let words = ["credentials", "revoke", &format!("api-key:{prefix}")];
+    cluster.retry_command(1, &words).await?;
+
+    let joined = cluster.start_new(2, &stolen_token).await;
+    ensure!(joined.is_err(), "the token of the stolen key was accepted");
+    let exit = cluster.wait_exit(2, SETTLE_LIMIT).await?;
+    exit.line_with("revoked as stolen").await?;
+    cluster.wait_voters(0, 2, SETTLE_LIMIT).await?;
+
+    cluster.start_new(2, &other_token).await?;
+    cluster.wait_voters(0, 3, SETTLE_LIMIT).await
+}
+
+/// Returns a new API key, and a join token that it has created.
+async fn key_with_join_token(cluster: &Cluster) -> Result<(String, String)> {
+    let words = ["apikeys", "create", "--scope", "all,cluster:secrets"];
+    let made = cluster.retry_command(0, &words).await?;
+    let key = made.as_str().or_else(|| made["apiKey"].as_str());
+    let mut rest = Rest::new(cluster).await?;
+    key.context("no key")?.clone_into(&mut rest.key);
+    let made = rest.ok("POST", "/cluster/join-token", json!({})).await?;
+    let token = made["joinToken"].as_str().context("no join token")?;
+    Ok((rest.key, token.to_owned()))
 }
 
 /// Kills a replica and replaces it by a new one with the same address.

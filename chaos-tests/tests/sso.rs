@@ -3,6 +3,7 @@
 
 mod administrators;
 mod checks;
+mod leavers;
 mod logins;
 mod pages;
 mod providers;
@@ -42,6 +43,7 @@ fn short_scenarios() -> Vec<Scenario> {
         LIMIT, NEEDS;
         "an administrator's command line follows the role" => administrators::browser_login,
         "an administrator approves a device on the page" => administrators::approval_page,
+        "keys stop with their creator, and a stolen key ends with its nodes" => leavers::suspension_and_theft,
         "an SSH check needs a fresh login of the owner" => ssh::check,
         "the token refresh follows the provider across leaders" => refresh::follows,
         "signing out all users starts a grace period that an administrator ends or lifts" => refresh::grace,

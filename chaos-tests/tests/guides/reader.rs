@@ -167,7 +167,7 @@ impl Reader {
         Ok(false)
     }
 
-    fn fill_in(&mut self, command: &str) -> Result<String> {
+    pub(super) fn fill_in(&mut self, command: &str) -> Result<String> {
         let mut filled = String::new();
         for part in command.split_inclusive([' ', '=', '/']) {
             let word = part.trim_end_matches([' ', '=', '/']);
@@ -188,6 +188,12 @@ impl Reader {
             if let Some(word) = words.find(|it| it.starts_with(start) && !it.contains('*')) {
                 self.values.insert(placeholder, word.to_owned());
             }
+        }
+        let mut words = output.split_whitespace();
+        if let Some((id, _)) =
+            words.find_map(|it| it.strip_prefix("hskey-client-")?.split_once('-'))
+        {
+            self.values.insert("CLIENT_ID", id.to_owned());
         }
         let tokens = output.lines().filter(|it| it.starts_with("hydra-join-"));
         self.tokens.extend(tokens.map(str::to_owned));

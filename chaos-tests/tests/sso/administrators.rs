@@ -12,7 +12,7 @@ use hydrascale_kit::sso::Sso;
 use hydrascale_kit::wait::until;
 use tokio::process::Command;
 
-const ROLES: &str = "\n  roles: {admin: [ops], auditor: [audit]}";
+pub(super) const ROLES: &str = "\n  roles: {admin: [ops], auditor: [audit]}";
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn browser_login(context: Context) -> Result<()> {
@@ -120,14 +120,14 @@ pub(crate) async fn approval_page(context: Context) -> Result<()> {
 }
 
 /// Starts `hydrascale login`. Returns it and the words of its instruction; the second is the URL.
-async fn start_login(context: &Context, flags: &str) -> Result<(Process, Vec<String>)> {
+pub(super) async fn start_login(context: &Context, flags: &str) -> Result<(Process, Vec<String>)> {
     let command = command(context, &format!("login {} {flags}", Balancer::url()));
     let login = Process::start("login", command, &context.scratch().join("login.log"))?;
     let line = printed(&login, "Open ").await?;
     Ok((login, line.split(' ').map(str::to_owned).collect()))
 }
 
-async fn printed(login: &Process, text: &str) -> Result<String> {
+pub(super) async fn printed(login: &Process, text: &str) -> Result<String> {
     let found = login
         .log()
         .wait_for(text, Mark::START, LIMIT, |line| line.contains(text));
@@ -149,7 +149,7 @@ async fn expect(context: &Context, line: &str, text: &str) -> Result<()> {
 }
 
 /// Returns a command on an administrator's computer, which has no configuration.
-fn command(context: &Context, line: &str) -> Command {
+pub(super) fn command(context: &Context, line: &str) -> Command {
     let mut command = Command::new(Program::Server.path());
     command.args(line.split_whitespace()).env_clear();
     command
