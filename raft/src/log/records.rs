@@ -83,7 +83,7 @@ impl ClusterRecords {
         Ok(records)
     }
 
-    #[cfg(test)]
+    /// Like [`Self::apply_unless`], if the application stops no join token.
     pub(crate) fn apply(
         &mut self,
         index: u64,
