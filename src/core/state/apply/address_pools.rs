@@ -76,7 +76,12 @@ impl Txn<'_> {
         };
         let (mut candidate, mut skipped) = (first, BTreeSet::new());
         while let IpAddr::V4(ip) = candidate {
-            let kept = self.is_address_kept(candidate).then(|| ip.into());
+            // With a pool of one address, the policy gives that very address to the node's owner.
+            let is_kept = match range.prefix_len() {
+                32 => self.state.services.with_address(candidate).is_some(),
+                _ => self.is_address_kept(candidate),
+            };
+            let kept = is_kept.then(|| ip.into());
             let pool = inside().find(|pool| pool.contains(&ip)).copied();
             let Some(pool) = pool.or(kept) else {
                 return Some(ip);
