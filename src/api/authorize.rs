@@ -136,7 +136,10 @@ fn describe_target(state: &State, action: &str, path: Option<&RawPathParams>) ->
             // The value may be a whole key. Keys of headscale have their secret after a dot.
             let prefix = value.split('.').next().unwrap_or_default();
             parts.extend((prefix.len() <= PREFIX_DIGITS).then(|| format!("prefix {prefix}")));
-        } else if name != "tailnet" && name != "entity" && value.len() <= PARAMETER_BYTES_MAX {
+        } else if name != "tailnet"
+            && !(name == "entity" && value.contains('.'))
+            && value.len() <= PARAMETER_BYTES_MAX
+        {
             parts.push(format!("{name} {value}"));
         }
     }

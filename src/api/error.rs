@@ -160,6 +160,19 @@ impl ApiError {
     }
 }
 
+/// Starts of the names of the refusals by the rules on rights that have another code than `Forbidden`.
+/// Their texts repeat only input that is validated.
+const SAFE_REASONS: [&str; 8] = [
+    "address_in_use",
+    "address_of_service",
+    "federated_identity_open",
+    "label_reserved_",
+    "leftover_undecided",
+    "lifetime_too_long",
+    "service_name_reserved",
+    "tag_retired",
+];
+
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let kind = match refusal.code() {
@@ -180,7 +193,8 @@ impl From<Refusal> for ApiError {
         };
         Self {
             is_precondition: refusal.code() == RefusalCode::Precondition,
-            has_safe_text: refusal.code() == RefusalCode::AddressesExhausted,
+            has_safe_text: refusal.code() == RefusalCode::AddressesExhausted
+                || SAFE_REASONS.iter().any(|it| refusal.reason.starts_with(it)),
             ..Self::new(kind, refusal.message)
         }
     }
