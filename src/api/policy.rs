@@ -18,7 +18,7 @@ use hydrascale_api_types::policy::{
     self as endpoints, CheckResponse, HistoryResponse, PolicyRequest, PolicyResponse,
     PolicyVersionJson, RollbackRequest,
 };
-use hydrascale_cluster::{Cluster, ProposeError};
+use hydrascale_cluster::{Cluster, ProposeError, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, PolicyVersion, State};
@@ -217,7 +217,8 @@ pub(super) async fn set_policy(
     }
     let (condition, current) = (headers.get(IF_MATCH).cloned(), Arc::clone(&state));
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
-    let (text, warnings) = validate(state, text).await?;
+    let known = Vec::from_iter(retired_tag_warnings(&state, api.clock.now()));
+    let (text, mut warnings) = validate(state, text).await?;
     let op = SetPolicy {
         text,
         comment,
@@ -234,6 +235,7 @@ pub(super) async fn set_policy(
         )
     };
     let policy = state.policy_version(done.id).ok_or_else(gone)?;
+    warnings.extend(retired_tag_warnings(&state, api.clock.now()).filter(|it| !known.contains(it)));
     tracing::info!(version = policy.version, "policy updated");
     Ok((Arc::clone(policy), warnings))
 }

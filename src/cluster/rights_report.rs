@@ -20,7 +20,7 @@ pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<String> {
     let exposed = state.exposed_secrets(now).take(LISTED_MAX);
     exposed
         .map(|(entity, user)| state.exposure_warning(&entity, user))
-        .chain(retired_tags(state, now))
+        .chain(retired_tag_warnings(state, now))
         .chain(route_conflicts(state))
         .chain(open_identities(state))
         .chain(lasting_keys(state, &max, now))
@@ -40,7 +40,8 @@ fn listed(mut entries: impl Iterator<Item = impl ToString>) -> Option<String> {
     })
 }
 
-fn retired_tags(state: &State, now: Timestamp) -> impl Iterator<Item = String> {
+/// Returns a warning for each tag that has left `tagOwners` and that something still has.
+pub fn retired_tag_warnings(state: &State, now: Timestamp) -> impl Iterator<Item = String> {
     // One pass finds the tags in use, so that the other retired tags cost nothing.
     let mut in_use = BTreeSet::new();
     if !state.retired_tags().is_empty() {
@@ -266,7 +267,7 @@ mod tests {
         tailnet.ok(policy(&["tag:a", "tag:b"]));
         tailnet.ok(op::set_tags(1, &["tag:a"]));
         tailnet.ok(policy(&[]));
-        assert_eq!(retired_tags(&tailnet.state, tailnet.now).count(), 1);
+        assert_eq!(retired_tag_warnings(&tailnet.state, tailnet.now).count(), 1);
         assert_warns(&tailnet, "still have it: node:1;");
     }
 
