@@ -45,6 +45,7 @@ impl Places {
         let trusts = state.oauth_clients().filter_map(|it| it.trust.as_ref());
         let places = (self.hosts.iter().chain(&dns.global))
             .chain(dns.split.values().flatten())
+            .chain(&dns.search_domains)
             .chain(
                 dns.extra_records
                     .iter()

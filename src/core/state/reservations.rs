@@ -251,13 +251,15 @@ impl State {
             .iter()
             .flat_map(|it| it.records.iter().chain(&it.added));
         let dns = self.dns_overrides().cloned().unwrap_or_default();
+        let search = dns.search.unwrap_or_default().domains;
         let split = dns.split.into_iter().flat_map(|it| it.domains);
         let servers = dns.global.into_iter().flat_map(|it| it.servers);
         let servers = Vec::from_iter(servers.chain(split.flat_map(|it| it.servers)));
         let places = records.flat_map(|it| [&it.name, &it.value]);
         let places = places
             .chain(servers.iter().map(|it| &it.address))
-            .chain(hosts);
+            .chain(hosts)
+            .chain(&search);
         let places = places.chain(extra.iter().flat_map(|it| &it.reserved_addresses));
         let labels = extra.iter().flat_map(|it| &it.reserved_labels);
         let found = places.filter_map(|place| Name::in_place(place, self.base_domain()));
