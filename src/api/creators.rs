@@ -132,7 +132,10 @@ async fn leftovers(
 ) -> Result<Json<LeftoversResponse>, ApiError> {
     let (user, now) = (find_user(&state, &id)?, api.clock.now());
     let leftovers = state.leftovers(user.id).into_iter().map(|it| LeftoverJson {
-        entity: render(&state, &it.entity, now),
+        entity: EntityJson {
+            kind: state.kind_of_leftover(&it.entity).to_owned(),
+            ..render(&state, &it.entity, now)
+        },
         personal: it.is_personal,
         through: it.through.map(|client| client.to_string()),
     });

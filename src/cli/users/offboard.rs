@@ -101,8 +101,14 @@ fn decision(it: &LeftoverJson, all: &[LeftoverJson], request: &OffboardRequest) 
 
 /// Returns true if the most specific entry for an entity ends it; `None` if it has no entry.
 fn ends(entity: &EntityJson, request: &OffboardRequest) -> Option<bool> {
-    [entity.id.as_str(), &entity.kind, "all"]
+    let general = match entity.kind.as_str() {
+        "user-node" if request.hand_over.iter().any(|it| it == "node") => &[][..],
+        "user-node" => &["node", "all"],
+        _ => &["all"],
+    };
+    [entity.id.as_str(), &entity.kind]
         .into_iter()
+        .chain(general.iter().copied())
         .find_map(|entry| {
             let has = |list: &[String]| list.iter().any(|it| it == entry);
             (has(&request.end) || has(&request.hand_over)).then(|| has(&request.end))

@@ -108,7 +108,10 @@ impl State {
     pub fn leftovers(&self, user: UserId) -> Vec<Leftover> {
         let is_own = |row: &CreatorRow| {
             let owner = row.entity.parse().ok().and_then(|it| self.user_of(&it));
-            row.person_id == Some(user.0) || owner == Some(user)
+            let has_seen = row.seen_by_id == Some(user.0)
+                && !row.handed_over
+                && row.entity.starts_with("client:");
+            row.person_id == Some(user.0) || owner == Some(user) || has_seen
         };
         let mut due = Vec::from_iter(self.creators.children(&Entity::User(user).to_string()));
         due.extend(self.creations().filter(|row| is_own(row)));

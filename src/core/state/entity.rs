@@ -26,7 +26,7 @@ pub enum Entity {
     JoinToken(String),
     /// `node:ID`
     Node(NodeId),
-    /// `approval:NODE:device`, `approval:NODE:routes` or `approval:NODE:svc:NAME`
+    /// `approval:NODE:` and `device`, `identity`, `attributes`, `routes` or `svc:NAME`
     Approval(NodeId, Approval),
 }
 
@@ -35,6 +35,10 @@ pub enum Entity {
 pub enum Approval {
     /// It may be in the tailnet.
     Device,
+    /// It has a user, tags or an address that no login has given it.
+    Identity,
+    /// It has posture attributes or capabilities that it has not reported itself.
+    Attributes,
     /// It may serve its approved routes.
     Routes,
     /// It may host the service with this name.
@@ -98,7 +102,10 @@ impl Entity {
             Self::Client(_) => Area::OauthKeys,
             Self::Webhook(_) => Area::Webhooks,
             Self::JoinToken(_) => Area::Cluster,
-            Self::Node(_) | Self::Approval(_, Approval::Device) => Area::Devices,
+            Self::Node(_) | Self::Approval(_, Approval::Device | Approval::Identity) => {
+                Area::Devices
+            }
+            Self::Approval(_, Approval::Attributes) => Area::Posture,
             Self::Approval(_, Approval::Routes) => Area::Routes,
             Self::Approval(_, Approval::Host(_)) => Area::Services,
         }
@@ -116,6 +123,8 @@ impl fmt::Display for Entity {
             | Self::Webhook(id) => write!(f, "{id}"),
             Self::Client(id) | Self::JoinToken(id) => f.write_str(id),
             Self::Approval(node, Approval::Device) => write!(f, "{node}:device"),
+            Self::Approval(node, Approval::Identity) => write!(f, "{node}:identity"),
+            Self::Approval(node, Approval::Attributes) => write!(f, "{node}:attributes"),
             Self::Approval(node, Approval::Routes) => write!(f, "{node}:routes"),
             Self::Approval(node, Approval::Host(service)) => write!(f, "{node}:{service}"),
         }
@@ -140,6 +149,8 @@ impl FromStr for Entity {
                 let (node, subject) = id.split_once(':').ok_or(InvalidEntity)?;
                 let approval = match subject {
                     "device" => Approval::Device,
+                    "identity" => Approval::Identity,
+                    "attributes" => Approval::Attributes,
                     "routes" => Approval::Routes,
                     service => Approval::Host(service.to_owned()),
                 };
@@ -165,6 +176,8 @@ impl State {
             Entity::Node(id) => node(id)?,
             Entity::Approval(id, approval) if self.is_approved(*id, approval) => match approval {
                 Approval::Device => format!("approval of {}", node(id)?),
+                Approval::Identity => format!("user, tags or address of {}", node(id)?),
+                Approval::Attributes => format!("attributes of {}", node(id)?),
                 Approval::Routes => format!("approved routes of {}", node(id)?),
                 Approval::Host(name) => format!("approval of {} as a host of {name}", node(id)?),
             },
@@ -197,6 +210,8 @@ impl State {
     fn is_approved(&self, id: NodeId, approval: &Approval) -> bool {
         self.node(id).is_some_and(|node| match approval {
             Approval::Device => !node.awaits_approval,
+            Approval::Identity => !node.approval_revoked,
+            Approval::Attributes => node.attributes != node.attributes.reported(),
             Approval::Routes => !node.approved_routes.is_empty(),
             Approval::Host(name) => {
                 let service = self.services.get(name);

@@ -56,6 +56,9 @@ hydrascale_machine::reasons! {
         "auth-key must be either tagged or owned by user: name a user or at least one tag";
     batch_nested() "a batch must not hold a batch";
     caller_ended() "the credential of this request has expired or was revoked";
+    caller_from_leaver(id)
+        "user {id} is suspended and may know the secret of this credential, so it cannot change that \
+         user: use another credential";
     caller_is_limited(limit)
         "a credential without tags is not limited to its own nodes, keys and services, but the \
          caller is limited to [{limit}]: give the credential one of these tags";

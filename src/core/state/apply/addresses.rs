@@ -8,9 +8,9 @@ use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::SERVICES_MAX;
 use crate::allocate::Pool;
 use crate::reason;
+use crate::{Approval, SERVICES_MAX};
 
 /// Order in which free addresses are allocated.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,6 +88,7 @@ impl Txn<'_> {
         if node.ipv4 != Some(ip) {
             let holder = self.state.holder_of(&node);
             self.give_address(node.ipv4.map(IpAddr::V4), ip.into(), &holder)?;
+            self.record_grant(node.id, Approval::Identity);
         }
         node.ipv4 = Some(ip);
         self.put_node(node);

@@ -134,6 +134,9 @@ impl Caller {
             Entity::User(id) if leaves_behind && self.authority.user() == Some(*id) => {
                 Some(reason::caller_leaves_itself())
             }
+            Entity::User(id) if before.has_left(*id) && self.comes_from(*id, before) => {
+                Some(reason::caller_from_leaver(id))
+            }
             Entity::User(id) => {
                 let mut versions = [before, after].into_iter().filter_map(|it| it.user(*id));
                 versions.find_map(|user| self.authority.lack_of_role(user.role))
@@ -148,6 +151,12 @@ impl Caller {
             | Entity::JoinToken(_)
             | Entity::Approval(..) => self.lack_for_credential(entity, states),
         }
+    }
+
+    /// Returns true if a user is responsible for the caller or one of its creators, or knows its secret.
+    fn comes_from(&self, user: UserId, state: &State) -> bool {
+        let mut rows = self.entity.iter().flat_map(|it| state.lineage(it));
+        rows.any(|row| [row.seen_by_id, row.person_id].contains(&Some(user.0)))
     }
 
     /// The caller needs all that a credential has and all that it had, but the scope `all` can end

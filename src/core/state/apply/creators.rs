@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::{CreatorRow, RecordJoinToken};
-use hydrascale_types::{Timestamp, UserId};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::{ApplyContext, Txn};
 use crate::rows::{self, Table};
-use crate::{Entity, Node, RegisterMethod, State, reason};
+use crate::{Approval, Entity, Node, RegisterMethod, State, reason};
 
 impl Txn<'_> {
     /// Records the caller as the creator of an entity. `user` is responsible unless the caller is a
@@ -17,6 +17,23 @@ impl Txn<'_> {
     pub(super) fn record_creation(&mut self, entity: &Entity, user: Option<UserId>) {
         let creator = self.caller_entity().cloned();
         self.record_creator(entity, creator.as_ref(), self.authority().user().or(user));
+    }
+
+    /// Records that a credential has given a node something, unless the node has lost it again.
+    pub(super) fn record_grant(&mut self, node: NodeId, approval: Approval) {
+        let approval = Entity::Approval(node, approval);
+        if self.caller_entity().is_some() && self.exists(&approval) {
+            self.record_creation(&approval, None);
+        }
+    }
+
+    /// Records that the caller has given a client more rights. Its secret stays with those who know it.
+    pub(super) fn record_widening(&mut self, client: &Entity) {
+        let seen_by_id = self.state.creation(client).and_then(|row| row.seen_by_id);
+        if self.caller_entity().is_some() {
+            self.record_replacement(client);
+            self.edit_creation(client, |row| row.seen_by_id = seen_by_id);
+        }
     }
 
     /// Records that the caller has replaced the secret or the rules of a credential, and so controls
@@ -164,7 +181,14 @@ impl Txn<'_> {
                 let (creator, person) = parse_caller(state, &key.creator);
                 (creator, person.or(key.user_id))
             }
-            Entity::Client(id) => (None, state.oauth_client(id)?.creator_id.map(UserId)),
+            Entity::Client(id) => {
+                let start = format!("{}, scopes [", state.name_of(entity)?);
+                let mut entries = state.audit.after(0).filter_map(|it| it.entry.as_ref());
+                let entry =
+                    entries.find(|it| it.refusal.is_none() && it.target.starts_with(&start));
+                let creator = entry.and_then(|it| parse_caller(state, &it.actor).0);
+                (creator, state.oauth_client(id)?.creator_id.map(UserId))
+            }
             Entity::Node(id) => {
                 let node: &Node = state.node(*id)?;
                 let has_key = node.register_method == RegisterMethod::AuthKey;
@@ -209,8 +233,10 @@ impl State {
         };
         let mut txn = Txn::new(self.clone(), &ctx);
         // Creators come before what they can have created.
+        let mut clients = Vec::from_iter(self.oauth_clients());
+        clients.sort_by_key(|it| it.created_at_ms);
         let entities = (self.api_keys().map(|it| Entity::ApiKey(it.id)))
-            .chain(self.oauth_clients().map(|it| Entity::Client(it.id.clone())))
+            .chain(clients.iter().map(|it| Entity::Client(it.id.clone())))
             .chain(self.pre_auth_keys().map(|it| Entity::AuthKey(it.id)))
             .chain(self.webhooks.rows.keys().copied().map(Entity::Webhook))
             .chain(self.nodes().map(|it| Entity::Node(it.id)));

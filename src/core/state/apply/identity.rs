@@ -7,14 +7,20 @@ use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
+use crate::Approval;
 use crate::rows;
 
 impl Txn<'_> {
     pub(super) fn set_node_attributes(&mut self, op: &SetNodeAttributes) -> OpResult {
         let mut node = self.existing_node(NodeId(op.node_id))?;
         let updated = node.attributes.updated(&op.updates);
-        node.attributes = updated.map_err(|error| invalid(error.reason()))?;
+        let updated = updated.map_err(|error| invalid(error.reason()))?;
+        let (id, is_changed) = (node.id, updated != node.attributes);
+        node.attributes = updated;
         self.put_node(node);
+        if is_changed {
+            self.record_grant(id, Approval::Attributes);
+        }
         Ok(done(op.node_id))
     }
 

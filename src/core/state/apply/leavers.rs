@@ -7,14 +7,25 @@ use hydrascale_proto::state::v1::{
     ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode, RevokeNodeApproval, RevokeStolen,
     SetApprovedRoutes, SetUserSuspended,
 };
-use hydrascale_types::UserId;
+use hydrascale_types::{NodeId, UserId};
 
 use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
-use crate::{Approval, Entity, Leftover, PreAuthKey, SuspendedBy, reason};
+use crate::{Approval, Entity, Leftover, PreAuthKey, State, SuspendedBy, reason};
 
 /// Entry of [`OffboardUser::end`] and [`OffboardUser::hand_over`] that stands for every entity.
 const ALL: &str = "all";
+/// Entry that stands for the nodes without tags that belong to other users.
+const USER_NODE: &str = "user-node";
+
+impl State {
+    /// Returns the kind by which an off-boarding decides about an entity.
+    pub fn kind_of_leftover(&self, entity: &Entity) -> &'static str {
+        let has_user =
+            matches!(entity, Entity::Node(id) if self.node(*id).is_some_and(|it| !it.is_tagged()));
+        if has_user { USER_NODE } else { entity.kind() }
+    }
+}
 
 impl Txn<'_> {
     pub(super) fn revoke_stolen(&mut self, op: &RevokeStolen) -> OpResult {
@@ -76,14 +87,15 @@ impl Txn<'_> {
                 .is_some_and(|client| kept.contains(&client));
             let has_choice = !leftover.is_personal && self.state.is_active(&entity, self.now());
             let is_named = op.end.contains(&entity.to_string());
-            match is_kept(op, &entity) {
+            match is_kept(op, &entity, self.state.kind_of_leftover(&entity)) {
                 _ if is_covered && !is_named && !leftover.is_personal => {}
                 Some(true) if has_choice => {
                     self.hand_over(&entity, op.successor_id);
                     kept.insert(entity);
                 }
                 None if has_choice => {
-                    let reason = reason::leftover_undecided(&entity, entity.kind());
+                    let reason =
+                        reason::leftover_undecided(&entity, self.state.kind_of_leftover(&entity));
                     return Err(refuse(RefusalCode::Precondition, reason));
                 }
                 Some(_) | None => ended.push(entity),
@@ -104,7 +116,10 @@ impl Txn<'_> {
         let known: std::collections::BTreeMap<_, _> = leftovers.iter().map(personal).collect();
         let ended: BTreeSet<&String> = op.end.iter().collect();
         for text in op.end.iter().chain(&op.hand_over) {
-            if text != ALL && !Entity::KINDS.contains(&text.as_str()) && !known.contains_key(text) {
+            if ![ALL, USER_NODE].contains(&text.as_str())
+                && !Entity::KINDS.contains(&text.as_str())
+                && !known.contains_key(text)
+            {
                 return Err(invalid(reason::leftover_unknown(format_args!(
                     "{text:.24}"
                 ))));
@@ -161,7 +176,16 @@ impl Txn<'_> {
 
     fn withdraw(&mut self, node_id: u64, approval: Approval) -> OpResult {
         match approval {
-            Approval::Device => self.revoke_node_approval(&RevokeNodeApproval { node_id }),
+            Approval::Attributes => {
+                let mut node = self.existing_node(NodeId(node_id))?;
+                node.attributes = node.attributes.reported();
+                self.put_node(node);
+                Ok(done(node_id))
+            }
+            // What the node had before is not stored, so an administrator must look at it.
+            Approval::Device | Approval::Identity => {
+                self.revoke_node_approval(&RevokeNodeApproval { node_id })
+            }
             Approval::Routes => self.set_approved_routes(&SetApprovedRoutes {
                 node_id,
                 routes: Vec::new(),
@@ -176,8 +200,14 @@ impl Txn<'_> {
 }
 
 /// Returns true if the entity is handed over, and false if it ends; `None` without a decision.
-fn is_kept(op: &OffboardUser, entity: &Entity) -> Option<bool> {
-    let texts = [entity.to_string(), entity.kind().to_owned(), ALL.to_owned()];
+///
+/// A node of another user can be the leaver's own machine, or that user's laptop. If other nodes are
+/// handed over by their kind, it needs a decision of its own.
+fn is_kept(op: &OffboardUser, entity: &Entity, kind: &str) -> Option<bool> {
+    let mut texts = vec![entity.to_string(), kind.to_owned()];
+    if kind != USER_NODE || !op.hand_over.iter().any(|it| it == entity.kind()) {
+        texts.extend([entity.kind().to_owned(), ALL.to_owned()]);
+    }
     texts.iter().find_map(|text| {
         let is_kept = op.hand_over.contains(text);
         (is_kept || op.end.contains(text)).then_some(is_kept)

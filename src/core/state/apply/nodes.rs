@@ -9,7 +9,7 @@ use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
 use crate::convert::timestamp;
 use crate::reason;
-use crate::{Name, Node, names};
+use crate::{Approval, Entity, Name, Node, names};
 
 impl Txn<'_> {
     pub(super) fn existing_node(&self, id: NodeId) -> Result<Node, Refusal> {
@@ -76,7 +76,14 @@ impl Txn<'_> {
                 reason::user_has_node_on_device(id),
             ));
         }
+        let (id, is_moved) = (node.id, node.user_id != user_id);
         self.put_node(Node { user_id, ..node });
+        if is_moved {
+            self.edit_creation(&Entity::Node(id), |row| {
+                (row.person_id, row.handed_over) = (Some(op.user_id), true)
+            });
+            self.record_grant(id, Approval::Identity);
+        }
         Ok(done(op.node_id))
     }
 
@@ -131,7 +138,11 @@ impl Txn<'_> {
         if !is_limited && !node.is_expired(self.now()) {
             (tagged.expires_at, tagged.scheduled_expiry) = (None, None);
         }
+        let has_gained = tagged.tags.iter().any(|tag| !node.tags.contains(tag));
         self.put_node(tagged);
+        if has_gained {
+            self.record_grant(node.id, Approval::Identity);
+        }
         Ok(done(op.node_id))
     }
 }

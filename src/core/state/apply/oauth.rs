@@ -18,7 +18,7 @@ use crate::lifetimes::lifetime_text;
 use crate::reason;
 use crate::rows::{self, Table};
 use crate::secret::SecretKind;
-use crate::{Entity, OAUTH_TOKEN_LIFETIME, names};
+use crate::{Authority, Entity, OAUTH_TOKEN_LIFETIME, names};
 
 /// Maximum number of clients. A tailnet has about one per program or pipeline.
 const CLIENTS_MAX: usize = 512;
@@ -65,6 +65,8 @@ impl Txn<'_> {
     }
 
     pub(super) fn update_oauth_client(&mut self, op: &UpdateOauthClient) -> OpResult {
+        let entity = Entity::Client(op.id.clone());
+        let old = Authority::of_entity(&self.state, &entity);
         let client = self.existing_oauth_client(&op.id)?.clone();
         names::check_text(&op.description)?;
         if client.trust.is_some() != op.trust.is_some() {
@@ -83,6 +85,10 @@ impl Txn<'_> {
             updated_at_ms: Some(self.now().unix_ms()),
             ..client
         });
+        let versions = old.zip(Authority::of_entity(&self.state, &entity));
+        if versions.is_some_and(|(old, new)| old.lack(&new, &self.state).is_some()) {
+            self.record_widening(&entity);
+        }
         Ok(done(0))
     }
 

@@ -214,7 +214,9 @@ impl<'a> Txn<'a> {
         self.reserve_names_of_node(old.as_deref(), Some(&node));
         let loses_approval = old.as_ref().is_some_and(|old| {
             old.approved_routes != node.approved_routes
-                || old.awaits_approval != node.awaits_approval
+                || (old.awaits_approval, old.approval_revoked)
+                    != (node.awaits_approval, node.approval_revoked)
+                || old.attributes != node.attributes
         });
         let (old_home, home) = (old.as_ref().and_then(|node| node.home_derp), node.home_derp);
         let change = match &old {
@@ -237,8 +239,14 @@ impl<'a> Txn<'a> {
     }
 
     fn forget_approvals(&mut self, id: NodeId) {
-        self.forget(Entity::Approval(id, Approval::Device));
-        self.forget(Entity::Approval(id, Approval::Routes));
+        for approval in [
+            Approval::Device,
+            Approval::Identity,
+            Approval::Attributes,
+            Approval::Routes,
+        ] {
+            self.forget(Entity::Approval(id, approval));
+        }
     }
 
     /// Deletes a node, its map stream, the SSH checks from and to it, and the approvals of SSH

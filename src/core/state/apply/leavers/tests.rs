@@ -1,9 +1,8 @@
 use hydrascale_proto::state::v1::{self, UserRole};
-use hydrascale_types::NodeId;
 
 use super::*;
+use crate::AuditChain;
 use crate::testing::{Tailnet, auth_key, done_id, oauth, op, proof_of, refusal, registration_with};
-use crate::{AuditChain, State};
 
 /// Returns a tailnet in which user 1, an administrator, has API key 1, and user 2 is a member.
 fn tailnet() -> Tailnet {
@@ -304,4 +303,61 @@ fn a_user_cannot_keep_a_node_by_handing_it_over_or_by_deleting_their_own_user() 
     }
     net.ok(op::with_key(1, offboard(&["all"], &[])));
     assert_eq!(net.state.node_count(), 0);
+}
+
+#[test]
+fn what_a_stolen_key_has_given_to_a_client_or_a_node_of_others_ends_with_it() {
+    let mut net = tailnet();
+    let client = |scope: &str| v1::UpdateOauthClient {
+        id: oauth::prefix(1),
+        scopes: vec![scope.into()],
+        ..Default::default()
+    };
+    net.ok(oauth::client(1));
+    net.ok(client("dns:read"));
+    net.ok(auth_key("bob", 2));
+    net.ok(join(1, "bob"));
+    net.ok(op::with_key(1, client("all")));
+    net.ok(op::with_key(1, op::set_tags(1, &["tag:prod"])));
+    net.ok(stolen("api-key:1", true));
+    assert_eq!(net.state.oauth_clients().count(), 0);
+    assert!(!net.state.node(NodeId(1)).unwrap().is_authorized());
+}
+
+#[test]
+fn a_suspended_user_cannot_restore_herself_with_her_client() {
+    let mut net = tailnet();
+    net.ok(op::with_key(1, oauth::client(1)));
+    net.ok(op::suspend(1, true));
+    net.ok(v1::CreateOauthToken {
+        prefix: oauth::prefix(1),
+        secret_hash: vec![2; 32].into(),
+        client_id: oauth::prefix(1),
+        scopes: vec!["all".into()],
+        ..Default::default()
+    });
+    let token = v1::caller::Credential::OauthToken(oauth::prefix(1));
+    let (_, text) = refusal(&net.apply(op::with_caller(token.clone(), op::suspend(1, false))));
+    assert!(text.contains("may know the secret"), "{text}");
+    net.ok(op::with_caller(token, op::suspend(2, true)));
+}
+
+#[test]
+fn a_node_that_is_logged_in_as_another_user_is_not_kept_with_the_tagged_ones() {
+    let mut net = tailnet();
+    net.ok(op::with_key(1, auth_key("for bob", 2)));
+    net.ok(auth_key("own", 1));
+    net.ok(join(1, "for bob"));
+    net.ok(join(2, "own"));
+    net.ok(v1::MoveNode {
+        node_id: 2,
+        user_id: 2,
+    });
+    let (_, text) = refusal(&net.apply(offboard(&["all"], &["node"])));
+    assert!(
+        text.contains("node:1") && text.contains("user-node"),
+        "{text}"
+    );
+    net.ok(offboard(&["all", "user-node"], &["node"]));
+    assert_eq!(Vec::from_iter(net.state.nodes().map(|it| it.id.0)), [2]);
 }
