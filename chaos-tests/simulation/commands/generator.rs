@@ -83,7 +83,11 @@ impl Generator {
 
     /// Returns a command with this name, or one that creates an object which it needs.
     pub(crate) fn next_of(&mut self, name: &str, state: &State, now: Timestamp) -> Op {
-        let op = Draw::new(self, state, now).command(name);
+        let draw = Draw::new(self, state, now);
+        let mut op = draw.command(name);
+        if matches!(op, Op::RedeemSignInLink(_)) {
+            op = Op::Audited(draw.with_record(op));
+        }
         self.remember(state);
         op
     }

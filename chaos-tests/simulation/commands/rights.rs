@@ -99,7 +99,15 @@ impl Draw<'_> {
 
     pub(super) fn confirm_secret(&self) -> Drawn<v1::ConfirmSecret> {
         let exposed = self.pick(self.state.exposed_secrets(self.now));
-        let (entity, _) = exposed.ok_or(Needs("OffboardUser"))?;
+        let mut clients = self
+            .state
+            .creations()
+            .filter(|it| it.entity.starts_with("client:"));
+        let needs = match clients.any(|it| it.seen_by_id.is_some()) {
+            true => "SetUserSuspended",
+            false => self.user().map(|_| "CreateOauthClient")?,
+        };
+        let (entity, _) = exposed.ok_or(Needs(needs))?;
         let credential = entity.to_string();
         Ok(v1::ConfirmSecret { credential })
     }
