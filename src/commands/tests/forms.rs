@@ -20,7 +20,9 @@ use super::{call, environment, mask, serve, start_replica};
 use crate::command::Cli;
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 19] = [
+const ONE_FORM: [&str; 21] = [
+    "credentials",
+    "reservations",
     "import",
     "ingress",
     "export",
