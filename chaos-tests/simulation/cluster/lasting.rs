@@ -38,6 +38,9 @@ pub(super) struct Damage {
     pub(super) links: Vec<(Link, Defect)>,
     /// True if all replicas have the same fault.
     pub(super) is_shared: bool,
+    /// Replicas that such a fault hurts more than the others: they wait for a slow disk once for
+    /// each append, and can fall behind a leader that syncs many appends at once.
+    pub(super) slower: Vec<u64>,
 }
 
 impl Damage {
@@ -104,6 +107,9 @@ impl Injector<'_> {
             let time = if hangs { HUNG } else { slow };
             self.replicas.with(id, |host| host.sync_time = time);
             self.damage.stuck.extend(hangs.then_some(id));
+            if !hangs && self.replicas.with(id, |host| host.sync_append) {
+                self.damage.slower.push(id);
+            }
         }
         self.damage.is_shared = true;
         note(if hangs {

@@ -157,7 +157,8 @@ fn check_hand_off(seen: &[Observation], damage: &Damage) -> Option<String> {
         };
         // An outage may also begin later, when leadership moves.
         let is_due = outage.duration > BOUND / 2 && ready().any(hears);
-        let is_wrong = if moves { damage.is_shared } else { is_due };
+        let is_like_all = damage.is_shared && !damage.slower.contains(&it.id);
+        let is_wrong = if moves { is_like_all } else { is_due };
         is_wrong.then(|| format!("hand-off: replica {} moves its clients: {moves}", it.id))
     })
 }

@@ -161,6 +161,7 @@ fn config(replicas: &Arc<Replicas>, id: u64) -> ReplicaConfig {
     config.upgrade_after = Duration::from_secs(3);
     config.disk_failure = DiskFailure::Report;
     config.sync_append = chance(10);
+    replicas.with(id, |host| host.sync_append = config.sync_append);
     config.keyring = replicas.secrets.keyring();
     let replicas = Arc::clone(replicas);
     config.clock = WallClock::new(move || {

@@ -43,6 +43,8 @@ pub(super) struct Host {
     pub(super) folder: PathBuf,
     /// Longest duration of half a sync.
     pub(super) sync_time: Duration,
+    /// True if the process that started last syncs for each append.
+    pub(super) sync_append: bool,
     /// Offset of its wall clock while it is right, in milliseconds.
     pub(super) skew_ms: i64,
     /// Additional offset while its wall clock is wrong.
