@@ -85,11 +85,23 @@ pub enum Bug {
     NamedAddressAllocated,
     /// A node can replace the name that an administrator gave it.
     RenameUndone,
+    /// A limited credential can approve a route that an administrator has withdrawn.
+    WithdrawalUndone,
+    /// The credential that gives a client more rights is not recorded.
+    WideningForgotten,
+    /// The credential that gives a node a user, tags or an address is not recorded.
+    IdentityForgotten,
+    /// Only the last credential that gave rights to a node or a client is recorded.
+    EarlierGrantForgotten,
+    /// A suspended user can restore herself with a client that she has created.
+    LeaverRestored,
+    /// The hand-over of nodes includes those that are logged in as other users.
+    UserNodeKept,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 42] = [
         Self::VoteNotSynced,
         Self::AckBeforeStoring,
         Self::ApplyNotDeterministic,
@@ -126,10 +138,16 @@ impl Bug {
         Self::FreedNameNotReserved,
         Self::NamedAddressAllocated,
         Self::RenameUndone,
+        Self::WithdrawalUndone,
+        Self::WideningForgotten,
+        Self::IdentityForgotten,
+        Self::EarlierGrantForgotten,
+        Self::LeaverRestored,
+        Self::UserNodeKept,
     ];
 
     /// Bugs in the rules on rights, which show when an attacker uses them.
-    pub const OF_RIGHTS: [Self; 11] = [
+    pub const OF_RIGHTS: [Self; 17] = [
         Self::LimitNotInherited,
         Self::TagsNotCompared,
         Self::RoleNotCompared,
@@ -141,6 +159,12 @@ impl Bug {
         Self::FreedNameNotReserved,
         Self::NamedAddressAllocated,
         Self::RenameUndone,
+        Self::WithdrawalUndone,
+        Self::WideningForgotten,
+        Self::IdentityForgotten,
+        Self::EarlierGrantForgotten,
+        Self::LeaverRestored,
+        Self::UserNodeKept,
     ];
 
     /// Bugs in the state machine of the application that show in a log of commands, without a
@@ -197,6 +221,12 @@ impl Bug {
             Self::FreedNameNotReserved => "freed-name-not-reserved",
             Self::NamedAddressAllocated => "named-address-allocated",
             Self::RenameUndone => "rename-undone",
+            Self::WithdrawalUndone => "withdrawal-undone",
+            Self::WideningForgotten => "widening-forgotten",
+            Self::IdentityForgotten => "identity-forgotten",
+            Self::EarlierGrantForgotten => "earlier-grant-forgotten",
+            Self::LeaverRestored => "leaver-restored",
+            Self::UserNodeKept => "user-node-kept",
         }
     }
 
