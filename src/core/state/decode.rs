@@ -64,7 +64,10 @@ pub(super) fn user(row: v1::UserRow) -> Result<User, RowError> {
 pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
     let none = v1::Endpoints::default();
     let endpoints = endpoints_from_proto(row.endpoints.as_ref().unwrap_or(&none));
-    let routes = row.approved_routes.iter().map(|route| route.parse());
+    let routes = |texts: &[String]| {
+        let routes: Result<Vec<_>, _> = texts.iter().map(|route| route.parse()).collect();
+        routes.map_err(|_| RowError::Field("routes"))
+    };
     Ok(Node {
         id: NodeId(row.id),
         machine_key: MachineKey::from_bytes(array("machine_key", &row.machine_key)?),
@@ -81,9 +84,8 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         endpoints: endpoints.map_err(|_| RowError::Field("endpoints"))?,
         home_derp: region("home_derp", row.home_derp)?,
         capver: u16::try_from(row.capver).map_err(|_| RowError::Field("capver"))?,
-        approved_routes: routes
-            .collect::<Result<_, _>>()
-            .map_err(|_| RowError::Field("routes"))?,
+        approved_routes: routes(&row.approved_routes)?,
+        withdrawn_routes: routes(&row.withdrawn_routes)?,
         routes_as_written: row.routes_as_written,
         routes_set_under: row.routes_set_under,
         attributes: NodeAttributes(row.attributes.into()),

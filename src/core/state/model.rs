@@ -97,6 +97,8 @@ pub struct Node {
     /// version then approves no routes automatically. 0 if no administrator set the routes since
     /// the owner or the advertised routes last changed.
     pub routes_set_under: u64,
+    /// Routes that an administrator has withdrawn and not approved again, sorted and unique.
+    pub withdrawn_routes: Vec<IpNet>,
     /// Posture attributes and capabilities that were set for this node alone.
     pub attributes: NodeAttributes,
     /// True while the node waits for device approval.

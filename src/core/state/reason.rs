@@ -196,6 +196,10 @@ hydrascale_machine::reasons! {
     limit_keeps_suspension(id)
         "node {id} belongs to a suspended user, which a credential that is limited to users or \
          tags cannot undo: ask an administrator";
+    limit_keeps_withdrawal(id, route)
+        "the route {route} of node {id} was withdrawn, which a credential that is limited to users \
+         or tags cannot undo: leave out the routes that overlap it, or ask an administrator to \
+         approve it";
     link_needed() "this API key is not a sign-in link: create one with `apikeys link`";
     lock_enabled() "Tailnet Lock is already enabled";
     lock_full() "the lock has too many updates: run `tailscale lock disable`, then `init` again";

@@ -176,6 +176,7 @@ pub(super) fn node(node: &Node) -> Row {
         last_seen_ms: node.last_seen.map(|at| at.unix_ms()),
         routes_as_written: node.routes_as_written.clone(),
         routes_set_under: node.routes_set_under,
+        withdrawn_routes: Vec::from_iter(node.withdrawn_routes.iter().map(ToString::to_string)),
         attributes: node.attributes.0.to_vec(),
         awaits_approval: node.awaits_approval,
         owner_suspended: node.owner_suspended,

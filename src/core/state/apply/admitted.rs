@@ -220,6 +220,7 @@ impl Txn<'_> {
             approved_routes: Vec::new(),
             routes_as_written: Vec::new(),
             routes_set_under: 0,
+            withdrawn_routes: Vec::new(),
             awaits_approval: self.state.requires_device_approval() && !credential.is_preapproved(),
             approval_revoked: false,
             logged_out: false,

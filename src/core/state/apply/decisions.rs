@@ -3,8 +3,10 @@
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::NodeId;
+use ipnet::IpNet;
 
 use super::caller::States;
+use super::routes::includes;
 use crate::difference::differing;
 use crate::reason::{self, Reason};
 use crate::{Authority, Node};
@@ -31,8 +33,19 @@ pub(super) fn undone_for_node(
     } else if old.name_is_chosen && new.is_some_and(|new| new.given_name != old.given_name) {
         Some(reason::limit_keeps_name(id))
     } else {
-        None
+        let route = approved_again(old, new?)?;
+        Some(reason::limit_keeps_withdrawal(id, route))
     }
+}
+
+/// Returns a withdrawn route that a newly approved one overlaps.
+fn approved_again(old: &Node, new: &Node) -> Option<IpNet> {
+    let is_new = |route: &&IpNet| old.approved_routes.binary_search(route).is_err();
+    let gained = Vec::from_iter(new.approved_routes.iter().filter(is_new).copied());
+    let overlaps = |one, other| includes(one, other) || includes(other, one);
+    let mut withdrawn = old.withdrawn_routes.iter().copied();
+    let found = withdrawn.find(|route| gained.iter().any(|it| overlaps(*it, *route)));
+    found.filter(|_| !is_planted(Bug::WithdrawalUndone))
 }
 
 /// Checks the services that an operation has changed or names: their tags, and the refusals of

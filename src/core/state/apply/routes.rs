@@ -1,5 +1,7 @@
 //! Approved routes of nodes, set by an administrator or approved automatically by the policy.
 
+use std::collections::BTreeSet;
+
 use hydrascale_proto::state::v1::{ApproveRoutes, Refusal, RefusalCode, SetApprovedRoutes};
 use hydrascale_types::NodeId;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -37,8 +39,13 @@ impl Txn<'_> {
             .map(|_| Entity::Approval(node.id, Approval::Routes));
         let texts = approved_routes.iter().map(ToString::to_string);
         let is_normal = texts.eq(op.routes.iter().map(String::as_str));
+        let withdrawn_routes = match self.authority().is_limited() {
+            true => node.withdrawn_routes.clone(),
+            false => withdrawn(&node, &approved_routes),
+        };
         self.put_node(Node {
             approved_routes,
+            withdrawn_routes,
             routes_as_written: if is_normal {
                 Vec::new()
             } else {
@@ -88,6 +95,30 @@ impl Txn<'_> {
     }
 }
 
+/// Returns the withdrawn routes of a node after an administrator has replaced its approved routes.
+fn withdrawn(node: &Node, approved: &[IpNet]) -> Vec<IpNet> {
+    let is_new = |route: &&IpNet| node.approved_routes.binary_search(route).is_err();
+    let gained = Vec::from_iter(approved.iter().filter(is_new));
+    let mut routes = BTreeSet::from_iter(node.withdrawn_routes.iter().copied());
+    routes.extend(&node.approved_routes);
+    routes.retain(|it| !approved.contains(it) && !gained.iter().any(|new| includes(**new, *it)));
+    // Shorter prefixes stand for routes beyond the limit, so that no withdrawal is forgotten.
+    let mut length = 128_u8;
+    while routes.len() > MAX_ROUTES {
+        length -= 1;
+        let shorten = |it: IpNet| IpNet::new(it.addr(), length.min(it.prefix_len()));
+        let shortened = routes.into_iter().flat_map(shorten);
+        routes = shortened.map(|it| it.trunc()).collect();
+    }
+    Vec::from_iter(routes)
+}
+
+/// Returns true if a route includes another. An exit route includes no subnet, because it applies
+/// only to the clients that choose it.
+pub(super) fn includes(outer: IpNet, inner: IpNet) -> bool {
+    outer == inner || outer.prefix_len() > 0 && outer.contains(&inner)
+}
+
 /// Sorts the routes, removes duplicates and checks their number.
 pub(super) fn normalize(mut routes: Vec<IpNet>) -> Result<Vec<IpNet>, Refusal> {
     routes.sort();
@@ -121,7 +152,7 @@ mod tests {
 
     use super::*;
     use crate::Applied;
-    use crate::testing::{Tailnet, done_id, op, refusal};
+    use crate::testing::{Tailnet, done_id, is_refused, op, refusal};
 
     /// Creates a node that advertises two routes, under a policy.
     fn router() -> (Tailnet, NodeId) {
@@ -276,6 +307,51 @@ mod tests {
         let op = by_policy(&net, id, &["10.0.0.0/8"]);
         net.ok(op);
         assert_eq!(approved(&net, id), ["10.0.0.0/8", "192.168.0.0/24"]);
+    }
+
+    /// Approves routes with a credential that is limited to the node's user; returns the refusal.
+    fn set_limited(net: &mut Tailnet, routes: &[&str]) -> Option<String> {
+        let applied = net.apply(op::with_key(1, op::set_routes(1, routes)));
+        is_refused(&applied).then(|| refusal(&applied).1)
+    }
+
+    fn with_limited_key() -> Tailnet {
+        let key = op::api_key(1, None, &["devices:routes", "user:1"]);
+        Tailnet::builder().user("ann").nodes(1).with(key).build()
+    }
+
+    #[test]
+    fn a_limited_credential_does_not_approve_what_an_administrator_has_withdrawn() {
+        let mut net = with_limited_key();
+        let all = ["10.1.0.0/16", "10.2.0.0/16", "0.0.0.0/0"];
+        for own_choice in [&all[..], &[], &all] {
+            assert_eq!(set_limited(&mut net, own_choice), None);
+        }
+        set(&mut net, NodeId(1), &["10.2.0.0/16"]);
+        assert_eq!(set_limited(&mut net, &[]), None);
+        for route in ["10.1.0.0/16", "10.1.128.0/17", "10.0.0.0/8", "::/0"] {
+            let text = set_limited(&mut net, &[route]).unwrap();
+            assert!(text.contains("of node 1 was withdrawn"), "{text}");
+        }
+        assert_eq!(set_limited(&mut net, &["10.2.0.0/16", "10.3.0.0/16"]), None);
+        set(&mut net, NodeId(1), &["10.0.0.0/8"]);
+        assert_eq!(set_limited(&mut net, &["10.1.0.0/16"]), None);
+    }
+
+    #[test]
+    fn a_flood_of_withdrawn_routes_does_not_displace_an_earlier_one() {
+        let mut net = with_limited_key();
+        set(&mut net, NodeId(1), &["10.1.0.0/16"]);
+        let routes = (0..MAX_ROUTES).map(|host| format!("fd00::{host:x}/128"));
+        net.ok(SetApprovedRoutes {
+            node_id: 1,
+            routes: routes.collect(),
+        });
+        set(&mut net, NodeId(1), &[]);
+        assert!(net.state.node(NodeId(1)).unwrap().withdrawn_routes.len() <= MAX_ROUTES);
+        for route in ["10.1.0.0/16", "fd00::3ff/128"] {
+            assert!(set_limited(&mut net, &[route]).is_some(), "{route}");
+        }
     }
 
     #[test]

@@ -132,6 +132,7 @@ pub fn node(number: u8) -> Node {
         approved_routes: vec![],
         routes_as_written: Vec::new(),
         routes_set_under: 0,
+        withdrawn_routes: Vec::new(),
         awaits_approval: false,
         owner_suspended: false,
         expired_on_request: false,
