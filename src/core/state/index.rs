@@ -43,6 +43,19 @@ impl<K: Ord + Clone, V: Ord + Clone + Default> OrdMultimap<K, V> {
         }
     }
 
+    /// Moves a value from some keys to others.
+    fn move_to_keys(&mut self, old: &[K], new: &[K], value: &V) {
+        if old == new {
+            return;
+        }
+        for key in old {
+            self.remove(key.clone(), value.clone());
+        }
+        for key in new {
+            self.insert(key.clone(), value.clone());
+        }
+    }
+
     /// Returns the values of a key in order. `V::default()` must be the smallest value.
     pub(super) fn get(&self, key: K) -> impl Iterator<Item = &V> + '_ {
         let from = (key.clone(), V::default());
@@ -78,6 +91,8 @@ pub(super) struct Index {
     pub(super) nodes_by_user: OrdMultimap<UserId, NodeId>,
     pub(super) nodes_by_home: OrdMultimap<RegionId, NodeId>,
     pub(super) routers_by_subnet: OrdMultimap<IpNet, NodeId>,
+    /// Also has the routes that are not advertised.
+    pub(super) nodes_by_approved_route: OrdMultimap<IpNet, NodeId>,
     pub(super) node_by_key: OrdMap<NodeKey, NodeId>,
     pub(super) node_by_ip: OrdMap<IpAddr, NodeId>,
     pub(super) node_by_name: OrdMap<String, NodeId>,
@@ -140,21 +155,11 @@ impl Index {
         );
         let name = |node: &Node| node.given_name.clone();
         self.move_name(old.map(name), new.map(name), id);
-        self.move_subnets(id, old, new);
-    }
-
-    fn move_subnets(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
-        let [old, new] =
-            [old, new].map(|node| Vec::from_iter(node.into_iter().flat_map(Node::subnets)));
-        if old == new {
-            return;
-        }
-        for prefix in old {
-            self.routers_by_subnet.remove(prefix, id);
-        }
-        for prefix in new {
-            self.routers_by_subnet.insert(prefix, id);
-        }
+        let subnets = |node: &Node| Vec::from_iter(node.subnets());
+        let [from, to] = [old, new].map(|node| node.map(subnets).unwrap_or_default());
+        self.routers_by_subnet.move_to_keys(&from, &to, &id);
+        let [from, to] = [old, new].map(|node| node.map_or(&[][..], |it| &it.approved_routes[..]));
+        self.nodes_by_approved_route.move_to_keys(from, to, &id);
     }
 
     fn move_name(&mut self, old: Option<String>, new: Option<String>, id: NodeId) {

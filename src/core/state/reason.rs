@@ -22,6 +22,9 @@ hydrascale_machine::reasons! {
     address_changes_range(ip, range)
         "the policy has other rules for address {ip}, because of its range or pool {range}: \
          choose another address, or use a credential with the permission policy_file";
+    address_in_subnet(ip, route)
+        "address {ip} is in the approved subnet {route}, where it may belong to another host: \
+         choose another address, or use a credential with the permission policy_file";
     address_in_use(ip, id) "address {ip} is in use by node {id}: choose another";
     address_not_allowed(ip) "address {ip} is reserved or outside prefixes.v4: choose another";
     address_of_service(ip, name) "address {ip} is in use by the service {name}: choose another";

@@ -206,11 +206,6 @@ impl State {
         has_prefix || self.is_tailnet_route(prefix)
     }
 
-    /// Returns an upper limit of the addresses that carry rights.
-    pub(super) fn registry_size(&self) -> usize {
-        self.registry.references.len() + self.registry.reservations.len()
-    }
-
     /// Returns the domain of the nodes' names, as the leader has reported it.
     pub fn base_domain(&self) -> &str {
         self.extra_records.as_ref().map_or("", |it| &it.base_domain)

@@ -107,6 +107,21 @@ impl State {
         })
     }
 
+    /// Returns the widest approved route that contains an address and is smaller than the configured
+    /// prefix of that address. A node with the address would hide a host of that subnet.
+    pub(super) fn subnet_around(&self, address: IpAddr) -> Option<IpNet> {
+        let routes = &self.index.nodes_by_approved_route;
+        let settings = self.settings().filter(|_| routes.len() > 0)?;
+        let length = match address {
+            IpAddr::V4(_) => settings.ipv4_prefix?.prefix_len(),
+            IpAddr::V6(_) => settings.ipv6_prefix?.prefix_len(),
+        };
+        let around = (length + 1..=128).map_while(|it| IpNet::new(address, it).ok());
+        around
+            .map(|it| it.trunc())
+            .find(|it| routes.contains_key(*it))
+    }
+
     /// Returns the routers with a route that carries other prefixes than before a change.
     pub(super) fn resplit_routers(&self, before: &Self, change: &Change) -> Vec<NodeId> {
         let routes = if change.settings || change.services {
@@ -175,11 +190,11 @@ fn split(route: IpNet, gaps: &[IpNet]) -> Vec<IpNet> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::SetNodeIpv4;
+    use hydrascale_proto::state::v1::{PutService, ServiceDefinition, SetNodeIpv4};
 
     use super::*;
     use crate::RouteTable;
-    use crate::testing::Tailnet;
+    use crate::testing::{Tailnet, op, refusal};
 
     fn net(text: &str) -> IpNet {
         text.parse().unwrap()
@@ -269,11 +284,51 @@ mod tests {
             change.nodes.get(&inside).is_some_and(|it| it.routes)
         };
         assert!(!announces(&|it| assert_eq!(it.add_node(3), NodeId(3))));
-        assert!(announces(&|it| assert_eq!(it.add_node(4), NodeId(4))));
-        assert!(announces(&|it| it.delete(NodeId(4))));
-        assert!(announces(&|it| it.put_service(&[])));
         assert!(announces(&|it| drop(it.ok(set_ip(7)))));
         assert!(announces(&|it| drop(it.ok(set_ip(99)))));
+        assert!(announces(&|it| drop(it.ok(set_ip(6)))));
+        assert!(announces(&|it| it.delete(NodeId(3))));
+        let service = PutService {
+            definition: Some(ServiceDefinition {
+                name: "svc:web".to_owned(),
+                addresses: op::owned(&["100.64.0.4"]),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        assert!(announces(&|it| drop(it.ok(service.clone()))));
+    }
+
+    #[test]
+    fn new_addresses_lie_outside_approved_subnets_while_there_are_others() {
+        let mut tailnet = Tailnet::new();
+        let router = tailnet.add_node(1);
+        let mut join = |device, routes: &[&str]| {
+            tailnet.set_routes(router, routes);
+            let id = tailnet.add_node(device);
+            let node = tailnet.state.node(id).unwrap();
+            format!("{} {}", node.ipv4.unwrap(), node.ipv6.unwrap())
+        };
+        let subnets = ["100.64.0.0/24", "100.64.1.0/30", "fd7a:115c:a1e0::/120"];
+        assert_eq!(join(2, &subnets), "100.64.1.4 fd7a:115c:a1e0::100");
+        let wider = ["100.64.0.0/10", "0.0.0.0/0"];
+        assert_eq!(join(3, &wider), "100.64.1.5 fd7a:115c:a1e0::101");
+        let halves = ["100.64.0.0/11", "100.96.0.0/11"];
+        assert_eq!(join(4, &halves), "100.64.1.6 fd7a:115c:a1e0::102");
+    }
+
+    #[test]
+    fn an_address_in_an_approved_subnet_needs_the_right_to_change_the_policy() {
+        let mut tailnet = Tailnet::builder().user("ann").nodes(2).build();
+        tailnet.set_routes(NodeId(1), &["100.99.0.0/24"]);
+        tailnet.ok(op::api_key(1, None, &["devices:core"]));
+        let set_ip = || SetNodeIpv4 {
+            node_id: 2,
+            address: u32::from_be_bytes([100, 99, 0, 5]),
+        };
+        let (_, text) = refusal(&tailnet.apply(op::with_key(1, set_ip())));
+        assert!(text.contains("approved subnet 100.99.0.0/24"), "{text}");
+        tailnet.ok(set_ip());
     }
 
     #[test]

@@ -155,9 +155,20 @@ fn a_router_gets_no_address_of_a_hidden_node_or_of_a_service_without_a_host() {
         };
         assert_eq!(carried(&mut net), [true; 4], "{via}");
         let victim = net.join(3, 13, "bob").unwrap();
+        net.ok(pb::SetNodeIpv4 {
+            node_id: victim.0,
+            address: u32::from_be_bytes([100, 64, 0, 3]),
+        });
         net.suspend(2, true);
         assert_eq!(carried(&mut net), [false, false, true, true], "{via}");
-        net.put_service(&[]);
+        net.ok(pb::PutService {
+            definition: Some(pb::ServiceDefinition {
+                name: "svc:web".to_owned(),
+                addresses: vec!["100.64.0.4".to_owned()],
+                ..Default::default()
+            }),
+            ..Default::default()
+        });
         assert_eq!(carried(&mut net), [false, false, false, true], "{via}");
         net.delete(victim);
         assert_eq!(carried(&mut net), [true, true, false, true], "{via}");

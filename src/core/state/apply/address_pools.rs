@@ -1,10 +1,9 @@
 //! IPv4 addresses from the pools of the policy (`ipPool`), which the proposer has evaluated.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use hydrascale_proto::state::v1::{AddressPools, Refusal, RefusalCode};
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
 
 use super::result::{invalid, refuse};
 use super::txn::Txn;
@@ -69,31 +68,22 @@ impl Txn<'_> {
         first: IpAddr,
         pools: &[Ipv4Net],
     ) -> Option<Ipv4Addr> {
-        let inside = || {
-            pools
+        let gap = |ip: IpAddr| {
+            let inside = pools
                 .iter()
-                .filter(|it| range.contains(*it) && **it != range)
-        };
-        let (mut candidate, mut skipped) = (first, BTreeSet::new());
-        while let IpAddr::V4(ip) = candidate {
+                .filter(|it| range.contains(*it) && **it != range);
+            let pool = inside.map(|it| IpNet::V4(*it)).find(|it| it.contains(&ip));
             // With a pool of one address, the policy gives that very address to the node's owner.
             let is_kept = match range.prefix_len() {
-                32 => self.state.services.with_address(candidate).is_some(),
-                _ => self.is_address_kept(candidate),
+                32 => self.state.services.with_address(ip).is_some(),
+                _ => self.is_address_kept(ip),
             };
-            let kept = is_kept.then(|| ip.into());
-            let pool = inside().find(|pool| pool.contains(&ip)).copied();
-            let Some(pool) = pool.or(kept) else {
-                return Some(ip);
-            };
-            // The search has wrapped around if it reaches a pool again.
-            if !skipped.insert(pool) {
-                break;
-            }
-            let end = Some(pool.broadcast().into());
-            candidate = addresses.after(end, &self.state.index.node_by_ip)?;
+            pool.or_else(|| is_kept.then(|| IpNet::from(ip)))
+        };
+        match self.first_outside(addresses, first, gap)? {
+            IpAddr::V4(ip) => Some(ip),
+            IpAddr::V6(_) => None,
         }
-        None
     }
 }
 

@@ -1,16 +1,17 @@
 //! Tailnet addresses of nodes and services.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
 use hydrascale_types::NodeId;
+use ipnet::IpNet;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::allocate::Pool;
-use crate::reason;
-use crate::{Approval, SERVICES_MAX};
+use crate::{Approval, reason};
 
 /// Order in which free addresses are allocated.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -106,19 +107,35 @@ impl Txn<'_> {
             return Ok(pool.at(entropy));
         }
         let used = &self.state.index.node_by_ip;
-        let mut found = if order == Order::Random || self.settings()?.random_allocation {
+        let first = if order == Order::Random || self.settings()?.random_allocation {
             pool.random(entropy, used)
         } else {
             pool.after(cursor, used)
         };
-        // The index has only the addresses of nodes. The limit ends the search in a full pool.
-        for _ in 0..=SERVICES_MAX + self.state.registry_size() {
-            if found.is_none_or(|ip| !self.is_address_kept(ip)) {
-                return Ok(found);
+        let kept = |ip: IpAddr| self.is_address_kept(ip).then(|| IpNet::from(ip));
+        Ok(first.and_then(|first| self.first_outside(pool, first, kept)))
+    }
+
+    /// Returns the first free address of a pool, from the free address `first` on, around which
+    /// `gap` finds no range to skip. It lies in an approved subnet only if there is no other.
+    pub(super) fn first_outside(
+        &self,
+        pool: Pool,
+        first: IpAddr,
+        gap: impl Fn(IpAddr) -> Option<IpNet>,
+    ) -> Option<IpAddr> {
+        let search = |gap: &dyn Fn(IpAddr) -> Option<IpNet>| {
+            let (mut candidate, mut skipped) = (first, BTreeSet::new());
+            while let Some(range) = gap(candidate) {
+                // The search has wrapped around if it reaches a range again.
+                if !skipped.insert(range) {
+                    return None;
+                }
+                candidate = pool.after(Some(range.broadcast()), &self.state.index.node_by_ip)?;
             }
-            found = pool.after(found, used);
-        }
-        Ok(None)
+            Some(candidate)
+        };
+        search(&|ip| self.state.subnet_around(ip).or_else(|| gap(ip))).or_else(|| search(&gap))
     }
 }
 

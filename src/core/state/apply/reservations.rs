@@ -51,7 +51,8 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// Like [`Self::give`], for an address in place of `old`. Ranges of the policy carry rights, too.
+    /// Like [`Self::give`], for an address in place of `old`. Ranges of the policy and approved
+    /// subnets carry rights, too.
     pub(super) fn give_address(
         &mut self,
         old: Option<IpAddr>,
@@ -61,12 +62,16 @@ impl Txn<'_> {
         let name = Name::Address(new);
         let is_reserved = self.state.reservation(&name).is_some();
         self.give(&name, taker)?;
-        match self.state.range_between(old, new) {
-            Some(range) if !is_reserved && !self.require_references()? => {
-                Err(forbidden(reason::address_changes_range(new, range)))
-            }
-            Some(_) | None => Ok(()),
+        if is_reserved || self.require_references()? {
+            return Ok(());
         }
+        let (range, subnet) = (
+            self.state.range_between(old, new),
+            self.state.subnet_around(new),
+        );
+        let of_range = range.map(|it| reason::address_changes_range(new, it));
+        let reason = of_range.or_else(|| subnet.map(|it| reason::address_in_subnet(new, it)));
+        reason.map_or(Ok(()), |reason| Err(forbidden(reason)))
     }
 
     /// Gives a user a name or an e-mail address, or takes one away: the rules go with it.
