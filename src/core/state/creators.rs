@@ -1,7 +1,8 @@
 //! Rule 2: everything knows who made it, and can be ended from there.
 //!
-//! Each [`Entity`] has a row that names its creator, so the rows form trees. The row of a deleted
-//! entity stays while it has children.
+//! Each [`Entity`] has a row that names its creator, and the other *contributors* that have given it
+//! rights. These are its parents, and no entity is its own ancestor. The row of a deleted entity
+//! stays while it has children.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,12 +23,17 @@ pub(super) struct Creators {
     children: OrdMultimap<String, String>,
 }
 
+/// Returns the contributors and the creator of an entity.
+pub(super) fn parents(row: &CreatorRow) -> impl Iterator<Item = &String> {
+    let creator = Some(&row.creator).filter(|it| !it.is_empty());
+    row.contributors.iter().chain(creator)
+}
+
 impl Creators {
     pub(super) fn insert(&mut self, row: CreatorRow) {
         self.remove(&row.entity);
-        if !row.creator.is_empty() {
-            self.children
-                .insert(row.creator.clone(), row.entity.clone());
+        for parent in parents(&row) {
+            self.children.insert(parent.clone(), row.entity.clone());
         }
         self.rows.insert(row.entity.clone(), Arc::new(row));
     }
@@ -35,8 +41,9 @@ impl Creators {
     pub(super) fn remove(&mut self, entity: &str) {
         if let Some(old) = self.rows.get(entity).cloned() {
             self.rows.remove(entity);
-            self.children
-                .remove(old.creator.clone(), old.entity.clone());
+            for parent in parents(&old) {
+                self.children.remove(parent.clone(), old.entity.clone());
+            }
         }
     }
 
@@ -46,7 +53,40 @@ impl Creators {
 
     fn children(&self, entity: &str) -> impl Iterator<Item = &CreatorRow> {
         let children = self.children.get(entity.to_owned());
-        children.filter_map(|child| self.rows.get(child).map(Arc::as_ref))
+        children.filter_map(|child| self.row(child))
+    }
+
+    fn row(&self, entity: &str) -> Option<&CreatorRow> {
+        self.rows.get(entity).map(Arc::as_ref)
+    }
+
+    /// Returns the rows of an entity and its ancestors, the nearest first.
+    fn above(&self, entity: &Entity) -> Vec<&CreatorRow> {
+        self.reach(entity, |row| parents(row).filter_map(|it| self.row(it)))
+    }
+
+    /// Returns the rows of an entity and its descendants, the nearest first.
+    fn below(&self, entity: &Entity) -> Vec<&CreatorRow> {
+        self.reach(entity, |row| self.children(&row.entity))
+    }
+
+    fn reach<'a, I: Iterator<Item = &'a CreatorRow>>(
+        &'a self,
+        start: &Entity,
+        next: impl Fn(&'a CreatorRow) -> I,
+    ) -> Vec<&'a CreatorRow> {
+        let mut rows = Vec::from_iter(self.row(&start.to_string()));
+        let mut seen: BTreeSet<&'a String> = rows.iter().copied().map(|it| &it.entity).collect();
+        let mut done = 0;
+        while let Some(row) = rows.get(done).copied() {
+            for found in next(row) {
+                if seen.insert(&found.entity) {
+                    rows.push(found);
+                }
+            }
+            done += 1;
+        }
+        rows
     }
 }
 
@@ -84,21 +124,29 @@ impl State {
     /// Returns true if `entity` is `ancestor` or descends from it.
     pub(super) fn descends_from(&self, entity: &Entity, ancestor: &Entity) -> bool {
         let text = ancestor.to_string();
-        entity == ancestor || self.lineage(entity).any(|row| row.creator == text)
+        entity == ancestor || (self.creators.above(entity).iter()).any(|row| row.entity == text)
     }
 
-    /// Returns the entities that exist and descend from this one, each after its creator.
-    pub fn descendants(&self, entity: &Entity) -> Vec<Entity> {
-        let start = entity.to_string();
-        let mut rows = Vec::from_iter(self.creators.children(&start));
-        let mut next = 0;
-        while let Some(row) = rows.get(next).copied()
-            && rows.len() <= self.creators.rows.len()
-            && !is_planted(Bug::GrandchildrenSurvive)
-        {
-            rows.extend(self.creators.children(&row.entity));
-            next += 1;
+    /// Returns the contributors that a change by `caller` adds to an entity, the nearest last. A
+    /// descendant of the entity cannot be one, so those who have given it rights take its place.
+    pub(super) fn contributors_through(&self, caller: &Entity, entity: &Entity) -> Vec<String> {
+        if !self.descends_from(caller, entity) {
+            return vec![caller.to_string()];
         }
+        let related = [self.creators.above(entity), self.creators.below(entity)].concat();
+        let related = BTreeSet::from_iter(related.iter().map(|row| &row.entity));
+        let rows = self.creators.above(caller).into_iter().rev();
+        let outside = rows.filter(|row| !related.contains(&row.entity));
+        outside.map(|row| row.entity.clone()).collect()
+    }
+
+    /// Returns the entities that exist and descend from this one, the nearest first.
+    pub fn descendants(&self, entity: &Entity) -> Vec<Entity> {
+        let text = entity.to_string();
+        let rows: Vec<_> = match is_planted(Bug::GrandchildrenSurvive) {
+            true => self.creators.children(&text).collect(),
+            false => self.creators.below(entity).into_iter().skip(1).collect(),
+        };
         let entities = rows.into_iter().filter_map(|row| row.entity.parse().ok());
         entities.filter(|it| self.name_of(it).is_some()).collect()
     }

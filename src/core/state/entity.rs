@@ -210,7 +210,11 @@ impl State {
     fn is_approved(&self, id: NodeId, approval: &Approval) -> bool {
         self.node(id).is_some_and(|node| match approval {
             Approval::Device => !node.awaits_approval,
-            Approval::Identity => !node.approval_revoked,
+            // A node keeps its identity while it is cut off, and can be approved again with it.
+            Approval::Identity => {
+                let row = self.creation(&Entity::Approval(id, Approval::Identity));
+                row.is_some_and(|it| !it.ended)
+            }
             Approval::Attributes => node.attributes != node.attributes.reported(),
             Approval::Routes => !node.approved_routes.is_empty(),
             Approval::Host(name) => {

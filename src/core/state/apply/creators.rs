@@ -1,15 +1,20 @@
 //! Recording of creators, and deletion of their rows.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hydrascale_machine::RowWrite;
+use hydrascale_machine::{Bug, RowWrite, is_planted};
 use hydrascale_proto::state::v1::{CreatorRow, RecordJoinToken};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::{ApplyContext, Txn};
+use crate::creators::parents;
 use crate::rows::{self, Table};
 use crate::{Approval, Entity, Node, RegisterMethod, State, reason};
+
+/// Maximum number of contributors of an entity. Each keeps the rows of its own creators.
+pub(super) const CONTRIBUTORS_MAX: usize = 64;
 
 impl Txn<'_> {
     /// Records the caller as the creator of an entity. `user` is responsible unless the caller is a
@@ -21,50 +26,87 @@ impl Txn<'_> {
 
     /// Records that a credential has given a node something, unless the node has lost it again.
     pub(super) fn record_grant(&mut self, node: NodeId, approval: Approval) {
+        let is_identity = approval == Approval::Identity;
         let approval = Entity::Approval(node, approval);
-        if self.caller_entity().is_some() && self.exists(&approval) {
+        let is_held = match is_identity {
+            true => !is_planted(Bug::IdentityForgotten),
+            false => self.exists(&approval),
+        };
+        if self.caller_entity().is_some() && is_held {
             self.record_creation(&approval, None);
         }
     }
 
-    /// Records that the caller has given a client more rights. Its secret stays with those who know it.
-    pub(super) fn record_widening(&mut self, client: &Entity) {
-        let seen_by_id = self.state.creation(client).and_then(|row| row.seen_by_id);
-        if self.caller_entity().is_some() {
-            self.record_replacement(client);
-            self.edit_creation(client, |row| row.seen_by_id = seen_by_id);
-        }
+    /// Records that the caller has given rights to a client, whose creator stays.
+    pub(super) fn record_contribution(&mut self, client: &Entity) {
+        let row = self.state.creation(client).cloned();
+        let Some((mut row, caller)) = row.zip(self.caller_entity().cloned()) else {
+            return;
+        };
+        self.ensure_creation(&caller);
+        let added = self.state.contributors_through(&caller, client);
+        // A successor has not taken over this change.
+        row.handed_over &= added.is_empty();
+        row.contributors.extend(added);
+        self.put_parents(row);
     }
 
     /// Records that the caller has replaced the secret or the rules of a credential, and so controls
-    /// it. A credential cannot leave its ancestors by replacing its own secret.
+    /// it. A credential does not become the creator of itself or of an ancestor.
     pub(super) fn record_replacement(&mut self, entity: &Entity) {
-        let caller = self.caller_entity();
-        if !caller.is_some_and(|caller| self.state.descends_from(caller, entity)) {
-            self.record_creation(entity, None);
+        match (self.caller_entity()).is_some_and(|it| self.state.descends_from(it, entity)) {
+            true => self.record_contribution(entity),
+            false => self.record_creation(entity, None),
         }
     }
 
+    /// A former creator stays as a contributor, so that a later change does not hide an earlier one.
+    /// Only a node starts anew, because each login decides its user and its tags.
     pub(super) fn record_creator(
         &mut self,
         entity: &Entity,
         creator: Option<&Entity>,
         person: Option<UserId>,
     ) {
-        if let Some(creator) = creator.filter(|it| self.state.creation(it).is_none()) {
-            self.put_creation(self.new_creation(creator));
+        if let Some(creator) = creator {
+            self.ensure_creation(creator);
         }
-        let former = self.state.creation(entity).map(|row| row.creator.clone());
+        let is_new = matches!(entity, Entity::Node(_)) || is_planted(Bug::EarlierGrantForgotten);
+        let former = self.state.creation(entity).filter(|_| !is_new);
         let caller = self.caller.as_ref().filter(|_| creator.is_none());
-        self.put_creation(CreatorRow {
+        self.put_parents(CreatorRow {
             creator: creator.map(ToString::to_string).unwrap_or_default(),
+            contributors: former.into_iter().flat_map(parents).cloned().collect(),
             actor: caller.map(|it| it.actor.clone()).unwrap_or_default(),
             person_id: person.map(|id| id.0),
             seen_by_id: self.first_to_see(entity, creator, person),
             ..self.new_creation(entity)
         });
-        if let Some(Ok(former)) = former.map(|text| text.parse()) {
-            self.forget(former);
+    }
+
+    fn ensure_creation(&mut self, entity: &Entity) {
+        if self.state.creation(entity).is_none() {
+            self.put_creation(self.new_creation(entity));
+        }
+    }
+
+    /// Stores a row whose parents may have changed. Of too many contributors it keeps the newest ones,
+    /// and the first, who may know the secret.
+    fn put_parents(&mut self, mut row: CreatorRow) {
+        let mut seen = BTreeSet::from([row.creator.clone()]);
+        row.contributors.reverse();
+        row.contributors.retain(|it| seen.insert(it.clone()));
+        if row.contributors.len() > CONTRIBUTORS_MAX {
+            let first = row.contributors.len() - 1;
+            row.contributors.drain(CONTRIBUTORS_MAX - 1..first);
+        }
+        row.contributors.reverse();
+        let former = self.state.creators.rows.get(&row.entity).cloned();
+        self.put_creation(row);
+        for parent in former.iter().flat_map(|it| parents(it)) {
+            if let Ok(parent) = parent.parse() {
+                self.forget(parent);
+            }
         }
     }
 
@@ -103,17 +145,17 @@ impl Txn<'_> {
     }
 
     /// Deletes the row of an entity that no longer exists and has no children, and so on for its
-    /// creators.
-    pub(super) fn forget(&mut self, mut entity: Entity) {
-        while let Some(row) = self.state.creation(&entity).cloned()
-            && !self.exists(&entity)
-            && !self.state.creators.has_children(&row.entity)
-        {
-            self.delete(Table::Creators.name_key(&row.entity));
-            self.state.creators.remove(&row.entity);
-            match row.creator.parse() {
-                Ok(creator) => entity = creator,
-                Err(_) => return,
+    /// parents.
+    pub(super) fn forget(&mut self, entity: Entity) {
+        let mut due = vec![entity];
+        while let Some(entity) = due.pop() {
+            if let Some(row) = self.state.creation(&entity).cloned()
+                && !self.exists(&entity)
+                && !self.state.creators.has_children(&row.entity)
+            {
+                self.delete(Table::Creators.name_key(&row.entity));
+                self.state.creators.remove(&row.entity);
+                due.extend(parents(&row).filter_map(|it| it.parse::<Entity>().ok()));
             }
         }
     }

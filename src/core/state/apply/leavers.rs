@@ -182,8 +182,12 @@ impl Txn<'_> {
                 self.put_node(node);
                 Ok(done(node_id))
             }
+            Approval::Device => self.revoke_node_approval(&RevokeNodeApproval { node_id }),
             // What the node had before is not stored, so an administrator must look at it.
-            Approval::Device | Approval::Identity => {
+            Approval::Identity => {
+                let identity = Entity::Approval(NodeId(node_id), Approval::Identity);
+                self.edit_creation(&identity, |row| row.ended = true);
+                self.forget(identity);
                 self.revoke_node_approval(&RevokeNodeApproval { node_id })
             }
             Approval::Routes => self.set_approved_routes(&SetApprovedRoutes {

@@ -86,8 +86,10 @@ impl Txn<'_> {
             ..client
         });
         let versions = old.zip(Authority::of_entity(&self.state, &entity));
-        if versions.is_some_and(|(old, new)| old.lack(&new, &self.state).is_some()) {
-            self.record_widening(&entity);
+        if versions.is_some_and(|(old, new)| old.lack(&new, &self.state).is_some())
+            && !is_planted(Bug::WideningForgotten)
+        {
+            self.record_contribution(&entity);
         }
         Ok(done(0))
     }

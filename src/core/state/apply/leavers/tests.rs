@@ -2,6 +2,7 @@ use hydrascale_proto::state::v1::{self, UserRole};
 
 use super::*;
 use crate::AuditChain;
+use crate::apply::creators::CONTRIBUTORS_MAX;
 use crate::testing::{Tailnet, auth_key, done_id, oauth, op, proof_of, refusal, registration_with};
 
 /// Returns a tailnet in which user 1, an administrator, has API key 1, and user 2 is a member.
@@ -329,14 +330,7 @@ fn a_suspended_user_cannot_restore_herself_with_her_client() {
     let mut net = tailnet();
     net.ok(op::with_key(1, oauth::client(1)));
     net.ok(op::suspend(1, true));
-    net.ok(v1::CreateOauthToken {
-        prefix: oauth::prefix(1),
-        secret_hash: vec![2; 32].into(),
-        client_id: oauth::prefix(1),
-        scopes: vec!["all".into()],
-        ..Default::default()
-    });
-    let token = v1::caller::Credential::OauthToken(oauth::prefix(1));
+    let token = token_of(&mut net, 1);
     let (_, text) = refusal(&net.apply(op::with_caller(token.clone(), op::suspend(1, false))));
     assert!(text.contains("may know the secret"), "{text}");
     net.ok(op::with_caller(token, op::suspend(2, true)));
@@ -360,4 +354,111 @@ fn a_node_that_is_logged_in_as_another_user_is_not_kept_with_the_tagged_ones() {
     );
     net.ok(offboard(&["all", "user-node"], &["node"]));
     assert_eq!(Vec::from_iter(net.state.nodes().map(|it| it.id.0)), [2]);
+}
+
+fn widen(client: usize, scopes: &[&str]) -> v1::UpdateOauthClient {
+    v1::UpdateOauthClient {
+        id: oauth::prefix(client),
+        scopes: op::owned(scopes),
+        ..Default::default()
+    }
+}
+
+fn weak_client(number: usize) -> v1::CreateOauthClient {
+    v1::CreateOauthClient {
+        id: oauth::prefix(number),
+        secret_hash: vec![1; 32].into(),
+        scopes: op::owned(&["dns:read"]),
+        ..Default::default()
+    }
+}
+
+/// Creates a token of a client with the scope `all`.
+fn token_of(net: &mut Tailnet, client: usize) -> v1::caller::Credential {
+    net.ok(v1::CreateOauthToken {
+        prefix: oauth::prefix(client),
+        secret_hash: vec![2; 32].into(),
+        client_id: oauth::prefix(client),
+        scopes: vec!["all".into()],
+        ..Default::default()
+    });
+    v1::caller::Credential::OauthToken(oauth::prefix(client))
+}
+
+#[test]
+fn a_later_change_by_another_credential_does_not_hide_that_of_a_thief_or_a_leaver() {
+    let ends: [v1::command::Op; 2] = [
+        stolen("api-key:1", true).into(),
+        offboard(&["all"], &[]).into(),
+    ];
+    for end in ends {
+        let mut net = tailnet();
+        net.ok(op::api_key(2, None, &[]));
+        net.ok(auth_key("bob", 2));
+        net.ok(join(1, "bob"));
+        net.ok(weak_client(1));
+        for change in [
+            op::with_key(1, op::set_tags(1, &["tag:prod"])),
+            op::with_key(1, op::set_routes(1, &["10.0.0.0/8"])),
+            op::with_key(1, widen(1, &["dns"])),
+            op::with_key(1, weak_client(2)),
+            op::with_key(2, op::set_tags(1, &["tag:prod", "tag:web"])),
+            op::set_routes(1, &["10.0.0.0/8", "192.168.0.0/24"]),
+            op::with_key(2, widen(1, &["dns", "users"])),
+            op::with_key(2, widen(2, &["users"])),
+            op::with_key(2, RevokeNodeApproval { node_id: 1 }),
+            op::with_key(2, v1::ApproveNode { node_id: 1 }),
+        ] {
+            net.ok(change);
+        }
+        net.ok(end);
+        let node = net.state.node(NodeId(1)).unwrap();
+        assert!(!node.is_authorized() && node.approved_routes.is_empty());
+        assert_eq!(net.state.oauth_clients().count(), 0);
+    }
+}
+
+#[test]
+fn the_rotation_of_a_client_does_not_hide_what_a_thief_has_created_with_it() {
+    let mut net = tailnet();
+    net.ok(op::with_key(1, oauth::client(1)));
+    let token = token_of(&mut net, 1);
+    net.ok(op::with_caller(token, tagged_key("thief")));
+    net.ok(v1::RotateClientSecret {
+        id: oauth::prefix(1),
+        secret_hash: vec![9; 32].into(),
+    });
+    net.ok(stolen("api-key:1", false));
+    refusal(&net.apply(join(1, "thief")));
+}
+
+#[test]
+fn a_client_does_not_keep_what_a_thief_has_given_it_through_its_own_child() {
+    let mut net = tailnet();
+    net.ok(oauth::client(1));
+    let parent = token_of(&mut net, 1);
+    net.ok(op::with_caller(parent, weak_client(2)));
+    net.ok(widen(1, &["dns:read"]));
+    net.ok(op::with_key(1, widen(2, &["all"])));
+    let child = token_of(&mut net, 2);
+    net.ok(op::with_caller(child, widen(1, &["all"])));
+    net.ok(stolen("api-key:1", false));
+    assert_eq!(net.state.oauth_clients().count(), 0);
+    assert_eq!(net.state.creations().count(), 2, "the key and its user");
+}
+
+#[test]
+fn of_too_many_contributors_the_first_and_the_newest_stay() {
+    let mut net = Tailnet::builder().user("ann").nodes(1).build();
+    let last = CONTRIBUTORS_MAX as u64 + 2;
+    for key_id in 1..=last {
+        net.ok(op::api_key(key_id, None, &[]));
+        net.ok(op::with_key(
+            key_id,
+            op::set_tags(1, &[&format!("tag:n{key_id}")]),
+        ));
+        net.ok(v1::DeleteApiKey { key_id });
+    }
+    let is_gone = |id: &u64| net.state.creation(&Entity::ApiKey(*id)).is_none();
+    assert_eq!(Vec::from_iter((1..=last).filter(is_gone)), [2]);
 }
