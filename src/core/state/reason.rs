@@ -71,8 +71,8 @@ hydrascale_machine::reasons! {
     caller_lacks_scope(rights)
         "this needs the permission {rights}, which the caller lacks: ask an administrator";
     caller_leaves_itself()
-        "a user cannot delete their own user, or hand over what they have created: ask another \
-         administrator";
+        "a user cannot delete their own user, or hand over what they have created, and neither can \
+         a credential that they have created: ask another administrator";
     caller_lacks_tag(tag)
         "the caller cannot use {tag}: list the caller, or one of its tags, as an owner in \
          tagOwners";

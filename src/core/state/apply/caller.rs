@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Interface, Refusal, RefusalCode};
@@ -131,10 +132,14 @@ impl Caller {
             || matches!(op, Op::OffboardUser(op) if !op.hand_over.is_empty());
         match entity {
             _ if keeps_rights => None,
-            Entity::User(id) if leaves_behind && self.authority.user() == Some(*id) => {
+            Entity::User(id) if leaves_behind && self.comes_from(*id, before) => {
                 Some(reason::caller_leaves_itself())
             }
-            Entity::User(id) if before.has_left(*id) && self.comes_from(*id, before) => {
+            Entity::User(id)
+                if before.has_left(*id)
+                    && self.comes_from(*id, before)
+                    && !is_planted(Bug::LeaverRestored) =>
+            {
                 Some(reason::caller_from_leaver(id))
             }
             Entity::User(id) => {
@@ -153,10 +158,12 @@ impl Caller {
         }
     }
 
-    /// Returns true if a user is responsible for the caller or one of its creators, or knows its secret.
+    /// Returns true if a user is the caller, is responsible for it or one of its creators, or knows
+    /// its secret.
     fn comes_from(&self, user: UserId, state: &State) -> bool {
         let mut rows = self.entity.iter().flat_map(|it| state.lineage(it));
-        rows.any(|row| [row.seen_by_id, row.person_id].contains(&Some(user.0)))
+        self.authority.user() == Some(user)
+            || rows.any(|row| [row.seen_by_id, row.person_id].contains(&Some(user.0)))
     }
 
     /// The caller needs all that a credential has and all that it had, but the scope `all` can end

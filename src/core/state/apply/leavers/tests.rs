@@ -296,7 +296,10 @@ fn a_user_cannot_keep_a_node_by_handing_it_over_or_by_deleting_their_own_user() 
     let mut net = tailnet();
     net.ok(op::with_key(1, tagged_key("prod")));
     net.ok(join(1, "prod"));
+    net.ok(op::with_key(1, oauth::client(1)));
+    let token = token_of(&mut net, 1);
     for escape in [
+        op::with_caller(token, v1::DestroyUser { user_id: 1 }),
         op::with_key(1, offboard(&[], &["all"])),
         op::with_key(1, v1::DestroyUser { user_id: 1 }),
     ] {
