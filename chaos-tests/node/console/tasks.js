@@ -163,13 +163,17 @@ async function choose(admin, subject, item) {
 /** The administrator's key has no user, so the user of the new key counts as its creator. */
 async function offboard(admin) {
   const { user } = await send(admin, 'POST /v1/user', { name: 'leaver' });
-  const body = { user: user.id, aclTags: ['tag:web'], lifetimeMs: 3600_000 };
+  const body = { user: user.id, aclTags: ['tag:web'], lifetimeMs: 3600_000, reusable: true };
   const { preAuthKey } = await send(admin, 'POST /v1/preauthkey', body);
+  await ask({ register: [preAuthKey.key, ['leftover']] });
   await admin.goTo('Users');
   await choose(admin, 'leaver', 'Off-board');
   const choice = admin.field(`pre-auth key ${preAuthKey.id}`);
   assert.equal(await choice.inputValue(), '', 'nothing ends without a choice');
   await choice.selectOption('end');
+  const machine = admin.page.getByLabel(/^node \d+ \(leftover\)/);
+  assert.equal(await machine.inputValue(), 'handOver', 'a machine with tags stays by default');
+  await machine.selectOption('end');
   await admin.checkAxe('off-boarding');
   await admin.click('Off-board');
   await admin.see('Off-boarded leaver');

@@ -45,7 +45,8 @@ pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> an
             context.out.result(&preview, &left)?;
             context.out.hint(&format!(
                 "Nothing was changed. To go on, run `users offboard -i {}` with --end and \
-                 --hand-over, each with an id, a kind or `all`, such as `--end all --hand-over node`.",
+                 --hand-over, each with an id, a kind or `all`, such as \
+                 `--end all --hand-over node,approval`.",
                 user.id
             ));
             return Ok(());
@@ -101,14 +102,13 @@ fn decision(it: &LeftoverJson, all: &[LeftoverJson], request: &OffboardRequest) 
 
 /// Returns true if the most specific entry for an entity ends it; `None` if it has no entry.
 fn ends(entity: &EntityJson, request: &OffboardRequest) -> Option<bool> {
-    let general = match entity.kind.as_str() {
-        "user-node" if request.hand_over.iter().any(|it| it == "node") => &[][..],
-        "user-node" => &["node", "all"],
-        _ => &["all"],
-    };
+    // The id of a `user-node` starts with a more general kind, whose hand-over does not include it.
+    let of_id = entity.id.split(':').next().unwrap_or_default();
+    let general = [of_id, "all"];
+    let needs_own = entity.kind != of_id && request.hand_over.iter().any(|it| it == of_id);
     [entity.id.as_str(), &entity.kind]
         .into_iter()
-        .chain(general.iter().copied())
+        .chain(general.into_iter().filter(|_| !needs_own))
         .find_map(|entry| {
             let has = |list: &[String]| list.iter().any(|it| it == entry);
             (has(&request.end) || has(&request.hand_over)).then(|| has(&request.end))

@@ -14,6 +14,9 @@ const CHOICES: [string, string][] = [
   ['end', 'End'],
 ];
 
+/** Kinds that are handed over unless the administrator ends them, so that servers stay connected. */
+const KEPT_KINDS = ['node', 'approval'];
+
 const readLeftovers = ({ id }: User) => read<ListLeftoversResponse>(path`/v1/user/${id}/offboard`);
 
 /** Returns what the user has created or taken over, and what does not act as the user; nothing if it is not known. */
@@ -72,6 +75,7 @@ function choiceField({ entity, through }: Leftover, all: Leftover[]): Field {
     name: entity.id,
     label: entity.name,
     options: [['', client ? `Stays if ${client} is handed over` : 'Choose…'], ...CHOICES],
+    value: !client && KEPT_KINDS.includes(entity.kind) ? 'handOver' : undefined,
     hint: entity.details,
     isOptional: !!client,
   };

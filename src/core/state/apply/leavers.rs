@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     ConfirmSecret, DecideServiceHost, DeleteNode, DeleteOauthClient, DeleteWebhook, ExpireApiKey,
     ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode, RevokeNodeApproval, RevokeStolen,
@@ -15,14 +16,15 @@ use crate::{Approval, Entity, Leftover, PreAuthKey, State, SuspendedBy, reason};
 
 /// Entry of [`OffboardUser::end`] and [`OffboardUser::hand_over`] that stands for every entity.
 const ALL: &str = "all";
-/// Entry that stands for the nodes without tags that belong to other users.
+/// Entry that stands for the nodes without tags that belong to other users, and for the approvals
+/// that gave such a node its user or its address.
 const USER_NODE: &str = "user-node";
 
 impl State {
     /// Returns the kind by which an off-boarding decides about an entity.
     pub fn kind_of_leftover(&self, entity: &Entity) -> &'static str {
-        let has_user =
-            matches!(entity, Entity::Node(id) if self.node(*id).is_some_and(|it| !it.is_tagged()));
+        let has_user = matches!(entity, Entity::Node(id) | Entity::Approval(id, Approval::Identity)
+            if self.node(*id).is_some_and(|it| !it.is_tagged()));
         if has_user { USER_NODE } else { entity.kind() }
     }
 }
@@ -205,11 +207,12 @@ impl Txn<'_> {
 
 /// Returns true if the entity is handed over, and false if it ends; `None` without a decision.
 ///
-/// A node of another user can be the leaver's own machine, or that user's laptop. If other nodes are
-/// handed over by their kind, it needs a decision of its own.
+/// A node of another user can be the leaver's own machine, or that user's laptop. If other nodes or
+/// approvals are handed over by their kind, it needs a decision of its own.
 fn is_kept(op: &OffboardUser, entity: &Entity, kind: &str) -> Option<bool> {
     let mut texts = vec![entity.to_string(), kind.to_owned()];
-    if kind != USER_NODE || !op.hand_over.iter().any(|it| it == entity.kind()) {
+    let needs_own = kind == USER_NODE && op.hand_over.iter().any(|it| it == entity.kind());
+    if !needs_own || is_planted(Bug::UserNodeKept) {
         texts.extend([entity.kind().to_owned(), ALL.to_owned()]);
     }
     texts.iter().find_map(|text| {

@@ -465,3 +465,23 @@ fn of_too_many_contributors_the_first_and_the_newest_stay() {
     let is_gone = |id: &u64| net.state.creation(&Entity::ApiKey(*id)).is_none();
     assert_eq!(Vec::from_iter((1..=last).filter(is_gone)), [2]);
 }
+
+#[test]
+fn a_node_that_the_leaver_has_moved_to_another_user_is_not_kept_with_her_approvals() {
+    let mut net = tailnet();
+    net.ok(auth_key("own", 1));
+    net.ok(op::with_key(1, tagged_key("prod")));
+    net.ok(join(1, "own"));
+    net.ok(join(2, "prod"));
+    net.ok(op::with_key(1, op::set_tags(2, &["tag:prod", "tag:db"])));
+    let to_bob = v1::MoveNode {
+        node_id: 1,
+        user_id: 2,
+    };
+    net.ok(op::with_key(1, to_bob));
+    let (_, text) = refusal(&net.apply(offboard(&["all"], &["node", "approval"])));
+    assert!(text.contains("approval:1:identity"), "{text}");
+    net.ok(offboard(&["all", "user-node"], &["node", "approval"]));
+    let authorized = Vec::from_iter(net.state.nodes().map(|it| it.is_authorized()));
+    assert_eq!(authorized, [false, true]);
+}
