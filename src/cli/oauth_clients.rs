@@ -13,6 +13,7 @@ use crate::args::without_empty;
 use crate::context::Context;
 use crate::table::Table;
 use crate::time;
+use crate::users::find_id;
 use crate::value::Value;
 
 /// Key type of OAuth clients.
@@ -40,6 +41,10 @@ pub enum OauthClientsCommand {
         /// Purpose of the client, at most 50 characters
         #[arg(short, long)]
         description: Option<String>,
+        /// User (id or name) who gets the secret and is responsible for the client; only over the
+        /// local socket [default: the user of the caller]
+        #[arg(long)]
+        user: Option<String>,
     },
     /// List OAuth clients
     #[command(visible_aliases = ["ls", "show"])]
@@ -95,12 +100,18 @@ pub async fn run(
             scopes,
             tags,
             description,
+            user,
         } => {
+            let creator_id = match &user {
+                Some(user) => Some(find_id(context.api()?, user).await?),
+                None => None,
+            };
             let body = KeyRequest {
                 key_type: Some(KEY_TYPE.to_owned()),
                 scopes: Some(scopes),
                 tags: Some(tags),
                 description,
+                creator_id,
                 ..KeyRequest::default()
             };
             let made = context

@@ -21,9 +21,14 @@ pub(super) async fn follow(context: Context) -> Result<()> {
     let mut reader = Reader::open(&context, "deploy/docs/OFFBOARDING.md", hosts)?;
 
     reader.follow_to("End it or hand it over").await?;
-    expect_last(&reader, &["node:1", "auth-key:2", "ann@"])?;
+    expect_last(&reader, &["node:1", "auth-key:2", "client:", "ann@"])?;
     let refusal = run(&mut reader, JOIN_AGAIN).await?;
     ensure!(refusal.contains("suspended"), "{refusal}");
+
+    reader
+        .follow_to("Rotate the secrets that the person has seen")
+        .await?;
+    expect_last(&reader, &["has seen the secret of OAuth client"])?;
 
     reader.follow_to("Delete the user").await?;
     expect_last(&reader, &["hskey-client-"])?;

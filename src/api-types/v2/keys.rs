@@ -71,6 +71,9 @@ pub struct KeyRequest {
     pub audience: Option<String>,
     pub subject: Option<String>,
     pub custom_claim_rules: Option<BTreeMap<String, String>>,
+    /// User who gets the secret of a new client, and is responsible for it. Only for the local socket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creator_id: Option<u64>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]

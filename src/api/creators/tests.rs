@@ -88,3 +88,20 @@ async fn offboarding_lists_the_mentions_and_warns_of_a_kept_secret_until_it_is_r
         0
     );
 }
+
+#[tokio::test]
+async fn only_the_local_socket_names_the_creator_of_a_client() {
+    let tailnet = start().await;
+    let admin = person(&tailnet, "admin").await;
+    let client = |id: u64| json!({"keyType": "client", "scopes": ["dns"], "creatorId": id});
+    let path = "/api/v2/tailnet/-/keys";
+    let by_key = call(&tailnet, &admin, &format!("POST {path}"), client(1)).await;
+    assert_eq!(by_key.0, 400, "{}", by_key.1);
+    assert_eq!(tailnet.call("POST", path, Some(client(2))).await.0, 404);
+    tailnet.ok("POST", path, client(1)).await;
+    let preview = tailnet.ok("GET", "/user/1/offboard", json!({})).await;
+    assert_eq!(
+        preview["leftovers"][1]["entity"]["kind"], "client",
+        "{preview}"
+    );
+}

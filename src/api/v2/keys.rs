@@ -116,12 +116,28 @@ async fn create(
     JsonBody(body): JsonBody<KeyRequest>,
 ) -> Result<Json<KeyJson>, ApiError> {
     let area = requested_area(&body, AuthKeys)?;
+    check_creator(&state, &body, area != AuthKeys && caller.key.is_none())?;
     let key = if area == AuthKeys {
         create_auth_key(&api, &state, &caller, body).await?
     } else {
         create_client(&api, &state, &caller, area, body).await?
     };
     Ok(Json(key))
+}
+
+/// Checks the user whom a request names as the creator. A caller with a key is the creator itself.
+fn check_creator(state: &State, body: &KeyRequest, is_allowed: bool) -> Result<(), ApiError> {
+    let error = match body.creator_id.map(UserId) {
+        Some(_) if !is_allowed => ApiError::bad_request(
+            "a creator can be named only for a new client, over the local socket of a replica: \
+             leave it out, or let that user create the client",
+        ),
+        Some(id) if state.user(id).is_none() => {
+            ApiError::not_found(format!("there is no user {id}: see `users list`"))
+        }
+        Some(_) | None => return Ok(()),
+    };
+    Err(error.at("body.creatorId"))
 }
 
 async fn create_auth_key(
@@ -197,6 +213,7 @@ async fn create_client(
     let trust =
         (area == FederatedKeys).then(|| trust::requested(api, secret.prefix(), &body, None));
     let trust = trust.transpose()?;
+    let creator_id = body.creator_id.or_else(|| owner(caller).ok());
     let client = checked_client(api, state, caller, secret.prefix(), trust, body).await?;
     let op = Op::CreateOauthClient(CreateOauthClient {
         id: client.id,
@@ -204,7 +221,7 @@ async fn create_client(
         scopes: client.scopes,
         tags: client.tags,
         description: client.description,
-        creator_id: owner(caller).ok(),
+        creator_id,
         trust: client.trust,
     });
     let mut key = store_client(api, secret.prefix(), op).await?;
@@ -226,6 +243,7 @@ async fn update(
             return Err(ApiError::bad_request(detail).at("body.keyType"));
         }
     };
+    check_creator(&state, &body, false)?;
     let old = client.trust.as_ref();
     let trust = old.map(|old| trust::requested(&api, &id, &body, Some(old)));
     let changed = checked_client(&api, &state, &caller, &id, trust.transpose()?, body).await?;
