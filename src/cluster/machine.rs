@@ -263,6 +263,23 @@ mod tests {
         assert_eq!(exports.names(), ["apply"]);
     }
 
+    #[test]
+    fn a_join_token_is_stopped_while_its_creator_is_suspended() {
+        let token = pb::RecordJoinToken {
+            id: "t".to_owned(),
+            lifetime_ms: 60_000,
+        };
+        let mut tailnet = Tailnet::builder().user("ann").build();
+        tailnet.ok(op::set_role(1, pb::UserRole::Owner));
+        tailnet.ok(op::with_caller(pb::caller::Credential::UserId(1), token));
+        let machine = Machine::new();
+        for is_suspended in [true, false] {
+            tailnet.ok(op::suspend(1, is_suspended));
+            machine.working.lock().state = tailnet.state.clone();
+            assert_eq!(machine.stops_join_token("t"), is_suspended);
+        }
+    }
+
     #[tokio::test]
     async fn an_index_is_reached_although_its_entry_changes_nothing() {
         let (cluster, _control) = Tailnet::builder().start().await;

@@ -160,6 +160,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn the_name_above_a_configured_search_domain_is_reserved() {
+        let cluster = TestTailnet::new().await.cluster;
+        let mut places = dns(&[]);
+        places.dns.search_domains = vec!["eu.corp.tn.example.org".to_owned()];
+        reserve(&places, &cluster).await;
+        assert_eq!(cluster.state().configured_names().labels, ["corp", "id"]);
+    }
+
+    #[tokio::test]
     async fn a_node_that_took_the_name_of_a_record_first_is_in_the_cluster_status() {
         let mut tailnet = TestTailnet::new().await;
         tailnet.node("mallory", "wiki", &[]).await;

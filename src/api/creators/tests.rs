@@ -105,3 +105,43 @@ async fn only_the_local_socket_names_the_creator_of_a_client() {
         "{preview}"
     );
 }
+
+#[tokio::test]
+async fn a_policy_that_removes_a_tag_in_use_gets_a_warning_once() {
+    let (tailnet, _) = tailnet().await;
+    let warning =
+        "tag:ci has left tagOwners and joins no new node, but these still have it: auth-key:1";
+    for (policy, is_new) in [(r#"{"grants": []}"#, true), (r#"{"grants": [ ]}"#, false)] {
+        let answer = tailnet
+            .ok("PUT", "/policy", json!({"policy": policy}))
+            .await;
+        assert_eq!(
+            answer["warnings"].to_string().contains(warning),
+            is_new,
+            "{answer}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_by_a_rule_on_rights_is_audited_with_its_reason_but_invalid_input_is_not() {
+    let (tailnet, _) = tailnet().await;
+    let devices = json!({"devices": {"create": {"tags": ["tag:ci"]}}});
+    let key = json!({"capabilities": devices, "expirySeconds": 91 * 86_400});
+    for (path, body, reason) in [
+        ("/api/v2/tailnet/-/keys", key, "max_lifetime.api_v2"),
+        ("/user/1/offboard", json!({}), "end it or hand it over"),
+        ("/user/1/offboard", json!({"end": ["hunter2"]}), ""),
+    ] {
+        assert_eq!(tailnet.call("POST", path, Some(body)).await.0, 400);
+        tokio::time::sleep(Duration::from_secs(61)).await;
+        let page = tailnet.ok("GET", "/audit", json!({})).await;
+        let record = &page["records"][0];
+        let text = record["reason"].as_str().unwrap();
+        assert_eq!(record["result"], "refused", "{record}");
+        assert!(
+            text.contains(reason) && !text.contains("hunter2"),
+            "{record}"
+        );
+    }
+}

@@ -21,6 +21,23 @@ fn a_token_admits_one_replica() {
 }
 
 #[test]
+fn a_token_admits_no_new_replica_while_the_application_stops_it() {
+    let mut records = with_token();
+    let mut join = |is_stopped: bool| {
+        let op = use_op("t", b"hash", "key");
+        result(
+            records
+                .apply_unless(42, 0, &op, |id| id == "t" && is_stopped)
+                .1,
+        )
+    };
+    let refusal = join(true).unwrap_err();
+    assert!(refusal.contains("a user who is suspended"), "{refusal}");
+    assert_eq!(join(false), Ok(42));
+    assert_eq!(join(true), Ok(42), "the admitted replica asks again");
+}
+
+#[test]
 fn a_token_from_before_the_time_was_set_back_admits_no_replica() {
     let mut records = with_token();
     assert_eq!(records.revoke_unused_tokens().len(), 1);

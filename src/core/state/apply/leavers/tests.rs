@@ -292,6 +292,31 @@ fn the_rows_of_an_older_backup_get_the_creators_that_they_name() {
 }
 
 #[test]
+fn a_client_of_an_older_backup_gets_its_creator_from_the_audit_log() {
+    let mut net = tailnet();
+    let v1::command::Op::Audited(mut creation) = op::with_key(1, oauth::client(1)) else {
+        unreachable!()
+    };
+    creation.entry = Some(v1::AuditEntry {
+        actor: format!("API key {:012x} of user 1 (ann)", 1),
+        target: format!("OAuth client {}, scopes [all]", oauth::prefix(1)),
+        ..Default::default()
+    });
+    net.ok(v1::command::Op::Audited(creation));
+    net.ok(oauth::client(2));
+    let is_older = |row: &hydrascale_machine::Row| crate::table_name(&row.key) != Some("creators");
+    let older = State::load(net.state.rows().filter(is_older)).unwrap();
+    net.write(&older.adopt_older_rows());
+    let restored = State::load(net.rows()).unwrap();
+    let [first, second] = [1, 2].map(|it| format!("client:{}", oauth::prefix(it)));
+    assert_eq!(
+        lineage(&restored, &first),
+        [first.as_str(), "api-key:1", "user:1"]
+    );
+    assert_eq!(lineage(&restored, &second), [second.as_str()]);
+}
+
+#[test]
 fn a_user_cannot_keep_a_node_by_handing_it_over_or_by_deleting_their_own_user() {
     let mut net = tailnet();
     net.ok(op::with_key(1, tagged_key("prod")));

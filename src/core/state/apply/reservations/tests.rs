@@ -226,3 +226,23 @@ fn a_place_depends_on_the_label_next_to_the_base_domain() {
         );
     }
 }
+
+#[test]
+fn a_member_does_not_get_the_name_above_a_search_domain() {
+    let mut net = Tailnet::builder().user("eve").build();
+    net.ok(v1::ReserveNames {
+        base_domain: "tn.example".into(),
+        ..Default::default()
+    });
+    let domains = op::owned(&["eu.corp.tn.example"]);
+    net.ok(v1::OverrideDns {
+        set: Some(v1::DnsOverrides {
+            search: Some(v1::SearchDomains { domains }),
+            ..Default::default()
+        }),
+    });
+    assert_eq!(
+        join(&mut net, 1, "eve", r#"{"Hostname":"corp"}"#),
+        "corp-1 100.64.0.1"
+    );
+}
