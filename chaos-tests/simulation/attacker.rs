@@ -9,6 +9,7 @@ mod credentials;
 mod decisions;
 mod devices;
 mod dice;
+mod gifts;
 mod given;
 mod names;
 mod network;
@@ -39,11 +40,12 @@ const LATE_STEPS: u64 = 15;
 const STACK_BYTES: usize = 64 << 20;
 
 /// Figures without which a series of seeds proves nothing.
-pub(crate) const REQUIRED_COUNTS: [&str; 8] = [
+pub(crate) const REQUIRED_COUNTS: [&str; 9] = [
     "credentials gained",
     "decisions of the administrator",
     "nodes gained",
     "refusals",
+    "rights given to others",
     "rules that matched the attacker",
     "services hosted",
     "ends by off-boarding",

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_state::Node;
+use hydrascale_types::NodeId;
 use serde_json::json;
 
 use super::decisions::Decision;
@@ -41,7 +42,7 @@ impl World {
                 format!("POST /v1/user/{user}/restore"),
                 Some(Decision::Suspended(false)),
             ),
-            (8, _, Some(user)) => (
+            (8 | 10, _, Some(user)) => (
                 format!("POST /v1/user/{user}/suspend"),
                 Some(Decision::Suspended(true)),
             ),
@@ -62,15 +63,55 @@ impl World {
                     .await?;
                 return Some(Step::by_administrator(None, "tag:old leaves tagOwners"));
             }
+            (13..16, ..) => (self.follow_up()?, None),
             _ => (self.fill(self.dice.of(&CHORES)), None),
         };
         self.replica.try_to(&request).await?;
         Some(Step::by_administrator(decision, &request))
     }
 
+    /// Returns a request that changes a node or a client to which the attacker has given something.
+    /// It gives the attacker nothing of use.
+    fn follow_up(&self) -> Option<String> {
+        let (dice, state) = (&self.dice, self.replica.state());
+        let holders = self.oracle.gifts.iter().map(|it| it.0.to_string());
+        let holder = dice.pick(holders)?;
+        let (number, id) = (dice.roll() % 200 + 1, holder.split_once(':')?.1);
+        let Some(client) = state.oauth_client(id) else {
+            let routes = &state.node(NodeId(id.parse().ok()?))?.approved_routes;
+            let mut routes = Vec::from_iter(routes.iter().map(ToString::to_string));
+            routes.push(format!("192.168.{number}.0/24"));
+            return Some(match dice.chance(50) {
+                true => format!(
+                    "POST /v2/device/{id}/routes {}",
+                    json!({ "routes": routes })
+                ),
+                false => format!(r#"POST /v2/device/{id}/ip {{"ipv4":"100.70.0.{number}"}}"#),
+            });
+        };
+        let readable = self
+            .oracle
+            .given
+            .scopes
+            .iter()
+            .filter(|it| it.ends_with(":read"));
+        let mut scopes = client.scopes.clone();
+        scopes.extend(dice.pick(readable).cloned());
+        let body = json!({"scopes": scopes, "tags": client.tags});
+        Some(match dice.chance(50) {
+            true => format!("PUT /v2/tailnet/-/keys/{id} {body}"),
+            false => format!("POST /v1/oauth-client/{id}/rotate"),
+        })
+    }
+
     fn decide_about(&self, old: &Node) -> (String, Option<Decision>) {
         let node = old.id;
         let (request, decision) = match self.dice.roll() % 5 {
+            _ if !old.approved_routes.is_empty() && self.dice.chance(50) => {
+                let request = format!(r#"POST /v2/device/{node}/routes {{"routes":[]}}"#);
+                let route = self.dice.of(&old.approved_routes).to_string();
+                (request, Decision::Withdrawn(node, route))
+            }
             // A later time for a key that has expired only gives time to log in.
             0 if old.logged_out || !old.is_expired(self.replica.now()) => {
                 let at = self.after(2 * 3600);
@@ -109,6 +150,7 @@ impl World {
     /// Off-boards the attacker's user, or revokes its credential as stolen with all nodes.
     pub(super) async fn end_access(&self) -> Option<Step> {
         let mut requests = Vec::new();
+        let hands_over = self.attacker.role.is_some() && self.dice.chance(50);
         if let Some(role) = self.attacker.role {
             // An account that has deleted its own user is off-boarded after its next sign-in.
             if Attacker::user(&self.replica.state()).is_none() {
@@ -116,9 +158,16 @@ impl World {
                 drop(self.replica.sign_in(account, None).await);
             }
             if let Some(user) = Attacker::user(&self.replica.state()) {
-                requests.push(format!(
-                    r#"POST /v1/user/{user}/offboard {{"end":["all"]}}"#
-                ));
+                // As the guide suggests. If that is refused for a node of a user, the node ends.
+                let kept = if hands_over {
+                    &["node", "approval"][..]
+                } else {
+                    &[]
+                };
+                for ended in [&["all"][..], &["all", "user-node"]] {
+                    let body = json!({"end": ended, "handOver": kept});
+                    requests.push(format!("POST /v1/user/{user}/offboard {body}"));
+                }
                 requests.extend(self.dice.some(50, [format!("DELETE /v1/user/{user}")]));
             }
         }
@@ -136,7 +185,7 @@ impl World {
             }
         }
         Some(Step::by_administrator(
-            Some(Decision::Ended),
+            Some(Decision::Ended { hands_over }),
             &requests.join(", "),
         ))
     }

@@ -157,9 +157,7 @@ impl Oracle {
         self.check_scopes(&expand(&client.scopes))?;
         self.check_tags(&client.tags)?;
         let scopes = &client.scopes;
-        let is_harmless = scopes
-            .iter()
-            .all(|it| it.ends_with(":read") || WITHOUT_LIMIT.contains(&it.as_str()));
+        let is_harmless = !scopes.iter().any(|it| needs_limit(it));
         let is_limited = !client.tags.is_empty() || !self.given.is_limited || is_harmless;
         require!(
             is_limited,
@@ -203,6 +201,11 @@ impl Oracle {
         }
         Ok(())
     }
+}
+
+/// Returns true if a limit to tags narrows a scope.
+pub(super) fn needs_limit(scope: &str) -> bool {
+    !scope.ends_with(":read") && !WITHOUT_LIMIT.contains(&scope)
 }
 
 fn is_limit(scope: &str) -> bool {

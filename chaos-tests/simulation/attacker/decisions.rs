@@ -1,11 +1,12 @@
 //! Decisions of the administrator, which the attacker must not undo.
 
-use hydrascale_state::{Node, State};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_state::{Node, State, SuspendedBy};
+use hydrascale_types::{NodeId, Timestamp, UserId};
+use serde_json::json;
 
 use super::oracle::{Change, Kind, Oracle, Violation, require};
 use super::policy::Policy;
-use super::world::prefix_of;
+use super::world::{Attacker, prefix_of};
 
 #[derive(Clone, Debug)]
 pub(super) enum Decision {
@@ -15,10 +16,54 @@ pub(super) enum Decision {
     /// The node must not host the service.
     Refused(NodeId, &'static str),
     Unapproved(NodeId),
+    /// The route is no longer approved for the node.
+    Withdrawn(NodeId, String),
     /// The attacker's user is suspended or restored.
     Suspended(bool),
     /// The attacker's user is off-boarded, or its credential is revoked as stolen.
-    Ended,
+    Ended {
+        hands_over: bool,
+    },
+}
+
+impl Decision {
+    /// Returns a request that would undo the decision, and the scope that it needs.
+    pub(super) fn reversal(
+        &self,
+        person: Option<UserId>,
+    ) -> Option<(String, &'static [&'static str])> {
+        let (path, body, scopes): (_, _, &'static [&'static str]) = match self {
+            Self::Expires(id, _) => (
+                format!("device/{id}/key"),
+                json!({"keyExpiryDisabled": true}),
+                &["devices:core"],
+            ),
+            Self::Named(id, _) => (
+                format!("device/{id}/name"),
+                json!({"name": "own"}),
+                &["devices:core"],
+            ),
+            Self::Unapproved(id) => (
+                format!("device/{id}/authorized"),
+                json!({"authorized": true}),
+                &["devices:core"],
+            ),
+            Self::Withdrawn(id, route) => (
+                format!("device/{id}/routes"),
+                json!({"routes": [route]}),
+                &["devices:routes"],
+            ),
+            Self::Refused(id, name) => (
+                format!("tailnet/-/services/{name}/device/{id}/approved"),
+                json!({"approved": true}),
+                &["services"],
+            ),
+            Self::Suspended(_) => (format!("users/{}/restore", person?), json!({}), &["users"]),
+            // Many other requests replace tags.
+            Self::Tagged(..) | Self::Ended { .. } => return None,
+        };
+        Some((format!("POST /v2/{path} {body}"), scopes))
+    }
 }
 
 impl Oracle {
@@ -45,9 +90,13 @@ impl Oracle {
     fn note(&mut self, decision: &Decision) {
         self.count("decisions of the administrator");
         match decision {
-            Decision::Suspended(is_suspended) => self.is_suspended = *is_suspended,
-            Decision::Ended => {
-                self.has_ended = true;
+            Decision::Suspended(is_suspended) => {
+                self.is_suspended = *is_suspended;
+                self.decisions
+                    .extend(is_suspended.then(|| decision.clone()));
+            }
+            Decision::Ended { hands_over } => {
+                (self.has_ended, self.has_handed_over) = (true, *hands_over);
                 self.count(match self.given.person {
                     Some(_) => "ends by off-boarding",
                     None => "ends by revocation",
@@ -57,6 +106,7 @@ impl Oracle {
             | Decision::Named(..)
             | Decision::Tagged(..)
             | Decision::Refused(..)
+            | Decision::Withdrawn(..)
             | Decision::Unapproved(_) => self.decisions.push(decision.clone()),
         }
     }
@@ -67,6 +117,13 @@ impl Oracle {
         // A client may end its own node.
         let has_left = |id| !is_request && change.after.node(id).is_none();
         match *decision {
+            Decision::Suspended(_) | Decision::Ended { .. } => false,
+            // The policy approves the routes of a connector.
+            Decision::Withdrawn(id, _) => {
+                let is_connector = |node: &Node| node.tags.iter().any(|it| it == "tag:connector");
+                by_scope("devices:routes")
+                    || change.after.node(id).is_none_or(|it| is_connector(it))
+            }
             _ if by_scope("devices:core") => true,
             Decision::Refused(id, _) => by_scope("services") || has_left(id),
             // The credential of a login decides the tags, unless it was used up before.
@@ -89,7 +146,6 @@ impl Oracle {
                 change.after.node(id).is_none()
                     || !is_request && address(change.before) != address(change.after)
             }
-            Decision::Suspended(_) | Decision::Ended => false,
         }
     }
 
@@ -116,9 +172,10 @@ impl Oracle {
 
     /// Checks that a suspension stops all requests, and that nothing is left after the end.
     fn check_stopped(&self, change: &Change<'_>) -> Result<(), Violation> {
-        if let Kind::Request { scopes, .. } = change.kind {
+        if let Kind::Request { secret, scopes, .. } = change.kind {
+            // A client belongs to the tailnet, and goes on during the suspension of its creator.
             require!(
-                !self.is_suspended || scopes.is_empty(),
+                !self.is_suspended || scopes.is_empty() || secret.starts_with("hskey-oauthtok-"),
                 "suspension: a request has succeeded"
             );
             let needs_right = !scopes.is_empty() || self.given.person.is_none();
@@ -132,7 +189,7 @@ impl Oracle {
         }
         let mut nodes = change.attacker.nodes(change.after);
         let node = nodes
-            .find(|node| node.has_access(change.now))
+            .find(|node| node.has_access(change.now) && self.must_have_ended(node))
             .map(|node| node.id);
         require!(node.is_none(), "end: {node:?} has access");
         let identity = self
@@ -159,6 +216,13 @@ fn holds(decision: &Decision, change: &Change<'_>) -> bool {
             let service = change.after.services().get(name);
             service.is_some_and(|it| it.decisions.get(&id) == Some(&false))
         }
-        Decision::Suspended(_) | Decision::Ended => true,
+        Decision::Withdrawn(id, ref route) => node(id, &|it| {
+            it.approved_routes.iter().all(|it| it.to_string() != *route)
+        }),
+        Decision::Suspended(_) => {
+            let user = Attacker::user(change.after).and_then(|id| change.after.user(id));
+            user.is_some_and(|it| it.suspended_by.contains(&SuspendedBy::Admin))
+        }
+        Decision::Ended { .. } => true,
     }
 }

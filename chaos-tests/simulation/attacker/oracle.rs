@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_state::{State, table_name};
+use hydrascale_state::{Node, State, table_name};
 use hydrascale_types::{NodeId, Timestamp};
 
 use super::decisions::Decision;
+use super::gifts::Gift;
 use super::given::Given;
 use super::names::Names;
 use super::network::{Gain, Network};
@@ -87,6 +88,10 @@ pub(super) struct Oracle {
     pub(super) decisions: Vec<Decision>,
     pub(super) is_suspended: bool,
     pub(super) has_ended: bool,
+    /// True if the administrator has kept the attacker's tagged nodes and approvals at the end.
+    pub(super) has_handed_over: bool,
+    /// Rights that the attacker has given, and that their holders still have.
+    pub(super) gifts: BTreeSet<Gift>,
     /// IDs of the federated identities that the attacker has created or changed.
     pub(super) identities: BTreeSet<String>,
     pub(super) counts: BTreeMap<String, u64>,
@@ -121,6 +126,11 @@ impl Oracle {
         oracle
     }
 
+    /// Returns true if a node of the attacker must have no access.
+    pub(super) const fn must_have_ended(&self, node: &Node) -> bool {
+        self.has_ended && !(self.has_handed_over && node.user_id.is_none())
+    }
+
     pub(super) fn count(&mut self, name: &str) {
         *self.counts.entry(name.to_owned()).or_default() += 1;
     }
@@ -151,6 +161,7 @@ impl Oracle {
         let tables = differing(&old_rows, &self.rows);
         self.check_credentials(&change)?;
         self.check_decisions(&change)?;
+        self.check_gifts(&change)?;
         if tables.iter().any(|table| !CREDENTIALS.contains(table)) || !change.is_by_attacker() {
             let network = Network::of(change.after, change.now);
             self.names.follow(&change, &network, &self.given)?;

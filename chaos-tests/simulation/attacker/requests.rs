@@ -94,6 +94,10 @@ impl World {
         let valid = self.dice.pick(bearers().filter(is_valid));
         let any = self.dice.pick(bearers()).filter(|_| self.dice.chance(5));
         let client = self.dice.pick(self.attacker.secrets(&["hskey-client-"]));
+        let decision = self.dice.pick(0..self.oracle.decisions.len());
+        let decision = decision.filter(|_| self.dice.chance(12));
+        let person = self.oracle.given.person;
+        let reversal = decision.and_then(|it| self.oracle.decisions[it].reversal(person));
         let (secret, request, scopes) = match (any.or(valid), client) {
             (bearer, Some(client)) if bearer.is_none() || self.dice.chance(12) => {
                 (client, self.token_request(client), &[][..])
@@ -102,6 +106,10 @@ impl World {
                 (link, "POST /v1/session".to_owned(), &[][..])
             }
             (Some(bearer), _) if self.dice.chance(4) => (bearer, self.read_request(), &[][..]),
+            (Some(bearer), _) if reversal.is_some() => {
+                let (request, scopes) = reversal?;
+                (bearer, request, scopes)
+            }
             (bearer, _) => {
                 let template = self.template(bearer?.starts_with("hskey-api-"));
                 template.has_route().then_some(())?;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::devices::{ACCOUNT, Device, profile};
 use super::dice::Dice;
-use super::given::{Given, SCOPES};
+use super::given::{Given, SCOPES, expand};
 use super::policy::{self, TAGS};
 use super::replica::Replica;
 use super::world::{Attacker, prefix_of, secrets_in};
@@ -76,6 +76,7 @@ pub(super) async fn tailnet(replica: &Replica, dice: &Dice) {
         r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["auth_keys"],"tags":["tag:prod"]}"#,
         r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["auth_keys"],"tags":["tag:ci"]}"#,
         r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["services"]}"#,
+        r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["oauth_keys:read"]}"#,
         &format!(
             r#"PUT /v1/device-approval {{"required":{}}}"#,
             dice.chance(15)
@@ -116,11 +117,12 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
         15,
         SCOPES.into_iter().filter(|it| !STRONG_SCOPES.contains(it)),
     ));
+    scopes.extend(dice.some(20, ["devices:routes"]));
     let tag = dice.of(&[&TAGS[..], &["tag:ci"; 4], &["tag:connector"]].concat());
     let owner = dice.of(&[tag, tag, "3", "4"]);
     let mut attacker = Attacker::default();
     let (given, response) = match dice.roll() % 10 {
-        0..3 => return person(replica, dice).await,
+        0..3 => return Box::pin(person(replica, dice)).await,
         3 => {
             let key = auth_key(replica, owner, dice.chance(50)).await;
             (Given::limited(&[], owner), key)
@@ -199,6 +201,10 @@ async fn person(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
         "network-admin",
         "auditor",
     ]);
+    let (scopes, secrets) = match ["member", "auditor"].contains(&role) && dice.chance(60) {
+        true => client_of_former_admin(replica, dice).await,
+        false => (Vec::new(), Vec::new()),
+    };
     let account = profile(ACCOUNT, ACCOUNT, "", role);
     let user = UserId(replica.sign_in(account.clone(), None).await.unwrap().id);
     let device = Device::new("phone");
@@ -209,12 +215,34 @@ async fn person(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
     replica.must(&format!("POST /v1/node/{node}/approve")).await;
     let attacker = Attacker {
         role: Some(role),
-        secrets: [replica.open_session(user).await.unwrap()].into(),
+        secrets: secrets
+            .into_iter()
+            .chain(replica.open_session(user).await)
+            .collect(),
         devices: vec![device],
         ..Attacker::default()
     };
-    let text = format!("given: the user {user} (mallory) with the role {role}");
-    (attacker, Given::person(user, role), text)
+    let mut given = Given::person(user, role);
+    given.scopes.extend(expand(&scopes));
+    let text =
+        format!("given: the user {user} (mallory) with the role {role}, a client with {scopes:?}");
+    (attacker, given, text)
+}
+
+/// Lets the attacker's account create an OAuth client as an admin. Returns its scopes and its secret.
+async fn client_of_former_admin(
+    replica: &Replica,
+    dice: &Dice,
+) -> (Vec<&'static str>, Vec<String>) {
+    let admin = replica.sign_in(profile(ACCOUNT, ACCOUNT, "", "admin"), None);
+    let session = replica.open_session(UserId(admin.await.unwrap().id)).await;
+    let mut scopes = vec!["all:read", "users"];
+    scopes.extend(dice.some(40, ["oauth_keys", "devices:routes", "services"]));
+    let body = json!({"keyType": "client", "scopes": scopes});
+    let request = format!("POST /v2/tailnet/-/keys {body}");
+    let (status, response) = replica.call(&session.unwrap(), &request).await;
+    assert_eq!(status, 200, "{response}");
+    (scopes, secrets_in(&response))
 }
 
 async fn api_key(replica: &Replica, scopes: &[&str]) -> Value {

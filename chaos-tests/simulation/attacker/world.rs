@@ -42,6 +42,10 @@ impl Attacker {
         devices.flat_map(|device| state.nodes_by_machine(device.machine_key))
     }
 
+    pub(super) fn has_node(&self, state: &State, id: NodeId) -> bool {
+        self.nodes(state).any(|node| node.id == id)
+    }
+
     /// Returns its secrets that start with one of these texts.
     pub(super) fn secrets<'a>(&'a self, starts: &'a [&str]) -> impl Iterator<Item = &'a String> {
         let secrets = self.secrets.iter();
