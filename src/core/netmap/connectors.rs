@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 
 use hydrascale_policy::Engine;
-use hydrascale_state::{Change, Node, State};
+use hydrascale_state::{Availability, Change, Node, State};
 use hydrascale_types::tailcfg::{CapMap, Resolver};
 use hydrascale_types::{NodeId, Timestamp};
 use serde::Deserialize;
@@ -46,7 +46,7 @@ impl App {
 struct Connector {
     peer_api: SocketAddrV4,
     tags: Vec<String>,
-    is_online: bool,
+    availability: Availability,
 }
 
 impl Connector {
@@ -66,7 +66,7 @@ impl Connector {
         Some(Self {
             peer_api: SocketAddrV4::new(node.ipv4?, port),
             tags: node.tags.clone(),
-            is_online: state.is_online(node.id),
+            availability: state.availability(node.id),
         })
     }
 
@@ -144,10 +144,14 @@ impl Connectors {
             .iter()
             .filter(|(id, _)| engine.may_query(viewer, **id));
         let mut usable: Vec<&Connector> = usable.map(|(_, connector)| connector).collect();
-        usable.sort_by_key(|connector| !connector.is_online);
+        usable.sort_by_key(|connector| connector.availability);
+        let refuses = |connector: &Connector| connector.availability == Availability::ShieldsUp;
         for app in App::all(&engine.attributes(viewer)) {
             let serving = usable.iter().filter(|it| app.is_served_by(&it.tags));
+            // Without any resolver, the traffic of the application would bypass its connectors.
+            let all_refuse = serving.clone().all(|it| refuses(it));
             let resolvers: Vec<_> = serving
+                .filter(|it| all_refuse || !refuses(it))
                 .take(RESOLVERS_MAX)
                 .map(|it| it.resolver())
                 .collect();

@@ -15,4 +15,5 @@ mod routers;
 mod scenarios;
 mod self_description;
 mod services;
+mod shields;
 mod stored_filter;

@@ -1,8 +1,8 @@
 //! Node attributes: `nodeAttrs`, the settings of the whole tailnet, and the settings of single
 //! nodes.
 
-use hydrascale_state::AttributeKind;
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
+use hydrascale_state::{AttributeKind, Availability};
 use hydrascale_types::tailcfg::CapMap;
 
 use super::document::{Document, NodeAttr};
@@ -104,14 +104,18 @@ pub(super) fn of_node(
 }
 
 /// Returns the attributes of a node that are sent to its peers (`tailcfg.Node.CapMap` of a peer).
-/// They only matter for exit nodes. All of these are suggested, unless the policy chooses some.
+/// They only matter for exit nodes. All of these are suggested, unless the policy chooses some or
+/// their shields are up.
 pub(super) fn for_peers(
     grants: &[AttributeGrant],
     terms: &ResolvedTerms,
     table: &NodeTable,
     index: usize,
 ) -> CapMap {
-    if !table.approved_routes.exit_nodes.contains(index) {
+    let availability = table.node(index).map(|node| node.rank.availability);
+    if !table.approved_routes.exit_nodes.contains(index)
+        || availability == Some(Availability::ShieldsUp)
+    {
         return CapMap::new();
     }
     let mut attributes = of_node(grants, terms, table, index);

@@ -245,6 +245,7 @@ impl NodeChange {
                 || old.created_at != new.created_at,
             routes: authorization
                 || old.approved_routes != new.approved_routes
+                || old.hostinfo.shields_up != new.hostinfo.shields_up
                 || old.hostinfo.routable_ips != new.hostinfo.routable_ips,
             hostinfo,
             attributes: old.attributes != new.attributes,

@@ -45,6 +45,10 @@ pub struct HostinfoSummary {
     pub sharee_node: bool,
     /// [`Hostinfo::ingress_enabled`]
     pub ingress_enabled: bool,
+    /// [`Hostinfo::shields_up`]
+    pub shields_up: bool,
+    /// [`Hostinfo::peer_relay`]
+    pub peer_relay: bool,
     /// [`Hostinfo::allows_update`]
     pub allows_update: bool,
     /// [`Hostinfo::app_connector`]
@@ -79,6 +83,8 @@ impl From<Hostinfo> for HostinfoSummary {
             location: hostinfo.location.map(Box::new),
             sharee_node: hostinfo.sharee_node,
             ingress_enabled: hostinfo.ingress_enabled,
+            shields_up: hostinfo.shields_up,
+            peer_relay: hostinfo.peer_relay,
             allows_update: hostinfo.allows_update,
             app_connector: hostinfo.app_connector,
             state_encrypted: hostinfo.state_encrypted,

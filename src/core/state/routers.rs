@@ -11,7 +11,8 @@ use ipnet::IpNet;
 
 use super::{Node, State};
 
-/// Availability of a router or of the host of a service; the best one first.
+/// Availability of a node that serves its peers, such as a router, the host of a service or a
+/// recorder; the best one first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Availability {
     /// Online, and it answered its last probe if it got one.
@@ -21,6 +22,9 @@ pub enum Availability {
     Failing,
     /// Offline, or ignored by its peers because of Tailnet Lock.
     Offline,
+    /// It drops all incoming connections (`--shields-up`). That is worse than being offline, because
+    /// an offline node may only have lost its connection to the replicas.
+    ShieldsUp,
     /// Its key has expired; it may still have a map stream and answer probes.
     Expired,
 }
@@ -28,7 +32,8 @@ pub enum Availability {
 /// Order in which routers are chosen: by availability, then the one that has worked the longest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RouterRank {
-    pub(super) availability: Availability,
+    /// First criterion of the order.
+    pub availability: Availability,
     returned_at_ms: i64,
 }
 
@@ -65,7 +70,7 @@ impl State {
         routes.map(|(prefix, _)| *prefix).collect()
     }
 
-    /// Returns the availability of a router or of the host of a service.
+    /// Returns the availability of a node for its peers.
     pub fn availability(&self, id: NodeId) -> Availability {
         self.router_rank(id).availability
     }
@@ -74,9 +79,10 @@ impl State {
     pub fn router_rank(&self, id: NodeId) -> RouterRank {
         let row = self.router_row(id);
         let announced = self.effective_now(Timestamp::default());
-        let is_expired = self.node(id).is_some_and(|node| node.is_expired(announced));
+        let node = self.node(id);
         let availability = match (self.is_online(id) && !self.is_locked_out(id), row.failing) {
-            _ if is_expired => Availability::Expired,
+            _ if node.is_some_and(|it| it.is_expired(announced)) => Availability::Expired,
+            _ if node.is_some_and(|it| it.hostinfo.shields_up) => Availability::ShieldsUp,
             (true, false) => Availability::Healthy,
             (true, true) => Availability::Failing,
             (false, _) => Availability::Offline,

@@ -128,6 +128,9 @@ fn render(state: &State, service: &Service, node: &Node, approval: HostApproval)
         Availability::Healthy => None,
         Availability::Failing => Some("the host does not answer probes"),
         Availability::Offline => Some("the host is offline, or locked out by Tailnet Lock"),
+        Availability::ShieldsUp => {
+            Some("the host blocks incoming connections: run `tailscale set --shields-up=false`")
+        }
         Availability::Expired => Some("the key of the host has expired: log it in again"),
     };
     let problem = (approval.problem().or_else(|| node.unauthorized_because()))

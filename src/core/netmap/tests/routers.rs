@@ -31,6 +31,14 @@ fn a_router_whose_route_is_approved_again_takes_nothing_back() {
     route_moves_once(|net, id, works| net.set_routes(id, works.then_some(SUBNET).as_slice()));
 }
 
+#[test]
+fn a_primary_router_with_shields_up_gives_way_to_the_standby() {
+    route_moves_once(|net, id, works| {
+        let hostinfo = serde_json::json!({"RoutableIPs": [SUBNET], "ShieldsUp": !works});
+        net.report(id, &hostinfo.to_string());
+    });
+}
+
 /// Checks that a route moves to the second router when the first stops working, and stays there.
 fn route_moves_once(set_working: fn(&mut Netmaps, NodeId, bool)) {
     for policy in ["", VIA] {
