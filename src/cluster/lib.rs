@@ -49,6 +49,7 @@ mod rivals;
 mod route_approval;
 mod sealing;
 mod settings;
+mod shields_report;
 mod silent_relays;
 mod soft;
 mod stopping;

@@ -10,6 +10,7 @@ use super::config_report::Configs;
 use super::handle::Cluster;
 use super::health;
 use super::rights_report;
+use super::shields_report;
 use super::stopping::count_home_nodes;
 use super::upgrade::upgrade_status;
 
@@ -66,6 +67,7 @@ fn report(status: Status, state: &State) -> ClusterReport {
     let warnings = health.into_iter().chain(versions);
     let warnings = warnings.chain(dead);
     let warnings = warnings.chain(failing_routers(state));
+    let warnings = warnings.chain(shields_report::warnings(state));
     let warnings = warnings.chain(duplicated_nodes(state));
     let warnings = warnings.chain(moved_regions(state));
     let warnings = warnings.chain(overridden_keys(state));

@@ -93,6 +93,27 @@ impl State {
         }
     }
 
+    /// Returns what a node offers to its peers in vain because its shields are up, such as "a subnet
+    /// router".
+    pub fn shielded_role(&self, node: &Node) -> Option<&'static str> {
+        if !node.hostinfo.shields_up {
+            return None;
+        }
+        let roles = [
+            (
+                node.hostinfo.app_connector == Some(true),
+                "an app connector",
+            ),
+            (node.subnets().next().is_some(), "a subnet router"),
+            (node.active_routes().next().is_some(), "an exit node"),
+            (self.may_host(node.id), "the host of a service"),
+            (node.hostinfo.peer_relay, "a peer relay"),
+        ];
+        roles
+            .into_iter()
+            .find_map(|(has, role)| has.then_some(role))
+    }
+
     /// Returns true if the node has active routes that its peers can use, whatever its probes show.
     pub(super) fn is_usable_router(&self, id: NodeId) -> bool {
         self.is_online_router(id) && self.router_rank(id).availability < Availability::Offline

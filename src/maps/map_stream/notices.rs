@@ -1,4 +1,5 @@
-//! Messages for the user of a node: about the account, the client's version, and the node key.
+//! Messages for the user of a node: about the account, the client's version, the node key, and its
+//! shields.
 //!
 //! Each change costs the client a rebuild of its netmap, so no text changes with the time.
 
@@ -14,10 +15,11 @@ use super::service_state::DISPLAY_MESSAGES_CAPVER;
 
 /// Ids of the messages in `tailcfg.MapResponse.DisplayMessages`, in the order of
 /// [`Notices::messages`].
-const IDS: [&str; 3] = [
+const IDS: [&str; 4] = [
     "hydrascale-account",
     "hydrascale-client-version",
     "hydrascale-key-expiry",
+    "hydrascale-shields-up",
 ];
 const DOWNLOAD_URL: &str = "https://tailscale.com/download";
 /// A key has the warning for at most this part of `node.expiry`, so that a login ends it.
@@ -30,6 +32,8 @@ pub(super) struct Notices {
     version: Option<VersionNotice>,
     /// Expiry of the node key, if it is near.
     key_expiry: Option<Timestamp>,
+    /// What the node offers to its peers, if its shields are up.
+    shielded_role: Option<&'static str>,
 }
 
 /// Release to which a client should be updated.
@@ -69,6 +73,7 @@ impl Notices {
             account,
             version: required.or(recommended),
             key_expiry: expiry.filter(|_| wait.is_none()),
+            shielded_role: valid.and_then(|it| state.shielded_role(it)),
         };
         (notices, wait.map(|wait| now.saturating_add(wait)))
     }
@@ -87,7 +92,7 @@ impl Notices {
         }
     }
 
-    fn messages(self) -> [Option<DisplayMessage>; 3] {
+    fn messages(self) -> [Option<DisplayMessage>; 4] {
         [
             self.account.map(AccountNotice::message),
             self.version.map(VersionNotice::message),
@@ -96,6 +101,14 @@ impl Notices {
                 text: format!(
                     "The key of this device expires at {at}. To keep your access, log in again \
                      before then {LOGIN_HINT}."
+                ),
+                ..DisplayMessage::default()
+            }),
+            self.shielded_role.map(|role| DisplayMessage {
+                title: "Incoming connections are blocked".to_owned(),
+                text: format!(
+                    "This device is {role}, but other devices cannot use it. Allow incoming \
+                     connections in the Tailscale app, or with tailscale set --shields-up=false."
                 ),
                 ..DisplayMessage::default()
             }),

@@ -88,3 +88,24 @@ async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_e
     expire_after(2).await.unwrap();
     assert_eq!(titles(&mut frames).await, ["Key expires soon"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_router_is_warned_while_its_shields_are_up() {
+    let mut replica = Replica::with_nodes(1).await;
+    let (streams, _) = streams_with(&replica, FeatureConfig::default());
+    let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
+    let report = |is_up: bool| {
+        let hostinfo = format!(r#"{{"RoutableIPs":["10.1.0.0/16"],"ShieldsUp":{is_up}}}"#);
+        replica.cluster.propose(op::report_hostinfo(1, &hostinfo))
+    };
+    report(true).await.unwrap();
+    assert_eq!(titles(&mut frames).await, [""; 0]);
+    let approval = op::set_routes(1, &["10.1.0.0/16"]);
+    replica.cluster.propose(approval).await.unwrap();
+    assert_eq!(
+        titles(&mut frames).await,
+        ["Incoming connections are blocked"]
+    );
+    report(false).await.unwrap();
+    assert_eq!(titles(&mut frames).await, ["-hydrascale-shields-up"]);
+}
