@@ -11,10 +11,7 @@ use hydrascale_types::{NodeId, Timestamp};
 use serde::Deserialize;
 
 /// Attribute whose values are applications.
-pub(super) const APP_CONNECTORS: &str = "tailscale.com/app-connectors";
-/// Attribute with which a connector remembers the domain of each route, and withdraws the route when
-/// the policy no longer has the domain.
-pub(super) const STORE_ROUTES: &str = "store-appc-routes";
+const APP_CONNECTORS: &str = "tailscale.com/app-connectors";
 /// Maximum number of resolvers per application: a client sends each query to all of them.
 const RESOLVERS_MAX: usize = 4;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use hydrascale_policy::SUGGEST_EXIT_NODE;
+use hydrascale_policy::{ATTRIBUTES_OF_ALL, SUGGEST_EXIT_NODE};
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
 use hydrascale_state::{Node, State, exit_routes};
 use hydrascale_types::tailcfg::{self, CapMap, MapResponse, PreciseTime};
@@ -11,7 +11,6 @@ use hydrascale_types::{MachineKey, NodeKey, RegionId, Timestamp};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use super::connectors::{APP_CONNECTORS, STORE_ROUTES};
 use super::funnel::remove_unusable_funnel;
 use super::profile::{owner, proxy_profile};
 use super::self_description::{endpoints, hostinfo};
@@ -68,9 +67,6 @@ impl NodeContext<'_> {
         }
         if self.basis.state.lock().enabled().is_some() {
             cap_map.entry(LOCK_ATTRIBUTE.to_owned()).or_default();
-        }
-        if cap_map.contains_key(APP_CONNECTORS) {
-            cap_map.entry(STORE_ROUTES.to_owned()).or_default();
         }
         let profile = proxy_profile(node, &self.config.dns.base_domain);
         tailcfg::Node {
@@ -208,12 +204,12 @@ fn capabilities(config: &NetmapConfig, state: &State) -> CapMap {
     let mut map = CapMap::from([
         (STORE_NETMAP.to_owned(), none()),
         (SHOW_SUGGESTION.to_owned(), none()),
-        ("https://tailscale.com/cap/ssh".to_owned(), none()),
         (
             "default-auto-update".to_owned(),
             vec![json!(state.auto_update(config.features.auto_update))],
         ),
     ]);
+    map.extend(ATTRIBUTES_OF_ALL.map(|name| (name.to_owned(), none())));
     if config.dns.certificates {
         map.insert("https".to_owned(), none());
     }

@@ -12,6 +12,17 @@ use super::resolved_terms::ResolvedTerms;
 use super::selector::{Role, Selector};
 use super::term::TermNo;
 
+/// Attributes without a value that every node gets, whatever the policy says.
+pub const ATTRIBUTES_OF_ALL: [&str; 3] = [
+    // `tailscale up --ssh` is allowed.
+    "https://tailscale.com/cap/ssh",
+    // The SSH server passes on the variables that `acceptEnv` of its rule names.
+    "ssh-env-vars",
+    // An app connector remembers the domain of each route, and withdraws the route when the policy
+    // no longer has the domain. It needs the attribute also after its last application has gone.
+    "store-appc-routes",
+];
+
 /// Attribute of an administrator's node: its client may show settings that only administrators can
 /// change.
 const IS_ADMIN: &str = "https://tailscale.com/cap/is-admin";

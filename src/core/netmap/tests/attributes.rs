@@ -79,6 +79,14 @@ fn both_ends_agree_on_hybrid_handshakes() {
 }
 
 #[test]
+fn accepted_variables_and_the_withdrawal_of_learned_routes_need_no_node_attrs() {
+    let pair = Pair::new(&json!({}));
+    for name in ["ssh-env-vars", "store-appc-routes"] {
+        assert!(own(&pair.alice).cap_map.contains_key(name), "{name}");
+    }
+}
+
+#[test]
 fn the_mode_of_an_app_connector_reaches_the_client() {
     let name = "tailscale.com/app-connectors";
     let app =

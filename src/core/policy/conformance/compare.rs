@@ -8,8 +8,10 @@ use ipnet::IpNet;
 use serde_json::{Value, json};
 
 use super::case::{Case, prefixes};
+use crate::attributes::ATTRIBUTES_OF_ALL;
 use crate::check::check_for;
 use crate::engine::Engine;
+use crate::funnel::FunnelPorts;
 use crate::node_table::NodeTable;
 
 /// Maximum length of a displayed text, in characters.
@@ -17,19 +19,25 @@ const TEXT_MAX: usize = 600;
 /// Maximum number of displayed differences per case.
 const DIFFERENCES_MAX: usize = 4;
 
-/// Capabilities of the service's own products and settings, which do not depend on the policy.
-const FOREIGN_CAPS: [&str; 11] = [
+/// Attributes that Tailscale's service sends, and this server does not. `COMPATIBILITY.md` lists them
+/// for users.
+const NOT_SENT: [&str; 4] = [
+    // No client reads it. `tailscale funnel` asks the server what is missing.
+    "https://tailscale.com/cap/warn-funnel-no-https",
+    // Clients send extra probes, whose results only go into their metrics.
+    "probe-udp-lifetime",
+    // The SSH server would run commands and SFTP without `su`, and so without the PAM of the host.
+    "ssh-behavior-v1",
+    // Without it clients show `Domain` of the netmap, which is the only name of the tailnet.
+    "tailnet-display-name",
+];
+
+/// Attributes that follow the role of a node's user. The service also gives them to tagged nodes,
+/// but a tagged node has no user here, and must not have the rights of an administrator.
+const BY_ROLE: [&str; 3] = [
     "https://tailscale.com/cap/is-admin",
     "https://tailscale.com/cap/is-owner",
     "https://tailscale.com/cap/tailnet-lock",
-    "https://tailscale.com/cap/warn-funnel-no-https",
-    "warn-funnel-no-https",
-    "service-host",
-    "store-appc-routes",
-    "tailnet-display-name",
-    "probe-udp-lifetime",
-    "ssh-behavior-v1",
-    "ssh-env-vars",
 ];
 
 pub(super) fn differences(case: &Case) -> Vec<String> {
@@ -210,9 +218,9 @@ impl<'a> ApprovedTailnet<'a> {
             let what = format!("{name} routes of {peer}");
             compare(&mut found, &what, &json!(routes), &json!(allowed));
             if routes.iter().any(|route| route.prefix_len() == 0) {
-                let ours = own_caps(&json!(self.engine.peer_attributes(peer_id)));
+                let ours = normal_caps(&json!(self.engine.peer_attributes(peer_id)));
                 let what = format!("{name} attributes of {peer}");
-                compare(&mut found, &what, &ours, &own_caps(&captured["CapMap"]));
+                compare(&mut found, &what, &ours, &normal_caps(&captured["CapMap"]));
             }
             let ours: BTreeSet<_> = routes.iter().filter(|p| p.prefix_len() > 0).collect();
             let theirs: BTreeSet<_> = prefixes(&captured["PrimaryRoutes"]).into_iter().collect();
@@ -266,9 +274,9 @@ fn normal_logins(rules: &Value) -> Value {
 
 fn attributes(case: &Case, engine: &Engine, found: &mut Vec<String>) {
     for (name, id, capture) in captured(case) {
-        let mut ours = serde_json::Map::new();
+        let of_all = ATTRIBUTES_OF_ALL.map(|name| (name.to_owned(), json!([])));
+        let mut ours = serde_json::Map::from_iter(of_all);
         // Attributes that the configuration adds if Taildrop is enabled.
-        ours.insert("https://tailscale.com/cap/ssh".to_owned(), json!([]));
         ours.insert(
             "https://tailscale.com/cap/file-sharing".to_owned(),
             json!([]),
@@ -277,8 +285,9 @@ fn attributes(case: &Case, engine: &Engine, found: &mut Vec<String>) {
         for (name, values) in engine.attributes(id) {
             ours.insert(name, json!(values));
         }
-        let ours = own_caps(&Value::Object(ours));
-        let theirs = own_caps(&capture["netmap"]["SelfNode"]["CapMap"]);
+        let own = &capture["netmap"]["SelfNode"];
+        let ours = comparable_caps(&Value::Object(ours), own);
+        let theirs = comparable_caps(&own["CapMap"], own);
         compare(found, &format!("{name} attributes"), &ours, &theirs);
         let peers = capture["netmap"]["Peers"].as_array().into_iter().flatten();
         for peer in peers {
@@ -286,20 +295,28 @@ fn attributes(case: &Case, engine: &Engine, found: &mut Vec<String>) {
             let peer_id = names[short(peer).as_str()];
             let ours = json!(engine.peer_attributes(peer_id));
             let what = format!("{name} attributes of {}", short(peer));
-            compare(found, &what, &own_caps(&ours), &own_caps(&peer["CapMap"]));
+            compare(
+                found,
+                &what,
+                &normal_caps(&ours),
+                &normal_caps(&peer["CapMap"]),
+            );
         }
     }
 }
 
-fn own_caps(caps: &Value) -> Value {
+/// Returns attributes for a captured node, without those that differ on purpose.
+fn comparable_caps(caps: &Value, node: &Value) -> Value {
+    let is_tagged = node["Tags"].as_array().is_some_and(|tags| !tags.is_empty());
+    let differs = |name: &str| {
+        NOT_SENT.contains(&name)
+            || (is_tagged && BY_ROLE.contains(&name))
+            // Only a tailnet with an ingress gets the ports of Funnel.
+            || FunnelPorts::is_attribute(name)
+    };
     let mut caps = normal_caps(caps);
     if let Value::Object(caps) = &mut caps {
-        caps.retain(|name, _| {
-            !FOREIGN_CAPS.contains(&name.as_str())
-                && !name.starts_with("https://tailscale.com/cap/funnel-ports?")
-                && !name.contains("max-key-duration")
-                && !name.contains("native-ipv4")
-        });
+        caps.retain(|name, _| !differs(name));
     }
     caps
 }

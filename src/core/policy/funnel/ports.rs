@@ -29,7 +29,7 @@ impl FunnelPorts {
         Self(STANDARD.iter().map(|port| (*port, *port)).collect())
     }
 
-    pub(super) fn is_attribute(name: &str) -> bool {
+    pub(crate) fn is_attribute(name: &str) -> bool {
         name.starts_with(ATTRIBUTE)
     }
 
