@@ -11,6 +11,7 @@ mod messages;
 mod overrides;
 mod policy;
 mod rebuilds;
+mod recorders;
 mod routers;
 mod scenarios;
 mod self_description;

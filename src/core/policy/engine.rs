@@ -339,6 +339,7 @@ impl Engine {
         let index = self.table.index(node);
         let mut filter = index.map_or_else(Vec::new, |index| filter::reduce(input, index));
         filter.extend(self.service_filter(node));
+        self.add_recorder_addresses(&mut filter);
         filter
     }
 

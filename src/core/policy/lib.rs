@@ -37,6 +37,7 @@ mod policy_users;
 mod ports;
 mod posture;
 mod ranges;
+mod recorders;
 mod references;
 mod resolved_terms;
 mod resolver;

@@ -3,7 +3,7 @@
 mod decision;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::time::Duration;
 
 pub use self::decision::LoginDecision;
@@ -18,6 +18,7 @@ use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::policy_node::PolicyNode;
 use super::policy_users::domain;
+use super::recorders;
 use super::resolved_terms::ResolvedTerms;
 use super::term::TermNo;
 
@@ -26,6 +27,9 @@ use super::term::TermNo;
 /// part is.
 pub const SSH_CHECK_URL: &str = "https://unused/machine/ssh/action/$SRC_NODE_ID/to/$DST_NODE_ID\
                          ?local_user=$LOCAL_USER";
+/// URL to which a client reports that it could not record a session. With another scheme the report
+/// does not arrive.
+const SSH_NOTIFY_URL: &str = "https://unused/machine/ssh/notify";
 /// TCP port on which Tailscale's recorder listens.
 pub(super) const RECORDER_PORT: u16 = 80;
 /// Message for the user if a session must be recorded and cannot be.
@@ -148,13 +152,13 @@ impl LoginRule {
         Some(local)
     }
 
-    /// Returns the addresses of the recorders, lowest first: clients try them in this order.
-    fn recorders(&self, terms: &ResolvedTerms, table: &NodeTable) -> BTreeSet<IpAddr> {
-        addresses(table, &terms.matched_nodes(&self.recorder))
+    /// Returns the addresses of the recorders, in the order in which clients try them.
+    fn recorders(&self, terms: &ResolvedTerms, table: &NodeTable) -> Vec<String> {
+        recorders::addresses(table, &terms.matched_nodes(&self.recorder))
     }
 
     /// Returns the action for a login that needs no check, or has passed it.
-    fn session_action(&self, recorders: &BTreeSet<IpAddr>) -> SshAction {
+    fn session_action(&self, recorders: &[String]) -> SshAction {
         // An empty list of recorders means to clients that recording is not wanted, so they would
         // accept the session without it.
         let must_record = self.must_record;
@@ -165,19 +169,18 @@ impl LoginRule {
                 ..SshAction::default()
             };
         }
-        let recorders = recorders
-            .iter()
-            .map(|address| SocketAddr::new(*address, RECORDER_PORT));
+        // Without a message, the client continues a session that it cannot record.
+        let message = if must_record { NOT_RECORDED } else { "" };
         SshAction {
             accept: true,
             allow_agent_forwarding: true,
             allow_local_port_forwarding: true,
             allow_remote_port_forwarding: true,
-            recorders: recorders.map(|recorder| recorder.to_string()).collect(),
-            on_recording_failure: must_record.then(|| SshRecorderFailureAction {
-                reject_session_with_message: NOT_RECORDED.to_owned(),
-                terminate_session_with_message: NOT_RECORDED.to_owned(),
-                ..SshRecorderFailureAction::default()
+            recorders: recorders.to_vec(),
+            on_recording_failure: (!recorders.is_empty()).then(|| SshRecorderFailureAction {
+                reject_session_with_message: message.to_owned(),
+                terminate_session_with_message: message.to_owned(),
+                notify_url: SSH_NOTIFY_URL.to_owned(),
             }),
             ..SshAction::default()
         }
@@ -193,7 +196,7 @@ struct ResolvedRule<'a> {
     tagged: Vec<SshPrincipal>,
     /// Login users from email addresses, by user; absent if the rule does not accept them.
     localparts: Option<BTreeMap<UserId, String>>,
-    recorders: BTreeSet<IpAddr>,
+    recorders: Vec<String>,
 }
 
 impl<'a> ResolvedRule<'a> {
@@ -298,12 +301,6 @@ impl<'a> ResolvedRule<'a> {
             ..SshAction::default()
         }
     }
-}
-
-fn addresses(table: &NodeTable, nodes: &NodeSet) -> BTreeSet<IpAddr> {
-    let nodes = table.nodes_at(nodes);
-    let addresses = nodes.flat_map(|node| node.addresses.iter().copied());
-    addresses.collect()
 }
 
 fn principals(node: &PolicyNode) -> Vec<SshPrincipal> {

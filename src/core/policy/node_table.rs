@@ -25,6 +25,7 @@ use super::policy_node::{ChangedNode, PolicyNode};
 use super::policy_users::PolicyUsers;
 use super::posture::{Attributes, Device, Posture};
 use super::ranges::tailnet_addresses;
+use super::recorders::recorder_tags;
 use super::selector::Role;
 
 /// Number of empty indexes that every table may have; above it, indexes are reassigned once more
@@ -49,6 +50,8 @@ pub(super) struct NodeTable {
     needs_hostinfo: bool,
     /// Tags whose nodes have an empty index.
     pub(super) ingress_tags: IngressTags,
+    /// Tags whose nodes have a rank even without routes.
+    pub(super) recorder_tags: Arc<BTreeSet<String>>,
     /// Posture attributes that replace the attributes of all nodes while the policy's own tests
     /// run.
     pub(super) test_attributes: Option<Arc<Attributes>>,
@@ -65,7 +68,12 @@ impl NodeTable {
     pub(super) fn of(state: &State, document: &Document) -> Self {
         let ingress_tags = IngressTags::of(document);
         let includes = |node: &Node| node.is_authorized() && !ingress_tags.matches(node);
-        let table = Self::with(state, document.needs_hostinfo(), includes);
+        let table = Self::with(
+            state,
+            document.needs_hostinfo(),
+            recorder_tags(document),
+            includes,
+        );
         Self {
             ingress_tags,
             ..table
@@ -78,13 +86,19 @@ impl NodeTable {
         Self {
             ipv4_prefix: state.tailnet().and_then(|it| it.settings.ipv4_prefix),
             services: state.services().iter().cloned().collect(),
-            ..Self::with(state, true, |_| true)
+            ..Self::with(state, true, BTreeSet::new(), |_| true)
         }
     }
 
-    fn with(state: &State, needs_hostinfo: bool, includes: impl Fn(&Node) -> bool) -> Self {
+    fn with(
+        state: &State,
+        needs_hostinfo: bool,
+        recorder_tags: BTreeSet<String>,
+        includes: impl Fn(&Node) -> bool,
+    ) -> Self {
         let nodes = state.nodes().map(|node| {
-            let included = includes(node).then(|| PolicyNode::of(node, state, needs_hostinfo));
+            let included =
+                includes(node).then(|| PolicyNode::of(node, state, needs_hostinfo, &recorder_tags));
             (node.id, included)
         });
         let mut table = Self {
@@ -93,6 +107,7 @@ impl NodeTable {
         };
         table.addresses = state.addresses().clone();
         table.fill(nodes);
+        table.recorder_tags = Arc::new(recorder_tags);
         table
     }
 
@@ -149,6 +164,13 @@ impl NodeTable {
                 changed_nodes.extend(next.update(*id, state).ok()?);
             }
         }
+        // Of the nodes that Tailnet Lock admits or locks out, the change lists only routers.
+        if change.signatures {
+            let is_recorder = |tag: &String| self.recorder_tags.contains(tag);
+            for node in state.nodes().filter(|it| it.tags.iter().any(is_recorder)) {
+                changed_nodes.extend(next.update(node.id, state).ok()?);
+            }
+        }
         if !change.users.is_empty() {
             next.users = Arc::new(PolicyUsers::of(state));
             next.has_admin = has_admin(&next.users);
@@ -172,7 +194,14 @@ impl NodeTable {
     fn update(&mut self, id: NodeId, state: &State) -> Result<Option<ChangedNode>, OutOfOrder> {
         let new = state.node(id).filter(|node| node.is_authorized());
         let new = new.filter(|node| !self.ingress_tags.matches(node));
-        let new = new.map(|node| Arc::new(PolicyNode::of(node, state, self.needs_hostinfo)));
+        let new = new.map(|node| {
+            Arc::new(PolicyNode::of(
+                node,
+                state,
+                self.needs_hostinfo,
+                &self.recorder_tags,
+            ))
+        });
         let size = self.size();
         let index = match self.index_of(id) {
             Some(index) => index,

@@ -77,6 +77,8 @@ pub(super) struct Plan {
     /// Terms that determine peers: nodes that are in the same of these terms see the same peers.
     pub(super) signature_terms: NodeSet,
     pub(super) login_rules: Vec<LoginRule>,
+    /// Terms of the recorders that capabilities name, by tag.
+    pub(super) capability_recorders: BTreeMap<String, TermNo>,
     pub(super) attribute_grants: Vec<AttributeGrant>,
     /// In the order of their names.
     pub(super) services: Vec<PlannedService>,

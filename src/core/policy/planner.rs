@@ -14,6 +14,7 @@ use super::node_set::NodeSet;
 use super::normalized_rule::{NormalizedRule, normalized_rules};
 use super::plan::{Caps, Plan, Rule, Source, SourceFormat, SourceNo, Target, ViaLink, ViaRouting};
 use super::ranges::covers_internet;
+use super::recorders::tags_of_capabilities;
 use super::selector::{Autogroup, LocatedSelector, Selector};
 use super::services::{
     HostedService, PlannedService, ServiceRule, addresses_in_sources, named_addresses,
@@ -159,6 +160,10 @@ impl Planner<'_> {
     fn add_rule(&mut self, rule: &NormalizedRule<'_>) {
         if rule.src.is_empty() || rule.dst.is_empty() {
             return;
+        }
+        for tag in rule.app.into_iter().flat_map(tags_of_capabilities) {
+            let term = self.selector_term(&Selector::Tag(tag.to_owned()));
+            self.plan.capability_recorders.insert(tag.to_owned(), term);
         }
         let source = self.source(&rule.src, rule.src_posture);
         if self.plan.has_via {

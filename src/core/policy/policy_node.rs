@@ -1,5 +1,6 @@
 //! Nodes as the policy engine sees them.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ pub(super) struct PolicyNode {
     pub(super) subnets: Vec<IpNet>,
     /// Exit routes that are advertised and approved.
     pub(super) exits: Vec<IpNet>,
-    /// Rank among routers; the default for nodes without routes, for which it is not needed.
+    /// Rank among routers or recorders. Other nodes have the default, so that the engine stays the
+    /// same when they come and go.
     pub(super) rank: RouterRank,
     /// Posture attributes; empty if the policy does not use postures.
     pub(super) device: Device,
@@ -34,12 +36,18 @@ pub(super) struct PolicyNode {
 }
 
 impl PolicyNode {
-    pub(super) fn of(node: &Node, state: &State, needs_hostinfo: bool) -> Self {
+    pub(super) fn of(
+        node: &Node,
+        state: &State,
+        needs_hostinfo: bool,
+        recorder_tags: &BTreeSet<String>,
+    ) -> Self {
         let subnets = state.carried_subnets(node);
         let exits: Vec<IpNet> = exit_routes(node).collect();
         let v4 = node.ipv4.map(IpAddr::from);
         let has_routes = !(exits.is_empty() && subnets.is_empty());
-        let rank = if has_routes {
+        let is_recorder = node.tags.iter().any(|tag| recorder_tags.contains(tag));
+        let rank = if has_routes || is_recorder {
             state.router_rank(node.id)
         } else {
             RouterRank::default()

@@ -201,16 +201,13 @@ impl<'a> EngineComparison<'a> {
         if rule.has_localparts() {
             changed_nodes.add(readdressed);
         }
-        let named = rule.src.iter().chain(&rule.recorder).copied();
-        let named: Vec<TermNo> = named.collect();
-        let mut sources = self
-            .engines()
-            .into_iter()
-            .map(|engine| engine.terms.matched_nodes(&named));
-        if self.are_same(&rule.src)
-            && self.are_same(&rule.recorder)
-            && !sources.any(|nodes| nodes.intersects(&changed_nodes))
-        {
+        let is_unchanged = |terms: &[TermNo]| {
+            let is_changed =
+                |engine: &&Engine| engine.terms.matched_nodes(terms).intersects(&changed_nodes);
+            self.are_same(terms) && !self.engines().iter().any(is_changed)
+        };
+        let has_same_recorders = is_unchanged(&rule.recorder);
+        if has_same_recorders && is_unchanged(&rule.src) {
             return;
         }
         for engine in self.engines() {
@@ -222,7 +219,7 @@ impl<'a> EngineComparison<'a> {
         if rule.is_self {
             // A changed recorder concerns all destinations of the rule: the nodes of the sources'
             // owners.
-            if !self.are_same(&rule.recorder) {
+            if !has_same_recorders {
                 for engine in self.engines() {
                     changed_nodes.add(&engine.terms.matched_nodes(&rule.src));
                 }

@@ -7,6 +7,7 @@ use super::comparison::EngineComparison;
 use crate::engine::Engine;
 use crate::node_set::NodeSet;
 use crate::plan::{Rule, SourceNo};
+use crate::recorders::tags_of_capabilities;
 
 impl EngineComparison<'_> {
     /// Returns the nodes whose packet filters may differ.
@@ -66,6 +67,10 @@ impl<'a> FilterComparison<'a> {
             for service in &engine.plan.services {
                 nodes.add(&engine.terms.concerned_nodes(&[service.term]));
             }
+            nodes.add(&users_of_changed_recorders(
+                engine,
+                &comparison.changed_nodes,
+            ));
         }
         if comparison
             .engines()
@@ -151,6 +156,26 @@ impl<'a> FilterComparison<'a> {
         }
         AffectedNodes::Indexes(self.nodes)
     }
+}
+
+/// Returns the nodes whose capabilities may list one of the changed nodes as a recorder.
+fn users_of_changed_recorders(engine: &Engine, changed_nodes: &NodeSet) -> NodeSet {
+    let mut users = NodeSet::default();
+    let terms = Vec::from_iter(engine.plan.capability_recorders.values().copied());
+    if !engine.terms.matched_nodes(&terms).intersects(changed_nodes) {
+        return users;
+    }
+    for rule in &engine.plan.rules {
+        if let Rule::Caps { caps, .. } | Rule::SelfCaps { caps, .. } = rule
+            && tags_of_capabilities(caps).next().is_some()
+        {
+            if is_self_rule(rule) {
+                return engine.table.all();
+            }
+            users.add(&engine.terms.concerned_nodes(&rule.terms()));
+        }
+    }
+    users
 }
 
 /// Returns the nodes on which `autogroup:self` rules can have exactly these sources. There they are

@@ -9,6 +9,7 @@ use crate::attributes::{SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
 use crate::error::Position;
 use crate::funnel::{FUNNEL, FUNNEL_INGRESS};
 use crate::hujson::{Member, Value};
+use crate::recorders::{KUBERNETES, TAGS_FIELD};
 
 type Values = BTreeMap<String, Vec<serde_json::Value>>;
 
@@ -63,10 +64,28 @@ const HOSTED_ATTRIBUTES: [(&str, &str); 2] = [
 impl Decoder<'_> {
     /// Decodes the peer capabilities of a grant.
     pub(super) fn app(&mut self, value: &Value) -> Values {
-        for Member { at, key, .. } in value.members() {
+        for Member { at, key, value } in value.members() {
             self.check_capability(*at, key);
+            if key == KUBERNETES {
+                self.check_recorders(value);
+            }
         }
         self.values(value)
+    }
+
+    /// Warns about recorders of `kubectl` sessions that can have no address.
+    fn check_recorders(&mut self, rules: &Value) {
+        let fields = rules.items().iter().flat_map(Value::members);
+        let lists = fields.filter(|field| field.key.eq_ignore_ascii_case(TAGS_FIELD));
+        for item in lists.flat_map(|list| list.value.items()) {
+            let name = self.scalar(item).unwrap_or_default();
+            if !self.names.tag_owners.contains_key(&name) {
+                self.warn(
+                    item.at,
+                    format!("recorder {name:?} is not a tag of tagOwners"),
+                );
+            }
+        }
     }
 
     fn check_capability(&mut self, at: Position, name: &str) {

@@ -11,6 +11,7 @@ use crate::node_set::NodeSet;
 use crate::node_table::NodeTable;
 use crate::plan::Plan;
 use crate::policy_node::{ChangedNode, PolicyNode};
+use crate::recorders::recorder_tags;
 use crate::resolved_terms::ResolvedTerms;
 use crate::services::HostedService;
 use crate::term::Term;
@@ -41,6 +42,7 @@ impl Engine {
         if change.policy {
             let (document, parse_errors) = in_force(state);
             let keeps_table = document.needs_hostinfo() == self.document.needs_hostinfo()
+                && recorder_tags(&document) == *table.recorder_tags
                 && IngressTags::of(&document) == table.ingress_tags;
             let next = if keeps_table {
                 let plan = Plan::of(&document, HostedService::all(&document, state));

@@ -63,7 +63,7 @@ const NAMES: &str = r#"
 
 /// Rules that are added, removed and moved one by one: acls, then grants, then SSH rules, then
 /// attributes.
-const RULES: [(&str, &str); 26] = [
+const RULES: [(&str, &str); 27] = [
     (
         "acls",
         r#"{"action":"accept","src":["u1@"],"dst":["tag:x:22"]}"#,
@@ -151,6 +151,10 @@ const RULES: [(&str, &str); 26] = [
     (
         "ssh",
         r#"{"action":"check","src":["autogroup:admin"],"dst":["tag:y"],"users":["autogroup:nonroot"],"recorder":["tag:x"]}"#,
+    ),
+    (
+        "grants",
+        r#"{"src":["u1@"],"dst":["tag:x","u2@"],"app":{"tailscale.com/cap/kubernetes":[{"recorder":["tag:y"]}]}}"#,
     ),
     (
         "nodeAttrs",

@@ -47,7 +47,10 @@ fn sessions_go_to_the_recorders_lowest_address_first() {
         &policy("accept", "tag:web", r#""recorder": ["tag:rec"]"#),
     );
     assert_eq!(open.recorders, wanted);
-    assert!(open.accept && open.on_recording_failure.is_none());
+    let failure = open.on_recording_failure.unwrap();
+    assert!(open.accept && failure.notify_url.starts_with("https://"));
+    assert_eq!(failure.reject_session_with_message, "");
+    assert_eq!(failure.terminate_session_with_message, "");
     let enforced = r#""recorder": ["tag:rec"], "enforceRecorder": true"#;
     let checked = action(&tailnet, &policy("check", "tag:web", enforced));
     assert_eq!(checked.recorders, wanted);
