@@ -361,6 +361,9 @@ async fn answer(
         Route::Lock(route) => lock::handle(session, route, body).await,
         Route::AuditLog => diagnostics::audit_log(session, body).await,
         Route::SshAction => ssh::handle(session, &head.uri).await,
+        Route::SshNotify => Box::pin(ssh::notify(session, body))
+            .await
+            .unwrap_or_else(|refusal| refusal),
         Route::Whoami => diagnostics::whoami(session),
         Route::Unsupported(reason) => Reply::text(StatusCode::NOT_IMPLEMENTED, reason),
         Route::WrongMethod => {
@@ -399,6 +402,8 @@ enum Route {
     AuditLog,
     /// `tailcfg.SSHAction`
     SshAction,
+    /// `tailcfg.SSHEventNotifyRequest`
+    SshNotify,
     /// Machine key and nodes of the session, for diagnosis.
     Whoami,
     /// Part of the protocol but not supported, with the reason.
@@ -424,6 +429,7 @@ impl Route {
             "set-dns" => (Method::POST, Self::SetDns),
             "feature/query" => (Method::POST, Self::QueryFeature),
             "id-token" => (Method::POST, Self::IdToken),
+            "ssh/notify" => (Method::POST, Self::SshNotify),
             "set-device-attr" => (Method::PATCH, Self::SetDeviceAttr),
             _ if path.starts_with("webclient/") => (Method::POST, Self::WebClient),
             _ if path.starts_with("ssh/action/") => (Method::GET, Self::SshAction),
@@ -456,6 +462,7 @@ impl Route {
             Self::Lock(_) => "tka",
             Self::AuditLog => "audit-log",
             Self::SshAction => "ssh-action",
+            Self::SshNotify => "ssh-notify",
             Self::Whoami => "whoami",
             Self::Unsupported(_) => "unsupported",
             Self::WrongMethod => "wrong-method",

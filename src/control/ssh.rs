@@ -6,6 +6,7 @@
 //! until an administrator decides. [`step`] decides, this module executes.
 
 mod login_request;
+mod notification;
 mod step;
 
 use std::pin::pin;
@@ -21,6 +22,7 @@ use hydrascale_types::tailcfg::SshAction;
 use tokio::time::timeout;
 
 use self::login_request::LoginRequest;
+pub(super) use self::notification::notify;
 use self::step::{LocalState, Step};
 use super::limits::BARRIER_TIMEOUT;
 use super::metrics::Limit;

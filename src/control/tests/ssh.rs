@@ -301,3 +301,36 @@ async fn ssh_logins_refused_during_an_election_do_not_return_together() {
     assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
     assert!(!response.headers().contains_key("retry-after"));
 }
+
+#[tokio::test]
+async fn a_failed_recording_is_in_the_audit_log_only_if_the_policy_records_the_login() {
+    let (server, client) = tailnet().await;
+    let session = client.dial(&server).await;
+    let report = json!({
+        "EventType": 3, "NodeKey": client.map_request(json!({}))["NodeKey"], "SrcNode": 2,
+        "SSHUser": "deploy", "LocalUser": "deploy",
+        "RecordingAttempts": [{"Recorder": "100.64.0.1:80", "FailureMessage": "disk\nfull"}],
+    });
+    assert_eq!(session.post("/machine/ssh/notify", &report).await.0, 403);
+
+    let policy = r#"{"tagOwners": {"tag:rec": []}, "ssh": [{"action": "accept", "src": ["ann@"],
+        "dst": ["autogroup:self"], "users": ["deploy"], "recorder": ["tag:rec"]}]}"#;
+    server.cluster.ok(op::set_policy(policy)).await;
+    server.cluster.ok(op::set_tags(1, &["tag:rec"])).await;
+    let other = TestClient::new(1).dial(&server).await;
+    assert_eq!(other.post("/machine/ssh/notify", &report).await.0, 404);
+    let mut changes = server.cluster.subscribe();
+    assert_eq!(session.post("/machine/ssh/notify", &report).await.0, 201);
+    let recorded = || {
+        let state = server.cluster.state();
+        let newest = state.audit_log().before(u64::MAX).next()?.entry.clone();
+        newest.filter(|entry| entry.action == "ssh.record")
+    };
+    while recorded().is_none() {
+        within(changes.recv()).await.unwrap();
+    }
+    let entry = recorded().unwrap();
+    assert_eq!(entry.target, "node 2 as deploy");
+    let reason = "the session continues without a recording: disk\\nfull";
+    assert_eq!(entry.refusal.as_deref(), Some(reason));
+}

@@ -75,6 +75,7 @@ const ACTIONS: Record<string, string> = {
   'session.delete': 'signed|sign out',
   'settings.reset': 'reset|reset the settings',
   'settings.update': 'changed|change the settings',
+  'ssh.record': 'recorded|record the SSH session of %',
   'sso.sign_in': 'signed|sign in %',
   'tailnet.export': 'exported|export the tailnet',
   'tailnet.import': 'imported|import a tailnet',
