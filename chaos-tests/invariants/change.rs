@@ -114,6 +114,7 @@ fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str
             "approved routes",
             it.routes || old.approved_routes == new.approved_routes,
         ),
+        ("learned routes", it.details || old.learned == new.learned),
         (
             "advertised routes",
             it.routes || old.hostinfo.routable_ips == new.hostinfo.routable_ips,

@@ -162,6 +162,7 @@ commands! {
     RevokeNodeApproval 1 revoke_node_approval,
     SetApprovedRoutes 5 set_approved_routes,
     ApproveRoutes 3 approve_routes,
+    SetLearnedRoutes 2 set_learned_routes,
     SetRouterHealth 3 set_router_health,
     BackfillAddresses 1 backfill_addresses,
 

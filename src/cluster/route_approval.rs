@@ -1,5 +1,6 @@
 //! Route approval task of the leader: approves advertised routes that the policy in force approves
-//! automatically (`autoApprovers`).
+//! automatically (`autoApprovers`), and withdraws the routes that app connectors have learned for
+//! applications which they no longer serve.
 //!
 //! It compares states and not events: it proposes the approval of every advertised route that the
 //! policy approves and that is not approved yet, whatever happened before. If the state refuses a
@@ -14,11 +15,12 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use hydrascale_runtime::timers::ticks;
-use hydrascale_state::{Node, NodeChange, State};
+use hydrascale_state::{AUDIT_WITHDRAWAL_ACTION, Node, NodeChange, State};
 use hydrascale_types::NodeId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
+use super::audit_event::AuditEvent;
 use super::error::ProposeError;
 use super::handle::Cluster;
 use super::machine::AppliedChange;
@@ -92,7 +94,6 @@ impl RouteApprover {
                 self.permissions = None
             }
             AppliedChange::Change(change) if self.permissions.is_some() => {
-                let concerns = |change: &NodeChange| change.added || change.routes || change.full;
                 let nodes = change.nodes.iter();
                 let concerned = nodes.filter(|(_, change)| concerns(change));
                 self.due.extend(concerned.map(|(id, _)| *id));
@@ -113,7 +114,9 @@ impl RouteApprover {
             if proposals.is_empty() {
                 return;
             }
-            let proposed = proposals.into_iter().map(|op| propose(&self.cluster, op));
+            let proposed = proposals
+                .into_iter()
+                .map(|(id, op)| propose(&self.cluster, id, op));
             let failed: Vec<Option<NodeId>> = join_all(proposed).await;
             if failed.iter().any(Option::is_some) {
                 self.due.extend(failed.into_iter().flatten());
@@ -122,7 +125,7 @@ impl RouteApprover {
         }
     }
 
-    fn next_proposals(&mut self) -> Vec<pb::ApproveRoutes> {
+    fn next_proposals(&mut self) -> Vec<(NodeId, Op)> {
         let state = self.cluster.state();
         let mut proposals = Vec::new();
         while proposals.len() < IN_FLIGHT_MAX
@@ -132,17 +135,26 @@ impl RouteApprover {
             let proposal = state
                 .node(id)
                 .zip(permissions)
-                .and_then(|(node, permissions)| missing_approval(&state, permissions, node));
-            proposals.extend(proposal);
+                .and_then(|(node, permissions)| next_command(&state, permissions, node));
+            proposals.extend(proposal.map(|op| (id, op)));
         }
         proposals
     }
 }
 
-/// Returns the nodes that advertise routes.
+/// Returns true if a change can alter the routes that a node should have.
+const fn concerns(change: &NodeChange) -> bool {
+    let of_connector = change.hostinfo || change.details || change.attributes || change.online;
+    change.added || change.routes || change.full || of_connector
+}
+
+/// Returns the nodes that advertise routes, or are or were app connectors.
 fn routers(state: &State) -> BTreeSet<NodeId> {
     let nodes = state.nodes();
-    let routers = nodes.filter(|node| !node.hostinfo.routable_ips.is_empty());
+    let routers = nodes.filter(|node| {
+        let is_connector = node.hostinfo.app_connector == Some(true) || node.learned.is_some();
+        is_connector || !node.hostinfo.routable_ips.is_empty()
+    });
     routers.map(|node| node.id).collect()
 }
 
@@ -153,6 +165,13 @@ async fn automatic_approvals(cluster: &Cluster, state: &State) -> Permissions {
         tracing::error!(error = %errors, "cannot parse the policy in force");
         Permissions::default()
     })
+}
+
+/// Returns the next command for a node. A learned route is remembered before it is approved.
+fn next_command(state: &State, permissions: &Permissions, node: &Node) -> Option<Op> {
+    let learned = permissions.learned_routes_update(state, node);
+    let approval = || missing_approval(state, permissions, node).map(Op::ApproveRoutes);
+    learned.map(Op::SetLearnedRoutes).or_else(approval)
 }
 
 /// Returns the approval still missing for a node.
@@ -171,12 +190,27 @@ fn missing_approval(
     })
 }
 
-/// Proposes the approval; returns the node if the proposal must be retried.
-async fn propose(cluster: &Cluster, op: pb::ApproveRoutes) -> Option<NodeId> {
-    let id = NodeId(op.node_id);
-    match cluster.propose(Op::ApproveRoutes(op)).await {
-        Ok(_) => {
+/// Proposes a command for a node; returns the node if the proposal must be retried.
+async fn propose(cluster: &Cluster, id: NodeId, op: Op) -> Option<NodeId> {
+    let is_approval = matches!(op, Op::ApproveRoutes(_));
+    let result = if matches!(&op, Op::SetLearnedRoutes(it) if !it.withdrawn.is_empty()) {
+        let event = AuditEvent {
+            actor: "policy".to_owned(),
+            source: None,
+            action: AUDIT_WITHDRAWAL_ACTION.to_owned(),
+            target: format!("node {id}"),
+        };
+        cluster.propose_audited(op, event).await
+    } else {
+        cluster.propose(op).await
+    };
+    match result {
+        Ok(_) if is_approval => {
             tracing::info!(node.id = id.0, "routes approved by the policy");
+            None
+        }
+        Ok(_) => {
+            tracing::debug!(node.id = id.0, "learned routes updated");
             None
         }
         Err(ProposeError::Refused(refusal)) => {

@@ -247,6 +247,18 @@ impl Draw<'_> {
         })
     }
 
+    pub(super) fn set_learned_routes(&self) -> Drawn<v1::SetLearnedRoutes> {
+        let node = self.router()?;
+        let policy = self.state.policy().ok_or(Needs("SetPolicy"))?;
+        Ok(v1::SetLearnedRoutes {
+            node_id: node.id.0,
+            policy_version: policy.version,
+            domains: self.texts(60, &["a.example", "*.b.example"]),
+            learned: self.subset(50, advertised(node)),
+            withdrawn: self.subset(30, advertised(node)),
+        })
+    }
+
     pub(super) fn set_router_health(&self) -> Drawn<v1::SetRouterHealth> {
         let routers = self
             .state

@@ -155,3 +155,27 @@ async fn a_policy_that_is_not_understood_approves_nothing_and_ends_nothing() {
     approver.policy(POLICY).await;
     approver.wait_for(node, &["10.1.0.0/16"]).await;
 }
+
+#[tokio::test]
+async fn the_routes_of_an_offline_connector_are_withdrawn_with_the_last_application() {
+    let mut approver = Approver::new().await;
+    let with_application = POLICY.replacen(
+        '{',
+        r#"{"nodeAttrs": [{"target": ["*"], "app": {
+            "tailscale.com/app-connectors": [{"connectors": ["*"], "domains": ["a.test"]}]}}],"#,
+        1,
+    );
+    approver.policy(&with_application).await;
+    let routes = r#"["10.1.0.0/16","10.2.0.7/32"],"AppConnector":true"#;
+    let node = approver.router(1, routes).await;
+    let all = ["10.1.0.0/16", "10.2.0.7/32"];
+    approver.wait_for(node, &all).await;
+    approver.policy(POLICY).await;
+    approver.wait_for(node, &all[..1]).await;
+    let state = approver.cluster.state();
+    let record = state.audit_log().before(u64::MAX).next().unwrap();
+    assert_eq!(
+        record.entry.as_ref().unwrap().action,
+        AUDIT_WITHDRAWAL_ACTION
+    );
+}

@@ -4,39 +4,16 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 
-use hydrascale_policy::Engine;
+use hydrascale_policy::{APP_CONNECTORS, Application, Engine};
 use hydrascale_state::{Availability, Change, Node, State};
 use hydrascale_types::tailcfg::{CapMap, Resolver};
 use hydrascale_types::{NodeId, Timestamp};
-use serde::Deserialize;
 
-/// Attribute whose values are applications.
-const APP_CONNECTORS: &str = "tailscale.com/app-connectors";
 /// Maximum number of resolvers per application: a client sends each query to all of them.
 const RESOLVERS_MAX: usize = 4;
 
-/// Application (`appctype.AppConnectorAttr`).
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct App {
-    #[serde(alias = "Domains")]
-    domains: Vec<String>,
-    /// Tags of its connectors, or `*`.
-    #[serde(alias = "Connectors")]
-    connectors: Vec<String>,
-}
-
-impl App {
-    fn all(attributes: &CapMap) -> impl Iterator<Item = Self> {
-        let values = attributes.get(APP_CONNECTORS).into_iter().flatten();
-        values.filter_map(|value| Self::deserialize(value).ok())
-    }
-
-    fn is_served_by(&self, tags: &[String]) -> bool {
-        self.connectors
-            .iter()
-            .any(|name| name == "*" || tags.contains(name))
-    }
+fn applications(attributes: &CapMap) -> impl Iterator<Item = Application> {
+    Application::all(attributes.get(APP_CONNECTORS).into_iter().flatten())
 }
 
 #[derive(Clone, PartialEq)]
@@ -54,7 +31,7 @@ impl Connector {
             || !node.has_access(announced)
             || state.lock().locks_out(node)
             || engine.hides_ipv4(node.id)
-            || !App::all(&engine.attributes(node.id)).any(|app| app.is_served_by(&node.tags))
+            || !applications(&engine.attributes(node.id)).any(|app| app.is_served_by(&node.tags))
         {
             return None;
         }
@@ -143,7 +120,7 @@ impl Connectors {
         let mut usable: Vec<&Connector> = usable.map(|(_, connector)| connector).collect();
         usable.sort_by_key(|connector| connector.availability);
         let refuses = |connector: &Connector| connector.availability == Availability::ShieldsUp;
-        for app in App::all(&engine.attributes(viewer)) {
+        for app in applications(&engine.attributes(viewer)) {
             let serving = usable.iter().filter(|it| app.is_served_by(&it.tags));
             // Without any resolver, the traffic of the application would bypass its connectors.
             let all_refuse = serving.clone().all(|it| refuses(it));

@@ -10,6 +10,7 @@
 mod address_scope;
 mod address_set;
 mod appearance;
+mod applications;
 mod approved_routes;
 mod attribute_update;
 mod attributes;
@@ -61,6 +62,7 @@ mod follow_tests;
 mod tests;
 
 pub use self::appearance::hidden_characters;
+pub use self::applications::{APP_CONNECTORS, Application};
 pub use self::attribute_update::{InvalidAttribute, attribute_updates};
 pub use self::attributes::{ATTRIBUTES_OF_ALL, SUGGEST_EXIT_NODE};
 pub use self::check::{Warnings, check};

@@ -3,12 +3,15 @@
 //! and one node; no rules are compiled.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::{AddressPools, NodesOfPools, TagGrant};
-use hydrascale_state::{Authority, Node, Service, State, User};
+use hydrascale_proto::state::v1::{AddressPools, NodesOfPools, SetLearnedRoutes, TagGrant};
+use hydrascale_state::{AttributeKind, Authority, Node, Service, State, User};
 use ipnet::IpNet;
+use serde_json::Value;
 
+use super::applications::{APP_CONNECTORS, Served};
 use super::document::Document;
 use super::error::Position;
 use super::funnel::IngressTags;
@@ -16,6 +19,7 @@ use super::owner::Owner;
 use super::policy_users::{PolicyUsers, local_name};
 use super::selector::{LocatedSelector, Selector};
 use super::services::HostApproval;
+use super::term::{Term, fixed_addresses};
 
 /// Tag and route permissions of the policy in force.
 #[derive(Clone, Debug, Default)]
@@ -174,10 +178,12 @@ impl Permissions {
     /// version of the policy, or if the node is an ingress of Funnel, which cannot route.
     pub fn open_routes(&self, state: &State, node: &Node) -> Vec<IpNet> {
         let advertised = &node.hostinfo.routable_ips;
+        let served = self.served_by(state, node);
         let open = advertised.iter().copied();
         let open: Vec<IpNet> = open
             .filter(|route| *route == route.trunc() && !node.approved_routes.contains(route))
             .filter(|route| !state.carried_by(*route).is_empty())
+            .filter(|route| !served.has_ended(node, route))
             .collect();
         if open.is_empty() || node.routes_set_under == self.version {
             return Vec::new();
@@ -185,11 +191,56 @@ impl Permissions {
         if IngressTags::of(&self.document).matches(node) {
             return Vec::new();
         }
-        let owner = match node.user_id.and_then(|id| self.users.user(id)) {
-            Some(user) => Owner::User(user),
-            None => Owner::Tags(&node.tags),
+        approved_routes(
+            state,
+            &self.document,
+            &self.users,
+            self.owner_of(node),
+            &open,
+        )
+    }
+
+    /// Returns the command that updates the routes which a node has learned as an app connector;
+    /// `None` if they are current.
+    pub fn learned_routes_update(&self, state: &State, node: &Node) -> Option<SetLearnedRoutes> {
+        if node.learned.is_none() && node.hostinfo.app_connector != Some(true) {
+            return None;
+        }
+        self.served_by(state, node).update(node, self.version)
+    }
+
+    /// Returns what a node serves as an app connector. As in its netmap, the node's own attribute
+    /// replaces those of the policy, and a later entry replaces an earlier one.
+    fn served_by(&self, state: &State, node: &Node) -> Served {
+        if node.hostinfo.app_connector != Some(true) {
+            return Served::default();
+        }
+        let mut own = node.attributes.of_kind(AttributeKind::Capability);
+        if let Some((_, Value::Array(values))) = own.find(|(name, _)| *name == APP_CONNECTORS) {
+            return Served::of(state, node, &values);
+        }
+        let values = self.document.node_attrs.iter().rev().find_map(|entry| {
+            let values = entry.app.get(APP_CONNECTORS)?;
+            self.targets(node, &entry.target).then_some(values)
+        });
+        values.map_or_else(Served::default, |values| Served::of(state, node, values))
+    }
+
+    /// Returns true if one of the selectors names the owner or an address of a node.
+    fn targets(&self, node: &Node, selectors: &[LocatedSelector]) -> bool {
+        let own = [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)];
+        let has_address = |it: &LocatedSelector| {
+            let term = Term::Named(it.selector.clone(), Vec::new());
+            let named = fixed_addresses(&term, &self.document.names);
+            named.is_some_and(|named| own.into_iter().flatten().any(|ip| named.contains(ip)))
         };
-        approved_routes(state, &self.document, &self.users, owner, &open)
+        let mut each = selectors.iter();
+        each.any(|it| it.selector == Selector::Any || has_address(it))
+            || self.names(self.owner_of(node), selectors)
+    }
+
+    fn owner_of<'a>(&'a self, node: &'a Node) -> Owner<'a> {
+        Owner::of(node.user_id.and_then(|id| self.users.user(id)), &node.tags)
     }
 }
 

@@ -31,6 +31,7 @@ mod identity;
 mod import;
 mod keys;
 mod labels;
+mod learned_routes;
 mod leavers;
 mod lock;
 mod login;
@@ -330,6 +331,7 @@ impl Txn<'_> {
             Op::SetNodeTags(op) => self.set_node_tags(op),
             Op::SetApprovedRoutes(op) => self.set_approved_routes(op),
             Op::ApproveRoutes(op) => self.approve_routes(op),
+            Op::SetLearnedRoutes(op) => self.set_learned_routes(op),
             Op::SetRouterHealth(op) => self.set_router_health(op),
             Op::UpdateNode(op) => self.update_node(op),
             Op::OpenMapStream(op) => self.open_map_stream(op, position),

@@ -19,6 +19,8 @@ pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 pub const AUDIT_TRIM_ACTION: &str = "audit.trim";
 /// Action of the record of an automatic repair. Each leader may propose it, and it is stored once.
 pub const AUDIT_REPAIR_ACTION: &str = "replica.repair";
+/// Action of the record of withdrawn routes of an app connector, which the connector can cause.
+pub const AUDIT_WITHDRAWAL_ACTION: &str = "node.withdraw_routes";
 
 /// Sequence of records in which each contains the hash of the previous one. Each chain has its own
 /// size limit, so that a flood of records removes only records of callers with the same trust.
@@ -52,6 +54,7 @@ impl AuditChain {
         match entry.refusal {
             Some(_) if entry.actor.is_empty() => Self::Anonymous,
             Some(_) => Self::Refusals,
+            None if action == AUDIT_WITHDRAWAL_ACTION => Self::Joins,
             None if matches!(action, "node.login" | "user.refresh" | "ssh.check")
                 || action.starts_with("session.")
                 || action.ends_with(".sign_in")

@@ -136,8 +136,8 @@ pub struct NodeChange {
     pub hostinfo: bool,
     /// True if [`Node::attributes`] changed; the policy engine determines the effect on netmaps.
     pub attributes: bool,
-    /// True if only other fields of it changed, such as NetInfo; a new home region also sets
-    /// `home_derp`.
+    /// True if only other fields of it changed, such as NetInfo, or [`Node::learned`]; a new home
+    /// region also sets `home_derp`.
     pub details: bool,
     /// True if facts changed that only the events of webhooks use.
     pub marks: bool,
@@ -249,7 +249,7 @@ impl NodeChange {
                 || old.hostinfo.routable_ips != new.hostinfo.routable_ips,
             hostinfo,
             attributes: old.attributes != new.attributes,
-            details,
+            details: details || old.learned != new.learned,
             node_key: old.node_key != new.node_key,
             disco_key: old.disco_key != new.disco_key,
             endpoints: old.endpoints != new.endpoints,

@@ -68,6 +68,11 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         let routes: Result<Vec<_>, _> = texts.iter().map(|route| route.parse()).collect();
         routes.map_err(|_| RowError::Field("routes"))
     };
+    let learned = row
+        .learned
+        .as_ref()
+        .map(crate::LearnedRoutes::try_from)
+        .transpose();
     Ok(Node {
         id: NodeId(row.id),
         machine_key: MachineKey::from_bytes(array("machine_key", &row.machine_key)?),
@@ -88,6 +93,9 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         withdrawn_routes: routes(&row.withdrawn_routes)?,
         routes_as_written: row.routes_as_written,
         routes_set_under: row.routes_set_under,
+        learned: learned
+            .map_err(|_| RowError::Field("learned"))?
+            .map(Arc::new),
         attributes: NodeAttributes(row.attributes.into()),
         awaits_approval: row.awaits_approval,
         approval_revoked: row.approval_revoked,

@@ -99,6 +99,7 @@ pub fn required_level(op: &Op) -> u32 {
         | Op::SetDeviceApproval(_)
         | Op::SetExtraRecords(_)
         | Op::SetFunnelRecords(_)
+        | Op::SetLearnedRoutes(_)
         | Op::SetNodeAttributes(_)
         | Op::SetNodeExpiry(_)
         | Op::SetNodeIpv4(_)

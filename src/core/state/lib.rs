@@ -29,6 +29,7 @@ mod event_types;
 mod hostinfo;
 mod imported_users;
 mod index;
+mod learned_routes;
 mod level;
 mod lifetimes;
 mod load;
@@ -81,7 +82,8 @@ pub use self::apply::{
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
 pub use self::audit::{
-    AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AuditChain, AuditLog, audit_hash,
+    AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AUDIT_WITHDRAWAL_ACTION,
+    AuditChain, AuditLog, audit_hash,
 };
 pub use self::authority::{Authority, is_owner_scope};
 pub use self::change::{Change, NodeChange};
@@ -93,6 +95,7 @@ pub use self::duplicates::Processes;
 pub use self::entity::{Approval, Entity, InvalidEntity};
 pub use self::event_types::{event_name, subscribed_kinds, subscription_names};
 pub use self::hostinfo::{HostinfoSummary, MAX_HOSTINFO_BYTES};
+pub use self::learned_routes::{LEARNED_DOMAINS_MAX, LearnedRoutes};
 pub use self::level::required_level;
 pub use self::lifetimes::{LifetimeLimit, MaxLifetimes};
 pub use self::load::{DecodedRow, Loader};

@@ -16,6 +16,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use super::attributes::NodeAttributes;
 use super::duplicates::Processes;
 use super::hostinfo::HostinfoSummary;
+use super::learned_routes::LearnedRoutes;
 use super::lifetimes::MaxLifetimes;
 
 /// Person or service account that owns nodes.
@@ -99,6 +100,8 @@ pub struct Node {
     pub routes_set_under: u64,
     /// Routes that an administrator has withdrawn and not approved again, sorted and unique.
     pub withdrawn_routes: Vec<IpNet>,
+    /// Routes that it advertises as an app connector; `None` if it has no such routes and no domains.
+    pub learned: Option<Arc<LearnedRoutes>>,
     /// Posture attributes and capabilities that were set for this node alone.
     pub attributes: NodeAttributes,
     /// True while the node waits for device approval.

@@ -177,6 +177,7 @@ pub(super) fn node(node: &Node) -> Row {
         routes_as_written: node.routes_as_written.clone(),
         routes_set_under: node.routes_set_under,
         withdrawn_routes: Vec::from_iter(node.withdrawn_routes.iter().map(ToString::to_string)),
+        learned: node.learned.as_deref().map(Into::into),
         attributes: node.attributes.0.to_vec(),
         awaits_approval: node.awaits_approval,
         owner_suspended: node.owner_suspended,

@@ -51,6 +51,7 @@ const ACTIONS: Record<string, string> = {
   'node.set_posture': 'set|set a posture attribute of %',
   'node.set_routes': 'changed|change the routes of %',
   'node.set_tags': 'changed|change the tags of %',
+  'node.withdraw_routes': 'withdrew|withdraw the learned routes of %',
   'oidc_test.start': 'tested|test single sign-on',
   'policy.roll_back': 'rolled|roll back to an earlier policy %',
   'policy.set': 'saved|save %',

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::Text;
 use super::decode::Decoder;
+use crate::applications::APP_CONNECTORS;
 use crate::attributes::{SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
 use crate::error::Position;
 use crate::funnel::{FUNNEL, FUNNEL_INGRESS};
@@ -31,7 +32,6 @@ const DOCUMENTED_CAPS: [&str; 12] = [
 /// Capabilities under `tailscale.com/cap/` that only the control server may grant.
 const RESERVED_CAPS: [&str; 4] = ["drive-sharer", "funnel", "ingress", "relay-target"];
 
-const APP_CONNECTORS: &str = "tailscale.com/app-connectors";
 /// Attributes that are common in policies, to recognise other spellings of them.
 const COMMON_ATTRIBUTES: [&str; 17] = [
     "disable-cache-network-maps",

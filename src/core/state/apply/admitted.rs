@@ -221,6 +221,7 @@ impl Txn<'_> {
             routes_as_written: Vec::new(),
             routes_set_under: 0,
             withdrawn_routes: Vec::new(),
+            learned: None,
             awaits_approval: self.state.requires_device_approval() && !credential.is_preapproved(),
             approval_revoked: false,
             logged_out: false,

@@ -1,6 +1,7 @@
 //! Approved routes of nodes, set by an administrator or approved automatically by the policy.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{ApproveRoutes, Refusal, RefusalCode, SetApprovedRoutes};
 use hydrascale_types::NodeId;
@@ -37,6 +38,13 @@ impl Txn<'_> {
         let approval = gained()
             .next()
             .map(|_| Entity::Approval(node.id, Approval::Routes));
+        // A withdrawn route that an administrator approves again is an ordinary route.
+        let mut learned = node.learned.clone();
+        if let Some(learned) = &mut learned {
+            for route in gained() {
+                Arc::make_mut(learned).routes.remove(route);
+            }
+        }
         let texts = approved_routes.iter().map(ToString::to_string);
         let is_normal = texts.eq(op.routes.iter().map(String::as_str));
         let withdrawn_routes = match self.authority().is_limited() {
@@ -52,6 +60,7 @@ impl Txn<'_> {
                 op.routes.clone()
             },
             routes_set_under: self.state.current_policy_version(),
+            learned,
             ..node
         });
         if let Some(approval) = approval {
@@ -139,7 +148,7 @@ fn check_count(routes: usize) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn parse_route(text: &str) -> Result<IpNet, Refusal> {
+pub(super) fn parse_route(text: &str) -> Result<IpNet, Refusal> {
     let route: IpNet = text
         .parse()
         .map_err(|_| invalid(reason::route_invalid(text)))?;

@@ -133,6 +133,7 @@ pub fn node(number: u8) -> Node {
         routes_as_written: Vec::new(),
         routes_set_under: 0,
         withdrawn_routes: Vec::new(),
+        learned: None,
         awaits_approval: false,
         owner_suspended: false,
         expired_on_request: false,
