@@ -8,13 +8,14 @@ use tokio::process::Command;
 use crate::{clients::Tailscaled, log::Mark, process::Process, program::Program};
 
 /// Command of each login.
-const COMMAND: &str = "echo logged in as $USER";
+const COMMAND: &str = "echo logged in as $USER, with [$STAGE] and [$SECRET]";
 /// Output of a login that has run.
 pub const OUTPUT: &str = "logged in as deploy";
 /// Time limit for one line of a login.
 const LINE_LIMIT: Duration = Duration::from_secs(45);
 
-/// Starts a login as `deploy` at the node `server`.
+/// Starts a login as `deploy` at the node `server`, which asks for the variables `STAGE=test` and
+/// `SECRET=1`.
 pub fn log_in(from: &Tailscaled) -> Result<Process> {
     let tailscale = Program::Tailscale.path().join("tailscale");
     let mut command = Command::new(Program::Ssh.path());
@@ -23,6 +24,7 @@ pub fn log_in(from: &Tailscaled) -> Result<Process> {
         .args([
             "-nF/dev/null",
             "-oStrictHostKeyChecking=no",
+            "-oSetEnv=STAGE=test SECRET=1",
             "-oUserKnownHostsFile=known_hosts",
         ])
         .arg(format!(

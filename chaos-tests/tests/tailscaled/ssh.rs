@@ -21,7 +21,8 @@ pub(crate) async fn logins(context: Context) -> Result<()> {
     allow(&mut tailnet, "accept", &[]).await?;
     server.expect("debug netmap", "deploy").await?;
     laptop.reach("server").await?;
-    line_with(&log_in(&laptop)?, OUTPUT).await?;
+    let output = line_with(&log_in(&laptop)?, OUTPUT).await?;
+    ensure!(output.contains("[test] and []"), "acceptEnv: {output}");
 
     let mut options = tailnet.client("recorder");
     options.auth_key = tailnet.create_key("--tags tag:recorder").await?;
@@ -53,6 +54,7 @@ async fn allow(tailnet: &mut Tailnet, action: &str, recorders: &[&str]) -> Resul
         "acls": [{"action": "accept", "src": ["alice@"], "dst": ["autogroup:self:22"]}],
         "ssh": [{
             "action": action, "src": ["alice@"], "dst": ["autogroup:self"], "users": ["deploy"],
+            "acceptEnv": ["STAGE"],
             "recorder": recorders, "enforceRecorder": !recorders.is_empty(),
         }],
     });
