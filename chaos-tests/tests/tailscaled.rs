@@ -75,6 +75,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a new device waits until it is approved" => authorization::approval,
         "a suspended user is cut off until restored" => authorization::suspension,
         "SSH logins are accepted, checked and recorded" => ssh::logins,
+        "an online recorder comes before three offline ones" => ssh::offline_recorders,
         "a locked tailnet admits only signed nodes until it is unlocked" => lock::lock_and_unlock,
         "a client keeps its tailnet over a restart without the control server" => outages::restart_without_replicas,
         "a certificate is renewed by SIGHUP" => outages::renewed_certificate,

@@ -1,14 +1,20 @@
 //! Tailscale SSH, with OpenSSH as the client.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::ssh::{OUTPUT, has_run, line_with, log_in};
-use hydrascale_kit::{Context, netns};
-use serde_json::json;
+use hydrascale_kit::{Context, netns, wait};
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
 use crate::tailscaled::tailnet::Tailnet;
+
+const LIMIT: Duration = Duration::from_secs(60);
+const KUBERNETES: &str = "tailscale.com/cap/kubernetes";
 
 pub(crate) async fn logins(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
@@ -45,6 +51,53 @@ pub(crate) async fn logins(context: Context) -> Result<()> {
     let login = log_in(&laptop)?;
     line_with(&login, "record").await?;
     ensure!(!has_run(&login), "the login ran without its recorder");
+    wait::until_ok("the audit log has the refusal", LIMIT, async || {
+        let records = tailnet.administer("audit list --action ssh.record").await?;
+        ensure!(records.to_string().contains("was refused"), "{records}");
+        Ok(())
+    })
+    .await
+}
+
+pub(crate) async fn offline_recorders(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let policy = json!({
+        "tagOwners": {"tag:recorder": ["alice@"]},
+        "grants": [{
+            "src": ["alice@"], "dst": ["alice@"], "ip": ["22"],
+            "app": {KUBERNETES: [{"recorder": ["tag:recorder"]}]},
+        }],
+        "ssh": [{
+            "action": "accept", "src": ["alice@"], "dst": ["autogroup:self"], "users": ["deploy"],
+            "recorder": ["tag:recorder"], "enforceRecorder": true,
+        }],
+    });
+    tailnet.set_policy(&policy).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    let server = tailnet.join("server", "--ssh").await?;
+    netns::add_account("deploy", server.user(), server.home())?;
+    let flag = "--advertise-tags=tag:recorder";
+    for name in ["one", "two", "three"] {
+        let dead = tailnet.join(name, flag).await?;
+        dead.process().signal(Signal::Kill).await?;
+    }
+    let recorder = tailnet.join("recorder", flag).await?;
+    let address = format!("{}:80", recorder.run("ip -4").await?.trim());
+
+    // The proxy of the Kubernetes API looks up its capability in the same way.
+    let whois = format!("whois --json {}", laptop.run("ip -4").await?);
+    wait::until_ok("the online recorder is the first one", LIMIT, async || {
+        let caller: Value = server.run(&whois).await?.parse()?;
+        let recorders = &caller["CapMap"][KUBERNETES][0]["recorderAddrs"];
+        ensure!(recorders[0] == address, "{recorders}");
+        Ok(())
+    })
+    .await?;
+    laptop.reach("server").await?;
+    server.reach("recorder").await?;
+    let listener = TcpListener::bind("127.0.0.1:80").await?;
+    let login = log_in(&laptop)?;
+    let (_upload, _) = tokio::try_join!(record(listener), line_with(&login, OUTPUT))?;
     Ok(())
 }
 
