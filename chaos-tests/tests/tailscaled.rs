@@ -7,6 +7,7 @@ mod addresses;
 mod attributes;
 mod authorization;
 mod capver;
+mod connectors;
 mod diagnostics;
 mod dns;
 mod duplicates;
@@ -81,7 +82,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a certificate is renewed by SIGHUP" => outages::renewed_certificate,
         "a client without direct paths uses the relays" => outages::relay_only,
         "a host is reached by its 4via6 address" => routes::via6,
-        "an app connector learns routes from DNS queries" => routes::app_connector,
+        "an app connector learns routes from DNS queries" => connectors::learn_and_withdraw,
         "a connector takes no address of a node or a service" => routes::stolen_addresses,
         "a client answers requests from every replica" => routes::requests,
         "outside relays verify clients and outlast their failing sources" => relays::outside_maps,
@@ -126,6 +127,7 @@ fn release_scenarios() -> Vec<Scenario> {
         "ACME: DNS-01 by RFC 2136" => acme::dynamic_updates,
         "ACME: failures are shown, and a rate limit outlasts its leader" => acme::failing_authority,
         "ACME: commands switch the listeners without a restart" => acme::switching,
+        "the routes of a dead or former app connector are withdrawn" => connectors::former_connector,
         "a killed subnet router is replaced" => routes::killed_router,
         "an unreachable subnet router is replaced" => routes::unreachable_router,
         "a DERP map is read again on SIGHUP and by a new leader" => relays::reloaded_map,

@@ -15,7 +15,7 @@ use hydrascale_kit::program::Program;
 use hydrascale_kit::wait::until;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -132,32 +132,6 @@ pub(crate) async fn via6(context: Context) -> Result<()> {
     laptop.resolve("printer.tail.test", ADDRESS).await?;
     let connect = host.connect.replace("10.79.0.7", ADDRESS);
     laptop.expect(&connect, GREETING).await.map(drop)
-}
-
-pub(crate) async fn app_connector(context: Context) -> Result<()> {
-    let mut tailnet = Tailnet::start(&context).await?;
-    let (laptop, user) = join(&mut tailnet, "laptop", "--accept-routes").await?;
-    let host = Host::start("198.51.100.7", user).await?;
-    let _name_server = name_server([198, 51, 100, 7]).await?;
-    let app = json!({"name": "shop", "connectors": ["tag:connector"], "domains": ["*.shop.test"]});
-    let policy = json!({
-        "tagOwners": {"tag:connector": ["alice@"]},
-        "grants": [
-            {"src": ["alice@"], "dst": ["tag:connector"], "ip": ["tcp:53"]},
-            {"src": ["alice@"], "dst": ["autogroup:internet"], "ip": ["*"]},
-        ],
-        "autoApprovers": {"routes": {"0.0.0.0/0": ["tag:connector"]}},
-        "nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": [app]}}],
-    });
-    tailnet.set_policy(&policy).await?;
-    tailnet.kill_leader().await?;
-    let flags = "--advertise-connector --advertise-tags=tag:connector";
-    let _connector = tailnet.join("connector", flags).await?;
-    laptop.expect("dns status", "/dns-query").await?;
-    laptop.reach("connector").await?;
-    host.is_hidden_from(&laptop).await?;
-    laptop.resolve("www.shop.test", "198.51.100.7").await?;
-    laptop.expect(&host.connect, GREETING).await.map(drop)
 }
 
 pub(crate) async fn stolen_addresses(context: Context) -> Result<()> {
@@ -412,29 +386,6 @@ async fn with_connection(
         }
         failed = traffic => Result::<Duration>::context(failed, "the other route was interrupted"),
     }
-}
-
-/// Starts the name server of the namespace; it answers queries about `shop.test` with `address`.
-async fn name_server(address: [u8; 4]) -> Result<JoinSet<Result<()>>> {
-    /// End of a question: the domain, type A, class IN.
-    const QUESTION: &[u8] = b"\x04shop\x04test\0\0\x01\0\x01";
-    /// Header after the id: a response with one question and one record.
-    const HEADER: &[u8] = &[0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0];
-    /// Record before its address: the name of the question, type A, class IN, valid for 60 s.
-    const RECORD: &[u8] = &[0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4];
-    let socket = UdpSocket::bind("127.0.0.1:53").await?;
-    let mut task = JoinSet::new();
-    task.spawn(async move {
-        let mut query = [0; 512];
-        loop {
-            let (len, from) = socket.recv_from(&mut query).await?;
-            if let Some(end) = (12..=len).find(|end| query[..*end].ends_with(QUESTION)) {
-                let response = [&query[..2], HEADER, &query[12..end], RECORD, &address].concat();
-                socket.send_to(&response, from).await?;
-            }
-        }
-    });
-    Ok(task)
 }
 
 /// Sends [`GREETING`] on each connection, until the result is dropped.
