@@ -105,6 +105,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "diagnostic commands report no problem" => diagnostics::commands,
         "ACME: one order outlasts its leader, and a renewal closes no connection" => acme::one_order,
         "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
+        "a subnet router with shields up gives way to the standby" => routes::shielded_router,
         "Funnel outlasts an ingress and ends with its attribute" => funnel::publish_and_withdraw,
         "a service moves between its hosts at a drain, a freeze and a kill" => service_hosts::failover,
     }
@@ -128,6 +129,7 @@ fn release_scenarios() -> Vec<Scenario> {
         "ACME: failures are shown, and a rate limit outlasts its leader" => acme::failing_authority,
         "ACME: commands switch the listeners without a restart" => acme::switching,
         "the routes of a dead or former app connector are withdrawn" => connectors::former_connector,
+        "an exit node and a service host with shields up are avoided" => routes::shielded_exit_node_and_host,
         "a killed subnet router is replaced" => routes::killed_router,
         "an unreachable subnet router is replaced" => routes::unreachable_router,
         "a DERP map is read again on SIGHUP and by a new leader" => relays::reloaded_map,

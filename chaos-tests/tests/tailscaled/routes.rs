@@ -81,6 +81,53 @@ pub(crate) async fn unreachable_router(context: Context) -> Result<()> {
     site.fail_over(&context).await
 }
 
+pub(crate) async fn shielded_router(context: Context) -> Result<()> {
+    let mut site = Site::start(&context, "10.77.0.10").await?;
+    site.first.run("set --shields-up").await?;
+    site.fail_over(&context).await?;
+    site.first.expect_status("is a subnet router, but").await?;
+    let status = site.tailnet.administer("cluster status").await?.to_string();
+    ensure!(status.contains("(first) is a subnet router"), "{status}");
+
+    context.step("the standby has its shields up, and the first router returns");
+    site.first.run("set --shields-up=false").await?;
+    site.second.run("set --shields-up").await?;
+    let is_first = async || site.primary().await.ok().filter(|it| it == "first");
+    until("the first router is primary", TIMEOUT, is_first).await?;
+    let connect = &site.host.connect;
+    site.laptop.expect(connect, GREETING).await.map(drop)
+}
+
+pub(crate) async fn shielded_exit_node_and_host(context: Context) -> Result<()> {
+    let mut tailnet = Tailnet::start(&context).await?;
+    let policy = json!({
+        "tagOwners": {"tag:web": ["alice@"]},
+        "grants": [{"src": ["alice@"], "dst": ["svc:web", "autogroup:internet"], "ip": ["*"]}],
+        "autoApprovers": {"exitNode": ["tag:web"], "services": {"svc:web": ["tag:web"]}},
+    });
+    tailnet.set_policy(&policy).await?;
+    let service = tailnet
+        .administer("services create svc:web --ports tcp:80")
+        .await?;
+    let address = service["addrs"][0].as_str().context("no address")?;
+    let _server = greet(TcpListener::bind("127.0.0.1:8081").await?);
+    let laptop = tailnet.join("laptop", "--accept-routes").await?;
+    let flags = "--advertise-exit-node --advertise-tags=tag:web";
+    let left = tailnet.join("left", flags).await?;
+    let right = tailnet.join("right", flags).await?;
+    for host in [&left, &right] {
+        host.run("serve --service=svc:web --tcp=80 tcp://127.0.0.1:8081")
+            .await?;
+    }
+    for (shielded, open) in [(&left, &right), (&right, &left)] {
+        open.run("set --shields-up=false").await?;
+        shielded.run("set --shields-up").await?;
+        laptop.expect("exit-node suggest", open.hostname()).await?;
+        laptop.expect(&format!("nc {address} 80"), GREETING).await?;
+    }
+    Ok(())
+}
+
 pub(crate) async fn exit_node(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let (laptop, user) = join(&mut tailnet, "laptop", "--accept-routes").await?;
