@@ -1,4 +1,4 @@
-//! The commands of the README and of three guides, read from those files and run in their order.
+//! The commands of the README and of the guides, read from those files and run in their order.
 
 mod headscale;
 mod hosts;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::pebble::{self, Settings};
 use hydrascale_kit::program::Program::{
-    Curl, Haproxy, Pebble, Postgres, Python, Server, Tailscale,
+    Curl, Haproxy, Pebble, Postgres, Python, Server, Ssh, Tailscale,
 };
 use hydrascale_kit::{Context, Group, Scenario, certificate, scenarios, wait};
 use serde_json::Value;
@@ -38,10 +38,11 @@ pub(crate) fn group() -> Group {
         "README: the demo survives the printed commands" => readme,
     };
     let ci = scenarios! {
-        LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl];
+        LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl, Ssh];
         "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,
         "HEADSCALE.md leads from headscale to three replicas and back" => from_headscale,
         "OFFBOARDING.md ends what a person and a stolen key leave behind" => offboarding::follow,
+        "RECORDING.md leads to a recorded and to a refused session" => recording,
     };
     // The hosts change their copies of /etc and /usr, whose files belong to the real root.
     Group::new("guides")
@@ -87,6 +88,13 @@ async fn readme(context: Context) -> Result<()> {
     let is_clients = |line: &str| line.starts_with(['a', 'b']);
     ensure!(left.lines().all(is_clients), "the demo has left {left}");
     Ok(())
+}
+
+async fn recording(context: Context) -> Result<()> {
+    let hosts = Hosts::start(&context, &["laptop"]).await?;
+    hosts.run("laptop", LINK_PROGRAM).await?;
+    let mut reader = Reader::open(&context, "deploy/docs/RECORDING.md", hosts)?;
+    reader.finish().await
 }
 
 async fn first_cluster(context: Context) -> Result<()> {

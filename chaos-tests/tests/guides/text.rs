@@ -97,7 +97,9 @@ fn fenced(kind: &str, block: &[&str], steps: &mut Vec<Step>) -> Result<()> {
         line.shown = block.iter().map(|it| (*it).to_owned()).collect();
         return Ok(());
     }
-    let header = block.first().and_then(|it| it.strip_prefix("# "));
+    let header = block
+        .first()
+        .and_then(|it| it.strip_prefix("# ").or_else(|| it.strip_prefix("// ")));
     let header = header.and_then(|it| it.split_once(" on "));
     let (path, names) =
         header.with_context(|| format!("a file must begin with `# PATH on HOSTS`: {block:?}"))?;
