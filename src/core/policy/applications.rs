@@ -56,7 +56,11 @@ pub(super) struct Served {
 
 impl Served {
     /// Collects the applications that a node serves, of the values of its attribute.
-    pub(super) fn of(state: &State, node: &Node, values: &[Value]) -> Self {
+    pub(super) fn of<'a>(
+        state: &State,
+        node: &Node,
+        values: impl IntoIterator<Item = &'a Value>,
+    ) -> Self {
         let mut served = Self::default();
         for app in Application::all(values).filter(|app| app.is_served_by(&node.tags)) {
             let domains = app.domains.iter().map(|domain| domain.to_lowercase());

@@ -5,6 +5,7 @@ use hydrascale_state::lock::LOCK_ATTRIBUTE;
 use hydrascale_state::{AttributeKind, Availability};
 use hydrascale_types::tailcfg::CapMap;
 
+use super::applications::APP_CONNECTORS;
 use super::document::{Document, NodeAttr};
 use super::node_set::NodeSet;
 use super::node_table::NodeTable;
@@ -103,7 +104,14 @@ pub(super) fn of_node(
     };
     let mut attributes = by_role(table, index);
     for grant in grants.iter().filter(|grant| grant.applies_to(terms, index)) {
-        attributes.extend(grant.attributes.clone());
+        for (name, values) in &grant.attributes {
+            let own = attributes.entry(name.clone()).or_default();
+            // Applications add up. Of any other attribute, the last entry decides.
+            if name != APP_CONNECTORS {
+                own.clear();
+            }
+            own.extend(values.iter().cloned());
+        }
     }
     for (name, values) in node.attributes.of_kind(AttributeKind::Capability) {
         let values = serde_json::from_value(values).unwrap_or_default();

@@ -210,7 +210,7 @@ impl Permissions {
     }
 
     /// Returns what a node serves as an app connector. As in its netmap, the node's own attribute
-    /// replaces those of the policy, and a later entry replaces an earlier one.
+    /// replaces those of the policy.
     fn served_by(&self, state: &State, node: &Node) -> Served {
         if node.hostinfo.app_connector != Some(true) {
             return Served::default();
@@ -219,11 +219,12 @@ impl Permissions {
         if let Some((_, Value::Array(values))) = own.find(|(name, _)| *name == APP_CONNECTORS) {
             return Served::of(state, node, &values);
         }
-        let values = self.document.node_attrs.iter().rev().find_map(|entry| {
+        let entries = self.document.node_attrs.iter();
+        let lists = entries.filter_map(|entry| {
             let values = entry.app.get(APP_CONNECTORS)?;
             self.targets(node, &entry.target).then_some(values)
         });
-        values.map_or_else(Served::default, |values| Served::of(state, node, values))
+        Served::of(state, node, lists.flatten())
     }
 
     /// Returns true if one of the selectors names the owner or an address of a node.

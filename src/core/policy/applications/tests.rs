@@ -6,7 +6,7 @@ use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use super::APP_CONNECTORS;
-use crate::ParsedPolicy;
+use crate::{Engine, ParsedPolicy};
 
 const ID: NodeId = NodeId(1);
 const SUBNET: &str = "10.1.0.0/16";
@@ -154,4 +154,20 @@ fn an_administrator_can_approve_a_withdrawn_route_again() {
     settle(&mut net);
     net.set_routes(ID, &[SUBNET, LEARNED]);
     assert_eq!(settle(&mut net), [SUBNET, LEARNED]);
+}
+
+#[test]
+fn a_second_entry_of_node_attrs_does_not_replace_the_applications_of_the_first() {
+    let mut net = connector();
+    let other = json!({"connectors": ["tag:other"], "domains": ["c.test"]});
+    let entry =
+        |application: &Value| json!({"target": ["*"], "app": {APP_CONNECTORS: [application]}});
+    let policy = json!({
+        "tagOwners": {"tag:connector": [], "tag:other": []},
+        "nodeAttrs": [entry(&shop()), entry(&other)],
+    });
+    net.set_policy(&policy.to_string());
+    assert_eq!(settle(&mut net), ALL);
+    let attributes = Engine::of(&net.state).attributes(ID);
+    assert_eq!(attributes[APP_CONNECTORS], [shop(), other]);
 }
