@@ -5,6 +5,8 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use hydrascale_types::relay_field::{InvalidRelayField, RelayField, is_dialable};
+
 use super::address::{ServerUrl, parse_listen_addr, read_listen_addr};
 use super::cluster::ClusterConfig;
 use super::listeners::check_readable;
@@ -154,7 +156,7 @@ impl DerpConfig {
     pub(super) fn read(reader: &mut Reader<'_>, around: &Surroundings<'_>) -> Self {
         let server_url = around.server_url;
         let certificate = read_certificate(reader);
-        let host = reader.parse("cluster.derp.public_host", parse_host);
+        let host = read_text(reader, "cluster.derp.public_host", RelayField::Host);
         let port = reader.integer("cluster.derp.public_port", 1, u16::MAX);
         let is_other_host = |host: &String| !host.eq_ignore_ascii_case(server_url.host());
         let has_own_host = host.as_ref().is_some_and(is_other_host);
@@ -169,14 +171,16 @@ impl DerpConfig {
         let stun_listen = stun_listen.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, STUN_PORT).into());
         check_switches(reader);
         let addresses = read_addresses(reader, has_own_host || listen.is_some());
+        let public_host = host.unwrap_or_else(|| match listen {
+            Some(_) => around.own_host(addresses),
+            None => server_url.host().to_owned(),
+        });
+        let addresses = dialable(reader, &public_host, addresses);
         Self {
             listen,
             port_kind: around.port_kind(listen),
             stun_listen,
-            public_host: host.unwrap_or_else(|| match listen {
-                Some(_) => around.own_host(addresses),
-                None => server_url.host().to_owned(),
-            }),
+            public_host,
             public_ipv4: addresses[0],
             public_ipv6: addresses[1],
             public_port: port
@@ -189,8 +193,10 @@ impl DerpConfig {
             region_id: reader
                 .integer("derp.server.region_id", 0, u16::MAX)
                 .filter(|region| *region != 0),
-            region_code: reader.string("derp.server.region_code").unwrap_or_default(),
-            region_name: reader.string("derp.server.region_name").unwrap_or_default(),
+            region_code: read_text(reader, "derp.server.region_code", RelayField::Label)
+                .unwrap_or_default(),
+            region_name: read_text(reader, "derp.server.region_name", RelayField::Label)
+                .unwrap_or_default(),
             private_key_path: read_key_path(reader, around.noise_key),
             insecure_for_tests: read_insecure(reader, server_url),
             check_addresses: reader.bool("derp.check_addresses").unwrap_or(true),
@@ -198,29 +204,39 @@ impl DerpConfig {
     }
 }
 
-fn parse_host(text: &str) -> Result<String, &'static str> {
-    let valid = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_' | ':');
-    if !text.is_empty() && text.chars().all(valid) && text.parse::<SocketAddr>().is_err() {
-        Ok(text.to_owned())
-    } else {
-        Err("must be a host name or an address, without a port")
+fn read_text(reader: &mut Reader<'_>, key: &str, field: RelayField) -> Option<String> {
+    reader.parse(key, |text| field.check(text).map(|()| text.to_owned()))
+}
+
+/// Returns the addresses, unless they leave clients no way to the relay at `host`.
+fn dialable(reader: &mut Reader<'_>, host: &str, both: [PublicAddress; 2]) -> [PublicAddress; 2] {
+    if is_dialable(host, &both[0].to_string(), &both[1].to_string()) {
+        return both;
     }
+    reader.notice(format!(
+        "derp.server.ipv4, derp.server.ipv6: ignored, because no client could reach the relay at \
+         {host} with none for both or for its only family; remove none"
+    ));
+    [PublicAddress::Resolved; 2]
 }
 
 /// Reads the IPv4 and the IPv6 address. With `is_exclusive`, an address of one family disables the
 /// other family, in which the name may lead to another host. headscale does not do that.
 fn read_addresses(reader: &mut Reader<'_>, is_exclusive: bool) -> [PublicAddress; 2] {
     let both = [
-        read_ip::<Ipv4Addr>(reader, "cluster.derp.public_ipv4", "derp.server.ipv4"),
-        read_ip::<Ipv6Addr>(reader, "cluster.derp.public_ipv6", "derp.server.ipv6"),
+        read_ip(
+            reader,
+            "cluster.derp.public_ipv4",
+            "derp.server.ipv4",
+            RelayField::Ipv4,
+        ),
+        read_ip(
+            reader,
+            "cluster.derp.public_ipv6",
+            "derp.server.ipv6",
+            RelayField::Ipv6,
+        ),
     ];
-    if both == [PublicAddress::Disabled; 2] {
-        reader.notice(
-            "derp.server.ipv4, derp.server.ipv6: ignored, because no client could reach the relay \
-             with none for both; remove one of them",
-        );
-        return [PublicAddress::Resolved; 2];
-    }
     let disables = is_exclusive && both.iter().any(|it| it.literal().is_some());
     both.map(
         |address| match disables && address == PublicAddress::Resolved {
@@ -231,14 +247,12 @@ fn read_addresses(reader: &mut Reader<'_>, is_exclusive: bool) -> [PublicAddress
 }
 
 /// Reads `key`, else headscale's key `older`, with which headscale starts whatever its value is.
-fn read_ip<T>(reader: &mut Reader<'_>, key: &str, older: &str) -> PublicAddress
-where
-    T: std::str::FromStr + Into<IpAddr>,
-{
-    let parse = |text: &str| match text.parse::<T>() {
-        Ok(ip) => Ok(PublicAddress::Literal(ip.into())),
-        Err(_) if text.eq_ignore_ascii_case("none") => Ok(PublicAddress::Disabled),
-        Err(_) => Err("must be an IP address of the key's family, or none"),
+fn read_ip(reader: &mut Reader<'_>, key: &str, older: &str, field: RelayField) -> PublicAddress {
+    let parse = |text: &str| -> Result<PublicAddress, InvalidRelayField> {
+        field.check(&text.to_ascii_lowercase())?;
+        Ok(text
+            .parse()
+            .map_or(PublicAddress::Disabled, PublicAddress::Literal))
     };
     let text = reader.string(older).filter(|text| !text.is_empty());
     let fallback = text.and_then(|text| {

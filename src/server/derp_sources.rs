@@ -17,6 +17,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::Role;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{SourceRegions, State};
+use hydrascale_types::RegionId;
 use hydrascale_types::tailcfg::{DerpNode, DerpRegion};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::Notify;
@@ -123,6 +124,8 @@ struct Followed {
     /// Time of the next read; `None` if there is none.
     due: Option<Instant>,
     retry_delay: Duration,
+    /// Text of the alarm about the last read.
+    alarm: Option<String>,
 }
 
 impl Updater {
@@ -133,6 +136,7 @@ impl Updater {
             regions_json: None,
             due: Some(now),
             retry_delay: RETRY_DELAY_MIN,
+            alarm: None,
         };
         Self {
             sources: config.sources.iter().map(follow).collect(),
@@ -148,6 +152,12 @@ impl Updater {
         let due = sources.filter(|source| source.due.is_some_and(|due| due <= now));
         join_all(due.map(|source| source.read(cluster, now, &self.config, &self.metrics))).await;
         self.store(cluster, now).await;
+        for Followed { source, alarm, .. } in &self.sources {
+            if let Some(text) = alarm {
+                let subject = format!("{ALARM_PREFIX}{}", source.name);
+                cluster.raise_alarm(&subject, text).await;
+            }
+        }
         let state = cluster.state();
         let subjects = state.alarms().map(|(subject, _)| subject);
         let outdated: Vec<_> = subjects
@@ -160,7 +170,10 @@ impl Updater {
 
     /// Returns true for the alarm of a source that works or is no longer configured.
     fn is_outdated_alarm(&self, subject: &str) -> bool {
-        let mut failing = self.sources.iter().filter(|followed| followed.is_failing());
+        let mut failing = self
+            .sources
+            .iter()
+            .filter(|followed| followed.alarm.is_some());
         let name = subject.strip_prefix(ALARM_PREFIX);
         name.is_some_and(|name| failing.all(|followed| followed.source.name != name))
     }
@@ -211,8 +224,16 @@ impl Followed {
     ) {
         metrics.reads.inc();
         match fetch(&self.source.location).await {
-            Ok(mut regions) => {
-                self.omit_client_port(&mut regions, &config.server_url);
+            Ok((mut regions, invalid)) => {
+                let omitted = omit_client_port(&mut regions, &config.server_url).map(|id| {
+                    format!(
+                        "region {id} is left out, because it has a relay at server_url, which has \
+                         no certificate; remove the region from the source"
+                    )
+                });
+                self.alarm = invalid
+                    .map(|error| format!("{error}; the invalid part is left out"))
+                    .or(omitted);
                 if let DerpLocation::Url(_) = self.source.location {
                     keep_order(&mut regions, self.stored(&cluster.state()));
                 }
@@ -226,43 +247,13 @@ impl Followed {
                 metrics.failures.inc();
                 self.due = Some(now + self.retry_delay);
                 self.retry_delay = RETRY_DELAY_MAX.min(self.retry_delay * 2);
-                let subject = format!("{ALARM_PREFIX}{}", self.source.name);
-                let text = format!(
+                self.alarm = Some(format!(
                     "replica {} cannot read it: {reason}; regions read earlier stay in use; repair \
                      the source, or remove it from derp.urls or derp.paths",
                     cluster.replica_id()
-                );
-                cluster.raise_alarm(&subject, &text).await;
+                ));
             }
         }
-    }
-
-    /// Omits regions that describe headscale's relay at a `server_url` without TLS. A replica answers
-    /// their STUN requests, so clients would choose a home whose certificate they cannot verify.
-    fn omit_client_port(&self, regions: &mut SourceRegions, server_url: &ServerUrl) {
-        let is_client_port = |relay: &DerpNode| {
-            let port = match relay.derp_port {
-                0 => DEFAULT_DERP_PORT,
-                port => port,
-            };
-            !(server_url.is_https() || relay.stun_only || relay.insecure_for_tests)
-                && port == server_url.port()
-                && relay.host_name.eq_ignore_ascii_case(server_url.host())
-        };
-        for (id, region) in regions {
-            let omitted = region.take_if(|region| region.nodes.iter().any(is_client_port));
-            if omitted.is_some() {
-                tracing::warn!(
-                    source = self.source.name,
-                    region = id.0,
-                    "DERP region ignored: server_url has no certificate; remove the region from its source"
-                );
-            }
-        }
-    }
-
-    fn is_failing(&self) -> bool {
-        self.retry_delay > RETRY_DELAY_MIN
     }
 
     fn stored<'a>(&self, state: &'a State) -> Option<&'a str> {
@@ -270,6 +261,27 @@ impl Followed {
         let own = stored.find(|stored| stored.name == self.source.name)?;
         Some(&own.regions_json)
     }
+}
+
+/// Omits regions that describe headscale's relay at a `server_url` without TLS, and returns the id of
+/// one. A replica answers their STUN requests, so clients would choose a home whose certificate they
+/// cannot verify.
+fn omit_client_port(regions: &mut SourceRegions, server_url: &ServerUrl) -> Option<RegionId> {
+    let is_client_port = |relay: &DerpNode| {
+        let port = match relay.derp_port {
+            0 => DEFAULT_DERP_PORT,
+            port => port,
+        };
+        !(server_url.is_https() || relay.stun_only || relay.insecure_for_tests)
+            && port == server_url.port()
+            && relay.host_name.eq_ignore_ascii_case(server_url.host())
+    };
+    let mut last = None;
+    for (id, region) in regions {
+        let omitted = region.take_if(|region| region.nodes.iter().any(is_client_port));
+        last = omitted.map(|_| *id).or(last);
+    }
+    last
 }
 
 /// Restores the stored order of relays that a server has only shuffled: clients reconnect to a

@@ -91,11 +91,13 @@ impl PolicyFile {
         Ok(file)
     }
 
-    /// Returns a warning if the file has hidden characters. It is not an error before the state is
-    /// known: a replica starts with such a file if its text is already in force.
+    /// Returns a warning if the file has hidden characters or invalid relays. It is not an error before
+    /// the state is known: a replica starts with such a file if its text is already in force.
     pub(super) fn warning(&self) -> Option<String> {
         let places = hidden_characters(&self.text);
-        let (path, first) = (self.path.display(), places.iter().next()?);
+        let document = Document::parse(&self.text, &PolicyUsers::default()).ok()?;
+        let first = places.iter().chain(document.invalid_relays.iter()).next()?;
+        let path = self.path.display();
         Some(format!(
             "policy file {path} (policy.path) is refused unless it is already in force: {first}"
         ))

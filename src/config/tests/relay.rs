@@ -61,6 +61,26 @@ fn headscales_addresses_are_announced_as_headscale_did() {
 }
 
 #[test]
+fn values_that_clients_cannot_use_are_refused_or_ignored_with_their_key() {
+    for (key, value) in [
+        ("public_host", "https://r1.example.org/derp"),
+        ("public_host", "r1.example.org:8443"),
+        ("public_ipv4", "0.0.0.0"),
+        ("public_ipv6", "::ffff:192.0.2.1"),
+    ] {
+        let text = format!("{MINIMAL}cluster: {{derp: {{{key}: '{value}'}}}}");
+        let errors = check(&text).unwrap_err().to_string();
+        assert!(errors.contains(key), "{errors}");
+    }
+    let quoted = with(r#"derp: {server: {region_name: 'The "cloud"'}}"#);
+    assert_eq!(quoted.derp.region_name, "");
+    assert!(notices(&quoted).contains("must not contain quotes"));
+    let cut_off = with("cluster: {derp: {public_host: 192.0.2.1, public_ipv4: none}}");
+    assert_eq!(announced(&cut_off), "192.0.2.1:8443 /");
+    assert!(notices(&cut_off).contains("no client could reach"));
+}
+
+#[test]
 fn an_own_host_needs_a_separate_port_only_if_the_replica_does_not_serve_server_url() {
     let own = "cluster: {derp: {public_host: r1.example.org, public_ipv4: 192.0.2.1}}";
     let direct = with(&format!("{ACME}{own}"));

@@ -156,6 +156,9 @@ fn validate(text: &str, table: &NodeTable) -> Result<(Document, Warnings), Polic
             errors.push(at, format!("nodeAttrs: remove {name:?}: {reason}"));
         }
     }
+    for error in document.invalid_relays.iter() {
+        errors.push(error.at, error.message.clone());
+    }
     let mut warnings = warnings(&document, &table.users);
     run_tests::run(
         &document,
@@ -289,6 +292,9 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
         if let Some(message) = condition.warning() {
             warn(condition.at, &message);
         }
+    }
+    for PolicyError { at, message } in document.invalid_relays.iter() {
+        warn(*at, &format!("{message}; the invalid part is left out"));
     }
     let relays = document.derp_map.as_ref();
     if relays.is_some_and(|map| map.omit_default && map.regions.values().all(Option::is_none)) {

@@ -31,7 +31,7 @@ pub(super) use self::ssh::localpart_domain;
 use hydrascale_types::tailcfg::PortRange;
 
 use super::address_set::AddressSet;
-use super::error::{PolicyError, Position};
+use super::error::{PolicyError, PolicyErrors, Position};
 use super::posture::{Attributes, Posture};
 use super::selector::{LocatedSelector, Selector, SelectorError};
 
@@ -72,6 +72,9 @@ pub struct Document {
     pub one_cgnat_route: Option<bool>,
     /// DERP regions that the policy adds or removes.
     pub derp_map: Option<DerpRegions>,
+    /// Values in `derpMap` that clients cannot use, and that are left out. They are errors only in a
+    /// new policy.
+    pub invalid_relays: PolicyErrors,
     /// Postures for rules that name none; every source must meet one of them.
     pub default_src_posture: Arc<[String]>,
     /// True for a policy of headscale 0.22 or earlier (YAML), in which tags need no owners.

@@ -51,6 +51,11 @@ impl PolicyErrors {
         self.errors.is_empty()
     }
 
+    /// Returns the number of errors, including those that are not kept.
+    pub(super) fn count(&self) -> usize {
+        self.errors.len().saturating_add(self.more)
+    }
+
     pub(super) fn push(&mut self, at: Position, message: impl Into<String>) {
         if self.errors.len() < ERRORS_MAX {
             let message = message.into();

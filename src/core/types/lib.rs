@@ -3,6 +3,7 @@
 
 mod ids;
 mod keys;
+pub mod relay_field;
 mod release;
 pub mod tailcfg;
 pub mod yaml;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hydrascale_config::DerpLocation;
 use hydrascale_net::http_client;
-use hydrascale_policy::{PolicyErrors, parse_derp_source};
+use hydrascale_policy::{PolicyError, PolicyErrors, parse_derp_source};
 use hydrascale_runtime::chain;
 use hydrascale_state::SourceRegions;
 use reqwest::{StatusCode, Url};
@@ -18,8 +18,11 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a map with its comments and indentation, in bytes.
 pub(super) const TEXT_BYTES_MAX: usize = 512 * 1024;
 
-/// Returns the regions of a source.
-pub(super) async fn fetch(location: &DerpLocation) -> Result<SourceRegions, FetchError> {
+/// Returns the regions of a source, and the first value that is left out. Such a value is an error in
+/// a file, which the administrator can correct. A URL may belong to someone else.
+pub(super) async fn fetch(
+    location: &DerpLocation,
+) -> Result<(SourceRegions, Option<PolicyError>), FetchError> {
     let read = async {
         match location {
             DerpLocation::Url(url) => download(url).await,
@@ -29,7 +32,12 @@ pub(super) async fn fetch(location: &DerpLocation) -> Result<SourceRegions, Fetc
     let text = timeout(READ_TIMEOUT, read).await;
     let text = text.map_err(|_| FetchError::Timeout)??;
     let parsed = spawn_blocking(move || parse_derp_source(&text)).await?;
-    parsed.map_err(FetchError::Invalid)
+    let (regions, invalid) = parsed.map_err(FetchError::Invalid)?;
+    if matches!(location, DerpLocation::File(_)) && !invalid.is_empty() {
+        return Err(FetchError::Invalid(invalid));
+    }
+    let first = invalid.iter().next().cloned();
+    Ok((regions, first))
 }
 
 async fn download(url: &Url) -> Result<String, FetchError> {

@@ -54,6 +54,26 @@ async fn a_region_at_server_url_is_omitted_only_if_it_has_no_certificate() {
     leader.config.derp_sources.server_url = plain.unwrap();
     leader.elect();
     assert_eq!(leader.step(HOUR).await, ["hs.example.org"]);
+    assert!(leader.warnings().contains("region 2 is left out"));
+}
+
+#[tokio::test]
+async fn an_unusable_relay_is_left_out_of_a_url_and_refused_in_a_file() {
+    const URL: &str = "https://relay.example.org:8443/derp";
+    let mut leader = Leader::new().await;
+    leader.step(HOUR).await;
+    leader.answer.lock().1 = map(1, &[URL, "c"]);
+    leader.write(URL);
+    assert_eq!(leader.step(HOUR).await, ["c", "file"]);
+    leader.step(HOUR / 2).await;
+    let (warnings, problem) = (leader.warnings(), "HostName must be a host name");
+    assert_eq!(warnings.matches(problem).count(), 2, "{warnings}");
+    assert!(check(&leader.config).await[0].contains(problem));
+
+    leader.answer.lock().1 = map(1, &["c"]);
+    leader.write("mended");
+    assert_eq!(leader.step(HOUR).await, ["c", "mended"]);
+    assert_eq!(leader.warnings(), "");
 }
 
 #[tokio::test]

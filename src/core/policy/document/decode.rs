@@ -27,6 +27,8 @@ pub(super) struct Decoder<'a> {
     pub(super) ipset_ranges_named: usize,
     pub(super) errors: PolicyErrors,
     pub(super) warnings: Vec<PolicyError>,
+    /// Values of relays that clients cannot use.
+    pub(super) invalid_relays: PolicyErrors,
 }
 
 /// Maximum number of pairs of sources, destinations and ports in all rules together: each takes
@@ -72,6 +74,7 @@ impl<'a> Decoder<'a> {
             ipset_ranges_named: 0,
             errors: PolicyErrors::default(),
             warnings: Vec::new(),
+            invalid_relays: PolicyErrors::default(),
         }
     }
 
@@ -114,6 +117,7 @@ impl<'a> Decoder<'a> {
             document.ssh_tests = self.each(value, Self::ssh_test);
         }
         document.derp_map = fields.get("derpMap").map(|value| self.derp_map(value));
+        document.invalid_relays = std::mem::take(&mut self.invalid_relays);
         document.randomize_client_port = self.flag(&fields, "randomizeClientPort");
         document.disable_ipv4 = self.flag(&fields, "disableIPv4");
         document.one_cgnat_route = self.one_cgnat_route(&fields);

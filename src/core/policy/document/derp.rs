@@ -1,12 +1,15 @@
-//! Decoding of `derpMap`.
+//! Decoding of `derpMap`. A relay that clients cannot use is left out, and the caller decides if that
+//! is an error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_types::RegionId;
+use hydrascale_types::relay_field::{RelayField, is_dialable, is_label_char};
 use hydrascale_types::tailcfg::{DerpNode, DerpRegion};
 
 use super::decode::{Decoder, Fields};
 use super::derp_regions::DerpRegions;
+use crate::error::Position;
 use crate::hujson::{Kind, Value};
 
 const REGION: [&str; 8] = [
@@ -50,16 +53,15 @@ impl Decoder<'_> {
         for member in fields.get("Regions").map_or(&[][..], |v| self.members(v)) {
             let id = member.key.parse().ok().filter(|id| *id > 0);
             let Some(id) = id.map(RegionId) else {
-                let message = format!(
-                    "derpMap: region {:?} must be a number from 1 to 65535",
-                    member.key
-                );
-                self.error(member.at, message);
+                let message = format!("region {:?} must be a number from 1 to 65535", member.key);
+                self.invalid(member.at, &message);
                 continue;
             };
             let region = (member.value.kind != Kind::Null)
                 .then(|| self.region(id, &member.value, &mut names));
-            map.regions.insert(id, region);
+            if region.as_ref().is_none_or(|it| !it.nodes.is_empty()) {
+                map.regions.insert(id, region);
+            }
         }
         map
     }
@@ -67,27 +69,16 @@ impl Decoder<'_> {
     fn region(&mut self, id: RegionId, value: &Value, names: &mut BTreeSet<String>) -> DerpRegion {
         let fields = self.fields(value, &REGION);
         self.same_region(id, &fields);
-        let nodes = match fields.get("Nodes") {
-            Some(value) => self.each(value, |decoder, value| Some(decoder.relay(id, value))),
-            None => Vec::new(),
-        };
-        if nodes.is_empty() {
-            self.error(value.at, format!("derpMap: region {id} has no nodes"));
+        let written = fields.get("Nodes").map_or(&[][..], |it| self.items(it));
+        if written.is_empty() {
+            self.invalid(value.at, &format!("region {id} has no nodes"));
         }
-        for node in &nodes {
-            let is_unique = !node.name.is_empty() && names.insert(node.name.clone());
-            if !is_unique && !self.is_derp_source {
-                let message = format!(
-                    "derpMap: region {id}: each node needs a unique name, got: {:?}",
-                    node.name
-                );
-                self.error(value.at, message);
-            }
-        }
+        let nodes = written.iter().filter_map(|it| self.relay(id, it, names));
+        let nodes = nodes.collect();
         DerpRegion {
             region_id: id,
-            region_code: self.plain(&fields, "RegionCode"),
-            region_name: self.plain(&fields, "RegionName"),
+            region_code: self.label(&fields, "RegionCode"),
+            region_name: self.label(&fields, "RegionName"),
             latitude: self.degrees(&fields, "Latitude", 90.0),
             longitude: self.degrees(&fields, "Longitude", 180.0),
             // `Avoid` is an older name; clients treat both alike.
@@ -96,29 +87,74 @@ impl Decoder<'_> {
         }
     }
 
-    fn relay(&mut self, region: RegionId, value: &Value) -> DerpNode {
+    /// Decodes a relay; `None` if clients cannot use it.
+    fn relay(
+        &mut self,
+        region: RegionId,
+        value: &Value,
+        names: &mut BTreeSet<String>,
+    ) -> Option<DerpNode> {
         let fields = self.fields(value, &NODE);
         self.same_region(region, &fields);
-        let host_name = self.plain(&fields, "HostName");
-        if host_name.is_empty() {
-            self.error(value.at, "derpMap: a node needs a HostName");
-        }
+        let name = self.label(&fields, "Name");
+        let reported = self.invalid_relays.count();
         let stun_port = self.integer(&fields, "STUNPort", -1).unwrap_or_default();
         let derp_port = self.integer(&fields, "DERPPort", 0).unwrap_or_default();
-        DerpNode {
-            name: self.plain(&fields, "Name"),
+        let relay = DerpNode {
+            name,
             region_id: region,
-            host_name,
-            cert_name: self.plain(&fields, "CertName"),
-            ipv4: self.address::<std::net::Ipv4Addr>(&fields, "IPv4"),
-            ipv6: self.address::<std::net::Ipv6Addr>(&fields, "IPv6"),
+            host_name: self.checked(&fields, "HostName", RelayField::Host),
+            cert_name: self.checked(&fields, "CertName", RelayField::Certificate),
+            ipv4: self.checked(&fields, "IPv4", RelayField::Ipv4),
+            ipv6: self.checked(&fields, "IPv6", RelayField::Ipv6),
             stun_port,
             stun_only: self.flag(&fields, "STUNOnly"),
             derp_port: u16::try_from(derp_port).unwrap_or_default(),
             insecure_for_tests: self.flag(&fields, "InsecureForTests"),
-            stun_test_ip: self.address::<std::net::IpAddr>(&fields, "STUNTestIP"),
+            stun_test_ip: self.checked(&fields, "STUNTestIP", RelayField::TestAddress),
             can_port_80: self.flag(&fields, "CanPort80"),
+        };
+        let name = &relay.name;
+        if !self.is_derp_source && (name.is_empty() || !names.insert(name.clone())) {
+            let message = format!("region {region}: each node needs a unique name, got: {name:?}");
+            self.invalid(value.at, &message);
         }
+        if !fields.contains_key("HostName") {
+            self.invalid(value.at, "a node needs a HostName");
+        }
+        if !is_dialable(&relay.host_name, &relay.ipv4, &relay.ipv6) {
+            let message = "the node has no address left: remove \"none\" from IPv4 or IPv6";
+            self.invalid(value.at, message);
+        }
+        if relay.stun_only && relay.stun_port < 0 {
+            let message = "a node with STUNOnly and STUNPort -1 does nothing: remove one of them";
+            self.invalid(value.at, message);
+        }
+        (self.invalid_relays.count() == reported).then_some(relay)
+    }
+
+    fn invalid(&mut self, at: Position, problem: &str) {
+        let section = if self.is_derp_source { "" } else { "derpMap: " };
+        self.invalid_relays.push(at, format!("{section}{problem}"));
+    }
+
+    /// Decodes a text; an absent one is empty. The text is not quoted in the message, because a URL
+    /// in the wrong field can have a password.
+    fn checked(&mut self, fields: &Fields<'_>, name: &str, field: RelayField) -> String {
+        let Some(text) = self.string(fields, name) else {
+            return String::new();
+        };
+        if let Err(problem) = field.check(&text.text) {
+            self.invalid(text.at, &format!("{name} {problem}"));
+        }
+        text.text
+    }
+
+    /// Decodes a name without its invalid characters, which are no reason to lose a working relay.
+    fn label(&mut self, fields: &Fields<'_>, name: &str) -> String {
+        let mut text = self.checked(fields, name, RelayField::Label);
+        text.retain(is_label_char);
+        text
     }
 
     /// Reports an error if `RegionID` is given and is not the id of the region.
@@ -126,14 +162,9 @@ impl Decoder<'_> {
         let said = self.integer(fields, "RegionID", 1);
         let at = fields.get("RegionID").map(|value| value.at);
         if let Some((said, at)) = said.zip(at).filter(|(said, _)| *said != i32::from(id.0)) {
-            let message = format!("derpMap: RegionID {said} does not match region {id}");
-            self.error(at, message);
+            let message = format!("RegionID {said} does not match region {id}");
+            self.invalid(at, &message);
         }
-    }
-
-    fn plain(&mut self, fields: &Fields<'_>, name: &str) -> String {
-        self.string(fields, name)
-            .map_or_else(String::new, |text| text.text)
     }
 
     /// Decodes a whole number from `least` to 65535.
@@ -145,8 +176,8 @@ impl Decoder<'_> {
         };
         let number = number.filter(|number| (least..=i32::from(u16::MAX)).contains(number));
         if number.is_none() {
-            let message = format!("derpMap: {name} must be a number from {least} to 65535");
-            self.error(value.at, message);
+            let message = format!("{name} must be a number from {least} to 65535");
+            self.invalid(value.at, &message);
         }
         number
     }
@@ -161,28 +192,16 @@ impl Decoder<'_> {
         };
         let number = number.filter(|number| number.abs() <= most);
         if number.is_none() {
-            let message = format!("derpMap: {name} must be a number from -{most} to {most}");
-            self.error(value.at, message);
+            let message = format!("{name} must be a number from -{most} to {most}");
+            self.invalid(value.at, &message);
         }
         number.unwrap_or_default()
-    }
-
-    /// Decodes an address of one family. An empty text means DNS, `none` disables the family.
-    fn address<A: std::str::FromStr>(&mut self, fields: &Fields<'_>, name: &str) -> String {
-        let Some(text) = self.string(fields, name) else {
-            return String::new();
-        };
-        let is_fine = matches!(text.text.as_str(), "" | "none") || text.text.parse::<A>().is_ok();
-        if !is_fine {
-            let message = format!("derpMap: {:?} is not a valid address for {name}", text.text);
-            self.error(text.at, message);
-        }
-        text.text
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_state::State;
     use hydrascale_types::tailcfg::DerpHomeParams;
     use hydrascale_types::tailcfg::DerpMap;
 
@@ -192,6 +211,7 @@ mod tests {
 
     fn read(regions: &str) -> Result<DerpRegions, String> {
         let text = format!(r#"{{"derpMap": {{{regions}}}}}"#);
+        crate::check(&text, &State::default()).map_err(|errors| errors.to_string())?;
         let document = Document::parse(&text, &PolicyUsers::default());
         document
             .map(|document| document.derp_map.unwrap())
@@ -276,6 +296,23 @@ mod tests {
     }
 
     #[test]
+    fn a_url_as_host_name_is_refused_but_does_not_close_a_stored_policy() {
+        let text = r#"{"grants": [], "derpMap": {"Regions": {
+            "5": {"Nodes": [{"Name": "a", "HostName": "https://relay.example.org:8443/derp"}]},
+            "6": {"RegionName": "\"Six\"", "Nodes": [{"Name": "b", "HostName": "b"}]}}}}"#;
+        let expected = "line 2, column 55: derpMap: HostName must be a host name or an address";
+        let errors = crate::check(text, &State::default()).unwrap_err();
+        assert!(errors.to_string().starts_with(expected), "{errors}");
+
+        let users = PolicyUsers::default();
+        let stored = Document::parse(text, &users).unwrap();
+        let warnings = crate::check::warnings(&stored, &users);
+        assert!(warnings.to_string().starts_with(expected), "{warnings}");
+        let regions = stored.derp_map.unwrap().regions.into_values().flatten();
+        assert_eq!(Vec::from_iter(regions.map(|it| it.region_name)), ["Six"]);
+    }
+
+    #[test]
     fn invalid_regions_are_refused() {
         let refused = |nodes: &str| {
             read(&format!(r#""Regions": {{"5": {{"Nodes": [{nodes}]}}}}"#)).unwrap_err()
@@ -286,7 +323,10 @@ mod tests {
         let twice = r#"{"Name": "a", "HostName": "b"}, {"Name": "a", "HostName": "c"}"#;
         assert!(refused(twice).contains("a unique name"));
         let node = |rest: &str| refused(&format!(r#"{{"Name": "a", "HostName": "b", {rest}}}"#));
-        assert!(node(r#""IPv4": "::1""#).contains("not a valid address for IPv4"));
+        assert!(node(r#""IPv4": "::1""#).contains("IPv4 must be the IPv4 address"));
+        assert!(node(r#""CertName": "sha256-raw:AB""#).contains("CertName must be a name"));
+        assert!(node(r#""IPv4": "none", "IPv6": "none""#).contains("no address left"));
+        assert!(node(r#""STUNOnly": true, "STUNPort": -1"#).contains("does nothing"));
         assert!(node(r#""DERPPort": 65536"#).contains("DERPPort must be a number from 0"));
         assert!(node(r#""STUNPort": -2"#).contains("STUNPort must be a number from -1"));
         assert!(node(r#""RegionID": 6"#).contains("RegionID 6 does not match region 5"));

@@ -7,12 +7,13 @@ use crate::error::{PolicyError, PolicyErrors, Position};
 use crate::policy_users::PolicyUsers;
 use crate::{hujson, yaml};
 
-/// Parses a DERP map in JSON or in headscale's YAML. Only its regions are used.
+/// Parses a DERP map in JSON or in headscale's YAML. Returns the regions, and the values that are
+/// left out because clients cannot use them.
 ///
 /// # Errors
-/// All invalid values. A text without the key `regions`, such as an empty file or the error message
+/// All errors of syntax, types and size. A text without the key `regions`, such as an empty file or the error message
 /// of a server, is an error and not an empty map.
-pub fn parse_derp_source(text: &str) -> Result<SourceRegions, PolicyErrors> {
+pub fn parse_derp_source(text: &str) -> Result<(SourceRegions, PolicyErrors), PolicyErrors> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let value = if yaml::begins(text) {
         yaml::parse(text)?
@@ -35,12 +36,7 @@ pub fn parse_derp_source(text: &str) -> Result<SourceRegions, PolicyErrors> {
         let message = format!("the regions take more than {DERP_SOURCE_BYTES_MAX} bytes");
         decoder.error(Position::default(), message);
     }
-    // Netmaps contain no escapes; see `netmap/text.rs`.
-    if json.contains('\\') {
-        let message = "names must not contain quotes, backslashes or control characters";
-        decoder.error(Position::default(), message);
-    }
-    decoder.errors.or(regions)
+    decoder.errors.or((regions, decoder.invalid_relays))
 }
 
 #[cfg(test)]
@@ -70,11 +66,12 @@ regions:
         let json = r#"{"HomeParams": {}, "Regions": {"1": null, "910": {"RegionCode": "office",
             "Nodes": [{"Name": "1", "HostName": "derp.example.org", "IPv6": "2001:db8::7",
             "CanPort80": true, "FutureField": [1]}]}}}"#;
-        let regions = parse_derp_source(FILE).unwrap();
-        assert_eq!(regions, parse_derp_source(json).unwrap());
+        let (regions, invalid) = parse_derp_source(FILE).unwrap();
+        assert!(invalid.is_empty());
+        assert_eq!(regions, parse_derp_source(json).unwrap().0);
         assert_eq!(regions[&RegionId(1)], None);
         assert!(regions[&RegionId(910)].as_ref().unwrap().nodes[0].can_port_80);
-        assert!(parse_derp_source("regions: {}").unwrap().is_empty());
+        assert!(parse_derp_source("regions: {}").unwrap().0.is_empty());
     }
 
     #[test]
@@ -94,17 +91,25 @@ regions:
     }
 
     #[test]
-    fn an_error_names_the_invalid_value() {
-        let long = "a".repeat(DERP_SOURCE_BYTES_MAX);
-        for (from, to, expected) in [
-            ("2001:db8::7", "7", "line 10"),
-            ("hostname", "host", "needs a HostName"),
-            ("910:", "70000:", "from 1 to 65535"),
-            ("office", "a\"b", "must not contain quotes"),
-            ("office", &long, "more than 65536 bytes"),
+    fn a_map_that_is_too_long_is_refused() {
+        let long = FILE.replace("office", &"a".repeat(DERP_SOURCE_BYTES_MAX));
+        let error = parse_derp_source(&long).unwrap_err();
+        assert!(error.to_string().contains("more than 65536 bytes"));
+    }
+
+    #[test]
+    fn an_invalid_value_is_named_and_left_out() {
+        for (from, to, expected, is_kept) in [
+            ("2001:db8::7", "7", "line 10", false),
+            ("hostname", "host", "needs a HostName", false),
+            ("example.org", "example.org:8443", "line 9", false),
+            ("stunport: 0", "stunport: 70000", "line 11", false),
+            ("910:", "70000:", "from 1 to 65535", false),
+            ("office", "a\"b", "must not contain quotes", true),
         ] {
-            let error = parse_derp_source(&FILE.replace(from, to)).unwrap_err();
-            assert!(error.to_string().contains(expected), "{error}");
+            let (regions, invalid) = parse_derp_source(&FILE.replace(from, to)).unwrap();
+            assert!(invalid.to_string().contains(expected), "{invalid:?}");
+            assert_eq!(regions.values().any(Option::is_some), is_kept, "{to}");
         }
     }
 }
