@@ -3,7 +3,6 @@
 //! Only HTTP/1.1, because the Noise upgrade exists only there and clients therefore negotiate
 //! nothing else.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use axum::extract::Request;
 use hydrascale_acme::Responder;
 use hydrascale_budget::paced;
 use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
+use hydrascale_net::dispatch::dispatch;
 use hydrascale_net::socket::Socket;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -21,7 +21,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use tower::util::ServiceExt;
 
 use super::context::Control;
 use super::limits::{
@@ -242,8 +241,7 @@ pub(super) async fn serve_connection<T>(
     let service = hyper::service::service_fn(|request: hyper::Request<_>| {
         let mut request: Request = request.map(axum::body::Body::new);
         request.extensions_mut().insert(connection.clone());
-        let router = router.clone();
-        async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(never)) }
+        dispatch(router.clone(), request)
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -270,8 +268,4 @@ pub(super) async fn serve_connection<T>(
             tracing::debug!(remote.addr = %connection.remote, %error, "client connection failed");
         }
     }
-}
-
-fn never<T>(impossible: Infallible) -> T {
-    match impossible {}
 }

@@ -16,8 +16,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::Notify;
 use tokio::time::timeout;
-use tower::ServiceExt;
 
+use crate::dispatch::dispatch;
 use crate::write_progress::{WriteProgress, while_progressing};
 
 /// Maximum number of open requests of a connection; clients queue further ones.
@@ -56,7 +56,7 @@ pub async fn serve<T>(
         let mut request = request.map(Body::new);
         extend(&mut request);
         let progress = progress.clone();
-        let response = router.clone().oneshot(request);
+        let response = dispatch(router.clone(), request);
         response.map_ok(|response| response.map(|body| counted(body, progress)))
     });
     let serving = Builder::new(TokioExecutor::new())

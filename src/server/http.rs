@@ -3,7 +3,6 @@
 //! connections. A response may take as long as the client keeps reading it: a backup of a large
 //! cluster is downloaded here.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +11,7 @@ use axum::Router;
 use axum::extract::{ConnectInfo, Request};
 use axum::serve::Listener;
 use hydrascale_control::limits::{HEAD_BYTES_MAX, HEAD_TIMEOUT};
+use hydrascale_net::dispatch::dispatch;
 use hydrascale_net::http2;
 use hydrascale_net::write_progress::{counting, while_progressing};
 use hyper::server::conn::http1;
@@ -20,7 +20,6 @@ use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tower::util::ServiceExt;
 
 use super::socket_authority;
 
@@ -79,8 +78,7 @@ where
     let service = hyper::service::service_fn(move |request: hyper::Request<_>| {
         let mut request: Request = request.map(axum::body::Body::new);
         extend(&mut request);
-        let router = router.clone();
-        async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(never)) }
+        dispatch(router.clone(), request)
     });
     let (io, progress) = counting(io);
     let serving = http1::Builder::new()
@@ -104,10 +102,6 @@ where
     if let Err(error) = served {
         tracing::debug!(%error, "local connection failed");
     }
-}
-
-fn never<T>(impossible: Infallible) -> T {
-    match impossible {}
 }
 
 #[cfg(test)]

@@ -95,7 +95,10 @@ async fn join(context: Context) -> Result<()> {
     };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let mut identity = Identity::create(&context, &mut tailnet).await?;
-    let first = Tailscaled::start(Program::Tailscale, &tailnet.client("first")).await?;
+    // The client appends the paths of the API to the final slash.
+    let mut with_slash = tailnet.client("first");
+    with_slash.control_url.push('/');
+    let first = Tailscaled::start(Program::Tailscale, &with_slash).await?;
     let second = Tailscaled::start(Program::Tailscale, &tailnet.client("second")).await?;
 
     context.step("wrong tokens go to a replica that stays");

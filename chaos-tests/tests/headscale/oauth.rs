@@ -31,8 +31,9 @@ async fn registration(context: Context) -> Result<()> {
     expect_everywhere(&tailnet, &token, 200).await?;
 
     let mut options = tailnet.client("runner");
+    // The client appends its paths to the final slash.
     options.auth_key = format!(
-        "{}?baseURL={}",
+        "{}?baseURL={}/",
         secret.replace("hskey", "tskey"),
         Balancer::url()
     );

@@ -15,6 +15,15 @@ fn json(body: &[u8]) -> Value {
 }
 
 #[tokio::test]
+async fn a_doubled_slash_reaches_the_route_and_an_unknown_path_gets_a_text() {
+    let server = TestServer::start().await;
+    assert_eq!(server.get("//key?v=145").await.0, StatusCode::OK);
+    let (status, _, body) = server.get("/keys").await;
+    assert_eq!(status, StatusCode::NOT_FOUND);
+    assert!(body.ends_with(b"check the URL\n"));
+}
+
+#[tokio::test]
 async fn key_answers_by_capability_version() {
     let server = TestServer::start().await;
     let (status, headers, body) = server.get("/key?v=145").await;
