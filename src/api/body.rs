@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
+use axum::http::Uri;
 use axum::http::request::Parts;
 use hydrascale_api_types::{ROLES, Route};
 use hydrascale_state::{UserRole, profile_text_problem};
+use hydrascale_types::parse_go_bool;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -127,6 +129,16 @@ fn invalid_body(error: &serde_json::Error, path: &str) -> ApiError {
 pub(super) struct Params(BTreeMap<String, String>);
 
 impl Params {
+    pub(super) fn of(uri: &Uri) -> Result<Self, ApiError> {
+        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
+            .map_err(|_| ApiError::bad_request("the query string is invalid").at("query"))?;
+        let mut params = BTreeMap::new();
+        for (name, value) in pairs {
+            params.entry(name).or_insert(value);
+        }
+        Ok(Self(params))
+    }
+
     /// Returns the value of a parameter; an empty one counts as absent.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.0
@@ -145,7 +157,12 @@ impl Params {
 
     /// Returns a flag; an absent one is false.
     pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
-        Ok(self.parsed(name, "true or false")?.unwrap_or_default())
+        Ok(self.optional_flag(name)?.unwrap_or_default())
+    }
+
+    /// Returns a flag in any of Go's spellings: gitops-pusher sends `1`, and Python `True`.
+    pub(super) fn optional_flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
+        self.read(name, "true or false", parse_go_bool)
     }
 
     /// Returns a value of another type; `expected` describes its format.
@@ -154,8 +171,17 @@ impl Params {
         name: &str,
         expected: &str,
     ) -> Result<Option<T>, ApiError> {
+        self.read(name, expected, |text| text.parse().ok())
+    }
+
+    fn read<T>(
+        &self,
+        name: &str,
+        expected: &str,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<Option<T>, ApiError> {
         let parse = |text: &str| {
-            text.parse::<T>().map_err(|_| {
+            parse(text).ok_or_else(|| {
                 let shown: String = text.chars().take(64).collect();
                 ApiError::bad_request(format!("invalid {name} {shown:?}: must be {expected}"))
                     .at(format!("query.{name}"))
@@ -169,13 +195,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Params {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, ApiError> {
-        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(&parts.uri)
-            .map_err(|_| ApiError::bad_request("the query string is invalid").at("query"))?;
-        let mut params = BTreeMap::new();
-        for (name, value) in pairs {
-            params.entry(name).or_insert(value);
-        }
-        Ok(Self(params))
+        Self::of(&parts.uri)
     }
 }
 

@@ -62,7 +62,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{MatchedPath, Query, Request, State as AxumState};
+use axum::extract::{MatchedPath, Request, State as AxumState};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use axum::middleware::Next;
@@ -73,6 +73,7 @@ use hydrascale_machine::{Bug, is_planted};
 use hydrascale_state::State;
 use tracing::Instrument;
 
+use self::body::Params;
 use self::caller::Caller;
 
 pub use self::caller::LocalUser;
@@ -277,9 +278,7 @@ async fn identify(
 }
 
 fn is_stale_read(uri: &Uri, route: Option<&Route>) -> Result<bool, ApiError> {
-    let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri).unwrap_or_default();
-    let pair = pairs.iter().find(|(name, _)| name == "consistency");
-    match pair.map(|(_, value)| value.as_str()) {
+    match Params::of(uri)?.text("consistency") {
         Some("stale") => Ok(true),
         Some("linearizable") => Ok(false),
         None => Ok(route.is_some_and(|route| route.works_without_leader)),
@@ -291,7 +290,7 @@ fn is_stale_read(uri: &Uri, route: Option<&Route>) -> Result<bool, ApiError> {
 }
 
 fn min_index(request: &Parts) -> Result<Option<u64>, ApiError> {
-    let Some(header) = request.headers.get(MIN_INDEX) else {
+    let Some(header) = request.headers.get(MIN_INDEX).filter(|it| !it.is_empty()) else {
         return Ok(None);
     };
     let index = header.to_str().ok().and_then(|text| text.parse().ok());

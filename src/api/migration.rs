@@ -28,7 +28,7 @@ async fn import(
     params: Params,
     request: Request,
 ) -> Result<Json<Report>, ApiError> {
-    let dry_run = params.parsed("dryRun", "true or false")?.unwrap_or(false);
+    let dry_run = params.flag("dryRun")?;
     let body = read_slow_body(request).await?;
     let document = Arc::new(run_blocking(move || parse(&body)).await??);
     match hydrascale_migration::import(&api.cluster, document, api.clock.now(), dry_run).await {

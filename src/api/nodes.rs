@@ -76,7 +76,7 @@ async fn list(
         }
         None => None,
     };
-    let waiting: Option<bool> = params.parsed("waiting", "true or false")?;
+    let waiting = params.optional_flag("waiting")?;
     if user.is_none() && waiting.is_none() && !caller.is_limited_key() {
         return api.node_list.respond(&api.cluster, &api.clock).await;
     }
@@ -129,8 +129,8 @@ async fn expire(
 ) -> Result<Json<NodeResponse>, ApiError> {
     let node_id = parse_id(&id, "path.nodeId")?;
     let expiry = params.parsed("expiry", "a time such as 2030-01-31T12:00:00Z")?;
-    let disable_expiry = params.parsed("disableExpiry", "true or false")?;
-    let disable_expiry = disable_expiry.or(params.parsed("disable_expiry", "true or false")?);
+    let disable_expiry = params.optional_flag("disableExpiry")?;
+    let disable_expiry = disable_expiry.or(params.optional_flag("disable_expiry")?);
     let is_disabled = disable_expiry.or(body.disable_expiry).unwrap_or_default();
     let expires_at = match (expiry.or(body.expiry), is_disabled) {
         (Some(_), true) => {
@@ -306,7 +306,7 @@ async fn backfill_addresses(
     ReadState(before): ReadState,
     params: Params,
 ) -> Result<Json<BackfillResponse>, ApiError> {
-    if params.text("confirmed") != Some("true") {
+    if !params.flag("confirmed")? {
         let detail = "this may change the addresses of nodes: confirm with ?confirmed=true";
         return Err(ApiError::bad_request(detail).at("query.confirmed"));
     }

@@ -4,6 +4,7 @@
 
 use clap::Command;
 use hydrascale_cli::Format;
+use hydrascale_types::parse_go_bool;
 
 /// Kinds of flags, by the value that follows them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,13 +66,10 @@ pub(super) fn resolve_switches(root: &Command, argv: Vec<String>) -> Vec<String>
     let mut resolved: Vec<String> = Vec::new();
     let mut args = argv.into_iter();
     while let Some(arg) = args.next() {
-        match arg.split_once('=').filter(|(flag, _)| is_switch(flag)) {
-            Some((flag, "1" | "t" | "T" | "true" | "True" | "TRUE")) => {
-                resolved.push(flag.to_owned())
-            }
-            Some((flag, "0" | "f" | "F" | "false" | "False" | "FALSE")) => {
-                resolved.retain(|earlier| earlier != flag)
-            }
+        let switch = arg.split_once('=').filter(|(flag, _)| is_switch(flag));
+        match switch.map(|(flag, value)| (flag, parse_go_bool(value))) {
+            Some((flag, Some(true))) => resolved.push(flag.to_owned()),
+            Some((flag, Some(false))) => resolved.retain(|earlier| earlier != flag),
             None if arg == "--" => resolved.extend([arg].into_iter().chain(&mut args)),
             Some(_) | None => resolved.push(arg),
         }

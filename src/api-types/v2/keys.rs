@@ -79,28 +79,37 @@ pub struct KeyRequest {
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Capabilities {
+    #[serde(deserialize_with = "null_as_empty")]
     pub devices: DeviceCapabilities,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct DeviceCapabilities {
+    #[serde(deserialize_with = "null_as_empty")]
     pub create: NewDevices,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct NewDevices {
+    #[serde(deserialize_with = "null_as_empty")]
     pub ephemeral: bool,
+    #[serde(deserialize_with = "null_as_empty")]
     pub preauthorized: bool,
+    #[serde(deserialize_with = "null_as_empty")]
     pub reusable: bool,
     #[serde(deserialize_with = "null_as_empty")]
     pub tags: Vec<String>,
 }
 
-/// Go encodes an empty list as null.
-fn null_as_empty<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<String>, D::Error> {
-    Option::deserialize(list).map(Option::unwrap_or_default)
+/// Go encodes an empty list as null, and decodes null as the empty value.
+fn null_as_empty<'de, D, T>(value: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default,
+{
+    Option::deserialize(value).map(Option::unwrap_or_default)
 }
 
 /// Pre-auth key, OAuth client or federated identity, with the fields in the order of headscale's

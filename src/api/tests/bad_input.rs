@@ -46,3 +46,22 @@ async fn a_time_outside_the_years_of_rfc_3339_leaves_the_lists_readable() {
         assert_eq!(list["apiKeys"][0]["expiration"], shown);
     }
 }
+
+#[tokio::test]
+async fn flags_have_the_spellings_of_go_and_empty_parameters_are_absent() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("ann", "web", &[]).await;
+    for (query, count) in [
+        ("waiting=True", 0),
+        ("waiting=1", 0),
+        ("waiting=f", 1),
+        ("waiting=&user=&consistency=", 1),
+    ] {
+        let (status, list) = tailnet.call("GET", &format!("/node?{query}"), None).await;
+        assert_eq!(status, 200, "{query}: {list}");
+        assert_eq!(list["nodes"].as_array().unwrap().len(), count, "{query}");
+    }
+    assert_eq!(tailnet.call("GET", "/node?waiting=no", None).await.0, 400);
+    let backfill = "/node/backfillips?confirmed=True";
+    tailnet.ok("POST", backfill, json!({})).await;
+}

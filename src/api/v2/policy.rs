@@ -39,7 +39,7 @@ async fn get(
     params: Params,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    if !matches!(params.text("details"), Some("1" | "true")) {
+    if !params.flag("details")? {
         return run_blocking(move || respond(current_text(&state), &headers)).await?;
     }
     let reading = api.cluster.policy(&state).await;

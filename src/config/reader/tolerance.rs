@@ -4,6 +4,8 @@
 //! is left out of these tables if headscale refuses the value, or if a start without it would open
 //! the tailnet or its port: `policy`, `oidc.allowed_*`, `tls_*` and the path of the database.
 
+use hydrascale_types::parse_go_bool;
+
 use super::{Reader, Setting};
 use crate::error::{ConfigError, Origin};
 use crate::tree::Value;
@@ -149,7 +151,7 @@ impl Reader<'_> {
             return (!is_safeguard && self.is_below_other_value(key)).then_some(false);
         };
         let text = setting.text().unwrap_or_default();
-        if ["true", "True", "TRUE", "t", "T", "1"].contains(&text) {
+        if parse_go_bool(text) == Some(true) {
             return Some(true);
         }
         if super::parse_bool(text) == Ok(false) {

@@ -1,6 +1,7 @@
 //! Types that every package shares: identifiers, keys and time, the messages of the control
 //! protocol ([`tailcfg`]), and YAML values with their positions ([`yaml`]).
 
+mod go_bool;
 mod ids;
 mod keys;
 pub mod relay_field;
@@ -10,6 +11,7 @@ pub mod yaml;
 
 pub use hydrascale_machine::{ReplicaId, Timestamp, TimestampParseError};
 
+pub use self::go_bool::parse_go_bool;
 pub use self::ids::{NodeId, RegionId, UserId};
 pub use self::keys::{DiscoKey, KeyParseError, LockKey, MachineKey, MachinePrivateKey, NodeKey};
 pub use self::release::Release;
