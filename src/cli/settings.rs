@@ -19,7 +19,7 @@ pub enum SettingsCommand {
     /// Change the given settings; the new values override the configuration file
     #[command(visible_alias = "update")]
     Set(SetArgs),
-    /// Take the key lifetime and automatic updates from the configuration file again
+    /// Turn off device approval, and take the other settings from the configuration file again
     Reset,
 }
 
@@ -67,13 +67,18 @@ pub async fn run(command: SettingsCommand, context: &mut Context<'_, '_>) -> any
             context.out.result("Settings updated", &settings)
         }
         SettingsCommand::Reset => {
-            let question = "Take node.expiry and auto_update.enabled from the configuration file?";
+            let question = "Turn off device approval, and take the other settings from the configuration file?";
             if !context.confirm(question, "Settings not changed")? {
                 return Ok(());
             }
             let call = RESET_SETTINGS.call([&OWN_TAILNET]);
             let settings = context.api()?.call(call).await?;
-            context.out.result("Settings reset", &settings)
+            let table = table(&settings).render(context.out.has_color());
+            let text = format!(
+                "Settings reset\n{table}\nDNS settings stay until `dns reset`, and nodes that \
+                 already wait still need `nodes approve`"
+            );
+            context.out.result(&text, &settings)
         }
     }
 }

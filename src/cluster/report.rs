@@ -96,7 +96,7 @@ fn overridden_keys(state: &State) -> Option<String> {
     (!keys.is_empty()).then(|| {
         format!(
             "{keys}: set through the API; to use the configuration file again, run `dns reset` \
-             or `settings reset`"
+             or `settings reset`, which also turns off device approval"
         )
     })
 }

@@ -178,6 +178,13 @@ async function settings(admin) {
   await admin.confirm('Use configuration file');
   await admin.seeNo('corp.example.com');
 
+  await administer('settings set --device-approval on');
+  await admin.goTo('Settings');
+  await admin.click('Use configuration file');
+  await admin.see('Device approval is turned off');
+  await admin.confirm('Use configuration file');
+  assert.equal((await administer('settings show')).devicesApprovalOn, false);
+
   await admin.goTo('Cluster');
   const { leader, members } = await administer('cluster status');
   const { name } = members.find((member) => member.id !== leader);

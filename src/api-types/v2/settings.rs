@@ -34,7 +34,10 @@ pub const RESET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> = Endpoint::v2(
     Write(Settings),
     "settings.reset",
 )
-.openapi("resetSettings", "Use the configuration file again")
+.openapi(
+    "resetSettings",
+    "Use the configuration file again, and turn off device approval",
+)
 .parameters(&[TAILNET]);
 
 /// New values by the names of their settings.

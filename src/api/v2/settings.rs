@@ -100,10 +100,12 @@ fn unchangeable(name: &str) -> ApiError {
     unsupported(&format!("changing {name}{hint}"))
 }
 
-/// Returns to the configuration file. Tailscale's API has no such route.
+/// Returns to the configuration file, and turns off device approval, which has no key there.
+/// Tailscale's API has no such route.
 async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<SettingsJson>, ApiError> {
     let op = OverrideSettings {
         reset: true,
+        device_approval: Some(false),
         ..Default::default()
     };
     propose(&api, op).await

@@ -123,3 +123,15 @@ async fn overrides_are_reported_until_they_are_deleted() {
     api.ok("DELETE dns/configuration").await;
     assert!(api.0.cluster.state().overridden_keys().is_empty());
 }
+
+#[tokio::test]
+async fn a_reset_includes_device_approval_and_leaves_waiting_nodes_waiting() {
+    let mut api = Api::new().await;
+    let original = api.ok("GET settings").await;
+    let all =
+        r#"{"devicesApprovalOn":true,"devicesAutoUpdatesOn":true,"devicesKeyDurationDays":1}"#;
+    api.ok(&format!("PATCH settings {all}")).await;
+    api.0.node("carol", "phone", &[]).await;
+    assert_eq!(api.ok("DELETE settings").await, original);
+    assert_eq!(api.ok("GET /device/3").await["authorized"], false);
+}

@@ -20,8 +20,11 @@ export function MachineSettings() {
       <AutoUpdates isOn={settings.devicesAutoUpdatesOn} />
     </div>
   );
+  const also = readSettings().data?.devicesApprovalOn
+    ? 'Device approval is turned off. Machines that already wait still need an approval.'
+    : undefined;
   const reset = can('feature_settings') && (
-    <ResetButton keys={['node.expiry', 'auto_update.enabled']} path={SETTINGS} />
+    <ResetButton keys={['node.expiry', 'auto_update.enabled']} path={SETTINGS} also={also} />
   );
   return (
     <Section title="Machines" actions={reset}>

@@ -69,14 +69,24 @@ export function Origin({ of }: { of: string }) {
   ) : null;
 }
 
-/** Button that removes the overrides of some keys. A session that cannot see the overrides always gets it. */
-export function ResetButton({ keys, path }: { keys: string[]; path: string }) {
+/**
+ * Button that removes the overrides of some keys. A session that cannot see the overrides always gets it. `also` describes
+ * a further effect of the request.
+ */
+export function ResetButton({ keys, path, also }: { keys: string[]; path: string; also?: string | undefined }) {
   const overridden = can('cluster:read') ? keys.filter((key) => readOverrides()?.includes(key)) : keys;
   const dialog = () => ({
     title: 'Use the configuration file',
-    content: <p>This discards the values that were set here or through the API for: {overridden.join(', ')}.</p>,
+    content: (
+      <>
+        {overridden.length > 0 && (
+          <p>This discards the values that were set here or through the API for: {overridden.join(', ')}.</p>
+        )}
+        {also && <p>{also}</p>}
+      </>
+    ),
     isDestructive: true,
     action: () => change(`DELETE ${path}`),
   });
-  return overridden.length > 0 ? <DialogButton dialog={dialog}>Use configuration file</DialogButton> : null;
+  return overridden.length > 0 || also ? <DialogButton dialog={dialog}>Use configuration file</DialogButton> : null;
 }
