@@ -104,6 +104,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "capability version 152 gets the tailnet id and the versions of peers" => capver::newest,
         "diagnostic commands report no problem" => diagnostics::commands,
         "ACME: one order outlasts its leader, and a renewal closes no connection" => acme::one_order,
+        "ACME: doctor names a balancer that redirects challenges" => acme::doctor_and_port_80,
         "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
         "a subnet router with shields up gives way to the standby" => routes::shielded_router,
         "Funnel outlasts an ingress and ends with its attribute" => funnel::publish_and_withdraw,

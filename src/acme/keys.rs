@@ -48,7 +48,7 @@ impl Keys {
         Ok(decrypt(&self.noise_key()?, label, stored)?)
     }
 
-    fn noise_key(&self) -> Result<MachinePrivateKey, Failure> {
+    pub(super) fn noise_key(&self) -> Result<MachinePrivateKey, Failure> {
         let key = unseal_noise_key(&self.keyring.keys(), &self.cluster.state())?;
         key.ok_or_else(|| Failure::new("there is no tailnet yet"))
     }

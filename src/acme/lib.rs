@@ -25,5 +25,5 @@ pub use self::keys::Keys;
 pub use self::metrics::AcmeMetrics;
 pub use self::responder::Responder;
 pub use self::routes::{
-    CHALLENGE_PATH, NO_CHALLENGE, challenge_routes, plain_client_routes, redirect_routes,
+    CHALLENGE_PATH, challenge_routes, plain_client_routes, redirect_routes, test_challenge,
 };

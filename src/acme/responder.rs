@@ -37,7 +37,7 @@ const PLACEHOLDER_NAME: &str = "no-certificate-yet.invalid";
 
 /// Source of the certificate and of the answers to challenges.
 pub struct Responder {
-    keys: Keys,
+    pub(super) keys: Keys,
     pub(super) metrics: AcmeMetrics,
     reads: Semaphore,
     presented: Mutex<Option<Presented>>,

@@ -15,13 +15,24 @@ use hydrascale_config::ServerUrl;
 use hydrascale_net::retry_after::retry_after;
 use hydrascale_proto::state::v1::AcmeMode;
 use hydrascale_state::State;
+use hydrascale_types::MachineKey;
 
 use super::responder::Responder;
 
 /// Start of the paths of HTTP-01.
 pub const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
 /// Body of the response for an unknown token.
-pub const NO_CHALLENGE: &str = "there is no such challenge\n";
+const NO_CHALLENGE: &str = "there is no such challenge\n";
+/// Start of the tokens of test challenges; a number follows.
+const TEST_PREFIX: &str = "hydrascale-doctor-";
+
+/// Returns the token of a test challenge, and the response of the cluster with this Noise key. Every
+/// replica answers it without storing anything. No authority accepts such a response.
+pub fn test_challenge(nonce: u64, key: &MachineKey) -> (String, String) {
+    let token = format!("{TEST_PREFIX}{nonce}");
+    let response = format!("{token} {key}");
+    (token, response)
+}
 
 /// Returns the route of HTTP-01.
 pub fn challenge_routes(responder: Arc<Responder>) -> Router {
@@ -71,6 +82,11 @@ async fn answer(
     AxumState(responder): AxumState<Arc<Responder>>,
     Path(token): Path<String>,
 ) -> Response {
+    if let Some(Ok(nonce)) = token.strip_prefix(TEST_PREFIX).map(str::parse)
+        && let Ok(key) = responder.keys.noise_key()
+    {
+        return test_challenge(nonce, &key.public()).1.into_response();
+    }
     let find = |state: &State| {
         let challenge = state.acme_challenge().filter(|it| it.token == token)?;
         responder.metrics.challenges.inc();

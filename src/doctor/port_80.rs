@@ -2,13 +2,16 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use hydrascale_acme::{CHALLENGE_PATH, NO_CHALLENGE};
+use hydrascale_acme::{CHALLENGE_PATH, test_challenge};
+use hydrascale_control::Diagnosis;
+use hydrascale_types::MachineKey;
 
 use crate::probe::{ProbeError, Target};
 use crate::report::{Check, Report};
 use crate::server_url::{Site, describe};
 
-pub(crate) async fn check(site: Site<'_>, ip: IpAddr) -> Report {
+/// Checks the port at one address. `diagnosis` is the response of any replica of the cluster.
+pub(crate) async fn check(site: Site<'_>, ip: IpAddr, diagnosis: Option<&Diagnosis>) -> Report {
     let mut report = Report::default();
     if !site.url.is_https() || site.url.port() == site.probe.http_port {
         return report;
@@ -18,28 +21,25 @@ pub(crate) async fn check(site: Site<'_>, ip: IpAddr) -> Report {
         has_tls: false,
         ..Target::of(site.url, ip)
     };
-    let running = site.local.filter(|it| it.diagnosis.is_some());
-    let acme = running.and_then(|it| it.config.acme.as_ref()?.listen);
-    let path = format!("{CHALLENGE_PATH}doctor");
-    let result = site.probe.get(target, &path).await;
     let port = format!("port 80 of {} ({ip})", site.url.host());
-    if let Some(listen) = acme {
-        let failure = match &result {
-            // Authorities follow redirects, and the client port answers challenges too.
-            Ok(answer) if answer.status().is_redirection() => return report,
-            Ok(answer) if answer.body() == NO_CHALLENGE => return report,
-            Ok(answer) => format!("answers a challenge with {}", describe(answer)),
-            Err(error) => error.to_string(),
-        };
-        report.error(
-            Check::Port80,
-            format!("{port} {failure}, so the certificate cannot be issued by HTTP-01"),
-            format!(
-                "open 80/tcp and forward {CHALLENGE_PATH} to {listen} (HYDRASCALE_ACME=1 for \
-                 haproxy.cfg), or set tls_letsencrypt_challenge_type to TLS-ALPN-01"
-            ),
-        );
-    } else if let Err(error @ (ProbeError::Dropped | ProbeError::Silent)) = result {
+    let listen = site.local.and_then(|it| it.config.acme.as_ref()?.listen);
+    let with_acme = diagnosis.filter(|it| it.needs_port_80 || listen.is_some());
+    if let Some(key) = with_acme.and_then(|it| it.public_key) {
+        if let Some(failure) = challenge_failure(site, target, &key).await {
+            let to = listen.map_or_else(|| "the replicas".to_owned(), |it| it.to_string());
+            report.error(
+                Check::Port80,
+                format!("{port} {failure}, so orders of the certificate by HTTP-01 can fail"),
+                format!(
+                    "open 80/tcp and forward {CHALLENGE_PATH} to {to} without a redirect \
+                     (HYDRASCALE_REDIRECT=:80 and HYDRASCALE_ACME=1 for haproxy.cfg), or set \
+                     tls_letsencrypt_challenge_type to TLS-ALPN-01"
+                ),
+            );
+        }
+    } else if let Err(error @ (ProbeError::Dropped | ProbeError::Silent)) =
+        site.probe.get(target, "/").await
+    {
         report.warn(
             Check::Port80,
             format!("{port} {error}, which delays each connection of a client by 500 ms"),
@@ -48,4 +48,18 @@ pub(crate) async fn check(site: Site<'_>, ip: IpAddr) -> Report {
         );
     }
     report
+}
+
+/// Fetches a new test challenge, which only the cluster with this key answers correctly.
+async fn challenge_failure(site: Site<'_>, target: Target<'_>, key: &MachineKey) -> Option<String> {
+    let (token, expected) = test_challenge(rand::random(), key);
+    let path = format!("{CHALLENGE_PATH}{token}");
+    match site.probe.get(target, &path).await {
+        Ok(answer) if answer.status().is_success() && *answer.body() == expected => None,
+        Ok(answer) => Some(format!(
+            "answers a test challenge with {} instead of this cluster's response",
+            describe(&answer)
+        )),
+        Err(error) => Some(error.to_string()),
+    }
 }

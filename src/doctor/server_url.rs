@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::net::IpAddr;
 
 use data_encoding::BASE64;
-use futures::future::{join, join_all};
+use futures::future::join_all;
 use hydrascale_cluster::describe_offset;
 use hydrascale_config::ServerUrl;
 use hydrascale_control::Diagnosis;
@@ -80,12 +80,13 @@ impl Site<'_> {
                  the clients",
             );
         }
-        let visits = join_all(ips.iter().map(|ip| self.visit(*ip)));
-        let port_80 = join_all(ips.iter().map(|ip| port_80::check(self, *ip)));
-        let (visits, port_80) = join(visits, port_80).await;
+        let visits = join_all(ips.iter().map(|ip| self.visit(*ip))).await;
+        let own = self.local.and_then(|it| it.diagnosis.clone());
+        let diagnosis = own.or_else(|| visits.iter().find_map(|it| it.diagnosis.clone()));
+        let port_80 = |ip: &IpAddr| port_80::check(self, *ip, diagnosis.as_ref());
+        let port_80 = join_all(ips.iter().map(port_80)).await;
         let has_route = visits.iter().any(|it| !it.has_no_route);
         let (mut keys, mut answering) = (Vec::new(), Vec::new());
-        let mut diagnosis = self.local.and_then(|it| it.diagnosis.clone());
         for ((ip, visit), port_80) in ips.iter().zip(visits).zip(port_80) {
             if visit.has_no_route && has_route {
                 report.skip(&[Check::Names], format!("this host has no route to {ip}"));
@@ -95,7 +96,6 @@ impl Site<'_> {
             report.merge(port_80);
             keys.extend(visit.key.map(|key| (*ip, key)));
             answering.extend(visit.diagnosis.is_some().then_some(*ip));
-            diagnosis = diagnosis.or(visit.diagnosis);
         }
         if self.check_keys(&keys, report) {
             balancer::check_share(self, &answering, report).await;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use data_encoding::BASE64;
 use hydrascale_kit::address::{BALANCER_IP, CONTROL_NAME, replica_ip};
+use hydrascale_kit::balancer::Balancer;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::pebble::{self, Pebble, Settings};
@@ -16,6 +17,7 @@ use hydrascale_kit::{Context, http, netns, wait};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::doctor::doctor;
 use crate::tailscaled::tailnet::{Paths, Tailnet};
 use crate::tailscaled::tls_probe::{self, wait_served};
 use crate::tailscaled::{dns, knot};
@@ -163,6 +165,30 @@ pub(crate) async fn tls_alpn_and_renewal_information(context: Context) -> Result
     world.next_certificate(&first).await?;
     world.pebble.wait_for("is a replacement of").await?;
     world.check_orders(2)
+}
+
+pub(crate) async fn doctor_and_port_80(context: Context) -> Result<()> {
+    const REMEDY: &str = "HYDRASCALE_ACME=1";
+    let keys = keys!(14001, "tls_letsencrypt_listen: $ADDRESS:80");
+    let world = World::start(context.clone(), Settings::default(), keys, "").await?;
+    let replica = world.tailnet.cluster.replica(0)?;
+    let url = Tls::Acme.url();
+    let expect = async |is_named: bool| {
+        for args in [&[][..], &[url.as_str()]] {
+            let (_, findings) = doctor(replica, args).await?;
+            ensure!(findings.contains(REMEDY) == is_named, "{findings}");
+        }
+        Ok(())
+    };
+    expect(false).await?;
+
+    context.step("the balancer redirects all requests on port 80");
+    drop(world.tailnet.balancer);
+    wait_status((BALANCER_IP, 80).into(), None).await?;
+    let balancer = Balancer::start_with(&context, Tls::Replicas).await?;
+    balancer.wait_checked().await?;
+    balancer.check_redirect().await?;
+    expect(true).await
 }
 
 pub(crate) async fn two_thirds(context: Context) -> Result<()> {

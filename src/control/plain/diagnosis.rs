@@ -11,6 +11,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
+use hydrascale_proto::state::v1::AcmeChallengeType;
 use hydrascale_state::{Relay, Replica};
 use hydrascale_types::{MachineKey, RegionId, ReplicaId};
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,9 @@ pub struct Diagnosis {
     pub client_address: AddressPassing,
     /// Value of `server_url`.
     pub server_url: String,
+    /// True if the cluster orders its certificate by HTTP-01.
+    #[serde(default)]
+    pub needs_port_80: bool,
     /// Relays of the replicas that are not dead.
     pub relays: Vec<ReplicaRelay>,
 }
@@ -117,12 +121,14 @@ pub(super) async fn diagnosis(
     let has_header = request.headers().contains_key("x-forwarded-for");
     let state = control.cluster().state();
     let relays = state.replicas().filter_map(|it| ReplicaRelay::of(it));
+    let challenge = state.acme_settings().map(|it| it.challenge_type());
     let diagnosis = Diagnosis {
         replica: control.cluster().replica_id(),
         public_key: control.noise_key().ok().map(|it| it.public()),
         is_ready: not_ready(&control).is_none(),
         client_address: passing(ends, *remote, has_header, is_trusted),
         server_url: control.options().server_url.clone(),
+        needs_port_80: challenge == Some(AcmeChallengeType::Http),
         relays: relays.collect(),
     };
     ([(header::CACHE_CONTROL, "no-store")], Json(diagnosis)).into_response()

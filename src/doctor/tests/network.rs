@@ -6,9 +6,10 @@ use std::time::Duration;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::response::Redirect;
-use hydrascale_acme::NO_CHALLENGE;
+use hydrascale_acme::{AcmeMetrics, Keys, Responder, challenge_routes};
 use hydrascale_config::{ApiSecret, ServerUrl};
 use hydrascale_net::clock::{Clock, now};
+use hydrascale_raft::{Keyring, SealingKeys};
 use hydrascale_types::ReplicaId;
 use tokio::net::TcpListener;
 
@@ -290,8 +291,21 @@ async fn with_port_80(http: SocketAddr, timeout: Duration, lines: &str) -> Repor
         timeout,
         ..probe()
     };
-    let (url, local) = (&config.server_url, Some(&local));
-    port_80::check(Site { probe, url, local }, LOOPBACK).await
+    let (url, diagnosis, local) = (&config.server_url, local.diagnosis.as_ref(), Some(&local));
+    port_80::check(Site { probe, url, local }, LOOPBACK, diagnosis).await
+}
+
+/// Serves the challenges of a cluster whose Noise key consists of the byte `key`.
+async fn challenges_of(key: u8) -> SocketAddr {
+    let keys = Keys {
+        cluster: cluster(key).await.0,
+        keyring: Keyring::new(SealingKeys::default()),
+    };
+    web_server(challenge_routes(Responder::new(
+        keys,
+        AcmeMetrics::default(),
+    )))
+    .await
 }
 
 #[tokio::test]
@@ -300,22 +314,26 @@ async fn port_80_is_named_if_it_delays_clients_or_does_not_answer_challenges() {
     let long = probe().timeout;
     let ((_listener, silent), (_socket, closed)) = (listen().await, closed_port());
     let redirect = Router::new().fallback(async || Redirect::to("https://hs.test/"));
-    let challenges = Router::new().fallback(async || (StatusCode::NOT_FOUND, NO_CHALLENGE));
-    let (redirect, challenges) = (web_server(redirect).await, web_server(challenges).await);
+    let (redirect, challenges) = (web_server(redirect).await, challenges_of(1).await);
     let other = web_server(Router::new()).await;
     for (addr, lines) in [
         (closed, ""),
         (other, ""),
-        (redirect, ACME),
+        (redirect, ""),
         (challenges, ACME),
     ] {
         assert_silent(&with_port_80(addr, long, lines).await);
     }
     let report = with_port_80(silent, SHORT, "").await;
     assert_names(&report, Check::Port80, Warning, &["500 ms", "reject"]);
-    for addr in [closed, other] {
+    for addr in [closed, other, redirect, challenges_of(2).await] {
         let report = with_port_80(addr, long, ACME).await;
-        assert_names(&report, Check::Port80, Error, &["HTTP-01"]);
+        assert_names(
+            &report,
+            Check::Port80,
+            Error,
+            &["HTTP-01", "HYDRASCALE_ACME=1"],
+        );
     }
 }
 
