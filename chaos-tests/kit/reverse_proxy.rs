@@ -13,11 +13,15 @@ use crate::{
     runner::Context,
 };
 
+const NGINX: &str = include_str!("../../deploy/nginx.conf");
+
 /// HTTP proxy that terminates TLS at the address of the balancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReverseProxy {
     /// nginx with `deploy/nginx.conf`.
     Nginx,
+    /// Like [`Self::Nginx`], with nginx's default timeouts.
+    NginxWithDefaultTimeouts,
     /// Caddy with `deploy/Caddyfile`.
     Caddy,
     /// Traefik with `deploy/traefik.yaml`.
@@ -29,7 +33,11 @@ impl ReverseProxy {
     pub fn start(self, context: &Context) -> Result<Process> {
         let folder = &context.scratch().to_string_lossy();
         let command = match self {
-            Self::Nginx => nginx(folder),
+            Self::Nginx => nginx(folder, NGINX),
+            Self::NginxWithDefaultTimeouts => {
+                let lines = NGINX.lines().filter(|line| !line.contains("_timeout "));
+                nginx(folder, &Vec::from_iter(lines).join("\n"))
+            }
             Self::Caddy => caddy(folder),
             Self::Traefik => traefik(folder),
         };
@@ -44,8 +52,8 @@ fn adapt(configuration: &str, folder: &str) -> String {
         .replace("/etc/ssl/hydrascale", folder)
 }
 
-fn nginx(folder: &str) -> Result<Command> {
-    let site = adapt(include_str!("../../deploy/nginx.conf"), folder)
+fn nginx(folder: &str, configuration: &str) -> Result<Command> {
+    let site = adapt(configuration, folder)
         .replace("listen 443", &format!("listen {}", balancer_address()));
     let file = format!("{folder}/nginx.conf");
     let main = format!("daemon off; master_process off; pid {folder}/nginx.pid; events {{}}");

@@ -7,13 +7,17 @@ use anyhow::{Result, ensure};
 use hydrascale_kit::address::CLIENT_PORT;
 use hydrascale_kit::clients::{ClientOptions, Tailscaled};
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
+use hydrascale_kit::log::Mark;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::reverse_proxy::ReverseProxy;
 use hydrascale_kit::{Context, Group, homes, scenarios, wait};
 use tokio::process::Command;
+use tokio::time::sleep;
 
 const LIMIT: Duration = Duration::from_secs(180);
 const STEP_LIMIT: Duration = Duration::from_secs(30);
+/// nginx's default timeout of 60 s, after the traffic of a client's start has ended.
+const IDLE_TIME: Duration = Duration::from_secs(100);
 const NEEDS: &[Program] = &[
     Program::Server,
     Program::Tailscale,
@@ -38,7 +42,44 @@ pub(crate) fn group() -> Group {
         LIMIT, NEEDS_TRAEFIK;
         "clients join through Traefik" => through_traefik,
     };
-    Group::new("proxies").ci(short).release(ignored)
+    let slow = scenarios! {
+        LIMIT, NEEDS;
+        "idle connections outlast the default timeout of nginx" => idle_through_nginx,
+    };
+    Group::new("proxies")
+        .ci(short)
+        .release(ignored)
+        .release(slow)
+}
+
+async fn idle_through_nginx(context: Context) -> Result<()> {
+    let cluster = start_cluster(&context).await?;
+    let _proxy = ReverseProxy::NginxWithDefaultTimeouts.start(&context)?;
+    let auth_key = cluster.create_auth_key("alice").await?;
+    request("/health/ready", &[]).await?;
+    let options = ClientOptions::new(&context, "idle", &Tls::Balancer.url(), &auth_key);
+    let client = Tailscaled::join(&options).await?;
+    let log = client.process().log();
+    let is_connected = |line: &str| line.contains("magicsock: derp-") && line.contains("connected");
+    let connects = async || log.lines_since(Mark::START, is_connected).pop();
+    wait::until("the client has a relay", STEP_LIMIT, connects).await?;
+
+    let mark = log.mark();
+    sleep(IDLE_TIME).await;
+    let is_end = |line: &str| line.contains("derp.Recv") || line.contains("error: PollNetMap");
+    let ends = log.lines_since(mark, is_end);
+    ensure!(ends.is_empty(), "a connection has ended: {ends:?}");
+    Ok(())
+}
+
+async fn start_cluster(context: &Context) -> Result<Cluster> {
+    let options = Options {
+        tls: Tls::Balancer,
+        balanced_relays: true,
+        blocks: "trusted_proxies: [10.99.0.0/24]",
+        ..Options::default()
+    };
+    Cluster::start_with(context, 3, options).await
 }
 
 async fn through_nginx(context: Context) -> Result<()> {
@@ -54,13 +95,7 @@ async fn through_traefik(context: Context) -> Result<()> {
 }
 
 async fn check(context: &Context, proxy: ReverseProxy) -> Result<()> {
-    let options = Options {
-        tls: Tls::Balancer,
-        balanced_relays: true,
-        blocks: "trusted_proxies: [10.99.0.0/24]",
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start_with(context, 3, options).await?;
+    let mut cluster = start_cluster(context).await?;
     let _proxy = proxy.start(context)?;
     let auth_key = cluster.create_auth_key("alice").await?;
     let join = async |hostname: &str| {

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
+use hydrascale_net::keep_alive::SILENCE_MAX;
 use hydrascale_runtime::timers::coarse_deadline;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// Time between two pings: below the idle limits of common load balancers. The
-/// read timeouts in `deploy/nginx.conf` and `deploy/Caddyfile` must be longer.
-const INTERVAL: Duration = Duration::from_secs(25);
+/// Time between two pings.
+const INTERVAL: Duration = SILENCE_MAX;
 /// Timeout for the answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -9,6 +9,7 @@ pub mod clock;
 pub mod dispatch;
 pub mod http2;
 pub mod http_client;
+pub mod keep_alive;
 pub mod metrics;
 pub mod page;
 pub mod proxy_protocol;

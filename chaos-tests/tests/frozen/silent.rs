@@ -67,9 +67,9 @@ impl Front {
     const fn limits(self) -> Option<[Duration; 2]> {
         match self {
             Self::Haproxy => Some([Duration::from_secs(10), Duration::from_secs(15)]),
-            Self::Proxy(ReverseProxy::Nginx | ReverseProxy::Caddy) => {
-                Some([Duration::from_secs(120); 2])
-            }
+            Self::Proxy(
+                ReverseProxy::Nginx | ReverseProxy::NginxWithDefaultTimeouts | ReverseProxy::Caddy,
+            ) => Some([Duration::from_secs(120); 2]),
             Self::Proxy(ReverseProxy::Traefik) | Self::Direct => None,
         }
     }

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use hydrascale_net::keep_alive::SILENCE_MAX;
+
 /// Maximum length of a packet in a frame, without keys (`derp.MaxPacketSize`).
 pub(crate) const PACKET_BYTES_MAX: usize = 64 * 1024;
 
@@ -24,7 +26,7 @@ pub(crate) const PING_BYTES_MAX: usize = 1000;
 
 /// Time without a frame to a client after which the relay sends a keep-alive; [`KEEP_ALIVE_JITTER`]
 /// is added to it.
-pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = SILENCE_MAX.saturating_sub(KEEP_ALIVE_JITTER);
 
 /// Maximum random addition to [`KEEP_ALIVE_INTERVAL`], drawn per connection, so that a relay's
 /// clients do not wake up at the same time.

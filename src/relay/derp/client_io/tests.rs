@@ -87,14 +87,14 @@ impl Peer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_client_gets_keep_alives_below_the_limit_of_65_seconds() {
+async fn an_idle_client_gets_keep_alives_before_a_load_balancer_closes_its_connection() {
     let mut registry = TestRegistry::new();
     let mut a = registry.connect(1, 1024);
     for _ in 0..5 {
         let start = Instant::now();
         assert_eq!(a.frame().await, (0x06, vec![]));
         let waited = start.elapsed();
-        assert!((60..=65).contains(&waited.as_secs()), "{waited:?}");
+        assert!((20..=25).contains(&waited.as_secs()), "{waited:?}");
     }
     assert_eq!(registry.metrics.keep_alives.get(), 5);
 }
@@ -132,13 +132,13 @@ async fn traffic_stands_in_for_keep_alives() {
     let mut registry = TestRegistry::new();
     let (mut a, mut b) = (registry.connect(1, 4096), registry.connect(2, 4096));
     for _ in 0..5 {
-        sleep(Duration::from_secs(50)).await;
+        sleep(Duration::from_secs(15)).await;
         a.send(&b, b"x").await;
         assert_eq!(b.frame().await.0, 0x05);
     }
     let start = Instant::now();
     assert_eq!(b.frame().await.0, 0x06);
-    assert!(start.elapsed() >= Duration::from_secs(60));
+    assert!(start.elapsed() >= Duration::from_secs(20));
 }
 
 #[tokio::test(start_paused = true)]
