@@ -263,8 +263,7 @@ impl Delta {
             return (DeltaFrames::FullMap(urgent), false);
         }
         let own = self.change.nodes.get(&viewer.id);
-        let is_listed =
-            outline.full.contains_key(&viewer.id) || outline.patched.contains(&viewer.id);
+        let is_listed = outline.lists(viewer.id);
         let (mut frames, last): (Vec<Bytes>, _) = if is_listed || own.is_some_and(concerns_itself) {
             // The viewer must not get itself as a peer: clients since 1.84 discard all patches of a
             // message that patches a node which is not their peer.
@@ -316,7 +315,8 @@ impl Delta {
     ) -> Option<MapResponse> {
         let mut builder = MessageBuilder::default();
         self.add_policy(&mut builder, config, viewer);
-        builder.message.peers_removed = outline.removed.iter().copied().collect();
+        let removed = outline.removed.iter().copied();
+        builder.message.peers_removed = removed.filter(|id| *id != viewer.id).collect();
         if self.has_new_lock_head() {
             builder.message.tka_info = self.after.state.lock().info();
         }

@@ -126,28 +126,43 @@ impl Outline {
         ids
     }
 
+    /// Returns true if the viewer is among the peers that are sent, patched or removed.
+    pub(super) fn lists(&self, viewer: NodeId) -> bool {
+        self.full.contains_key(&viewer)
+            || self.patched.contains(&viewer)
+            || self.removed.contains(&viewer)
+    }
+
     /// Splits the outline into parts without `viewer`, and a last part with the few peers around it.
-    /// The peers are halved again and again, so that other viewers have the same parts.
+    /// The removed peers come first, because a new peer can have the address of one.
     pub(super) fn split_around(&self, viewer: NodeId) -> (Vec<Self>, Self) {
         let ids = self.peers();
-        if ids.len() <= OWN_PEERS_MAX {
+        let is_removed = self.removed.contains(&viewer);
+        if ids.len() <= OWN_PEERS_MAX && !(is_removed && self.removed.len() > OWN_PEERS_MAX) {
             return (Vec::new(), self.clone());
         }
         let mut parts = vec![Self {
             users: self.users.clone(),
-            removed: self.removed.clone(),
+            removed: match is_removed {
+                true => BTreeSet::new(),
+                false => self.removed.clone(),
+            },
             ..Self::default()
         }];
-        let mut rest = &ids[..];
-        while rest.len() > OWN_PEERS_MAX {
-            let (low, high) = rest.split_at(rest.len() / 2);
-            let is_low = low.last().is_some_and(|last| viewer <= *last);
-            parts.push(self.part(if is_low { high } else { low }));
-            rest = if is_low { low } else { high };
+        if is_removed {
+            let removed = Vec::from_iter(self.removed.iter().copied());
+            let (halves, around) = halves_around(&removed, viewer);
+            parts.extend(halves.into_iter().chain([around]).map(|ids| Self {
+                removed: ids.iter().copied().filter(|id| *id != viewer).collect(),
+                is_continuation: true,
+                ..Self::default()
+            }));
         }
+        let (halves, around) = halves_around(&ids, viewer);
+        parts.extend(halves.into_iter().map(|ids| self.part(ids)));
         let last = Self {
             advances_expiry: self.advances_expiry,
-            ..self.part(rest)
+            ..self.part(around)
         };
         (parts, last)
     }
@@ -173,6 +188,19 @@ impl Outline {
         outline.removed.remove(&viewer);
         outline
     }
+}
+
+/// Halves sorted IDs again and again. Returns the halves without `viewer`, which other viewers have
+/// too, and the few IDs around it.
+fn halves_around(ids: &[NodeId], viewer: NodeId) -> (Vec<&[NodeId]>, &[NodeId]) {
+    let (mut halves, mut rest) = (Vec::new(), ids);
+    while rest.len() > OWN_PEERS_MAX {
+        let (low, high) = rest.split_at(rest.len() / 2);
+        let is_low = low.last().is_some_and(|last| viewer <= *last);
+        halves.push(if is_low { high } else { low });
+        rest = if is_low { low } else { high };
+    }
+    (halves, rest)
 }
 
 /// Returns changed nodes, among them all that the class of `viewer` sees before or after the change.

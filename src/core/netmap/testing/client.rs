@@ -49,6 +49,11 @@ impl Client {
             self.node.is_some() || message.node.is_some(),
             "the first message of a stream must have a Node"
         );
+        let own = message.node.as_ref().or(self.node.as_ref());
+        assert!(
+            own.is_none_or(|own| !message.peers_removed.contains(&own.id)),
+            "PeersRemoved names the viewer"
+        );
         self.take_peers(&message);
         replace(&mut self.node, message.node);
         self.profiles.extend(

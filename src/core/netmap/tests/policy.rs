@@ -81,6 +81,23 @@ fn a_rule_that_is_gone_hides_peers_and_closes_ports() {
 }
 
 #[test]
+fn a_node_that_loses_its_whole_class_is_not_told_to_remove_itself() {
+    for count in [3, 40] {
+        let mut net = Netmaps::new();
+        let ids = Vec::from_iter((1..=count).map(|it| net.join(it, it, "alice").unwrap()));
+        net.take_delta();
+        net.set_policy(r#"{"grants": []}"#);
+        let delta = net.take_delta();
+        for viewer in &ids {
+            let told = messages(frames_for(&net, &delta, *viewer)).into_iter();
+            let mut removed = Vec::from_iter(told.flat_map(|message| message.peers_removed));
+            removed.sort();
+            assert!(removed.iter().eq(ids.iter().filter(|id| *id != viewer)));
+        }
+    }
+}
+
+#[test]
 fn a_comment_in_the_policy_causes_no_message() {
     let mut net = tailnet(ALICE_ONLY);
     net.set_policy(&format!("// access to nodes of alice\n{ALICE_ONLY}"));
