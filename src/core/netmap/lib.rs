@@ -20,7 +20,6 @@ mod outline;
 mod profile;
 mod self_description;
 mod service_routes;
-mod text;
 mod visible_peers_diff;
 
 #[cfg(any(test, feature = "testing"))]

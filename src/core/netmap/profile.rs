@@ -2,9 +2,8 @@
 
 use hydrascale_state::{Node, State, User};
 use hydrascale_types::UserId;
-use hydrascale_types::tailcfg::UserProfile;
+use hydrascale_types::tailcfg::{UserProfile, plain};
 
-use super::text::plain;
 use crate::dns::node_name;
 
 /// Owner of tagged nodes in profiles, with the ID and name that headscale uses.

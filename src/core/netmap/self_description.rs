@@ -6,10 +6,8 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use hydrascale_state::Node;
-use hydrascale_types::tailcfg::{Hostinfo, Location};
+use hydrascale_types::tailcfg::{Hostinfo, Location, plain};
 use ipnet::IpNet;
-
-use super::text::plain;
 
 /// Maximum number of endpoints. Peers send packets to each; they learn further ones from the node.
 const ENDPOINTS_MAX: usize = 32;

@@ -3,7 +3,7 @@
 
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
 use hydrascale_state::{AttributeKind, Availability};
-use hydrascale_types::tailcfg::CapMap;
+use hydrascale_types::tailcfg::{CapMap, needs_escape};
 
 use super::applications::APP_CONNECTORS;
 use super::document::{Document, NodeAttr};
@@ -43,6 +43,10 @@ pub(super) const DISABLE_HYBRID_HANDSHAKES: &str =
 /// Attribute with which a client must upload flow logs.
 pub(super) const AUDIT_LOGS: &str = "https://tailscale.com/cap/data-plane-audit-logs";
 
+/// Reason why no client gets a name that needs an escape.
+pub(super) const ESCAPED_NAME: &str =
+    "tailscale-rs closes its map stream at a name with a quote, a backslash or a control character";
+
 /// Returns the reason why no client may get an attribute.
 pub(super) fn harm(name: &str) -> Option<&'static str> {
     if name == AUDIT_LOGS {
@@ -51,11 +55,7 @@ pub(super) fn harm(name: &str) -> Option<&'static str> {
              stays off until someone runs `tailscale up` on it; this server collects no flow logs",
         );
     }
-    let needs_escape = name.contains(|c: char| matches!(c, '"' | '\\') || c.is_control());
-    needs_escape.then_some(
-        "tailscale-rs closes its map stream at a name with a quote, a backslash or a control \
-         character",
-    )
+    name.contains(needs_escape).then_some(ESCAPED_NAME)
 }
 
 /// Returns the effect of an attribute that a later policy may not undo.

@@ -25,6 +25,7 @@ mod precise_time;
 mod register;
 mod services;
 mod ssh;
+mod text;
 mod tka;
 mod user;
 
@@ -45,6 +46,7 @@ pub use precise_time::PreciseTime;
 pub use register::{AuthSecret, RegisterAuth, RegisterRequest, RegisterResponse};
 pub use services::{VipService, VipServicesResponse};
 pub use ssh::{SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule};
+pub use text::{needs_escape, plain};
 pub use tka::{TkaRequest, TkaResponse, TkaSignInfo};
 pub use user::{Login, User, UserProfile};
 

@@ -1,12 +1,14 @@
-//! Text fields of netmaps.
+//! Texts without JSON escapes. tailscale-rs borrows strings from the message and closes the map
+//! stream at the first escape, so one name with a quote would disconnect every such client.
 
-/// Removes the characters that JSON must escape. tailscale-rs borrows strings from the message and
-/// closes the map stream at the first escape, so one host name with a quote would disconnect every
-/// such client of the tailnet.
-pub(super) fn plain(text: &str) -> String {
-    text.chars()
-        .filter(|c| !matches!(c, '"' | '\\') && !c.is_control())
-        .collect()
+/// Returns true if no text of a message may contain the character.
+pub const fn needs_escape(c: char) -> bool {
+    matches!(c, '"' | '\\' | '\0'..='\x1f' | '\x7f'..='\u{9f}')
+}
+
+/// Removes the characters that would need an escape.
+pub fn plain(text: &str) -> String {
+    text.replace(needs_escape, "")
 }
 
 #[cfg(test)]
