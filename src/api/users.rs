@@ -71,6 +71,10 @@ async fn create(
     let display_name = checked_text(body.display_name, "body.displayName")?;
     let email = checked_text(body.email, "body.email")?;
     let picture_url = checked_text(body.picture_url, "body.pictureUrl")?;
+    let is_sent = picture_url.is_empty() || hydrascale_netmap::picture_url(&picture_url).is_some();
+    let warning = (!is_sent).then(|| {
+        format!("clients do not get the picture {picture_url:?}: it is not an http or https URL")
+    });
     let op = Op::CreateUser(CreateUser {
         name: body
             .name
@@ -82,7 +86,11 @@ async fn create(
         ..Default::default()
     });
     let done = api.cluster.propose(op).await?;
-    user_response(&api.cluster.state(), UserId(done.id), Vec::new())
+    user_response(
+        &api.cluster.state(),
+        UserId(done.id),
+        Vec::from_iter(warning),
+    )
 }
 
 async fn rename(

@@ -187,6 +187,7 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
         picture_url: Some(args.picture_url),
     };
     let made = context.api()?.send(CREATE_USER.call([]), &body).await?;
+    context.warn(&made.warnings);
     let user = made.user;
     if context.is_headscale() {
         context

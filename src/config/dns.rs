@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use hydrascale_netmap::dns::{DnsConfig, ExtraRecord};
-use hydrascale_types::tailcfg::DnsRecord;
+use hydrascale_types::tailcfg::{DnsRecord, needs_escape};
 
 use super::address::{ServerUrl, parse_domain};
 use super::compat::is_set;
@@ -113,14 +113,16 @@ fn read_override(reader: &mut Reader<'_>, no_nameservers: bool) -> bool {
 
 /// Validates the address or URL of a name server, and returns the form that clients get.
 pub fn parse_nameserver(text: &str) -> Result<String, &'static str> {
+    if text.contains(|c: char| !c.is_ascii_graphic() || needs_escape(c)) {
+        return Err("must be ASCII without spaces, quotes and backslashes");
+    }
     let url = text
         .strip_prefix("https://")
         .or_else(|| text.strip_prefix("http://"))
-        .is_some_and(|rest| !rest.is_empty() && !rest.contains(char::is_whitespace));
-    let zoned = text.split_once('%').is_some_and(|(address, zone)| {
-        let is_name = !zone.is_empty() && zone.chars().all(|c| c.is_ascii_graphic());
-        is_name && address.parse::<Ipv6Addr>().is_ok()
-    });
+        .is_some_and(|rest| !rest.is_empty());
+    let zoned = text
+        .split_once('%')
+        .is_some_and(|(address, zone)| !zone.is_empty() && address.parse::<Ipv6Addr>().is_ok());
     if url || zoned || text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok() {
         Ok(text.to_owned())
     } else {

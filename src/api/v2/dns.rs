@@ -247,12 +247,7 @@ fn parse_servers<T: Into<Resolver>>(
     location: &str,
 ) -> Result<Vec<Nameserver>, ApiError> {
     let parse = |resolver: Resolver| {
-        // Netmaps contain no JSON escapes.
-        let is_plain = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
-        let parsed = match resolver.address.chars().all(is_plain) {
-            true => parse_nameserver(&resolver.address),
-            false => Err("must be ASCII without spaces, quotes and backslashes"),
-        };
+        let parsed = parse_nameserver(&resolver.address);
         Ok(Nameserver {
             address: parsed.map_err(|problem| invalid(&resolver.address, problem, location))?,
             use_with_exit_node: resolver.use_with_exit_node,

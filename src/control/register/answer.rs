@@ -3,7 +3,7 @@
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_state::secret::AuthId;
 use hydrascale_state::{Node, State};
-use hydrascale_types::tailcfg::{Login, RegisterResponse, User};
+use hydrascale_types::tailcfg::{Login, RegisterResponse, User, plain};
 
 /// Returns the response for an admitted node.
 pub(super) fn authorized(state: &State, node: &Node) -> RegisterResponse {
@@ -42,7 +42,7 @@ pub(super) fn key_expired() -> RegisterResponse {
 /// Returns an error for the user; the client repeats the same request with growing delays.
 pub(super) fn refused(text: impl Into<String>) -> RegisterResponse {
     RegisterResponse {
-        error: text.into(),
+        error: plain(&text.into().replace('"', "'")),
         ..RegisterResponse::default()
     }
 }
@@ -63,4 +63,47 @@ pub(super) fn from_refusal(refusal: &Refusal) -> RegisterResponse {
     }
     tracing::info!(code = ?refusal.code(), "registration refused");
     refused(refusal.message.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::CreateUser;
+    use hydrascale_state::testing::{Tailnet, auth_key};
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn decode(response: &RegisterResponse) -> Result<(), String> {
+        let json = serde_json::to_string(response).map_err(|it| it.to_string())?;
+        let decoded = serde_json::from_str::<ts_control_serde::RegisterResponse<'_>>(&json);
+        decoded
+            .map(drop)
+            .map_err(|error| format!("{error}: {json}"))
+    }
+
+    proptest! {
+        #[test]
+        fn the_rust_client_decodes_the_response_for_any_user(
+            display_name in "[a-zë <&]{0,8}",
+            email in "[a-z@]{0,8}",
+            picture_url in r"(https?://)?[a1.:/?%\[ ]{0,12}",
+            is_tagged: bool,
+        ) {
+            let name = "ada".to_owned();
+            let user = CreateUser { name, display_name, email, picture_url, ..Default::default() };
+            let mut net = Tailnet::builder().with(user).with(auth_key("ada", 1)).build();
+            let id = net.join(1, 1, "ada").unwrap();
+            if is_tagged {
+                net.tag(id, &["tag:web"]);
+            }
+            let response = authorized(&net.state, net.state.node(id).unwrap());
+            prop_assert_eq!(decode(&response), Ok(()));
+        }
+
+        #[test]
+        fn the_rust_client_decodes_any_refusal(text in "(?s).{0,40}") {
+            prop_assert_eq!(decode(&refused(format!("{text} {text:?}"))), Ok(()));
+            prop_assert_eq!(decode(&key_expired()), Ok(()));
+        }
+    }
 }

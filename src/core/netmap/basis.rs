@@ -10,6 +10,7 @@ use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
 use super::connectors::Connectors;
+use super::rust_client::for_all_clients;
 use super::service_routes::ServiceRoutes;
 use crate::dns::{DnsConfig, add_services, dns_config};
 
@@ -81,6 +82,10 @@ impl Basis {
     /// Returns the DERP map: the regions of the state, with the additions and omissions of the
     /// policy.
     pub fn derp_map(&self) -> DerpMap {
+        for_all_clients(self.merged_derp_map())
+    }
+
+    fn merged_derp_map(&self) -> DerpMap {
         let Some(of_policy) = &self.engine.document().derp_map else {
             return self.state.derp_map();
         };

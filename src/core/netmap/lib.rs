@@ -18,6 +18,7 @@ mod narrowing;
 mod node;
 mod outline;
 mod profile;
+mod rust_client;
 mod self_description;
 mod service_routes;
 mod visible_peers_diff;
@@ -38,7 +39,7 @@ pub use self::full_map::{FullMapBuilder, Page};
 pub use self::message_builder::rebuild_message;
 pub use self::node::{logout_message, unknown_node_message};
 pub use self::outline::Outline;
-pub use self::profile::{TAGGED_DEVICES, user_profile};
+pub use self::profile::{TAGGED_DEVICES, picture_url, user_profile};
 pub use self::service_routes::Placement;
 
 use hydrascale_types::Release;

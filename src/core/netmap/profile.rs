@@ -2,7 +2,8 @@
 
 use hydrascale_state::{Node, State, User};
 use hydrascale_types::UserId;
-use hydrascale_types::tailcfg::{UserProfile, plain};
+use hydrascale_types::tailcfg::{UserProfile, needs_escape, plain};
+use url::Url;
 
 use crate::dns::node_name;
 
@@ -60,7 +61,7 @@ pub fn user_profile(state: &State, id: UserId) -> Option<UserProfile> {
             display_name
         },
         login_name,
-        profile_pic_url: picture_url(&user.picture_url),
+        profile_pic_url: picture_url(&user.picture_url).unwrap_or_default(),
         ..Default::default()
     })
 }
@@ -74,16 +75,12 @@ fn login_name(user: &User) -> String {
         .unwrap_or_else(|| user.id.to_string())
 }
 
-/// Returns the URL of a picture. Returns an empty string if the URL is invalid, because
-/// tailscale-rs would reject the whole message.
-fn picture_url(url: &str) -> String {
-    let rest = url
-        .strip_prefix("https://")
-        .or_else(|| url.strip_prefix("http://"));
-    let has_host = rest.is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_alphanumeric()));
-    if has_host && url.chars().all(|c| c.is_ascii_graphic()) {
-        plain(url)
-    } else {
-        String::new()
-    }
+/// Returns the URL of a picture as clients get it; `None` if they get none. tailscale-rs reads it
+/// with the same parser, and rejects the whole message if that fails.
+pub fn picture_url(text: &str) -> Option<String> {
+    let url = Url::parse(text).ok()?;
+    let is_web = matches!(url.scheme(), "https" | "http");
+    // The parser encodes all other such characters, except in the host.
+    let text = url.as_str().replace('\\', "%5C");
+    (is_web && !text.contains(needs_escape)).then_some(text)
 }

@@ -6,6 +6,8 @@
 
 mod reserved;
 
+use hydrascale_types::tailcfg::needs_escape;
+
 pub use self::reserved::Reserved;
 pub(super) use self::reserved::{LOCALHOST, reserved_because};
 use super::convert::FieldError;
@@ -185,7 +187,7 @@ pub(super) fn check_text(text: &str) -> Result<(), FieldError> {
 fn is_unsafe(c: char) -> bool {
     // These controls of Unicode's bidirectional algorithm (UAX #9) reorder the text after them.
     let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    c.is_control() || reorders || matches!(c, '"' | '\\')
+    needs_escape(c) || reorders
 }
 
 /// Converts a host name to its stored form. Clients choose it freely, so characters that could

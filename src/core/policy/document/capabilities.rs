@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use hydrascale_types::tailcfg::needs_escape;
+
 use super::Text;
 use super::decode::Decoder;
 use crate::applications::APP_CONNECTORS;
-use crate::attributes::{SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
+use crate::attributes::{ESCAPED_NAME, SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
 use crate::error::Position;
 use crate::funnel::{FUNNEL, FUNNEL_INGRESS};
 use crate::hujson::{Member, Value};
@@ -70,7 +72,9 @@ impl Decoder<'_> {
                 self.check_recorders(value);
             }
         }
-        self.values(value)
+        let mut values = self.values(value);
+        values.retain(|name, _| !name.contains(needs_escape));
+        values
     }
 
     /// Warns about recorders of `kubectl` sessions that can have no address.
@@ -91,6 +95,12 @@ impl Decoder<'_> {
     fn check_capability(&mut self, at: Position, name: &str) {
         if name.contains("://") {
             return self.error(at, "capability name must have the form {domain}/{path}");
+        }
+        if name.contains(needs_escape) {
+            self.warn(
+                at,
+                format!("{name:?} is not sent to clients: {ESCAPED_NAME}"),
+            );
         }
         let Some(path) = name.strip_prefix("tailscale.com/") else {
             return;

@@ -33,7 +33,9 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
     let (tags, hosts) = (r#"{"tagOwners": {@: []}}"#, r#"{"hosts": {@: "10.0.0.1"}}"#);
     let attrs = r#"{"nodeAttrs": [{"target": ["*"], "attr": [@]}]}"#;
     let postures = r#"{"postures": {"posture:a": [@]}}"#;
+    let caps = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {@: [{}]}}]}"#;
     for (policy, name, expected) in [
+        (caps, "example.com/\"a\"", "is not sent to clients"),
         (tags, "tag:ci_runner", "no client can request"),
         (tags, "tag:web.prod", "no client can request"),
         (tags, "tag:Web", "no node can have"),

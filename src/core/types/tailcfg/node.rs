@@ -48,7 +48,8 @@ pub struct Node {
     /// Path discovery key; without it, the node is reached only through relays.
     #[serde(with = "absent", skip_serializing_if = "Option::is_none")]
     pub disco_key: Option<DiscoKey>,
-    /// Own addresses, IPv4 first.
+    /// Own addresses, IPv4 first. tailscale-rs accepts two or an absent list, but no empty one.
+    #[serde(skip_serializing_if = "is_default")]
     pub addresses: Vec<IpNet>,
     /// Prefixes routed to and accepted from the node; absent means `addresses` (capver 112).
     #[serde(rename = "AllowedIPs", skip_serializing_if = "Option::is_none")]
