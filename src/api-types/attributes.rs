@@ -8,14 +8,14 @@ use utoipa::ToSchema;
 use crate::Method::{Get, Post};
 use crate::Permission::{Read, Write};
 use crate::nodes::NODE_ID;
-use crate::{Empty, Endpoint, NoBody};
+use crate::{Endpoint, NoBody, Warnings};
 
 pub const GET_NODE_POSTURE: Endpoint<NoBody, ListResponse, 1> =
     Endpoint::v1(Get, "/node/{id}/posture", Read(Posture), "node.get_posture")
         .openapi("getNodePosture", "List posture attributes")
         .parameters(&[NODE_ID]);
 
-pub const SET_NODE_POSTURE: Endpoint<SetRequest, Empty, 1> = Endpoint::v1(
+pub const SET_NODE_POSTURE: Endpoint<SetRequest, Warnings, 1> = Endpoint::v1(
     Post,
     "/node/{id}/posture",
     Write(Posture),
@@ -34,7 +34,7 @@ pub const GET_NODE_ATTRIBUTES: Endpoint<NoBody, ListResponse, 1> = Endpoint::v1(
 .openapi("getNodeAttributes", "List capabilities")
 .parameters(&[NODE_ID]);
 
-pub const SET_NODE_ATTRIBUTES: Endpoint<SetRequest, Empty, 1> = Endpoint::v1(
+pub const SET_NODE_ATTRIBUTES: Endpoint<SetRequest, Warnings, 1> = Endpoint::v1(
     Post,
     "/node/{id}/attributes",
     Write(Policy),

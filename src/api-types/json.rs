@@ -18,10 +18,10 @@ use crate::schema::Time;
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct Empty {}
 
-/// Response to a deletion. Without warnings it equals [`Empty`].
+/// Response to a change that can have further effects. Without warnings it equals [`Empty`].
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct Warnings {
-    /// What stays or loses its effect through the deletion.
+    /// What stays, loses its effect or can do harm after the change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

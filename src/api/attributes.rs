@@ -3,9 +3,9 @@
 
 use axum::Json;
 use axum::extract::{Path, State as AxumState};
-use hydrascale_api_types::Empty;
+use hydrascale_api_types::Warnings;
 use hydrascale_api_types::attributes::{self as endpoints, ListResponse, SetRequest};
-use hydrascale_policy::{attribute_updates, built_in_attributes};
+use hydrascale_policy::{attribute_risk, attribute_updates, built_in_attributes};
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::AttributeKind::{self, Assigned, Capability, Reported};
@@ -64,7 +64,7 @@ async fn set_posture(
     api: AxumState<ApiState>,
     id: Path<String>,
     body: JsonBody<SetRequest>,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     set(Assigned, api, id, body).await
 }
 
@@ -72,7 +72,7 @@ async fn set_capabilities(
     api: AxumState<ApiState>,
     id: Path<String>,
     body: JsonBody<SetRequest>,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     set(Capability, api, id, body).await
 }
 
@@ -81,11 +81,16 @@ async fn set(
     AxumState(api): AxumState<ApiState>,
     Path(id): Path<String>,
     JsonBody(body): JsonBody<SetRequest>,
-) -> Result<Json<Empty>, ApiError> {
+) -> Result<Json<Warnings>, ApiError> {
     let node_id = parse_id(&id, "path.nodeId")?;
     let updates = attribute_updates(kind, &body.attributes)
         .map_err(|error| ApiError::bad_request(error.to_string()).at("body.attributes"))?;
     let op = Op::SetNodeAttributes(SetNodeAttributes { node_id, updates });
     api.cluster.propose(op).await?;
-    Ok(Json(Empty {}))
+    let given = body.attributes.iter();
+    let given = given.filter(|(_, value)| kind == Capability && !value.is_null());
+    let risks = given.filter_map(|(name, _)| Some(format!("{name:?}: {}", attribute_risk(name)?)));
+    Ok(Json(Warnings {
+        warnings: risks.collect(),
+    }))
 }

@@ -3,6 +3,7 @@
 mod backup;
 mod keys;
 mod members;
+mod nodes;
 mod time;
 mod upgrade;
 
@@ -61,7 +62,9 @@ pub(super) fn routes() -> Routes {
 
 /// Returns the cluster status as known by this replica, which need not be the leader.
 async fn status(AxumState(api): AxumState<ApiState>) -> Json<ClusterReport> {
-    Json(api.cluster.report())
+    let mut report = api.cluster.report();
+    nodes::add_findings(&mut report, &api.streams);
+    Json(report)
 }
 
 /// Returns the leaders, outages and load of the last hour, from the memory of this replica.

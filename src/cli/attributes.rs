@@ -75,6 +75,7 @@ pub(super) async fn run(
         attributes: Map::from_iter([(name, value)]),
     };
     let answer = context.api()?.send(set.call([&identifier]), &body).await?;
+    context.warn(&answer.warnings);
     context.out.result("Node updated", &answer)
 }
 

@@ -239,18 +239,18 @@ fn reserved_names(state: &State) -> impl Iterator<Item = String> {
     warnings.take(NAME_WARNINGS_MAX)
 }
 
-/// Returns a warning if online nodes are too old for a relay's self-signed certificate.
+/// Returns a warning if online nodes cannot accept a relay's self-signed certificate.
 fn nodes_without_relays(state: &State) -> Option<String> {
     let mut relays = state
         .replicas()
         .filter_map(|replica| replica.relay.as_ref());
     relays.find(|relay| relay.cert_name.starts_with("sha256-raw:"))?;
     let mut online = state.nodes().filter(|node| state.is_online(node.id));
-    let node = online.find(|node| node.capver < PINNED_RELAY_CAPVER)?;
+    let node = online.find(|it| it.capver < PINNED_RELAY_CAPVER || it.hostinfo.is_rust_client)?;
     Some(format!(
-        "clients before Tailscale 1.82, such as node {} ({}), cannot use relays with a self-signed \
-         certificate: upgrade them, use https in server_url without a separate relay port, or set \
-         cluster.derp.cert_file on all replicas",
+        "clients before Tailscale 1.82 and the Rust client, such as node {} ({}), cannot use \
+         relays with a self-signed certificate: upgrade old clients, use https in server_url \
+         without a separate relay port, or set cluster.derp.cert_file on all replicas",
         node.id, node.given_name
     ))
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use hydrascale_netmap::dns::{DnsConfig, ExtraRecord};
+use hydrascale_netmap::rust_client_takes_resolver;
 use hydrascale_types::tailcfg::{DnsRecord, needs_escape};
 
 use super::address::{ServerUrl, parse_domain};
@@ -29,12 +30,19 @@ pub(super) fn read(
     let global = reader.tolerating(LEFT_OUT, |reader| {
         reader.parse_list("dns.nameservers.global", parse_nameserver)
     });
+    let split = reader.tolerating(LEFT_OUT, read_split);
+    let servers = global.iter().chain(split.values().flatten());
+    for address in servers.filter(|it| !rust_client_takes_resolver(it)) {
+        reader.notice(format!(
+            "dns.nameservers: {address} has a zone, at which Tailscale's Rust client stops"
+        ));
+    }
     DnsConfig {
         magic_dns,
         override_local_dns: read_override(reader, global.is_empty()),
         base_domain,
         global,
-        split: reader.tolerating(LEFT_OUT, read_split),
+        split,
         search_domains: reader.tolerating(LEFT_OUT, |reader| {
             reader.parse_list("dns.search_domains", parse_domain)
         }),

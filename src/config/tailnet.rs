@@ -170,6 +170,13 @@ fn read_prefixes(reader: &mut Reader<'_>) -> (Option<Ipv4Net>, Option<Ipv6Net>) 
                        (fd7a:115c:a1e0::/48) or both";
         reader.fail_key("prefixes", problem);
     }
+    if ipv4.is_some() != ipv6.is_some() {
+        let missing = if ipv4.is_some() { "v6" } else { "v4" };
+        reader.notice(format!(
+            "prefixes.{missing}: not set, so Tailscale's Rust client cannot join: it needs an \
+             address of each family"
+        ));
+    }
     report_unusual_ranges(reader, ipv4, ipv6);
     (ipv4, ipv6)
 }

@@ -18,7 +18,7 @@ const EXAMPLE: &str = include_str!("../../deploy/config-example.yaml");
 
 const MINIMAL: &str = "\
 server_url: https://hs.example.org
-prefixes: {v4: 100.64.0.0/10}
+prefixes: {v4: 100.64.0.0/10, v6: 'fd7a:115c:a1e0::/48'}
 dns: {base_domain: net.example.com, nameservers: {global: [1.1.1.1]}}
 ";
 
@@ -162,6 +162,19 @@ fn keys_are_case_insensitive_and_paths_start_at_the_file() {
         config.noise_key_import,
         Some(PathBuf::from("/etc/hydrascale/n.key"))
     );
+}
+
+#[test]
+fn a_setting_that_stops_the_rust_client_is_a_notice() {
+    for (old, new, place) in [
+        ("v4: 100.64.0.0/10,", "", "prefixes.v4"),
+        (", v6: 'fd7a:115c:a1e0::/48'", "", "prefixes.v6"),
+        ("1.1.1.1", "'fe80::1%eth0'", "dns.nameservers"),
+    ] {
+        let notices = notices(&check(&MINIMAL.replace(old, new)).unwrap());
+        assert!(notices.starts_with(place), "{notices}");
+        assert!(notices.contains("Rust client"), "{notices}");
+    }
 }
 
 #[test]

@@ -169,6 +169,11 @@ impl MapStreams {
         reason
     }
 
+    /// Returns the newest input of netmaps, without waiting for the latest changes.
+    pub fn newest_basis(&self) -> Arc<Basis> {
+        self.inner.context.feed.basis()
+    }
+
     /// Returns the input of netmaps as of this log index of a change or later; `None` when the
     /// replica stops.
     pub async fn basis_at(&self, index: u64) -> Option<Arc<Basis>> {

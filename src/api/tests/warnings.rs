@@ -2,6 +2,7 @@
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::testing::op;
+use serde_json::{Value, json};
 
 use super::super::testing::TestTailnet;
 
@@ -38,4 +39,38 @@ async fn a_client_that_is_too_old_for_pinned_relays_is_named() {
         .await;
     let warnings = tailnet.cluster.report().warnings.concat();
     assert!(warnings.contains("node 1 (laptop)"), "{warnings}");
+}
+
+/// Returns the status after the netmaps have followed all changes.
+async fn status(tailnet: &TestTailnet) -> Value {
+    tailnet.call("GET", "/funnel", None).await;
+    tailnet.call("GET", "/cluster/status", None).await.1
+}
+
+#[tokio::test]
+async fn a_rust_client_in_a_tailnet_without_ipv6_is_named() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("alice", "laptop", &[]).await;
+    assert_eq!(status(&tailnet).await["warnings"], json!([]));
+    let hostinfo = r#"{"Hostname": "laptop", "App": "tailscale-rs (demo)"}"#;
+    tailnet.propose(op::report_hostinfo(1, hostinfo)).await;
+    let warnings = status(&tailnet).await["warnings"].to_string();
+    assert!(warnings.contains("node 1 (laptop) runs"), "{warnings}");
+    assert!(warnings.contains("prefixes.v6"), "{warnings}");
+}
+
+#[tokio::test]
+async fn a_picture_or_an_attribute_that_clients_cannot_use_gets_a_warning() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("alice", "laptop", &[]).await;
+    let user = json!({"name": "bob", "pictureUrl": "https://example.com:port/bob.png"});
+    let attribute = |value: Value| json!({"attributes": {"disable-ipv4": value}});
+    for (path, body, expected) in [
+        ("/user", user, "do not get the picture"),
+        ("/node/1/attributes", attribute(json!([])), "Rust client"),
+        ("/node/1/attributes", attribute(Value::Null), "null"),
+    ] {
+        let warnings = tailnet.ok("POST", path, body).await["warnings"].to_string();
+        assert!(warnings.contains(expected), "{warnings}");
+    }
 }

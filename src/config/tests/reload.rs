@@ -34,7 +34,8 @@ fn a_reload_applies_what_can_change_and_names_the_rest_until_it_is_undone() {
 
 #[test]
 fn renaming_keys_changes_nothing() {
-    let old = "server_url: https://hs.example.org\nprefixes: {v4: 100.64.0.0/10}\n\
+    let old = "server_url: https://hs.example.org\n\
+               prefixes: {v4: 100.64.0.0/10, v6: 'fd7a:115c:a1e0::/48'}\n\
                db_path: /nowhere/db\n\
                dns_config: {base_domain: net.example.com, nameservers: [1.1.1.1]}";
     let started = check(old).unwrap();
@@ -102,6 +103,7 @@ fn the_dump_has_the_values_in_effect_and_no_credentials() {
 #[test]
 fn empty_prefixes_cannot_stop_a_running_replica() {
     let text = MINIMAL.replace("100.64.0.0/10", "''");
+    let text = text.replace("fd7a:115c:a1e0::/48", "");
     let error = reload(&check(MINIMAL).unwrap(), &text).unwrap_err();
     assert!(error.to_string().contains("needs an address range"));
 }

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::{check, check_with, errors, notices};
 use crate::{Config, Environment};
 
-const BASE: &str = "server_url: https://hs.example.org\nprefixes: {v4: 100.64.0.0/10}\n";
+const BASE: &str = "server_url: https://hs.example.org\n\
+                    prefixes: {v4: 100.64.0.0/10, v6: 'fd7a:115c:a1e0::/48'}\n";
 const DNS: &str = "dns.base_domain: t.test\ndns.nameservers.global: [192.0.2.1]\n";
 const OIDC: &str = "oidc: {issuer: 'https://id.test', client_id: a, client_secret: b}\n";
 

@@ -1,8 +1,98 @@
 //! Tailscale's Rust client, which refuses a whole message for one value that the Go client accepts.
 
-use std::net::IpAddr;
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 
+use hydrascale_state::Node;
 use hydrascale_types::tailcfg::{DerpMap, needs_escape};
+use hydrascale_types::{NodeId, Timestamp};
+
+use super::Basis;
+use crate::dns::DnsConfig;
+
+/// Value in a netmap that the Rust client refuses, and that has no other form for the Go client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RefusedValue {
+    /// The node has the attribute `disable-ipv4`.
+    HiddenAddress(NodeId),
+    /// The node has an address of only one family.
+    MissingAddress(NodeId),
+    /// The address of this resolver has a zone.
+    Resolver(String),
+}
+
+impl fmt::Display for RefusedValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::HiddenAddress(id) => write!(
+                f,
+                "node {id} has the attribute disable-ipv4: remove the attribute"
+            ),
+            Self::MissingAddress(id) => write!(
+                f,
+                "node {id} has only one address: set prefixes.v4 and prefixes.v6, and run \
+                 `nodes backfillips`"
+            ),
+            Self::Resolver(address) => write!(
+                f,
+                "the resolver {address} has a zone: use an address without one"
+            ),
+        }
+    }
+}
+
+/// Returns true if the Rust client accepts the address of a name server.
+pub fn rust_client_takes_resolver(address: &str) -> bool {
+    address.contains("://")
+        || address.parse::<IpAddr>().is_ok()
+        || address.parse::<SocketAddr>().is_ok()
+}
+
+impl Basis {
+    /// Returns the nodes that run the Rust client and cannot decode their netmap, with a reason.
+    pub fn refused_netmaps<'a>(
+        &'a self,
+        config: &'a DnsConfig,
+    ) -> impl Iterator<Item = (&'a Node, RefusedValue)> {
+        let nodes = self.state.nodes().map(|node| &**node);
+        let clients = Vec::from_iter(nodes.filter(|node| node.hostinfo.is_rust_client));
+        let with_one_address = match clients.is_empty() {
+            true => Vec::new(),
+            false => self.nodes_with_one_address(),
+        };
+        clients.into_iter().filter_map(move |viewer| {
+            let mut known = with_one_address.iter();
+            let known = known.find(|(id, _)| *id == viewer.id || self.engine.sees(viewer.id, *id));
+            let value = known.map(|(_, value)| value.clone());
+            Some((
+                viewer,
+                value.or_else(|| self.refused_resolver(config, viewer))?,
+            ))
+        })
+    }
+
+    fn nodes_with_one_address(&self) -> Vec<(NodeId, RefusedValue)> {
+        let found = self.state.nodes().filter_map(|node| {
+            let id = node.id;
+            if node.ipv4.is_none() || node.ipv6.is_none() {
+                return Some((id, RefusedValue::MissingAddress(id)));
+            }
+            let is_hidden = self.engine.hides_ipv4(id);
+            is_hidden.then_some((id, RefusedValue::HiddenAddress(id)))
+        });
+        found.collect()
+    }
+
+    fn refused_resolver(&self, config: &DnsConfig, viewer: &Node) -> Option<RefusedValue> {
+        let now = self.state.effective_now(Timestamp::default());
+        let dns = self.dns_config(config, (viewer, &self.engine.attributes(viewer.id)), now);
+        let split = dns.routes.into_iter().flatten().flat_map(|(_, it)| it);
+        let all = dns.resolvers.into_iter().chain(dns.fallback_resolvers);
+        let mut addresses = all.chain(split).map(|resolver| resolver.addr);
+        let refused = addresses.find(|address| !rust_client_takes_resolver(address));
+        refused.map(RefusedValue::Resolver)
+    }
+}
 
 /// Returns a DERP map without escapes, whether its texts come from the policy, the configuration or
 /// another server.

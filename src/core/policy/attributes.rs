@@ -59,8 +59,12 @@ pub(super) fn harm(name: &str) -> Option<&'static str> {
 }
 
 /// Returns the effect of an attribute that a later policy may not undo.
-pub(super) fn risk(name: &str) -> Option<&'static str> {
+pub fn risk(name: &str) -> Option<&'static str> {
     match name {
+        DISABLE_IPV4 => Some(
+            "Tailscale's Rust client stops if it is or sees a node with only one address, until \
+             its program restarts",
+        ),
         "default-auto-update" => {
             Some("clients store the first value that they get and ignore later ones")
         }

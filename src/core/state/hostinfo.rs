@@ -59,6 +59,8 @@ pub struct HostinfoSummary {
     pub services_hash: Box<str>,
     /// True if [`Hostinfo::app`] names a pod of a `ProxyGroup` of the Kubernetes operator.
     pub in_proxy_group: bool,
+    /// True if [`Hostinfo::app`] names Tailscale's Rust client.
+    pub is_rust_client: bool,
     /// True if [`Hostinfo::net_info`] is present.
     pub has_net_info: bool,
 }
@@ -90,6 +92,7 @@ impl From<Hostinfo> for HostinfoSummary {
             state_encrypted: hostinfo.state_encrypted,
             services_hash: hostinfo.services_hash.into(),
             in_proxy_group: hostinfo.app.starts_with("k8s-operator-proxygroup"),
+            is_rust_client: hostinfo.app.starts_with("tailscale-rs"),
             has_net_info: hostinfo.net_info.is_some(),
         }
     }

@@ -32,6 +32,7 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
         r#"{"nodeAttrs": [{"app": {"tailscale.com/app-connectors": [{"connectors": [@]}]}}]}"#;
     let (tags, hosts) = (r#"{"tagOwners": {@: []}}"#, r#"{"hosts": {@: "10.0.0.1"}}"#);
     let attrs = r#"{"nodeAttrs": [{"target": ["*"], "attr": [@]}]}"#;
+    let targets = r#"{"nodeAttrs": [{"target": [@], "attr": ["disable-ipv4"]}]}"#;
     let postures = r#"{"postures": {"posture:a": [@]}}"#;
     let caps = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {@: [{}]}}]}"#;
     for (policy, name, expected) in [
@@ -46,6 +47,7 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
         (users, "localpart:ada@example.com", "no account can have"),
         (users, "deploy*", "no account can have"),
         (ssh, "LANG=C", "no variable can have"),
+        (targets, "*", "Rust client stops"),
         (attrs, "Drive:Share", "write \"drive:share\""),
         (
             attrs,
