@@ -11,6 +11,7 @@ pub mod client;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use hydrascale_state::testing::Tailnet;
 use hydrascale_types::tailcfg::{self, MapResponse};
 use hydrascale_types::{NodeId, Timestamp};
@@ -18,6 +19,22 @@ use hydrascale_types::{NodeId, Timestamp};
 use super::{Basis, Delta, DeltaFrames, Encoding, FullMapBuilder, NetmapConfig, Outline};
 use crate::FeatureConfig;
 use crate::dns::DnsConfig;
+
+/// Returns the frame with the full map of a viewer.
+pub fn full_map_frame(
+    basis: &Arc<Basis>,
+    config: &NetmapConfig,
+    viewer: NodeId,
+    now: Timestamp,
+    encoding: Encoding,
+) -> Bytes {
+    let builder = FullMapBuilder::new(Arc::clone(basis), now);
+    let viewer = basis.state.node(viewer).unwrap();
+    let (message, peers) = builder.message(config, viewer);
+    let pages = builder.pages(viewer, &peers, encoding).into_iter();
+    let pages = pages.map(|(page, _)| builder.page(config, viewer.id, &page));
+    FullMapBuilder::frame(&message, pages.collect(), encoding)
+}
 
 /// Returns the full map of a viewer, after encoding and decoding it.
 pub fn full_map(
@@ -27,13 +44,7 @@ pub fn full_map(
     now: Timestamp,
     encoding: Encoding,
 ) -> MapResponse {
-    let builder = FullMapBuilder::new(Arc::clone(basis), now);
-    let viewer = basis.state.node(viewer).unwrap();
-    let (message, peers) = builder.message(config, viewer);
-    let pages = builder.pages(viewer, &peers, encoding).into_iter();
-    let pages = pages.map(|(page, _)| builder.page(config, viewer.id, &page));
-    let frame = FullMapBuilder::frame(&message, pages.collect(), encoding);
-    let payload = frame[4..].to_vec();
+    let payload = full_map_frame(basis, config, viewer, now, encoding)[4..].to_vec();
     let json = match encoding {
         Encoding::Raw => payload,
         Encoding::Zstd => zstd::stream::decode_all(&*payload).unwrap(),
@@ -82,9 +93,14 @@ impl Netmaps {
     pub fn new() -> Self {
         let start = "2026-11-21T02:00:00Z".parse().unwrap();
         let users = Tailnet::builder().at(start).user("alice").user("bob");
+        Self::of(users.build())
+    }
+
+    /// Follows a tailnet from its present state.
+    pub fn of(tailnet: Tailnet) -> Self {
         let mut netmaps = Self {
             config: config(),
-            tailnet: users.build(),
+            tailnet,
             basis: Arc::new(Basis::of(0, Arc::default())),
         };
         netmaps.take_delta();

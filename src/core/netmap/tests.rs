@@ -13,6 +13,7 @@ mod policy;
 mod rebuilds;
 mod recorders;
 mod routers;
+mod rust_client;
 mod scenarios;
 mod self_description;
 mod services;
