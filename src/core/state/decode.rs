@@ -104,6 +104,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         hostname: row.hostname,
         given_name: row.given_name,
         name_is_chosen: row.name_is_chosen,
+        funnel_name: row.funnel_name.into(),
         scheduled_expiry: timestamp(row.scheduled_expiry_ms),
         tags: row.tags,
         pre_auth_key_id: row.pre_auth_key_id,

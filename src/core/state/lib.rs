@@ -26,6 +26,7 @@ mod dns_challenges;
 mod duplicates;
 mod entity;
 mod event_types;
+mod funnel_name;
 mod hostinfo;
 mod imported_users;
 mod index;

@@ -73,6 +73,8 @@ pub struct Node {
     pub given_name: String,
     /// True if an administrator chose the label, which then does not follow the host name.
     pub name_is_chosen: bool,
+    /// Label and base domain that the node had when it turned Funnel on; empty while Funnel is off.
+    pub funnel_name: Box<str>,
     /// IPv4 address; absent if the tailnet has no IPv4 prefix.
     pub ipv4: Option<Ipv4Addr>,
     /// IPv6 address; absent if the tailnet has no IPv6 prefix.

@@ -207,6 +207,7 @@ impl Txn<'_> {
             register_method: credential.method,
             given_name: String::new(),
             name_is_chosen: false,
+            funnel_name: Box::default(),
             scheduled_expiry: None,
             hostname,
             ipv4: self.ipv4_of_pools(registration.address_pools, registration.entropy)?,

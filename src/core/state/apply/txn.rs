@@ -186,6 +186,7 @@ impl<'a> Txn<'a> {
         node.expired_on_request &= node.expires_at.is_some_and(|at| at <= self.now());
         node.logged_out &= node.expired_on_request;
         node.approval_revoked &= node.awaits_approval;
+        node.follow_funnel(self.state.base_domain());
         let old = self.state.nodes.get(&node.id).cloned();
         if let Some(old) = &old {
             let is_owned_otherwise = (old.user_id, &old.tags) != (node.user_id, &node.tags);
