@@ -80,4 +80,14 @@ pub struct NodeConnection {
 pub struct FunnelResponse {
     /// Nodes that have Funnel on, and for which the policy allows it.
     pub node_ids: Vec<String>,
+    /// Nodes that have Funnel on, and are not reachable from the internet.
+    pub problems: Vec<FunnelProblemJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FunnelProblemJson {
+    pub node_id: String,
+    /// Cause and remedy, as the node's client shows them.
+    pub message: String,
 }

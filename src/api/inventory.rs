@@ -10,7 +10,8 @@ use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use hydrascale_api_types::inventory::{
-    self as endpoints, ChangesRequest, ConnectionResponse, FunnelResponse, NodeConnection,
+    self as endpoints, ChangesRequest, ConnectionResponse, FunnelProblemJson, FunnelResponse,
+    NodeConnection,
 };
 
 pub(super) use self::chunks::Chunks;
@@ -77,5 +78,10 @@ async fn connection(
 async fn funnel(AxumState(api): AxumState<ApiState>) -> Result<Json<FunnelResponse>, ApiError> {
     let basis = api.basis().await?;
     let node_ids = basis.funnel_nodes().map(|it| it.id.to_string()).collect();
-    Ok(Json(FunnelResponse { node_ids }))
+    let problems = basis.funnel_problems().map(|(id, it)| FunnelProblemJson {
+        node_id: id.to_string(),
+        message: it.text().to_owned(),
+    });
+    let problems = problems.collect();
+    Ok(Json(FunnelResponse { node_ids, problems }))
 }

@@ -1,7 +1,10 @@
 //! The part of the cluster status that follows from the netmaps of nodes.
 
+use std::collections::BTreeMap;
+
 use hydrascale_api_types::cluster::ClusterReport;
 use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_netmap::Basis;
 
 /// Maximum number of nodes that are named for one kind of problem.
 const NODES_MAX: usize = 10;
@@ -14,5 +17,26 @@ pub(super) fn add_findings(report: &mut ClusterReport, streams: &MapStreams) {
              then restart its program",
             node.id, node.given_name
         ));
+    }
+    add_funnel_problems(report, &basis);
+}
+
+/// Adds one line for each kind of problem. That of a single node is only a notice: any user can turn
+/// Funnel on, and only that user can turn it off.
+fn add_funnel_problems(report: &mut ClusterReport, basis: &Basis) {
+    let mut by_problem: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (id, problem) in basis.funnel_problems() {
+        let nodes = by_problem.entry(problem).or_default();
+        nodes.extend(basis.state.node(id));
+    }
+    for (problem, nodes) in by_problem {
+        let names = nodes.iter().take(NODES_MAX);
+        let names = Vec::from_iter(names.map(|it| format!("{} ({})", it.given_name, it.id)));
+        let (names, count, text) = (names.join(", "), nodes.len(), problem.text());
+        let line = format!("Funnel does not work for {names}, {count} in total. {text}");
+        match problem.is_of_ingresses() {
+            true => report.warnings.push(line),
+            false => report.notices.push(line),
+        }
     }
 }

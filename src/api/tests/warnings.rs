@@ -74,3 +74,26 @@ async fn a_picture_or_an_attribute_that_clients_cannot_use_gets_a_warning() {
         assert!(warnings.contains(expected), "{warnings}");
     }
 }
+
+#[tokio::test]
+async fn a_node_whose_funnel_does_not_work_is_listed_with_the_reason() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("alice", "web", &[]).await;
+    let hostinfo = r#"{"Hostname": "web", "IngressEnabled": true}"#;
+    tailnet.propose(op::report_hostinfo(1, hostinfo)).await;
+    let allowed = r#"{"nodeAttrs": [{"target": ["*"], "attr": ["funnel"]}]}"#;
+    for (policy, list, reason) in [
+        ("{}", "notices", "does not allow Funnel"),
+        (allowed, "warnings", "has no ingress"),
+    ] {
+        tailnet.propose(op::set_policy(policy)).await;
+        let (_, funnel) = tailnet.call("GET", "/funnel", None).await;
+        assert_eq!(funnel["problems"][0]["nodeId"], "1");
+        assert!(funnel.to_string().contains(reason), "{funnel}");
+        let lines = status(&tailnet).await[list].to_string();
+        assert!(
+            lines.contains("web (1)") && lines.contains(reason),
+            "{lines}"
+        );
+    }
+}

@@ -1,14 +1,128 @@
-//! Funnel in netmaps: the nodes that are published, and an ingress as their peer.
+//! Funnel in netmaps: the nodes that are published, why others are not, and an ingress as their peer.
 
 use hydrascale_policy::{FUNNEL, FunnelPorts};
 use hydrascale_state::Node;
 use hydrascale_types::tailcfg::{self, CapMap};
-use hydrascale_types::{Timestamp, UserId};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::Basis;
 use super::profile::{INGRESSES, owner};
 
+/// Reason why a node that has Funnel on is not reachable from the internet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FunnelProblem {
+    /// The node is expired or not authorized.
+    NoAccess,
+    /// The node lacks the attribute `funnel`.
+    NotAllowed,
+    /// The node's list of ports is malformed.
+    NoPort,
+    /// The node is not signed under Tailnet Lock.
+    LockedOut,
+    /// The client publishes a name that the node no longer has.
+    Renamed,
+    /// No authorized node is an ingress.
+    NoIngress,
+    /// Every ingress has an expired key.
+    IngressExpired,
+    /// Every ingress with a valid key is offline.
+    IngressOffline,
+    /// Every connected ingress is not signed under Tailnet Lock.
+    IngressLockedOut,
+}
+
+impl FunnelProblem {
+    /// Returns true if the problem affects all nodes, because no ingress works.
+    pub fn is_of_ingresses(self) -> bool {
+        self >= Self::NoIngress
+    }
+
+    /// Returns the cause and the remedy, for the user of the node and for administrators.
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::NoAccess => {
+                "The device has no access to the tailnet. It needs a new login or an administrator."
+            }
+            Self::NotAllowed => {
+                "The policy does not allow Funnel on the device. An administrator can give its \
+                 user or its tags the attribute `funnel`. To turn Funnel off, run \
+                 `tailscale funnel reset` on the device."
+            }
+            Self::NoPort => {
+                "The policy opens no port of the device. An administrator must correct its \
+                 attribute `funnel-ports`."
+            }
+            Self::LockedOut => {
+                "The device is not signed under Tailnet Lock. Sign it with `tailscale lock sign`."
+            }
+            Self::Renamed => {
+                "Funnel was turned on for an earlier name of the device. Run \
+                 `tailscale funnel reset` on the device, and then turn Funnel on again."
+            }
+            Self::NoIngress => {
+                "The tailnet has no ingress. An administrator must start and approve one, with a \
+                 tag that has the attribute `funnel-ingress`."
+            }
+            Self::IngressExpired => {
+                "The key of the ingress has expired. An administrator must log the ingress in again."
+            }
+            Self::IngressLockedOut => {
+                "The ingress is not signed under Tailnet Lock. An administrator must sign it with \
+                 `tailscale lock sign`."
+            }
+            Self::IngressOffline => {
+                "No usable ingress is connected. An administrator must check the hosts of the \
+                 ingresses."
+            }
+        }
+    }
+}
+
 impl Basis {
+    /// Returns the first problem of a node that has Funnel on; `None` for every other node.
+    pub fn funnel_problem(&self, id: NodeId) -> Option<FunnelProblem> {
+        let state = &self.state;
+        let node = state.node(id).filter(|it| it.hostinfo.ingress_enabled)?;
+        let now = state.effective_now(Timestamp::default());
+        let ports = self.engine.funnel_ports(id);
+        if !node.has_access(now) {
+            Some(FunnelProblem::NoAccess)
+        } else if ports.is_none() {
+            Some(FunnelProblem::NotAllowed)
+        } else if ports == Some(&FunnelPorts::default()) {
+            Some(FunnelProblem::NoPort)
+        } else if state.lock().locks_out(node) {
+            Some(FunnelProblem::LockedOut)
+        } else if node.has_funnel_for_other_name(state.base_domain()) {
+            Some(FunnelProblem::Renamed)
+        } else {
+            self.ingress_problem(now)
+        }
+    }
+
+    /// Returns all nodes that have Funnel on and a problem, in ID order.
+    pub fn funnel_problems(&self) -> impl Iterator<Item = (NodeId, FunnelProblem)> {
+        let nodes = self.engine.funnel_requests();
+        nodes.filter_map(|id| Some((id, self.funnel_problem(id)?)))
+    }
+
+    /// Returns `None` if an ingress works, and otherwise the problem of the one that lacks least.
+    fn ingress_problem(&self, now: Timestamp) -> Option<FunnelProblem> {
+        let mut problem = FunnelProblem::NoIngress;
+        for ingress in self.engine.ingresses().filter_map(|id| self.state.node(id)) {
+            problem = problem.max(if ingress.is_expired(now) {
+                FunnelProblem::IngressExpired
+            } else if !self.state.is_online(ingress.id) {
+                FunnelProblem::IngressOffline
+            } else if self.state.lock().locks_out(ingress) {
+                FunnelProblem::IngressLockedOut
+            } else {
+                return None;
+            });
+        }
+        Some(problem)
+    }
+
     /// Returns the nodes that are reachable through Funnel, in ID order: they have Funnel on, the
     /// policy allows it, and they are authorized and not expired at the time of the state.
     pub fn funnel_nodes(&self) -> impl Iterator<Item = &Node> {

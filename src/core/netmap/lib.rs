@@ -36,6 +36,7 @@ pub use self::basis::Basis;
 pub use self::delta::{Delta, DeltaFrames, Group};
 pub use self::frame::{Encoding, KeepAlive, encode};
 pub use self::full_map::{FullMapBuilder, Page};
+pub use self::funnel::FunnelProblem;
 pub use self::message_builder::rebuild_message;
 pub use self::node::{logout_message, unknown_node_message};
 pub use self::outline::Outline;

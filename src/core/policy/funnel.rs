@@ -223,6 +223,21 @@ impl Engine {
         self.funnel.nodes.keys().copied()
     }
 
+    /// Returns the nodes that have Funnel on, whether or not the policy allows it, in id order.
+    pub fn funnel_requests(&self) -> impl Iterator<Item = NodeId> {
+        self.funnel.requesting.iter().copied()
+    }
+
+    /// Returns the public ports of one of [`Self::funnel_nodes`].
+    pub fn funnel_ports(&self, node: NodeId) -> Option<&FunnelPorts> {
+        self.funnel.nodes.get(&node)
+    }
+
+    /// Returns the authorized ingresses, in id order.
+    pub fn ingresses(&self) -> impl Iterator<Item = NodeId> {
+        self.funnel.ingresses.keys().copied()
+    }
+
     /// Returns true if the node is an authorized ingress.
     pub fn is_ingress(&self, node: NodeId) -> bool {
         self.funnel.ingresses.contains_key(&node)

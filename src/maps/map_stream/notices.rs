@@ -1,12 +1,11 @@
-//! Messages for the user of a node: about the account, the client's version, the node key, and its
-//! shields.
+//! Messages for the user of a node: about the account, the client's version, the node key, its
+//! shields, and Funnel.
 //!
 //! Each change costs the client a rebuild of its netmap, so no text changes with the time.
 
 use std::time::Duration;
 
-use hydrascale_netmap::FeatureConfig;
-use hydrascale_state::State;
+use hydrascale_netmap::{Basis, FeatureConfig, FunnelProblem};
 use hydrascale_types::tailcfg::{DisplayMessage, DisplayMessageAction, MapResponse, Severity};
 use hydrascale_types::{NodeId, Release, Timestamp};
 
@@ -15,11 +14,12 @@ use super::service_state::DISPLAY_MESSAGES_CAPVER;
 
 /// Ids of the messages in `tailcfg.MapResponse.DisplayMessages`, in the order of
 /// [`Notices::messages`].
-const IDS: [&str; 4] = [
+const IDS: [&str; 5] = [
     "hydrascale-account",
     "hydrascale-client-version",
     "hydrascale-key-expiry",
     "hydrascale-shields-up",
+    "hydrascale-funnel",
 ];
 const DOWNLOAD_URL: &str = "https://tailscale.com/download";
 /// A key has the warning for at most this part of `node.expiry`, so that a login ends it.
@@ -34,6 +34,7 @@ pub(super) struct Notices {
     key_expiry: Option<Timestamp>,
     /// What the node offers to its peers, if its shields are up.
     shielded_role: Option<&'static str>,
+    funnel: Option<FunnelProblem>,
 }
 
 /// Release to which a client should be updated.
@@ -48,10 +49,11 @@ impl Notices {
     /// warning about its key begins, if that is later than `now`.
     pub(super) fn of(
         features: &FeatureConfig,
-        state: &State,
+        basis: &Basis,
         (node, release): (NodeId, Option<Release>),
         now: Timestamp,
     ) -> (Self, Option<Timestamp>) {
+        let state = &basis.state;
         let account = AccountNotice::of(state, node);
         let above =
             |wanted: Option<Release>| wanted.filter(|_| release.is_some() && release < wanted);
@@ -74,6 +76,8 @@ impl Notices {
             version: required.or(recommended),
             key_expiry: expiry.filter(|_| wait.is_none()),
             shielded_role: valid.and_then(|it| state.shielded_role(it)),
+            // A node without access has another message about that.
+            funnel: (basis.funnel_problem(node)).filter(|it| *it != FunnelProblem::NoAccess),
         };
         (notices, wait.map(|wait| now.saturating_add(wait)))
     }
@@ -92,7 +96,7 @@ impl Notices {
         }
     }
 
-    fn messages(self) -> [Option<DisplayMessage>; 4] {
+    fn messages(self) -> [Option<DisplayMessage>; 5] {
         [
             self.account.map(AccountNotice::message),
             self.version.map(VersionNotice::message),
@@ -110,6 +114,11 @@ impl Notices {
                     "This device is {role}, but other devices cannot use it. Allow incoming \
                      connections in the Tailscale app, or with tailscale set --shields-up=false."
                 ),
+                ..DisplayMessage::default()
+            }),
+            self.funnel.map(|problem| DisplayMessage {
+                title: "Funnel does not work".to_owned(),
+                text: problem.text().to_owned(),
                 ..DisplayMessage::default()
             }),
         ]

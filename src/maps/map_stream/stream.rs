@@ -75,6 +75,8 @@ pub(super) struct MapStream {
     shown_notices: Notices,
     /// Time from which the node gets the warning about the expiry of its key.
     warn_at: Option<Timestamp>,
+    /// True if the node has Funnel on. Its messages then also depend on the policy and the ingresses.
+    has_funnel: bool,
 }
 
 /// Next action of the driver.
@@ -124,6 +126,7 @@ impl MapStream {
             notices: Notices::default(),
             shown_notices: Notices::default(),
             warn_at: None,
+            has_funnel: false,
         }
     }
 
@@ -157,7 +160,7 @@ impl MapStream {
             message.peers_removed = self.sent_peers();
         }
         self.is_duplicated = basis.state.is_duplicated(viewer.id);
-        self.update_notices(config, &basis.state, builder.now);
+        self.update_notices(config, basis, builder.now);
         let has_notices = self.notices != Notices::default();
         let has_own = self.is_duplicated || has_notices || self.has_new_warnings();
         if service.warns() || self.service.warns() || has_own {
@@ -220,8 +223,8 @@ impl MapStream {
         self.sent_version = basis.version();
         self.basis = Some(Arc::clone(basis));
         self.has_unstored_filter |= has_unstored_filter;
-        if delta.may_change_user_of(self.request.node_id) {
-            self.update_notices(config, &basis.state, now);
+        if self.has_funnel || delta.may_change_user_of(self.request.node_id) {
+            self.update_notices(config, basis, now);
         }
         if delta.changes_duplicates() {
             self.is_duplicated = basis.state.is_duplicated(self.request.node_id);
@@ -234,13 +237,15 @@ impl MapStream {
     pub(super) fn check_key_expiry(&mut self, config: &NetmapConfig, now: Timestamp) {
         let is_due = self.warn_at.is_some_and(|at| at <= now);
         if let Some(basis) = self.basis.as_ref().filter(|_| is_due) {
-            self.update_notices(config, &Arc::clone(&basis.state), now);
+            self.update_notices(config, &Arc::clone(basis), now);
         }
     }
 
-    fn update_notices(&mut self, config: &NetmapConfig, state: &State, now: Timestamp) {
+    fn update_notices(&mut self, config: &NetmapConfig, basis: &Basis, now: Timestamp) {
+        let node = basis.state.node(self.request.node_id);
+        self.has_funnel = node.is_some_and(|it| it.hostinfo.ingress_enabled);
         let client = (self.request.node_id, self.request.release);
-        (self.notices, self.warn_at) = Notices::of(&config.features, state, client, now);
+        (self.notices, self.warn_at) = Notices::of(&config.features, basis, client, now);
     }
 
     /// Returns the frames of a delta, and true if the client does not store their packet filter;

@@ -9,6 +9,7 @@ import { DialogButton } from '../form';
 import { type Resource, can, isLimited } from '../live';
 import { Menu } from '../menu';
 import type { PingNodeResponse } from '../openapi';
+import { FunnelProblems } from '../services/funnel';
 import type { Machine } from '../types';
 import { Button, Empty, Loaded, Message, Notice, Page, Status, type Tone } from '../ui';
 import { actionItems, approve } from './actions';
@@ -63,6 +64,7 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
   );
   return (
     <Page title={machine.givenName} back={BACK} summary={summary} actions={actions}>
+      {can('devices:core:read') && <FunnelProblems of={machine.id} />}
       <Diagnosis machine={machine} />
       {pong && <Notice tone={pong[0]}>{pong[1]}</Notice>}
       <div class="columns machine-columns">

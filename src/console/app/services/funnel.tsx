@@ -1,11 +1,13 @@
 // What the policy allows for Funnel, and the machines that are public.
 
 import { chips } from '../keys/tables';
-import { can, read } from '../live';
+import { can, isLimited, read } from '../live';
+import { diagnose } from '../machines/diagnosis';
 import { machineName, readMachines } from '../machines/list';
 import type { GetFunnelResponse } from '../openapi';
 import { Setting } from '../settings/rows';
-import { Loaded, Section, Status } from '../ui';
+import type { Machine } from '../types';
+import { Loaded, Message, Notice, Section, Status } from '../ui';
 import { type Entry, inSection, propertyOf } from '../users/groups';
 import { readEntries } from '../users/list';
 
@@ -34,10 +36,8 @@ export function Funnel() {
           about="Machines with the attribute funnel-ingress, at which connections from the internet arrive."
         >
           {tags.length > 0 ? chips(tags) : none}
-          {ingresses.map(({ id, givenName, online }) => (
-            <Status key={id} tone={online ? 'good' : 'bad'}>
-              <a href={`#/machines/${id}`}>{givenName}</a> {online ? 'connected' : 'offline'}
-            </Status>
+          {ingresses.map((machine) => (
+            <Ingress key={machine.id} machine={machine} />
           ))}
         </Setting>
       </div>
@@ -45,25 +45,55 @@ export function Funnel() {
   }
   return (
     <Section title="Funnel" summary="A machine publishes one of its ports on the internet, without a public address.">
+      {can('devices:core:read') && <FunnelProblems />}
       <Loaded from={readEntries()} show={show} />
     </Section>
   );
 }
 
+function Ingress({ machine }: { machine: Machine }) {
+  const obstacle = diagnose(machine).find((check) => check.tone === 'bad');
+  const state = obstacle?.state.toLowerCase() ?? (machine.online ? 'connected' : 'offline');
+  return (
+    <Status tone={machine.online && !obstacle ? 'good' : 'bad'}>
+      <a href={`#/machines/${machine.id}`}>{machine.givenName}</a> {state}
+    </Status>
+  );
+}
+
+const readFunnel = () => read<GetFunnelResponse>('/v1/funnel');
+
+const link = (id: string) => (
+  <a key={id} href={`#/machines/${id}`}>
+    {machineName(id)}
+  </a>
+);
+
 function Published() {
-  const show = ({ nodeIds }: GetFunnelResponse) =>
-    nodeIds.length === 0 ? (
-      <span class="quiet">None</span>
-    ) : (
-      nodeIds.map((id) => (
-        <a key={id} href={`#/machines/${id}`}>
-          {machineName(id)}
-        </a>
-      ))
-    );
+  function show({ nodeIds, problems }: GetFunnelResponse) {
+    const working = nodeIds.filter((id) => !problems.some((it) => it.nodeId === id));
+    return working.length === 0 ? <span class="quiet">None</span> : working.map(link);
+  }
   return (
     <Setting title="Funnel is on" about="Machines that anyone on the internet can reach through an ingress.">
-      <Loaded from={read<GetFunnelResponse>('/v1/funnel')} show={show} />
+      <Loaded from={readFunnel()} show={show} />
     </Setting>
   );
+}
+
+/** Reasons why machines with Funnel on are not reachable: those of one machine, or of all. */
+export function FunnelProblems({ of }: { of?: string }) {
+  if (isLimited() || !can('devices:core:read')) return null;
+  const problems = (readFunnel().data?.problems ?? []).filter((it) => !of || it.nodeId === of);
+  const notice = (message: string) => {
+    const ids = problems.filter((it) => it.message === message).map((it) => it.nodeId);
+    return (
+      <Notice key={message} tone="warn">
+        <strong>Funnel does not work{!of && [' for ', ids.map((id, index) => [index > 0 && ', ', link(id)])]}.</strong>
+        {'\n'}
+        <Message text={message} />
+      </Notice>
+    );
+  };
+  return <>{[...new Set(problems.map((it) => it.message))].map(notice)}</>;
 }

@@ -4,8 +4,9 @@ use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::MapResponse;
 use serde_json::json;
 
+use super::rust_client::{lock, sign};
 use crate::testing::{Netmaps, full_map};
-use crate::{Encoding, TAGGED_DEVICES};
+use crate::{Encoding, FunnelProblem, TAGGED_DEVICES};
 
 /// Policy that allows everything, and makes the nodes with `tag:web` ingresses.
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": []},
@@ -145,4 +146,79 @@ fn without_an_ingress_tag_clients_do_not_get_the_attribute() {
     let net = tailnet(&POLICY.replace("funnel-ingress", "other"));
     let own = map(&net, PUBLISHED).node.unwrap().cap_map;
     assert!(!own.keys().any(|name| name.contains("funnel")));
+}
+
+/// Creates the tailnet with a connected ingress.
+fn working() -> Netmaps {
+    let mut net = tailnet(POLICY);
+    net.start_replica(1);
+    net.connect(INGRESS, 1);
+    assert_eq!(problem(&mut net), None);
+    net
+}
+
+fn problem(net: &mut Netmaps) -> Option<FunnelProblem> {
+    net.take_delta();
+    net.basis().funnel_problem(PUBLISHED)
+}
+
+#[test]
+fn every_way_to_lose_funnel_has_its_problem() {
+    use FunnelProblem::*;
+    type Change = fn(&mut Netmaps);
+    let changes: [(FunnelProblem, Change); 11] = [
+        (NoAccess, |net| net.expire(PUBLISHED, Some(-1))),
+        (NotAllowed, |net| net.tag(PUBLISHED, &["tag:other"])),
+        (NotAllowed, |net| net.tag(PUBLISHED, &["tag:web"])),
+        (NotAllowed, |net| net.set_policy("{}")),
+        (NoPort, |net| {
+            net.set_policy(&POLICY.replace(r#""funnel"]"#, &format!(r#""funnel", "{PORTS}x"]"#)));
+        }),
+        (LockedOut, |net| {
+            lock(net, &[11, 14]);
+            net.join(1, 21, "alice").unwrap();
+            net.report(PUBLISHED, HOSTINFO);
+        }),
+        (Renamed, |net| net.rename(PUBLISHED, "shop")),
+        (NoIngress, |net| net.delete(INGRESS)),
+        (IngressExpired, |net| net.expire(INGRESS, Some(-1))),
+        (IngressLockedOut, |net| lock(net, &[11])),
+        (IngressOffline, |net| {
+            net.disconnect(INGRESS);
+            net.tick_after(60_000);
+        }),
+    ];
+    for (expected, change) in changes {
+        let mut net = working();
+        change(&mut net);
+        assert_eq!(problem(&mut net), Some(expected));
+        assert_eq!(net.basis().funnel_problem(IDLE), None);
+    }
+}
+
+#[test]
+fn one_signed_ingress_is_enough() {
+    let mut net = working();
+    lock(&mut net, &[11]);
+    net.tag(IDLE, &["tag:web"]);
+    net.connect(IDLE, 1);
+    assert_eq!(problem(&mut net), Some(FunnelProblem::IngressLockedOut));
+    sign(&mut net, 14);
+    assert_eq!(problem(&mut net), None);
+}
+
+#[test]
+fn the_problem_of_a_new_name_outlasts_a_restart_and_ends_with_a_reset() {
+    let mut net = working();
+    net.rename(PUBLISHED, "shop");
+    let reset = r#"{"Services": [{"Proto": "peerapi4", "Port": 1}]}"#;
+    for (off, expected) in [("{}", Some(FunnelProblem::Renamed)), (reset, None)] {
+        net.report(PUBLISHED, off);
+        assert_eq!(problem(&mut net), None);
+        net.report(PUBLISHED, HOSTINFO);
+        assert_eq!(problem(&mut net), expected);
+    }
+    net.rename(PUBLISHED, "other");
+    net.rename(PUBLISHED, "shop");
+    assert_eq!(problem(&mut net), None);
 }

@@ -109,3 +109,25 @@ async fn a_router_is_warned_while_its_shields_are_up() {
     report(false).await.unwrap();
     assert_eq!(titles(&mut frames).await, ["-hydrascale-shields-up"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_with_funnel_is_told_when_the_policy_or_the_ingress_fails_it() {
+    const FAILS: &str = "Funnel does not work";
+    let mut replica = Replica::with_nodes(2).await;
+    let (streams, _) = streams_with(&replica, FeatureConfig::default());
+    let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
+    let _ingress = replica.stream_on(&streams, request(NodeId(2)), 64);
+    assert_eq!(titles(&mut frames).await, [""; 0]);
+    let policy = r#"{"tagOwners": {"tag:in": []}, "nodeAttrs": [
+        {"target": ["*"], "attr": ["funnel"]}, {"target": ["tag:in"], "attr": ["funnel-ingress"]}]}"#;
+    for (op, expected) in [
+        (op::report_hostinfo(1, r#"{"IngressEnabled":true}"#), FAILS),
+        (op::set_policy(policy), FAILS),
+        (op::set_tags(2, &["tag:in"]), "-hydrascale-funnel"),
+        (op::set_expiry(2, Some(1)), FAILS),
+        (op::report_hostinfo(1, "{}"), "-hydrascale-funnel"),
+    ] {
+        replica.cluster.propose(op).await.unwrap();
+        assert_eq!(titles(&mut frames).await, [expected]);
+    }
+}
