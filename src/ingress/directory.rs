@@ -43,9 +43,23 @@ impl NodeStatus {
     }
 }
 
+/// Fields of the state of Tailnet Lock (`ipnstate.TailnetLockStatus`).
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct LockStatus {
+    enabled: bool,
+    node_key_signed: bool,
+}
+
 /// Reason why `tailscaled` is no ingress.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotAnIngress {
+    #[error("this node is logged out, or its key has expired; run `tailscale up`")]
+    LoggedOut,
+    #[error("this node waits for approval; an administrator must run `hydrascale nodes approve`")]
+    NotApproved,
+    #[error("this node is not signed under Tailnet Lock; see `tailscale lock status`")]
+    LockedOut,
     #[error("tailscaled is in the state {0}; see `tailscale status`")]
     NotRunning(String),
     #[error("this node has no tag to which nodeAttrs gives the attribute {FUNNEL_INGRESS:?}")]
@@ -71,13 +85,20 @@ pub(crate) struct Directory {
 
 impl Directory {
     /// Returns the peers that have a list of Funnel ports, which only the control server can give.
-    pub(crate) fn of(status: &Status) -> Result<Self, NotAnIngress> {
-        if status.backend_state != "Running" {
-            return Err(NotAnIngress::NotRunning(status.backend_state.clone()));
+    pub(crate) fn of(status: &Status, lock: &LockStatus) -> Result<Self, NotAnIngress> {
+        match status.backend_state.as_str() {
+            "Running" => {}
+            "NeedsLogin" => return Err(NotAnIngress::LoggedOut),
+            "NeedsMachineAuth" => return Err(NotAnIngress::NotApproved),
+            other => return Err(NotAnIngress::NotRunning(other.to_owned())),
         }
         let mut own = status.own.iter().flat_map(NodeStatus::attributes);
         if !own.any(|name| name == FUNNEL_INGRESS) {
             return Err(NotAnIngress::NoAttribute);
+        }
+        // Such a node still has its peers, but they drop its packets.
+        if lock.enabled && !lock.node_key_signed {
+            return Err(NotAnIngress::LockedOut);
         }
         let is_reachable = |api: &SocketAddr| {
             let mut own = status.addresses.iter().flatten();

@@ -142,12 +142,12 @@ async fn follow<T>(ingress: &Ingress, problem: &Problem) -> T {
 /// Reads the directory from `tailscaled`, and returns the problem if there is one. Without an answer
 /// the directory stays: all bytes pass `tailscaled`, which drops those of a withdrawn node itself.
 pub(crate) async fn refresh(ingress: &Ingress) -> Option<String> {
-    let status = match timeout(STATUS_TIMEOUT, tailscaled::status(&ingress.socket)).await {
+    let (status, lock) = match timeout(STATUS_TIMEOUT, tailscaled::status(&ingress.socket)).await {
         Ok(Ok(status)) => status,
         Ok(Err(error)) => return Some(error.to_string()),
         Err(_) => return Some(format!("tailscaled has not answered in {STATUS_TIMEOUT:?}")),
     };
-    let directory = Directory::of(&status);
+    let directory = Directory::of(&status, &lock);
     let problem = directory.as_ref().err().map(ToString::to_string);
     let directory = directory.unwrap_or_default();
     if *ingress.directory.get() != directory {

@@ -5,11 +5,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_util::either::Either;
 
-use crate::directory::Status;
+use crate::directory::{LockStatus, Status};
 
 const HOST: &str = "Host: local-tailscaled.sock";
 /// Maximum size of a status; a peer takes about 1 KiB.
@@ -20,6 +21,7 @@ const HEADERS_MAX: usize = 32;
 /// Size of the buffer for response heads. Larger reads bypass it.
 const BUFFER_BYTES: usize = 512;
 const OK: u16 = 200;
+const NOT_FOUND: u16 = 404;
 const SWITCHING_PROTOCOLS: u16 = 101;
 
 /// Connection to `tailscaled`, or to a node.
@@ -43,11 +45,20 @@ pub(crate) enum RequestError {
     Node(u16),
 }
 
-/// Returns the status of `tailscaled`.
-pub(crate) async fn status(socket: &Path) -> Result<Status, RequestError> {
+/// Returns the status of `tailscaled` and of its Tailnet Lock.
+pub(crate) async fn status(socket: &Path) -> Result<(Status, LockStatus), RequestError> {
+    let status = get(socket, "status").await?;
+    match get(socket, "tka/status").await {
+        // A client can be built without Tailnet Lock.
+        Err(RequestError::Tailscaled(NOT_FOUND)) => Ok((status, LockStatus::default())),
+        lock => Ok((status, lock?)),
+    }
+}
+
+async fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T, RequestError> {
     let mut stream = connect(socket).await?;
     // With HTTP/1.0 the body is not chunked, and ends with the connection.
-    let request = format!("GET /localapi/v0/status HTTP/1.0\r\n{HOST}\r\n\r\n");
+    let request = format!("GET /localapi/v0/{path} HTTP/1.0\r\n{HOST}\r\n\r\n");
     match exchange(&mut stream, &request).await? {
         OK => {}
         code => return Err(RequestError::Tailscaled(code)),

@@ -116,6 +116,8 @@ fn status() -> Value {
     json!({
         "BackendState": "Running",
         "TUN": false,
+        // The answer to a second request; null for a client without Tailnet Lock.
+        "Lock": null,
         "TailscaleIPs": ["fd7a:115c:a1e0::1"],
         "Self": {"CapMap": {"funnel-ingress": null}},
         "Peer": {
@@ -143,6 +145,12 @@ async fn local_api(mut stream: UnixStream, model: Arc<Mutex<Model>>) {
     let request = head(&mut stream).await;
     if request.starts_with("GET /localapi/v0/status ") {
         let response = format!("HTTP/1.0 200 OK\r\n\r\n{}", model.lock().status);
+        return stream.write_all(response.as_bytes()).await.unwrap();
+    }
+    if request.starts_with("GET /localapi/v0/tka/status ") {
+        let lock = model.lock().status["Lock"].clone();
+        let code = if lock.is_null() { 404 } else { 200 };
+        let response = format!("HTTP/1.0 {code} OK\r\n\r\n{lock}");
         return stream.write_all(response.as_bytes()).await.unwrap();
     }
     model.lock().requests.push(request);
@@ -211,6 +219,15 @@ async fn a_name_or_port_that_is_not_published_reaches_no_node() {
 }
 
 #[tokio::test]
+async fn an_ingress_is_healthy_without_a_lock_or_with_a_signature() {
+    let setup = Setup::start("").await;
+    for is_locked in [false, true] {
+        let lock = json!({"Enabled": is_locked, "NodeKeySigned": is_locked});
+        assert_eq!(setup.change("/Lock", lock).await, None);
+    }
+}
+
+#[tokio::test]
 async fn every_kind_of_withdrawal_ends_open_connections_and_other_changes_do_not() {
     for (pointer, value, problem) in [
         ("/Peer", Value::Null, ""),
@@ -219,7 +236,10 @@ async fn every_kind_of_withdrawal_ends_open_connections_and_other_changes_do_not
         ("/Peer/web/ID", json!("9"), ""),
         ("/Peer/web/DNSName", json!("shop.tail.test."), ""),
         ("/Self/CapMap", Value::Null, "funnel-ingress"),
-        ("/BackendState", json!("NeedsLogin"), "NeedsLogin"),
+        ("/BackendState", json!("NeedsLogin"), "key has expired"),
+        ("/BackendState", json!("NeedsMachineAuth"), "approval"),
+        ("/BackendState", json!("Stopped"), "Stopped"),
+        ("/Lock", json!({"Enabled": true}), "not signed"),
     ] {
         let setup = Setup::start("").await;
         let mut tcp = setup.connect("", NAME).await.unwrap();
