@@ -108,6 +108,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a frozen subnet router is replaced and takes nothing back" => routes::frozen_router,
         "a subnet router with shields up gives way to the standby" => routes::shielded_router,
         "Funnel outlasts an ingress and ends with its attribute" => funnel::publish_and_withdraw,
+        "a node is told why its Funnel does not work" => funnel::messages::reasons,
         "a service moves between its hosts at a drain, a freeze and a kill" => service_hosts::failover,
     }
 }

@@ -1,6 +1,7 @@
 //! Funnel: a client outside the tailnet reaches a node through `hydrascale ingress`.
 
 mod internet;
+pub(crate) mod messages;
 pub(crate) mod throughput;
 
 use std::convert::Infallible;
@@ -144,7 +145,7 @@ fn policy(ports: Option<&str>) -> Value {
         json!({"target": ["alice@"], "attr": ["funnel", ports]})
     }));
     json!({
-        "tagOwners": {"tag:ingress": []},
+        "tagOwners": {"tag:ingress": [], "tag:web": []},
         "grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"]}],
         "nodeAttrs": attributes,
     })
@@ -191,8 +192,15 @@ impl Site {
         })
     }
 
-    /// Starts an ingress with its node and these flags.
+    /// Starts an ingress, and waits until it is healthy.
     async fn ingress(&mut self, index: usize, flags: &str) -> Result<Ingress> {
+        let ingress = self.start_ingress(index, flags).await?;
+        ingress.expect("health", "ok").await?;
+        Ok(ingress)
+    }
+
+    /// Starts an ingress with its node and these flags.
+    async fn start_ingress(&mut self, index: usize, flags: &str) -> Result<Ingress> {
         let (ip, name) = (INGRESS_IPS[index], format!("ingress-{index}"));
         let mut options = self.tailnet.client(&name);
         options.auth_key = self.tailnet.create_key("--tags tag:ingress").await?;
@@ -211,14 +219,12 @@ impl Site {
             .arg(format!("--metrics-listen={ip}:9091"))
             .args(flags.split_whitespace());
         let log = self.context.scratch().join(format!("{name}-command.log"));
-        let ingress = Ingress {
+        Ok(Ingress {
             process: Process::start(&name, command, &log)?,
             context: self.context.clone(),
             node,
             ip,
-        };
-        ingress.expect("health", "ok").await?;
-        Ok(ingress)
+        })
     }
 
     /// Allows Funnel on these ports, and turns it on.

@@ -107,7 +107,7 @@ async fn start(context: &Context) -> Result<(Tailnet, Tailscaled)> {
 }
 
 /// Enables a lock that trusts the keys of `signers`; returns the disablement secret.
-async fn init(client: &Tailscaled, signers: &[&Tailscaled]) -> Result<String> {
+pub(super) async fn init(client: &Tailscaled, signers: &[&Tailscaled]) -> Result<String> {
     let mut line = "lock init --confirm".to_owned();
     for signer in signers {
         line = format!("{line} {}", lock_key(signer).await?);
@@ -120,7 +120,7 @@ async fn init(client: &Tailscaled, signers: &[&Tailscaled]) -> Result<String> {
 }
 
 /// Runs the command that a locked-out node shows.
-async fn sign(signer: &Tailscaled, node: &Tailscaled) -> Result<()> {
+pub(super) async fn sign(signer: &Tailscaled, node: &Tailscaled) -> Result<()> {
     let status = node.expect("lock status", LOCKED_OUT).await?;
     let (node_key, lock_key) = (word(&status, "nodekey:")?, word(&status, "tlpub:")?);
     signer
