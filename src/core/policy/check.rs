@@ -194,6 +194,7 @@ fn attribute_names(document: &Document) -> impl Iterator<Item = (Position, &str)
 /// Returns all warnings about a valid policy, in file order.
 pub(super) fn warnings(document: &Document, users: &PolicyUsers) -> Warnings {
     let mut warnings = name_warnings(document, users);
+    warnings.extend(run_tests::absent_users(document, users));
     warnings.extend(effect_warnings(document));
     warnings.extend(funnel_warnings(document));
     warnings.extend(document.warnings.iter().cloned());

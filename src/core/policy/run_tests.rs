@@ -12,6 +12,7 @@ use std::sync::Arc;
 use self::connections::{Allowed, Protocols};
 use self::effort::{Effort, RANGE_STEPS};
 use self::selectors::TestSelectors;
+pub(super) use self::selectors::absent_users;
 use self::services::ServiceDestination;
 pub(super) use self::services::services;
 use self::stand_ins::with_stand_ins;

@@ -1,10 +1,12 @@
 //! Resolution of the selectors of tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::document::{Document, Names};
+use crate::error::{PolicyError, Position};
 use crate::node_table::NodeTable;
+use crate::policy_users::{Directory, PolicyUsers, local_name};
 use crate::ports::split_ports;
 use crate::resolved_terms::{ResolvedTerm, ResolvedTerms};
 use crate::selector::Selector;
@@ -15,19 +17,7 @@ pub(super) struct TestSelectors(BTreeMap<Selector, Arc<ResolvedTerm>>);
 
 impl TestSelectors {
     pub(super) fn of(document: &Document, names: &Names, table: &NodeTable) -> Self {
-        let tests = document.tests.iter();
-        let tests = tests.flat_map(|test| {
-            let ends = test.accept.iter().chain(&test.deny);
-            let ends = ends.filter_map(|end| Some(split_ports(end).ok()?.0));
-            ends.chain([test.src.clone()])
-        });
-        let logins = document.ssh_tests.iter().flat_map(|test| {
-            let dst = test.dst.iter().map(|dst| dst.text.clone());
-            dst.chain([test.src.clone()])
-        });
-        let texts = tests.chain(logins);
-        let selectors = texts.filter_map(|text| names.parse_selector(&text).ok());
-        let mut all: Vec<Selector> = selectors.collect();
+        let mut all: Vec<Selector> = tested(document).map(|(_, selector)| selector).collect();
         all.sort_unstable();
         all.dedup();
         let term = |selector: &Selector| Term::Named(selector.clone(), Vec::new());
@@ -46,4 +36,39 @@ impl TestSelectors {
     pub(super) fn resolved(&self, selector: &Selector) -> Arc<ResolvedTerm> {
         self.0.get(selector).cloned().unwrap_or_default()
     }
+}
+
+/// Returns the sources and destinations of all tests, with their positions.
+pub(crate) fn tested(document: &Document) -> impl Iterator<Item = (Position, Selector)> {
+    let tests = document.tests.iter().flat_map(|test| {
+        let ends = test.accept.iter().chain(&test.deny);
+        let ends = ends.filter_map(|end| Some(split_ports(end).ok()?.0));
+        ends.chain([test.src.clone()]).map(|text| (test.at, text))
+    });
+    let logins = document.ssh_tests.iter().flat_map(|test| {
+        let dst = test.dst.iter().map(|dst| (dst.at, dst.text.clone()));
+        dst.chain([(test.at, test.src.clone())])
+    });
+    let texts = tests.chain(logins);
+    texts.filter_map(|(at, text)| Some((at, document.names.parse_selector(&text).ok()?)))
+}
+
+/// Returns a warning for each user that does not exist, at the first test that names the user.
+pub(crate) fn absent_users(document: &Document, users: &PolicyUsers) -> Vec<PolicyError> {
+    let directory = Directory::of(users);
+    let mut seen = BTreeSet::new();
+    let absent = tested(document).filter_map(|(at, selector)| {
+        let Selector::User(token) = selector else {
+            return None;
+        };
+        let is_absent = directory.is_known() && directory.named(&token).is_empty();
+        (is_absent && seen.insert(local_name(&token).to_owned())).then(|| PolicyError {
+            at,
+            message: format!(
+                "user {token:?} does not exist, and is tested as a member; check the spelling, \
+                 unless this person has yet to log in"
+            ),
+        })
+    });
+    absent.collect()
 }

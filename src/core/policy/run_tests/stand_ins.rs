@@ -68,8 +68,8 @@ pub(super) fn with_stand_ins(
 
 /// Owners that need a stand-in.
 struct StandIns<'a> {
-    /// Users and tags that the policy names outside its tests. Other unknown names are more likely
-    /// typing errors, and get no stand-in.
+    /// Users and tags that the policy names outside its tests. Other unknown tags, and other names
+    /// without `@`, are more likely typing errors, and get no stand-in.
     named: BTreeSet<&'a str>,
     /// Users that exist.
     directory: Directory<'a>,
@@ -102,7 +102,7 @@ impl StandIns<'_> {
             Selector::Auto(Autogroup::Tagged) => {
                 self.tags.insert(ANY_TAG.to_owned());
             }
-            Selector::User(token) if self.named.contains(local_name(token)) => {
+            Selector::User(token) if token.contains('@') || self.named.contains(token.as_str()) => {
                 self.invent_named(token);
             }
             Selector::Group(group) => {
@@ -149,7 +149,8 @@ impl StandIns<'_> {
 
     fn invent_named(&mut self, token: &str) {
         let name = local_name(token);
-        if self.directory.named(token).is_empty() && self.invented.insert(name.to_owned()) {
+        let is_unknown = !name.is_empty() && self.directory.named(token).is_empty();
+        if is_unknown && self.invented.insert(name.to_owned()) {
             let email = name.contains('@').then(|| name.to_owned());
             self.invent(User {
                 name: name.to_owned(),

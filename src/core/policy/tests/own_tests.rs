@@ -149,8 +149,42 @@ fn an_ssh_test_of_tags_without_nodes_is_judged_by_the_rules() {
 }
 
 #[test]
-fn a_name_that_only_a_test_has_is_an_error() {
-    for src in ["tag:cj", "karol@example.com", "group:typo", "nohost"] {
+fn a_person_who_has_never_logged_in_is_tested_as_a_member() {
+    let dora = "dora@example.org";
+    for (selector, has_dora) in [
+        ("autogroup:member", true),
+        ("user:*@example.org", true),
+        ("user:*@example.com", false),
+        ("autogroup:admin", false),
+        ("autogroup:tagged", false),
+        ("group:all", false),
+    ] {
+        let from = grant(selector, "tag:web", "22");
+        assert_judged(&from, &json!({"src": dora}), "tag:web:22", has_dora);
+        let (to, dst) = (grant("ada@", selector, "22"), format!("{dora}:22"));
+        assert_judged(&to, &json!({"src": "ada@"}), &dst, has_dora);
+    }
+    let own = grant("autogroup:member", "autogroup:self", "22");
+    for (dst, is_allowed) in [("erin@:22", true), ("ada@:22", false), ("fay@:22", false)] {
+        assert_judged(&own, &json!({"src": "erin@"}), dst, is_allowed);
+    }
+}
+
+#[test]
+fn an_ssh_test_of_a_person_who_has_never_logged_in_passes_with_one_warning() {
+    let policy = r#"{"ssh": [{"action": "accept", "src": ["autogroup:member"],
+        "dst": ["autogroup:self"], "users": ["root"]}], "sshTests": [
+{"src": "dora@", "dst": ["autogroup:self", "dora@"], "accept": ["root"], "deny": ["ci"]},
+{"src": "ada@", "dst": ["dora@"], "deny": ["root"]}]}"#;
+    let warnings = TestNodes::of(&["ada"]).warnings(policy);
+    let expected = "line 3, column 44: user \"dora@\" does not exist, and is tested as a member";
+    assert!(warnings.starts_with(expected), "{warnings}");
+    assert_eq!(warnings.lines().count(), 1, "{warnings}");
+}
+
+#[test]
+fn a_tag_group_or_host_that_only_a_test_has_is_an_error() {
+    for src in ["tag:cj", "@", "group:typo", "nohost"] {
         let failure = failure(&json!([]), &json!({"src": src, "deny": ["tag:web:22"]}));
         assert!(failure.contains("matches no node"), "{src}: {failure}");
     }
