@@ -36,6 +36,8 @@ pub const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
 pub(super) const SUGGEST_NO_EXIT_NODE: &str = "disable-suggest-exit-node";
 /// Attribute of a node whose IPv4 address is sent to no node.
 pub(super) const DISABLE_IPV4: &str = "disable-ipv4";
+/// Attribute of a node to whose addresses all names below its name resolve. Peers must get it too.
+const DNS_SUBDOMAINS: &str = "dns-subdomain-resolve";
 /// Attribute of a peer with which clients use no post-quantum handshake (capver 152).
 pub(super) const DISABLE_HYBRID_HANDSHAKES: &str =
     "https://tailscale.com/cap/disable-hybrid-handshakes";
@@ -127,30 +129,24 @@ pub(super) fn of_node(
 }
 
 /// Returns the attributes of a node that are sent to its peers (`tailcfg.Node.CapMap` of a peer).
-/// They only matter for exit nodes. All of these are suggested, unless the policy chooses some or
-/// their shields are up.
+/// All exit nodes are suggested, unless the policy chooses some or their shields are up.
 pub(super) fn for_peers(
     grants: &[AttributeGrant],
     terms: &ResolvedTerms,
     table: &NodeTable,
     index: usize,
 ) -> CapMap {
-    let availability = table.node(index).map(|node| node.rank.availability);
-    if !table.approved_routes.exit_nodes.contains(index)
-        || availability == Some(Availability::ShieldsUp)
-    {
-        return CapMap::new();
-    }
-    let mut attributes = of_node(grants, terms, table, index);
+    let has = |name| has_attribute(grants, terms, table, index, name);
     let chooses = |grant: &AttributeGrant| grant.attributes.contains_key(SUGGEST_EXIT_NODE);
-    if attributes.contains_key(SUGGEST_NO_EXIT_NODE) {
-        return CapMap::new();
-    }
-    if !grants.iter().any(chooses) {
-        attributes.entry(SUGGEST_EXIT_NODE.to_owned()).or_default();
-    }
-    attributes.retain(|name, _| name == SUGGEST_EXIT_NODE);
-    attributes
+    let availability = table.node(index).map(|node| node.rank.availability);
+    let is_suggested = table.approved_routes.exit_nodes.contains(index)
+        && availability != Some(Availability::ShieldsUp)
+        && !has(SUGGEST_NO_EXIT_NODE)
+        && (has(SUGGEST_EXIT_NODE) || !grants.iter().any(chooses));
+    let suggestion = is_suggested.then_some(SUGGEST_EXIT_NODE);
+    let subdomains = has(DNS_SUBDOMAINS).then_some(DNS_SUBDOMAINS);
+    let names = suggestion.into_iter().chain(subdomains);
+    names.map(|name| (name.to_owned(), Vec::new())).collect()
 }
 
 /// Returns the nodes whose IPv4 address is sent to no node.
@@ -172,17 +168,18 @@ pub(super) fn without_ipv4(
     nodes
 }
 
-/// Returns true if the IPv4 address of the node at this index is sent to no node.
-pub(super) fn hides_ipv4(
+/// Returns true if the policy or an administrator gives an attribute to the node at this index.
+pub(super) fn has_attribute(
     grants: &[AttributeGrant],
     terms: &ResolvedTerms,
     table: &NodeTable,
     index: usize,
+    name: &str,
 ) -> bool {
-    let node = table.node(index);
-    let mut hiding = grants.iter().filter(|grant| grant.hides_ipv4());
-    hiding.any(|grant| grant.applies_to(terms, index))
-        || node.is_some_and(|node| node.attributes.has_capability(DISABLE_IPV4))
+    let mut giving = grants.iter().filter(|it| it.attributes.contains_key(name));
+    table.node(index).is_some_and(|node| {
+        giving.any(|grant| grant.applies_to(terms, index)) || node.attributes.has_capability(name)
+    })
 }
 
 /// Returns true if all peers get [`DISABLE_HYBRID_HANDSHAKES`]. Clients read it only on peers, so

@@ -42,7 +42,6 @@ pub struct PeerChange {
 impl Difference {
     /// Compares an engine with a later one.
     pub fn of(before: &Engine, after: &Engine) -> Self {
-        let changed_for_peers = changed_for_peers(before, after);
         let funnel_filters = before.funnel.changed_filters(&after.funnel);
         let Some(comparison) = EngineComparison::of(before, after) else {
             return Self {
@@ -50,15 +49,16 @@ impl Difference {
                 funnel_filters,
                 ssh_policies: AffectedNodes::All,
                 attributes: AffectedNodes::All,
-                changed_for_peers,
+                changed_for_peers: changed_for_peers(before, after, &AffectedNodes::All),
             };
         };
+        let attributes = comparison.attributes();
         Self {
             filters: comparison.filters(),
             funnel_filters,
             ssh_policies: comparison.ssh_policies(),
-            attributes: comparison.attributes(),
-            changed_for_peers,
+            changed_for_peers: changed_for_peers(before, after, &attributes),
+            attributes,
         }
     }
 
@@ -134,11 +134,24 @@ impl PeerChange {
     }
 }
 
-fn changed_for_peers(before: &Engine, after: &Engine) -> BTreeSet<NodeId> {
+/// `affected` are the nodes whose own attributes may differ.
+fn changed_for_peers(
+    before: &Engine,
+    after: &Engine,
+    affected: &AffectedNodes,
+) -> BTreeSet<NodeId> {
+    let (old, new) = (before.table.ids(), after.table.ids());
+    let affected: Vec<&NodeId> = match affected {
+        AffectedNodes::All => old.iter().chain(new).collect(),
+        AffectedNodes::Indexes(indexes) => indexes.iter().filter_map(|it| new.get(it)).collect(),
+    };
     let routers = before.nodes_with_routes().chain(after.nodes_with_routes());
     let differ = |id: &NodeId| before.peer_attributes(*id) != after.peer_attributes(*id);
     let of_funnel = before.funnel.members().chain(after.funnel.members());
-    let mut changed: BTreeSet<NodeId> = routers.chain(of_funnel).filter(differ).collect();
+    let candidates = routers
+        .chain(of_funnel)
+        .chain(affected.into_iter().copied());
+    let mut changed: BTreeSet<NodeId> = candidates.filter(differ).collect();
     let hidden = |engine: &Engine| engine.without_ipv4().collect::<BTreeSet<NodeId>>();
     changed.extend(hidden(before).symmetric_difference(&hidden(after)));
     if disables_hybrid_handshakes(before.document()) != disables_hybrid_handshakes(after.document())

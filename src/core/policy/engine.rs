@@ -270,7 +270,8 @@ impl Engine {
     pub fn hides_ipv4(&self, node: NodeId) -> bool {
         let index = self.table.index(node);
         index.is_some_and(|index| {
-            attributes::hides_ipv4(&self.plan.attribute_grants, &self.terms, &self.table, index)
+            let (grants, name) = (&self.plan.attribute_grants, attributes::DISABLE_IPV4);
+            attributes::has_attribute(grants, &self.terms, &self.table, index, name)
         })
     }
 

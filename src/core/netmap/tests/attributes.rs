@@ -65,6 +65,22 @@ fn ipv4_is_disabled_for_one_node() {
 }
 
 #[test]
+fn peers_learn_that_the_names_below_a_node_resolve() {
+    let name = "dns-subdomain-resolve";
+    let mut pair = Pair::new(&json!({}));
+    for (target, resolves) in [("alice@", true), ("bob@", false)] {
+        let policy = json!({"nodeAttrs": [{"target": [target], "attr": [name]}]});
+        pair.net.set_policy(&policy.to_string());
+        pair.flush();
+        assert_eq!(pair.bob.peers[&ALICE].cap_map.contains_key(name), resolves);
+    }
+    for (value, resolves) in [(json!([]), true), (json!(null), false)] {
+        pair.set(Capability, &json!({name: value}));
+        assert_eq!(pair.bob.peers[&ALICE].cap_map.contains_key(name), resolves);
+    }
+}
+
+#[test]
 fn both_ends_agree_on_hybrid_handshakes() {
     let name = "https://tailscale.com/cap/disable-hybrid-handshakes";
     let mut pair = Pair::new(&json!({}));
