@@ -2,6 +2,7 @@
 
 mod access;
 mod explain;
+mod offline;
 
 use std::path::Path;
 use std::time::Duration;
@@ -56,6 +57,9 @@ pub enum PolicyCommand {
         /// Policy file, or - for standard input [default: the current policy]
         #[arg(short, long, value_name = "FILE")]
         file: Option<String>,
+        /// Check the file without a server or a configuration, and list what needs a server
+        #[arg(long, requires = "file")]
+        offline: bool,
         /// Refused flag of headscale.
         #[command(flatten)]
         direct: DirectArgs,
@@ -146,9 +150,16 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
             context.warn(&answer.warnings);
             context.out.result("Policy updated.", &answer)
         }
-        PolicyCommand::Check { file, direct } => {
+        PolicyCommand::Check {
+            file,
+            offline,
+            direct,
+        } => {
             direct.refuse()?;
-            check(file.as_deref(), context).await
+            match file.as_deref() {
+                Some(file) if offline => offline::check(&read(context, file)?, context),
+                file => check(file, context).await,
+            }
         }
         PolicyCommand::History => history(context).await,
         PolicyCommand::Diff(args) => diff(args, context).await,

@@ -1,10 +1,13 @@
 //! Validation of a policy before it is set, and warnings.
 
+mod offline;
+
 use std::collections::BTreeSet;
 use std::fmt;
 
 use hydrascale_state::{POLICY_BYTES_MAX, State};
 
+pub use self::offline::{OfflineCheck, check_offline};
 use super::appearance::hidden_characters;
 use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
 use super::document::{Document, tag_warning};
@@ -12,9 +15,8 @@ use super::error::{PolicyError, PolicyErrors, Position};
 use super::funnel::funnel_warnings;
 use super::hujson::{self, Kind};
 use super::node_table::NodeTable;
-use super::plan::Plan;
 use super::policy_users::{Directory, PolicyUsers};
-use super::run_tests;
+use super::run_tests::{self, Outcome};
 use super::selector::{LocatedSelector, Selector};
 use super::size::Size;
 
@@ -77,6 +79,14 @@ impl fmt::Display for Warnings {
 /// All errors of the policy. A text without content is an error as well: in the policy language it
 /// allows everything, but it is more likely a mistake.
 pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
+    check_length(text)?;
+    let (document, mut warnings) = validate(text, &NodeTable::for_tests(state), run_tests::run)?;
+    warnings.0.extend(replaced_regions(&document, state));
+    warnings.0.extend(missing_services(&document, state));
+    Ok(warnings)
+}
+
+fn check_length(text: &str) -> Result<(), PolicyErrors> {
     if has_no_content(text) {
         let message = r#"the policy is empty; to allow nothing, write {"grants": []}"#;
         return Err(general_error(message).into());
@@ -85,10 +95,7 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
         let message = format!("the policy is longer than {POLICY_BYTES_MAX} bytes");
         return Err(general_error(message).into());
     }
-    let (document, mut warnings) = validate(text, &NodeTable::for_tests(state))?;
-    warnings.0.extend(replaced_regions(&document, state));
-    warnings.0.extend(missing_services(&document, state));
-    Ok(warnings)
+    Ok(())
 }
 
 /// Returns true if a text has only white space, comments or `null`.
@@ -141,8 +148,12 @@ fn general_error(message: impl Into<String>) -> PolicyError {
     }
 }
 
-/// Validates a policy for these nodes and users, and runs its tests.
-fn validate(text: &str, table: &NodeTable) -> Result<(Document, Warnings), PolicyErrors> {
+/// Validates a policy for these nodes and users, and runs its tests with `run`.
+fn validate(
+    text: &str,
+    table: &NodeTable,
+    run: impl FnOnce(&Document, usize, &NodeTable) -> Outcome,
+) -> Result<(Document, Warnings), PolicyErrors> {
     let mut errors = hidden_characters(text);
     let document = match Document::parse(text, &table.users) {
         Ok(document) => document,
@@ -160,14 +171,9 @@ fn validate(text: &str, table: &NodeTable) -> Result<(Document, Warnings), Polic
         errors.push(error.at, error.message.clone());
     }
     let mut warnings = warnings(&document, &table.users);
-    run_tests::run(
-        &document,
-        &Plan::of(&document, run_tests::services(&document, table)),
-        term_entries,
-        table,
-        &mut errors,
-        &mut warnings.0,
-    );
+    let outcome = run(&document, term_entries, table);
+    outcome.report(&mut errors);
+    warnings.0.extend(outcome.warnings);
     warnings.0.sort_by_key(|warning| warning.at);
     errors.or((document, warnings))
 }
@@ -178,7 +184,7 @@ pub(super) fn check_for(
     text: &str,
     table: NodeTable,
 ) -> Result<(super::Engine, Warnings), PolicyErrors> {
-    let (document, warnings) = validate(text, &table)?;
+    let (document, warnings) = validate(text, &table, run_tests::run)?;
     Ok((super::Engine::compile(document.into(), table), warnings))
 }
 
@@ -216,6 +222,7 @@ fn name_warnings(document: &Document, users: &PolicyUsers) -> Vec<PolicyError> {
             Selector::User(token) => warnings.extend(name_warning(&directory, *at, token)),
             Selector::Group(name) => {
                 let group = document.names.provider_group(name);
+                let group = group.filter(|_| directory.is_known());
                 if group.is_some_and(|group| directory.of_group(group).is_empty()) {
                     let message = format!("{name:?} has no members yet: see `users list`");
                     warnings.push(PolicyError { at: *at, message });
@@ -253,6 +260,7 @@ fn name_warning(directory: &Directory<'_>, at: Position, token: &str) -> Option<
         0 if token.starts_with("group:") => format!(
             "{token:?} is ignored: `groups` can neither define nor contain a provider's group"
         ),
+        0 if !directory.is_known() => return None,
         0 => format!("user {token:?} does not exist; a user who gets this name gets its access"),
         several => format!("user {token:?} matches {several} users and is ignored"),
     };

@@ -65,7 +65,7 @@ pub use self::appearance::hidden_characters;
 pub use self::applications::{APP_CONNECTORS, Application};
 pub use self::attribute_update::{InvalidAttribute, attribute_updates};
 pub use self::attributes::{ATTRIBUTES_OF_ALL, SUGGEST_EXIT_NODE, risk as attribute_risk};
-pub use self::check::{Warnings, check};
+pub use self::check::{OfflineCheck, Warnings, check, check_offline};
 pub use self::convert::{is_yaml, to_json, with_tests};
 pub use self::difference::{Difference, PeerChange};
 pub use self::document::{

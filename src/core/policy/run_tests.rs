@@ -3,6 +3,7 @@
 mod connections;
 mod effort;
 mod logins;
+mod offline;
 mod selectors;
 mod services;
 mod stand_ins;
@@ -11,10 +12,10 @@ use std::sync::Arc;
 
 use self::connections::{Allowed, Protocols};
 use self::effort::{Effort, RANGE_STEPS};
+pub(super) use self::offline::run_offline;
 use self::selectors::TestSelectors;
-pub(super) use self::selectors::absent_users;
-use self::services::ServiceDestination;
-pub(super) use self::services::services;
+pub(super) use self::selectors::{absent_users, tested};
+use self::services::{ServiceDestination, services};
 use self::stand_ins::with_stand_ins;
 use super::document::{Document, Names, Test};
 use super::error::{PolicyError, PolicyErrors, Position};
@@ -36,25 +37,50 @@ const TEST_ATTRIBUTES_MAX: usize = 64;
 /// rule.
 const CHECKS_MAX: usize = 100_000;
 
-/// Runs all tests, and adds to `errors` and `warnings`. `term_entries` is the size of the plan's
-/// terms.
-pub(super) fn run(
+/// Results of the tests of a policy.
+#[derive(Default)]
+pub(super) struct Outcome {
+    failures: Vec<PolicyError>,
+    pub(super) warnings: Vec<PolicyError>,
+    /// Failures that the users, nodes and services of a tailnet can cause or prevent; only from
+    /// [`run_offline`].
+    pub(super) undecided: Vec<PolicyError>,
+}
+
+impl Outcome {
+    /// Adds the failed tests to the errors of the policy.
+    pub(super) fn report(&self, errors: &mut PolicyErrors) {
+        for PolicyError { at, message } in &self.failures {
+            errors.push(*at, format!("{FAILED}: {message}"));
+        }
+    }
+}
+
+/// Runs all tests. `term_entries` is the size of the plan's terms.
+pub(super) fn run(document: &Document, term_entries: usize, table: &NodeTable) -> Outcome {
+    let plan = Plan::of(document, services(document, table));
+    run_plan(document, &plan, term_entries, table, false)
+}
+
+fn run_plan(
     document: &Document,
     plan: &Plan,
     term_entries: usize,
     table: &NodeTable,
-    errors: &mut PolicyErrors,
-    warnings: &mut Vec<PolicyError>,
-) {
+    assumes_access: bool,
+) -> Outcome {
+    let mut outcome = Outcome::default();
     if document.tests.is_empty() && document.ssh_tests.is_empty() {
-        return;
+        return outcome;
     }
     if count_checks(document) > CHECKS_MAX {
         let message = format!(
-            "{FAILED}: tests and sshTests name more than {CHECKS_MAX} connections and logins; \
-             remove redundant ones"
+            "tests and sshTests name more than {CHECKS_MAX} connections and logins; remove \
+             redundant ones"
         );
-        return errors.push(Position::default(), message);
+        let at = Position::default();
+        outcome.failures.push(PolicyError { at, message });
+        return outcome;
     }
     let mut selectors = TestSelectors::of(document, &document.names, table);
     let extended = with_stand_ins(document, table, &selectors);
@@ -73,8 +99,8 @@ pub(super) fn run(
         table,
         selectors: &selectors,
         effort: &Effort::for_text(document.text_bytes),
-        errors,
-        warnings,
+        assumes_access,
+        outcome: &mut outcome,
     };
     if document.needs_hostinfo() {
         run_with_attributes(&mut runner, term_entries);
@@ -91,6 +117,7 @@ pub(super) fn run(
                        them single nodes or addresses as sources and destinations";
         runner.fail(Position::default(), message);
     }
+    outcome
 }
 
 /// Runs the tests of a policy with postures. A test defines the posture attributes of its source,
@@ -129,8 +156,8 @@ fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
             table: &table,
             selectors: runner.selectors,
             effort: runner.effort,
-            errors: runner.errors,
-            warnings: runner.warnings,
+            assumes_access: runner.assumes_access,
+            outcome: runner.outcome,
         };
         let tests = document.tests.iter();
         for test in tests.filter(|test| test.attributes == *attributes) {
@@ -164,8 +191,9 @@ struct TestRunner<'a> {
     table: &'a NodeTable,
     selectors: &'a TestSelectors,
     effort: &'a Effort,
-    errors: &'a mut PolicyErrors,
-    warnings: &'a mut Vec<PolicyError>,
+    /// True if whatever has an address of the tailnet, and every service, counts as allowed.
+    assumes_access: bool,
+    outcome: &'a mut Outcome,
 }
 
 /// Destination of a test.
@@ -178,7 +206,8 @@ struct Destination {
 
 impl TestRunner<'_> {
     fn fail(&mut self, at: Position, message: &str) {
-        self.errors.push(at, format!("{FAILED}: {message}"));
+        let message = message.to_owned();
+        self.outcome.failures.push(PolicyError { at, message });
     }
 
     fn test(&mut self, test: &Test) {
@@ -198,7 +227,13 @@ impl TestRunner<'_> {
             let allowed = self
                 .destination(dst, protocols)
                 .map(|dst| self.allowed(&source, protocols, &dst));
+            let end = || split_ports(dst).map(|(end, _)| end).unwrap_or_default();
             match allowed {
+                Ok(Some(_)) | Err(TestError::Service { .. })
+                    if self.assumes_access && self.needs_tailnet([&test.src, &end()]) =>
+                {
+                    self.judge(test, dst, wanted, Allowed::All);
+                }
                 Err(error) => self.fail(test.at, &format!("{dst:?}: {error}")),
                 Ok(None) => return,
                 Ok(Some(allowed)) => self.judge(test, dst, wanted, allowed),
@@ -224,7 +259,7 @@ impl TestRunner<'_> {
                     connection()
                 );
                 let at = test.at;
-                return self.warnings.push(PolicyError { at, message });
+                return self.outcome.warnings.push(PolicyError { at, message });
             }
         };
         self.fail(test.at, &format!("{}: {failure}", connection()));

@@ -9,6 +9,7 @@ mod formats;
 mod fuzz;
 mod legacy_names;
 mod legacy_tailnet;
+mod offline;
 mod own_tests;
 mod posture;
 mod recorder;

@@ -29,6 +29,12 @@ impl TestRunner<'_> {
                 return;
             }
             let failure = match self.ssh_nodes(&source, &dst.text) {
+                Ok(_) | Err(TestError::NoNode { .. })
+                    if self.assumes_access && self.needs_tailnet([&test.src, &dst.text]) =>
+                {
+                    let denied = test.deny.first();
+                    denied.map(|user| Expected::Deny.failure(test, dst, user))
+                }
                 Ok(nodes) => self.ssh_failure(&source, &nodes, dst, test),
                 Err(error) => Some(error.to_string()),
             };
@@ -70,12 +76,7 @@ impl TestRunner<'_> {
             let policy = login::policy(rules, self.terms, self.table, index);
             for (user, expected) in &expected {
                 if !expected.holds(&policy.rules, &sources, user) {
-                    return Some(format!(
-                        "{} -> {} as {user:?}: expected {}",
-                        test.src,
-                        dst.text,
-                        expected.name()
-                    ));
+                    return Some(expected.failure(test, dst, user));
                 }
             }
         }
@@ -135,12 +136,13 @@ enum Expected {
 }
 
 impl Expected {
-    fn name(self) -> &'static str {
-        match self {
+    fn failure(self, test: &SshTest, dst: &Text, user: &str) -> String {
+        let name = match self {
             Self::Accept => "ALLOWED",
             Self::Check => "CHECKED",
             Self::Deny => "DENIED",
-        }
+        };
+        format!("{} -> {} as {user:?}: expected {name}", test.src, dst.text)
     }
 
     /// Returns true if the rules of a node give this result for all sources.

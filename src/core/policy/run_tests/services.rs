@@ -21,7 +21,7 @@ pub(super) struct ServiceDestination {
 
 /// Returns the services of the tailnet, and stand-ins without tags and addresses for the others
 /// that rules name. A policy can thus be set before its services are created.
-pub(crate) fn services(document: &Document, table: &NodeTable) -> Vec<HostedService> {
+pub(super) fn services(document: &Document, table: &NodeTable) -> Vec<HostedService> {
     if document.tests.is_empty() {
         return Vec::new();
     }
