@@ -46,6 +46,9 @@ async fn faults(context: Context) -> Result<()> {
     expect(own, &[&Balancer::url()], 0, &[]).await?;
     context.step("a sound cluster has no findings");
 
+    idle_policy(own).await?;
+    context.step("a part of the policy without an effect is named with its place");
+
     let path = own.folder().join("config.yaml");
     let sound = fs::read_to_string(&path)?;
     fs::write(&path, sound.replace("proxy_protocol:", "#"))?;
@@ -72,6 +75,23 @@ async fn faults(context: Context) -> Result<()> {
     let (stopped, other) = (cluster.replica(0)?, cluster.replica(1)?);
     expect(other, &[], 1, &["replica 1 (a) cannot be reached"]).await?;
     eventually(async || check(&doctor(stopped, &[]).await?.1, &texts)).await
+}
+
+async fn idle_policy(replica: &Replica) -> Result<()> {
+    let file = replica.folder().join("policy.json");
+    let set = async |attribute: &str| {
+        let entry = format!(r#"{{"target": ["*"], "attr": ["{attribute}"]}}"#);
+        fs::write(
+            &file,
+            format!(r#"{{"grants": [], "nodeAttrs": [{entry}]}}"#),
+        )?;
+        let words = ["policy", "set", "--file", &file.to_string_lossy()];
+        replica.command(&words).await
+    };
+    set("mullvad").await?;
+    expect(replica, &[], 2, &["line 1, column 57", "has no effect"]).await?;
+    set("drive:share").await?;
+    expect(replica, &[], 0, &[]).await
 }
 
 /// Waits until `doctor` ends with `code`, and has findings with all `texts`.

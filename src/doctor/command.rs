@@ -6,11 +6,11 @@ use hydrascale_cli::Context;
 use hydrascale_config::{ClientConfig, Config, ConfigErrors, ServerUrl, UrlError};
 
 use crate::access::User;
-use crate::cluster;
 use crate::host::{Configtest, Host};
 use crate::probe::Probe;
 use crate::report::{Check, Report, Severity};
 use crate::server_url::Site;
+use crate::{cluster, policy};
 
 /// Checks that need the files of a replica.
 const ON_HOST: [Check; 6] = [
@@ -136,13 +136,16 @@ pub(crate) async fn check_url(
     let client = client.filter(|it| it.api_key.is_some() && it.addresses.iter().any(is_url));
     let Some(mut client) = client else {
         let reason = "needs this URL in cli.address with cli.api_key, or `login`";
-        report.skip(&[Check::Cluster], reason);
+        report.skip(&[Check::Cluster, Check::Policy], reason);
         return report;
     };
     client.addresses.retain(is_url);
-    match cluster::fetch(client).await {
-        Ok(status) => cluster::check(&status, &mut report),
-        Err(error) => report.skip(&[Check::Cluster], error),
+    match cluster::fetch(client.clone()).await {
+        Ok(status) => {
+            cluster::check(&status, &mut report);
+            policy::check(client, &mut report).await;
+        }
+        Err(error) => report.skip(&[Check::Cluster, Check::Policy], error),
     }
     report
 }

@@ -16,7 +16,7 @@ use crate::access::User;
 use crate::probe::{Probe, ProbeError, Target};
 use crate::report::{Check, Report, Severity};
 use crate::server_url::{Site, describe};
-use crate::{balancer, certificate, cluster, files, ports, provider, storage};
+use crate::{balancer, certificate, cluster, files, policy, ports, provider, storage};
 
 /// Result of `configtest`, one line each.
 #[derive(Debug, Default)]
@@ -88,7 +88,7 @@ impl Host<'_> {
             Ok(stream) => stream.peer_cred().ok(),
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                 let reason = format!("{socket} needs root or the user of the service");
-                report.skip(&[Check::Cluster, Check::Ports], reason);
+                report.skip(&[Check::Cluster, Check::Policy, Check::Ports], reason);
                 return Process::Unknown;
             }
             Err(error) if matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock) => {
@@ -100,7 +100,10 @@ impl Host<'_> {
                     format!("this replica is not running: nothing listens on {socket}"),
                     "start it (`systemctl start hydrascale`); if it has ended, its log says why",
                 );
-                report.skip(&[Check::Cluster], "this replica is not running");
+                report.skip(
+                    &[Check::Cluster, Check::Policy],
+                    "this replica is not running",
+                );
                 return Process::Stopped;
             }
         };
@@ -109,10 +112,16 @@ impl Host<'_> {
             timeout: self.probe.timeout,
             ..self.config.client.clone()
         };
-        let status = cluster::fetch(client).await;
+        let status = cluster::fetch(client.clone()).await;
         match &status {
-            Ok(status) => cluster::check(status, report),
-            Err(error) => report.error(Check::Cluster, format!("no status: {error}"), frozen),
+            Ok(status) => {
+                cluster::check(status, report);
+                policy::check(client, report).await;
+            }
+            Err(error) => {
+                report.error(Check::Cluster, format!("no status: {error}"), frozen);
+                report.skip(&[Check::Policy], "this replica does not answer");
+            }
         }
         let pid = peer.and_then(|it| it.pid()).filter(|pid| *pid > 0);
         let user = peer.and_then(|it| User::find(&it.uid().to_string()));

@@ -19,6 +19,7 @@ pub(crate) enum Check {
     Files,
     Ports,
     Cluster,
+    Policy,
     Names,
     ServerUrl,
     Certificates,

@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::mpsc;
 
 use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::get;
 use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
 use hydrascale_config::{Config, Environment};
 use hydrascale_raft::MemberStatus;
@@ -61,7 +63,13 @@ async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_on
     let (folder, (cluster, _log)) = (tempfile::tempdir().unwrap(), cluster(1).await);
     let addr = Replica::default().join(&cluster).await;
     let (listener, shared) = (socket(folder.path()), cluster.clone());
-    let status = Router::new().fallback(async move || axum::Json(shared.report()));
+    let no_policy = r#"{"detail": "acl policy not found"}"#;
+    let status = Router::new()
+        .route(
+            "/api/v1/policy",
+            get(async move || (StatusCode::NOT_FOUND, no_policy)),
+        )
+        .fallback(async move || axum::Json(shared.report()));
     tokio::spawn(async { axum::serve(listener, status).await });
     let config = with_ports(folder.path(), &format!("http://{addr}"), addr, "");
     let report = run(&probe(), &config, VALID).await;
