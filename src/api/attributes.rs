@@ -5,7 +5,9 @@ use axum::Json;
 use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::Warnings;
 use hydrascale_api_types::attributes::{self as endpoints, ListResponse, SetRequest};
-use hydrascale_policy::{attribute_risk, attribute_updates, built_in_attributes};
+use hydrascale_policy::{
+    attribute_risk, attribute_updates, attribute_warning, built_in_attributes,
+};
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::AttributeKind::{self, Assigned, Capability, Reported};
@@ -89,8 +91,11 @@ async fn set(
     api.cluster.propose(op).await?;
     let given = body.attributes.iter();
     let given = given.filter(|(_, value)| kind == Capability && !value.is_null());
-    let risks = given.filter_map(|(name, _)| Some(format!("{name:?}: {}", attribute_risk(name)?)));
+    let warnings = given.filter_map(|(name, values)| {
+        let risk = || Some(format!("{name:?}: {}", attribute_risk(name)?));
+        attribute_warning(name, values.get(0).is_some()).or_else(risk)
+    });
     Ok(Json(Warnings {
-        warnings: risks.collect(),
+        warnings: warnings.collect(),
     }))
 }

@@ -2,8 +2,9 @@
 //! announced.
 
 use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
+use hydrascale_policy::attribute_warning;
 use hydrascale_raft::{KeyId, Levels, MemberStatus, Status};
-use hydrascale_state::State;
+use hydrascale_state::{AttributeKind, State};
 use hydrascale_types::{ReplicaId, Timestamp};
 
 use super::config_report::Configs;
@@ -76,6 +77,7 @@ fn report(status: Status, state: &State) -> ClusterReport {
         .alarms()
         .map(|(subject, text)| format!("{subject}: {text}"));
     let warnings = warnings.chain(alarms).chain(reserved_names(state));
+    let warnings = warnings.chain(ineffective_attributes(state));
     let warnings = warnings.chain(nodes_without_relays(state));
     ClusterReport {
         upgrade: upgrade_status(&status),
@@ -225,6 +227,20 @@ fn sealing(status: &Status<MemberReport>, state: &State) -> Option<String> {
             "the secrets are not sealed although key files are configured: {ROTATE}"
         )),
     }
+}
+
+/// Returns warnings for attributes without an effect that were set for single nodes.
+fn ineffective_attributes(state: &State) -> impl Iterator<Item = String> {
+    let warnings = state.nodes().flat_map(|node| {
+        let attributes = node.attributes.of_kind(AttributeKind::Capability);
+        attributes.filter_map(|(name, values)| {
+            let (id, warning) = (node.id, attribute_warning(name, values.get(0).is_some())?);
+            Some(format!(
+                "node {id}: {warning}; see `nodes attributes list -i {id}`"
+            ))
+        })
+    });
+    warnings.take(NAME_WARNINGS_MAX)
 }
 
 /// Returns warnings for nodes that got their names before these were reserved.

@@ -26,9 +26,9 @@ pub const ATTRIBUTES_OF_ALL: [&str; 3] = [
 
 /// Attribute of an administrator's node: its client may show settings that only administrators can
 /// change.
-const IS_ADMIN: &str = "https://tailscale.com/cap/is-admin";
+pub(super) const IS_ADMIN: &str = "https://tailscale.com/cap/is-admin";
 /// Attribute of a node of the tailnet's owner.
-const IS_OWNER: &str = "https://tailscale.com/cap/is-owner";
+pub(super) const IS_OWNER: &str = "https://tailscale.com/cap/is-owner";
 
 /// Attribute of an exit node that clients may suggest.
 pub const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
@@ -37,7 +37,7 @@ pub(super) const SUGGEST_NO_EXIT_NODE: &str = "disable-suggest-exit-node";
 /// Attribute of a node whose IPv4 address is sent to no node.
 pub(super) const DISABLE_IPV4: &str = "disable-ipv4";
 /// Attribute of a node to whose addresses all names below its name resolve. Peers must get it too.
-const DNS_SUBDOMAINS: &str = "dns-subdomain-resolve";
+pub(super) const DNS_SUBDOMAINS: &str = "dns-subdomain-resolve";
 /// Attribute of a peer with which clients use no post-quantum handshake (capver 152).
 pub(super) const DISABLE_HYBRID_HANDSHAKES: &str =
     "https://tailscale.com/cap/disable-hybrid-handshakes";
@@ -60,12 +60,15 @@ pub(super) fn harm(name: &str) -> Option<&'static str> {
     name.contains(needs_escape).then_some(ESCAPED_NAME)
 }
 
-/// Returns the effect of an attribute that a later policy may not undo.
+/// Returns an effect of an attribute that is unexpected, or that a later policy may not undo.
 pub fn risk(name: &str) -> Option<&'static str> {
     match name {
         DISABLE_IPV4 => Some(
             "Tailscale's Rust client stops if it is or sees a node with only one address, until \
              its program restarts",
+        ),
+        "traffic-steering" => Some(
+            "this server gives exit nodes no priorities, so clients suggest one whatever its latency",
         ),
         "default-auto-update" => {
             Some("clients store the first value that they get and ignore later ones")
@@ -192,7 +195,7 @@ pub(super) fn disables_hybrid_handshakes(document: &Document) -> bool {
 }
 
 /// Returns true if this entry of `nodeAttrs` contains [`DISABLE_HYBRID_HANDSHAKES`].
-pub(super) fn names_hybrid_handshakes(attr: &NodeAttr) -> bool {
+fn names_hybrid_handshakes(attr: &NodeAttr) -> bool {
     attr.attr
         .iter()
         .any(|name| name == DISABLE_HYBRID_HANDSHAKES)

@@ -9,11 +9,12 @@ use hydrascale_state::{POLICY_BYTES_MAX, State};
 
 pub use self::offline::{OfflineCheck, check_offline};
 use super::appearance::hidden_characters;
-use super::attributes::{disables_hybrid_handshakes, harm, names_hybrid_handshakes, risk};
-use super::document::{Document, tag_warning};
+use super::attributes::{DISABLE_HYBRID_HANDSHAKES, disables_hybrid_handshakes, harm, risk};
+use super::document::{Document, Text, tag_warning};
 use super::error::{PolicyError, PolicyErrors, Position};
 use super::funnel::funnel_warnings;
 use super::hujson::{self, Kind};
+use super::known_attributes::attribute_warning;
 use super::node_table::NodeTable;
 use super::policy_users::{Directory, PolicyUsers};
 use super::run_tests::{self, Outcome};
@@ -22,6 +23,8 @@ use super::size::Size;
 
 /// Number of warnings that are displayed; further ones are only counted.
 const SHOWN_MAX: usize = 100;
+/// Maximum number of warnings about attributes: each searches all known names for a suggestion.
+const ATTRIBUTE_WARNINGS_MAX: usize = 1000;
 
 /// Parts of a policy that have no effect at present or an unexpected one, in file order. Displayed one per line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,10 +116,12 @@ fn replaced_regions(document: &Document, state: &State) -> Vec<PolicyError> {
     let map = document.derp_map.as_ref().filter(|map| !map.omit_default);
     let replaced = state.replicas().filter_map(|replica| {
         let id = map?.regions.get(&replica.region_id?)?.as_ref()?.region_id;
-        Some(general_error(format!(
+        let message = format!(
             "derpMap: region {id} replaces the relay of replica {}; to use both, choose another id",
             replica.id
-        )))
+        );
+        let at = document.derp_map_at;
+        Some(PolicyError { at, message })
     });
     replaced.collect()
 }
@@ -162,9 +167,9 @@ fn validate(
         Err(_) => return Err(errors),
     };
     let term_entries = Size::of(&document)?.term_entries();
-    for (at, name) in attribute_names(&document) {
+    for Text { at, text: name } in document.node_attrs.iter().flat_map(|it| &it.names) {
         if let Some(reason) = harm(name) {
-            errors.push(at, format!("nodeAttrs: remove {name:?}: {reason}"));
+            errors.push(*at, format!("nodeAttrs: remove {name:?}: {reason}"));
         }
     }
     for error in document.invalid_relays.iter() {
@@ -188,13 +193,27 @@ pub(super) fn check_for(
     Ok((super::Engine::compile(document.into(), table), warnings))
 }
 
-/// Returns the names in `nodeAttrs`, each with the position of the first target of its entry.
-fn attribute_names(document: &Document) -> impl Iterator<Item = (Position, &str)> {
-    document.node_attrs.iter().flat_map(|entry| {
-        let at = entry.target.first().map(|it| it.at).unwrap_or_default();
-        let names = entry.attr.iter().chain(entry.app.keys());
-        names.map(move |name| (at, name.as_str()))
-    })
+/// Returns warnings about attributes that have no effect or do harm.
+fn attribute_warnings(document: &Document) -> impl Iterator<Item = PolicyError> {
+    let hybrid_is_off = disables_hybrid_handshakes(document);
+    let warnings = document.node_attrs.iter().flat_map(move |entry| {
+        entry
+            .names
+            .iter()
+            .filter_map(move |Text { at, text: name }| {
+                let has_values = entry.app.get(name).is_some_and(|it| !it.is_empty());
+                // Only a policy that was stored without this check can have a harmful attribute.
+                let harmful = harm(name).map(|it| format!("{name:?} is not sent to clients: {it}"));
+                let is_ignored = name == DISABLE_HYBRID_HANDSHAKES && !hybrid_is_off;
+                let ignored = || format!("{name:?} has no effect unless its target is \"*\"");
+                let message = harmful
+                    .or_else(|| is_ignored.then(ignored))
+                    .or_else(|| attribute_warning(name, has_values))
+                    .or_else(|| Some(format!("{name:?}: {}", risk(name)?)))?;
+                Some(PolicyError { at: *at, message })
+            })
+    });
+    warnings.take(ATTRIBUTE_WARNINGS_MAX)
 }
 
 /// Returns all warnings about a valid policy, in file order.
@@ -202,6 +221,7 @@ pub(super) fn warnings(document: &Document, users: &PolicyUsers) -> Warnings {
     let mut warnings = name_warnings(document, users);
     warnings.extend(run_tests::absent_users(document, users));
     warnings.extend(effect_warnings(document));
+    warnings.extend(attribute_warnings(document));
     warnings.extend(funnel_warnings(document));
     warnings.extend(document.warnings.iter().cloned());
     warnings.sort_by_key(|warning| warning.at);
@@ -275,25 +295,12 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
         warnings.push(PolicyError { at, message });
     };
     for attr in &document.node_attrs {
-        let is_ignored = names_hybrid_handshakes(attr) && !disables_hybrid_handshakes(document);
-        if let Some(located) = attr.target.first().filter(|_| is_ignored) {
-            let message = "disable-hybrid-handshakes has no effect unless its target is \"*\"";
-            warn(located.at, message);
-        }
         for located in attr.target.iter().filter(|_| !attr.ip_pool.is_empty()) {
             if let Selector::Host(_) | Selector::Prefix(_) | Selector::IpSet(_) = located.selector {
                 let message = "ipPool has no effect for this target: a new node has no address \
                                yet; name users, groups or tags";
                 warn(located.at, message);
             }
-        }
-    }
-    for (at, name) in attribute_names(document) {
-        // Only a policy that was stored without this check can have a harmful attribute.
-        if let Some(reason) = harm(name) {
-            warn(at, &format!("{name:?} is not sent to clients: {reason}"));
-        } else if let Some(reason) = risk(name) {
-            warn(at, &format!("{name:?}: {reason}"));
         }
     }
     let conditions = document.names.postures.values();
@@ -308,7 +315,7 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
     let relays = document.derp_map.as_ref();
     if relays.is_some_and(|map| map.omit_default && map.regions.values().all(Option::is_none)) {
         let message = "derpMap leaves no relay: nodes without a direct path cannot connect";
-        warn(Position::default(), message);
+        warn(document.derp_map_at, message);
     }
     warnings
 }

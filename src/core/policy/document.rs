@@ -75,6 +75,8 @@ pub struct Document {
     /// Values in `derpMap` that clients cannot use, and that are left out. They are errors only in a
     /// new policy.
     pub invalid_relays: PolicyErrors,
+    /// Position of `derpMap`.
+    pub(super) derp_map_at: Position,
     /// Postures for rules that name none; every source must meet one of them.
     pub default_src_posture: Arc<[String]>,
     /// True for a policy of headscale 0.22 or earlier (YAML), in which tags need no owners.
@@ -230,6 +232,8 @@ pub struct NodeAttr {
     pub attr: Vec<String>,
     /// Attributes with values (`app`).
     pub app: BTreeMap<String, Vec<serde_json::Value>>,
+    /// Names of `attr` and `app`, with their positions.
+    pub(super) names: Vec<Text>,
     /// Ranges for the IPv4 addresses of new nodes.
     pub ip_pool: Vec<IpNet>,
 }

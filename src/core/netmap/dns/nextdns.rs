@@ -5,15 +5,13 @@
 
 use std::net::IpAddr;
 
+use hydrascale_policy::{NEXTDNS, is_nextdns_profile};
 use hydrascale_proto::state::v1::Nameserver;
 use hydrascale_state::Node;
 use hydrascale_types::tailcfg::{CapMap, Resolver};
 
 const URL: &str = "https://dns.nextdns.io";
-const PREFIX: &str = "nextdns:";
 const NO_DEVICE_INFO: &str = "no-device-info";
-/// Maximum length of a profile name, in bytes.
-const PROFILE_MAX: usize = 64;
 
 /// NextDNS settings of one node.
 pub(super) struct NextDns<'a> {
@@ -30,11 +28,11 @@ impl<'a> NextDns<'a> {
         let own = || {
             attributes
                 .keys()
-                .filter_map(|name| name.strip_prefix(PREFIX))
+                .filter_map(|name| name.strip_prefix(NEXTDNS))
         };
         Self {
             viewer,
-            profile: own().find(|name| *name != NO_DEVICE_INFO && is_profile(name)),
+            profile: own().find(|name| *name != NO_DEVICE_INFO && is_nextdns_profile(name)),
             tells_device: !own().any(|name| name == NO_DEVICE_INFO),
         }
     }
@@ -89,12 +87,6 @@ impl<'a> NextDns<'a> {
             ("device_name", escaped(&node.hostname)),
         ])
     }
-}
-
-/// Returns true if the name is a valid profile and cannot change another part of the URL.
-fn is_profile(name: &str) -> bool {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    (1..=PROFILE_MAX).contains(&name.len()) && name.bytes().all(is_plain)
 }
 
 /// Percent-encodes everything but unreserved characters (RFC 3986 section 2.3).

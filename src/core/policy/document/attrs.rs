@@ -84,9 +84,18 @@ impl Decoder<'_> {
         let target = self.trimmed(&fields, "target");
         let app = fields.get("app").map(|value| self.attr_app(value));
         let attr = self.texts(&fields, "attr");
+        if target.is_empty() {
+            self.warn(value.at, "the entry has no effect: it needs a \"target\"");
+        }
+        let with_values = fields.get("app").into_iter().flat_map(|it| it.members());
+        let with_values = with_values.map(|Member { at, key, .. }| Text {
+            at: *at,
+            text: key.clone(),
+        });
         Some(NodeAttr {
             target: self.selectors(target, SelectorContext::Target),
-            attr: self.attr(attr),
+            attr: attr.iter().map(|name| name.text.clone()).collect(),
+            names: attr.into_iter().chain(with_values).collect(),
             app: app.unwrap_or_default(),
             ip_pool: self
                 .texts(&fields, "ipPool")

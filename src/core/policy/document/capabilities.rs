@@ -5,19 +5,18 @@ use std::collections::BTreeMap;
 
 use hydrascale_types::tailcfg::needs_escape;
 
-use super::Text;
-use super::decode::Decoder;
+use super::decode::{Decoder, unknown_field};
 use crate::applications::APP_CONNECTORS;
-use crate::attributes::{ESCAPED_NAME, SUGGEST_EXIT_NODE, SUGGEST_NO_EXIT_NODE};
+use crate::attributes::ESCAPED_NAME;
 use crate::error::Position;
-use crate::funnel::{FUNNEL, FUNNEL_INGRESS};
 use crate::hujson::{Member, Value};
 use crate::recorders::{KUBERNETES, TAGS_FIELD};
+use crate::spelling::closest;
 
 type Values = BTreeMap<String, Vec<serde_json::Value>>;
 
 /// Capabilities under `tailscale.com/cap/` that Tailscale documents for grants.
-const DOCUMENTED_CAPS: [&str; 12] = [
+pub(crate) const DOCUMENTED_CAPS: [&str; 12] = [
     "aperture",
     "conn25",
     "drive",
@@ -34,34 +33,8 @@ const DOCUMENTED_CAPS: [&str; 12] = [
 /// Capabilities under `tailscale.com/cap/` that only the control server may grant.
 const RESERVED_CAPS: [&str; 4] = ["drive-sharer", "funnel", "ingress", "relay-target"];
 
-/// Attributes that are common in policies, to recognise other spellings of them.
-const COMMON_ATTRIBUTES: [&str; 17] = [
-    "disable-cache-network-maps",
-    "disable-captive-portal-detection",
-    "disable-ipv4",
-    "disable-web-client",
-    "drive:access",
-    "drive:share",
-    "https://tailscale.com/cap/file-sharing",
-    "magicdns-aaaa",
-    "nextdns:no-device-info",
-    "only-tcp-443",
-    "randomize-client-port",
-    "suggest-exit-node-ui",
-    APP_CONNECTORS,
-    FUNNEL,
-    FUNNEL_INGRESS,
-    SUGGEST_EXIT_NODE,
-    SUGGEST_NO_EXIT_NODE,
-];
-/// Attributes that need a service which only Tailscale runs.
-const HOSTED_ATTRIBUTES: [(&str, &str); 2] = [
-    ("mullvad", "Mullvad exit nodes are not supported"),
-    (
-        "tailscale.com/visible-groups",
-        "clients do not receive the groups of users",
-    ),
-];
+/// Fields of an application of an app connector.
+const APPLICATION: [&str; 5] = ["name", "domains", "routes", "connectors", "presetAppID"];
 
 impl Decoder<'_> {
     /// Decodes the peer capabilities of a grant.
@@ -113,17 +86,20 @@ impl Decoder<'_> {
                 "capability name must not be in the tailscale.com domain",
             ),
             Some(product) if DOCUMENTED_CAPS.contains(&product) => {}
-            Some(_) => self.warn(
-                at,
-                format!("{name:?} is not a known capability of Tailscale; it is sent as written"),
-            ),
+            Some(product) => {
+                let advice = closest(product, DOCUMENTED_CAPS).map_or_else(
+                    || "it is sent as written".to_owned(),
+                    |meant| format!("write \"tailscale.com/cap/{meant}\""),
+                );
+                let message = format!("{name:?} is not a known capability of Tailscale; {advice}");
+                self.warn(at, message);
+            }
         }
     }
 
     /// Decodes node attributes with values; unlike in grants, all names are allowed.
     pub(super) fn attr_app(&mut self, value: &Value) -> Values {
-        for Member { at, key, value } in value.members() {
-            self.check_attribute(*at, key);
+        for Member { key, value, .. } in value.members() {
             if key == APP_CONNECTORS {
                 self.check_applications(value);
             }
@@ -131,29 +107,13 @@ impl Decoder<'_> {
         self.values(value)
     }
 
-    /// Returns the names of node attributes without values.
-    pub(super) fn attr(&mut self, names: Vec<Text>) -> Vec<String> {
-        for name in &names {
-            self.check_attribute(name.at, &name.text);
-        }
-        names.into_iter().map(|name| name.text).collect()
-    }
-
-    fn check_attribute(&mut self, at: Position, name: &str) {
-        let hosted = HOSTED_ATTRIBUTES.iter().find(|(known, _)| *known == name);
-        let is_meant = |known: &&&str| **known != name && letters(known).eq(letters(name));
-        if let Some((_, reason)) = hosted {
-            self.warn(at, format!("{name:?} has no effect: {reason}"));
-        } else if let Some(meant) = COMMON_ATTRIBUTES.iter().find(is_meant) {
-            self.warn(at, format!("{name:?} has no effect: write {meant:?}"));
-        }
-    }
-
     /// Warns about applications that no connector can serve.
     fn check_applications(&mut self, applications: &Value) {
         let fields = applications.items().iter().flat_map(Value::members);
         for Member { at, key, value } in fields {
-            if key.eq_ignore_ascii_case("presetAppID") {
+            if !APPLICATION.iter().any(|it| it.eq_ignore_ascii_case(key)) {
+                self.warn(*at, unknown_field(key, &APPLICATION));
+            } else if key.eq_ignore_ascii_case("presetAppID") {
                 let message = "presetAppID has no effect: list the domains of the application";
                 self.warn(*at, message);
             } else if key.eq_ignore_ascii_case("connectors") {
@@ -176,11 +136,4 @@ impl Decoder<'_> {
         });
         entries.collect()
     }
-}
-
-/// Returns the letters and digits of a name in lower case, without the scheme of a URL.
-fn letters(name: &str) -> impl Iterator<Item = u8> {
-    let bytes = name.trim_start_matches("https://").bytes();
-    let letters = bytes.filter(u8::is_ascii_alphanumeric);
-    letters.map(|byte| byte.to_ascii_lowercase())
 }

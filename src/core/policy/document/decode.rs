@@ -61,6 +61,10 @@ const TOP_LEVEL: &[&str] = &[
     "extraDNSRecords",
 ];
 
+pub(super) fn unknown_field(key: &str, known: &[&str]) -> String {
+    format!("unknown field: {key:?}; use one of: {}", known.join(", "))
+}
+
 impl<'a> Decoder<'a> {
     pub(super) fn new(users: &'a PolicyUsers) -> Self {
         Self {
@@ -118,6 +122,7 @@ impl<'a> Decoder<'a> {
         }
         document.derp_map = fields.get("derpMap").map(|value| self.derp_map(value));
         document.invalid_relays = std::mem::take(&mut self.invalid_relays);
+        document.derp_map_at = fields.get("derpMap").map(|it| it.at).unwrap_or_default();
         document.randomize_client_port = self.flag(&fields, "randomizeClientPort");
         document.disable_ipv4 = self.flag(&fields, "disableIPv4");
         document.one_cgnat_route = self.one_cgnat_route(&fields);
@@ -211,7 +216,7 @@ impl<'a> Decoder<'a> {
                 .find(|name| name.eq_ignore_ascii_case(&member.key));
             let Some(name) = name else {
                 if !self.is_derp_source {
-                    self.error(member.at, format!("unknown field: {:?}", member.key));
+                    self.error(member.at, unknown_field(&member.key, known));
                 }
                 continue;
             };

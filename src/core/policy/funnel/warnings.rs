@@ -1,7 +1,7 @@
 //! Warnings about entries of `nodeAttrs` that do not do what they seem to do for Funnel.
 
 use super::{FUNNEL, FUNNEL_INGRESS, FunnelPorts, IngressTags, names};
-use crate::document::Document;
+use crate::document::{Document, Text};
 use crate::error::PolicyError;
 use crate::selector::Selector;
 
@@ -10,12 +10,14 @@ pub(crate) fn funnel_warnings(document: &Document) -> Vec<PolicyError> {
     let mut warnings = Vec::new();
     for entry in &document.node_attrs {
         let mut warn = |at, message| warnings.push(PolicyError { at, message });
-        let first = entry.target.first().map(|it| it.at).unwrap_or_default();
-        if names(entry, FUNNEL) && !has_ingress {
-            warn(
-                first,
-                format!("{FUNNEL:?} has no effect: no tag has the attribute {FUNNEL_INGRESS:?}"),
-            );
+        for Text { at, text: name } in &entry.names {
+            if name == FUNNEL && !has_ingress {
+                let reason = format!("no tag has the attribute {FUNNEL_INGRESS:?}");
+                warn(*at, format!("{FUNNEL:?} has no effect: {reason}"));
+            } else if FunnelPorts::is_attribute(name) && FunnelPorts::parse(name).is_none() {
+                let advice = "end it with a list such as ?ports=443,8000-8010";
+                warn(*at, format!("{name:?} allows no port: {advice}"));
+            }
         }
         for target in entry.target.iter().filter(|_| names(entry, FUNNEL_INGRESS)) {
             if !matches!(target.selector, Selector::Tag(_)) {
@@ -24,16 +26,6 @@ pub(crate) fn funnel_warnings(document: &Document) -> Vec<PolicyError> {
                     target.at,
                     format!(
                         "{FUNNEL_INGRESS:?} has no effect on {text:?}: the target must be a tag"
-                    ),
-                );
-            }
-        }
-        for name in entry.attr.iter().chain(entry.app.keys()) {
-            if FunnelPorts::is_attribute(name) && FunnelPorts::parse(name).is_none() {
-                warn(
-                    first,
-                    format!(
-                        "{name:?} allows no port: end it with a list such as ?ports=443,8000-8010"
                     ),
                 );
             }

@@ -28,11 +28,10 @@ fn a_derp_map_without_relays_causes_a_warning() {
 fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
     let ssh = r#"{"ssh": [{"action": "accept", "users": ["root"], "acceptEnv": [@]}]}"#;
     let users = r#"{"ssh": [{"action": "accept", "users": [@]}]}"#;
-    let apps =
-        r#"{"nodeAttrs": [{"app": {"tailscale.com/app-connectors": [{"connectors": [@]}]}}]}"#;
+    let apps = r#"{"nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": [{"connectors": [@]}]}}]}"#;
+    let products = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {@: []}}]}"#;
     let (tags, hosts) = (r#"{"tagOwners": {@: []}}"#, r#"{"hosts": {@: "10.0.0.1"}}"#);
     let attrs = r#"{"nodeAttrs": [{"target": ["*"], "attr": [@]}]}"#;
-    let targets = r#"{"nodeAttrs": [{"target": [@], "attr": ["disable-ipv4"]}]}"#;
     let postures = r#"{"postures": {"posture:a": [@]}}"#;
     let caps = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {@: [{}]}}]}"#;
     for (policy, name, expected) in [
@@ -47,12 +46,30 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
         (users, "localpart:ada@example.com", "no account can have"),
         (users, "deploy*", "no account can have"),
         (ssh, "LANG=C", "no variable can have"),
-        (targets, "*", "Rust client stops"),
+        (attrs, "disable-ipv4", "Rust client stops"),
         (attrs, "Drive:Share", "write \"drive:share\""),
         (
             attrs,
             "randomizeClientPort",
             "write \"randomize-client-port\"",
+        ),
+        (attrs, "drive:acess", "write \"drive:access\""),
+        (attrs, "funel", "write \"funnel\""),
+        (attrs, "only-tpc-443", "write \"only-tcp-443\""),
+        (attrs, "file-sharing", "write \"https://tailscale.com/cap/"),
+        (attrs, "tailscle.com/app-connectors", "write \"tailscale."),
+        (
+            attrs,
+            "tailscale.com/app-connectors",
+            "needs a list of values",
+        ),
+        (attrs, "nextdns:a/b", "a profile has only"),
+        (attrs, "turbo", "is not a known attribute"),
+        (attrs, "funnel", "no tag has the attribute"),
+        (
+            products,
+            "tailscale.com/cap/kubernets",
+            "write \"tailscale.com/cap/kubernetes",
         ),
         (apps, "tag:typo", "is not a tag of tagOwners"),
         (
@@ -73,6 +90,15 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
     }
     let sound = r#"{"tagOwners": {"tag:k8s-operator": []}, "hosts": {"db_1.lan": "10.0.0.1"}}"#;
     assert_eq!(TestNodes::default().warnings(sound), "");
+}
+
+#[test]
+fn the_attribute_of_another_domain_causes_no_warning_but_an_entry_without_a_target_does() {
+    let entry = r#"{"attr": ["example.com/cap/a", "https://example.com/b?c=1", "nextdns:abc1"]"#;
+    let warnings =
+        |rest| TestNodes::default().warnings(&format!(r#"{{"nodeAttrs": [{entry}{rest}]}}"#));
+    assert_eq!(warnings(r#", "target": ["*"]}"#), "");
+    assert!(warnings("}").starts_with("line 1, column 16: the entry has no effect"));
 }
 
 #[test]
