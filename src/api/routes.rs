@@ -104,6 +104,7 @@ serves!(A);
 serves!(A, B);
 serves!(A, B, C);
 serves!(A, B, C, D);
+serves!(A, B, C, D, E);
 
 /// Argument of a handler that reads the body `In`.
 pub(super) trait Reads<In> {}

@@ -28,7 +28,7 @@ pub const SET_POLICY: Endpoint<File, File, 1> =
         .body_bytes_max(POLICY_BYTES_MAX)
         .expensive()
         .openapi("setPolicy", "Replace the policy")
-        .parameters(&[TAILNET, IF_MATCH]);
+        .parameters(&[TAILNET, IF_MATCH, DETAILS]);
 
 pub const VALIDATE_POLICY: Endpoint<File, ValidationResponse, 1> = Endpoint::v2(
     Post,
@@ -41,7 +41,7 @@ pub const VALIDATE_POLICY: Endpoint<File, ValidationResponse, 1> = Endpoint::v2(
 .openapi("validatePolicy", "Validate a policy and run its tests")
 .parameters(&[TAILNET]);
 
-/// Response of [`GET_POLICY`] with `?details=true`.
+/// Response of [`GET_POLICY`] and [`SET_POLICY`] with `?details=true`.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct DetailsResponse {
     /// Text of the policy in Base64.
@@ -55,4 +55,7 @@ pub struct ValidationResponse {
     /// Errors; absent if the policy is valid and passes its tests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Parts of a valid policy that have no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }

@@ -43,22 +43,23 @@ async fn get(
         return run_blocking(move || respond(current_text(&state), &headers)).await?;
     }
     let reading = api.cluster.policy(&state).await;
-    let details = move || {
-        let text = current_text(&state);
-        let body = DetailsResponse {
-            acl: BASE64.encode(text.as_bytes()),
-            errors: Vec::new(),
-            warnings: reading.warnings().lines(),
-        };
-        ([(ETAG, quoted_etag(text))], Json(body)).into_response()
+    run_blocking(move || details(current_text(&state), reading.warnings().lines())).await
+}
+
+fn details(text: &str, warnings: Vec<String>) -> Response {
+    let body = DetailsResponse {
+        acl: BASE64.encode(text.as_bytes()),
+        errors: Vec::new(),
+        warnings,
     };
-    run_blocking(details).await
+    ([(ETAG, quoted_etag(text))], Json(body)).into_response()
 }
 
 async fn set(
     AxumState(api): AxumState<ApiState>,
     ReadState(state): ReadState,
     Extension(caller): Extension<Caller>,
+    params: Params,
     mut headers: HeaderMap,
     body: FileBody,
 ) -> Result<Response, ApiError> {
@@ -70,8 +71,12 @@ async fn set(
         headers.remove(IF_MATCH);
     }
     let (text, author) = (into_text(body)?, policy::author(None, &caller));
-    let (stored, _) =
+    let wants_details = params.flag("details")?;
+    let (stored, warnings) =
         policy::set_policy(&api, state, &headers, text, author, String::new()).await?;
+    if wants_details {
+        return run_blocking(move || details(&stored.text, warnings)).await;
+    }
     run_blocking(move || respond(&stored.text, &headers)).await?
 }
 
@@ -83,9 +88,12 @@ async fn validate(
 ) -> Result<Json<ValidationResponse>, ApiError> {
     let (text, current) = (into_text(body)?, Arc::clone(&state));
     let text = run_blocking(move || whole_policy(text, &current)).await??;
-    let error = policy::validate(state, text).await.err();
-    let message = error.map(|error| error.to_string());
-    Ok(Json(ValidationResponse { message }))
+    // Tailscale's tools take warnings in `data` for a failure, so they have a field of their own.
+    let (message, warnings) = match policy::validate(state, text).await {
+        Ok((_, warnings)) => (None, warnings),
+        Err(error) => (Some(error.to_string()), Vec::new()),
+    };
+    Ok(Json(ValidationResponse { message, warnings }))
 }
 
 fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {

@@ -61,6 +61,22 @@ async fn a_policy_in_any_format_is_read_as_json_and_can_be_tested() {
 }
 
 #[tokio::test]
+async fn a_warning_has_its_place_when_a_policy_is_validated_set_and_read() {
+    let api = Api::new().await;
+    let policy = r#"{"grants":[],"nodeAttrs":[{"target":["*"],"attr":["funel"]}]}"#;
+    let expected = json!([r#"line 1, column 51: "funel" has no effect: write "funnel""#]);
+    for line in [
+        format!("POST acl/validate {policy}"),
+        format!("POST acl?details=true {policy}"),
+        "GET acl?details=true".to_owned(),
+    ] {
+        let response = api.ok(&line).await;
+        assert_eq!(response["warnings"], expected, "{line}");
+        assert!(response["message"].is_null(), "{line}");
+    }
+}
+
+#[tokio::test]
 async fn a_forgotten_body_does_not_delete_the_dns_settings() {
     let api = Api::new().await;
     for line in ["POST dns/configuration", "PUT dns/split-dns"] {
