@@ -52,11 +52,14 @@ impl Webhooks {
     }
 
     /// Returns `UpdateNode::ip_forwarding_off` for a node that reports `is_off`; `None` if the
-    /// value is already stored or no webhook needs it.
+    /// value is already stored.
     pub fn ip_forwarding_update(&self, node: NodeId, is_off: bool) -> Option<bool> {
-        let kinds = [EventKind::SubnetForwardingOff, EventKind::ExitForwardingOff];
-        let is_off = is_off && kinds.into_iter().any(|kind| self.has_subscriber(kind));
-        (is_off != self.marks_of(node).ip_forwarding_off).then_some(is_off)
+        (is_off != self.is_ip_forwarding_off(node)).then_some(is_off)
+    }
+
+    /// Returns true if a router has reported that its system does not forward packets.
+    pub fn is_ip_forwarding_off(&self, node: NodeId) -> bool {
+        self.marks_of(node).ip_forwarding_off
     }
 
     /// Returns the time of the warning of this key expiry, unless it was given or is not needed.

@@ -13,8 +13,10 @@ fn without_a_webhook_nothing_is_stored_or_scheduled() {
     let mut net = Tailnet::new();
     let node = net.add_node(1);
     net.expire_in(node, 1000);
-    net.fail_to_route(node, "10.0.0.0/8");
     assert_eq!(net.state.webhooks, Webhooks::default());
+    // Only the missing forwarding is recorded, because explanations mention it.
+    net.fail_to_route(node, "10.0.0.0/8");
+    assert!(net.state.webhooks.queues.is_empty());
 }
 
 #[test]
