@@ -1,6 +1,7 @@
 //! The policy, its earlier versions and its effects.
 
-use hydrascale_policy::explain::{AccessList, Explanation};
+use hydrascale_netmap::explain::Explanation;
+use hydrascale_policy::explain::AccessList;
 use hydrascale_state::POLICY_BYTES_MAX;
 use hydrascale_state::rights::Area::Policy;
 use hydrascale_types::Timestamp;
@@ -127,7 +128,7 @@ pub struct RollbackRequest {
     pub author: Option<String>,
 }
 
-/// Verdict on a connection, with the rules that lead to it.
+/// Verdict on a connection, with the steps and rules that lead to it.
 #[derive(Serialize, Deserialize)]
 pub struct ExplainResponse(pub Explanation);
 

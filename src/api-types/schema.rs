@@ -187,16 +187,26 @@ struct Explanation {
 enum Verdict {
     Allowed,
     Denied,
+    Blocked,
     Mixed,
 }
 
 #[derive(ToSchema)]
 #[schema(rename_all = "camelCase")]
 struct ExplainedPairs {
+    /// True if the connection gets through.
     allowed: bool,
+    /// `denied`: no rule allows it; `blocked`: a rule allows it, but something else stops it.
+    verdict: Verdict,
     pairs: Vec<ExplainedPair>,
     /// Number of pairs that were left out.
     more_pairs: u64,
+    /// The whole way, in the order in which problems should be mended.
+    steps: Vec<ExplainedStep>,
+    /// Index of the first step with a problem.
+    obstacle: Option<u64>,
+    /// Nodes that offer a route to the destination.
+    routers: Vec<ExplainedRouter>,
     /// Rules that allow the connection.
     rules: Vec<CitedRule>,
     /// Rules that fail one condition only.
@@ -204,6 +214,38 @@ struct ExplainedPairs {
     /// Rules that allow a login by SSH.
     logins: Vec<CitedRule>,
     notes: Vec<String>,
+}
+
+#[derive(ToSchema)]
+struct ExplainedStep {
+    /// `account`, `node`, `posture`, `rule`, `route`, `service`, `lock`, `presence` or `netmap`.
+    stage: String,
+    /// Ids of the nodes that were checked.
+    nodes: Vec<String>,
+    text: String,
+    problem: Option<StepProblem>,
+}
+
+#[derive(ToSchema)]
+struct StepProblem {
+    remedy: Remedy,
+    advice: String,
+    command: Option<String>,
+}
+
+/// Change that removes a problem. Further fields depend on the action.
+#[derive(ToSchema)]
+struct Remedy {
+    /// Such as `approveRoute`, `meetPosture` or `addRule`.
+    action: String,
+}
+
+#[derive(ToSchema)]
+struct ExplainedRouter {
+    name: String,
+    route: String,
+    /// Such as `ready`, `not primary` or `waits for approval`.
+    status: String,
 }
 
 #[derive(ToSchema)]

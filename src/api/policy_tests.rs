@@ -3,6 +3,7 @@
 use axum::http::Response;
 use hydrascale_config::PolicyMode;
 use hydrascale_state::POLICY_BYTES_MAX;
+use hydrascale_state::testing::op;
 use serde_json::{Value, json};
 
 use super::state::Access;
@@ -253,8 +254,9 @@ async fn a_connection_is_explained_by_the_policy_in_force() {
     let (_, open) = explain("src=alice%40&dst=desk:80&proto=tcp").await;
     assert_eq!(
         (&open["verdict"], &open["policyVersion"]),
-        (&json!("allowed"), &json!(1))
+        (&json!("blocked"), &json!(1))
     );
+    assert_eq!(obstacle(&open)["text"], json!("laptop is offline"));
     assert_eq!(open["answers"][0]["rules"][0]["kind"], json!("acl"));
     let (_, closed) = explain("src=laptop&dst=2:22").await;
     assert_eq!(closed["verdict"], json!("denied"));
@@ -270,4 +272,47 @@ async fn a_connection_is_explained_by_the_policy_in_force() {
         (status, &problem["errors"][0]["location"]),
         (400, &json!("query.dst"))
     );
+}
+
+#[tokio::test]
+async fn an_explanation_names_the_first_thing_to_mend() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("alice", "laptop", &[]).await;
+    tailnet.node("bob", "router", &[]).await;
+    let hostinfo = r#"{"Hostname": "router", "RoutableIPs": ["10.20.0.0/16"]}"#;
+    tailnet.cluster.ok(op::report_hostinfo(2, hostinfo)).await;
+    let policy = r#"{"postures": {"posture:new": ["custom:tier == 'new'"]}, "grants": [
+        {"src": ["alice@"], "dst": ["10.20.0.0/16", "autogroup:internet"], "ip": ["*"]},
+        {"src": ["alice@"], "dst": ["bob@"], "ip": ["22"]},
+        {"src": ["alice@"], "dst": ["bob@"], "ip": ["5432"], "srcPosture": ["posture:new"]}]}"#;
+    put(&tailnet, policy, None).await;
+    let failed =
+        json!({"condition": "custom:tier == 'new'", "attribute": "custom:tier", "actual": null});
+    let posture =
+        json!({"action": "meetPosture", "posture": "posture:new", "conditions": [failed]});
+    let route = json!({"action": "approveRoute", "route": "10.20.0.0/16"});
+    for (dst, verdict, node, remedy) in [
+        ("10.20.1.9:631", "blocked", "2", route),
+        ("router:5432", "denied", "1", posture),
+        (
+            "Router.:22",
+            "blocked",
+            "1",
+            json!({"action": "connectNode"}),
+        ),
+    ] {
+        let path = format!("/policy/explain?src=laptop&dst={dst}");
+        let (_, explained) = tailnet.call("GET", &path, None).await;
+        let step = obstacle(&explained);
+        assert_eq!(explained["verdict"], verdict, "{explained}");
+        assert_eq!(step["nodes"], json!([node]));
+        assert_eq!(step["problem"]["remedy"], remedy);
+    }
+}
+
+/// Returns the step of an explanation that is the first to mend.
+fn obstacle(explained: &Value) -> &Value {
+    let answer = &explained["answers"][0];
+    let index = answer["obstacle"].as_u64().unwrap();
+    &answer["steps"][usize::try_from(index).unwrap()]
 }

@@ -1,12 +1,10 @@
-//! Route `/policy/explain?src=..&dst=..[&proto=..]`, which explains why a connection is allowed or
-//! denied. The response is an [`Explanation`].
+//! Route `/policy/explain?src=..&dst=..[&proto=..]`, which explains why a connection gets through or
+//! not.
 
 use axum::Json;
 use axum::extract::State as AxumState;
 use hydrascale_api_types::policy::ExplainResponse;
-use hydrascale_netmap::Basis;
-use hydrascale_policy::explain::{ExplainContext, ExplainError, Explanation, Question};
-use hydrascale_state::RouteTable;
+use hydrascale_policy::explain::{ExplainError, Question};
 
 use super::super::blocking::run_blocking;
 use super::super::body::Params;
@@ -19,20 +17,10 @@ pub(super) async fn explain(
 ) -> Result<Json<ExplainResponse>, ApiError> {
     let text = |name| params.text(name).unwrap_or_default();
     let question = Question::parse(text("src"), text("dst"), params.text("proto"))?;
-    let basis = api.basis().await?;
+    let (basis, config, now) = (api.basis().await?, api.streams.config(), api.clock.now());
     // Evaluating all rules may take longer than other requests should wait.
-    let explained = run_blocking(move || evaluate(&basis, &question)).await?;
-    Ok(Json(ExplainResponse(explained?)))
-}
-
-fn evaluate(basis: &Basis, question: &Question) -> Result<Explanation, ExplainError> {
-    let routes = RouteTable::of(&basis.state);
-    let context = ExplainContext {
-        engine: &basis.engine,
-        state: &basis.state,
-        primary: &|id| routes.primary(id).to_vec(),
-    };
-    context.explain(question)
+    let explain = move || hydrascale_netmap::explain::explain(&basis, &config, &question, now);
+    Ok(Json(ExplainResponse(run_blocking(explain).await??)))
 }
 
 impl From<ExplainError> for ApiError {

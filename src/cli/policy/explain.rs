@@ -1,12 +1,11 @@
 //! The `policy explain` command.
 
-use std::fmt::Write as _;
+use std::fmt::{Debug, Write as _};
 
 use clap::Args;
 use hydrascale_api_types::policy::{EXPLAIN_POLICY, ExplainResponse};
-use hydrascale_policy::explain::{
-    Answer, EndReport, Explanation, OverallResult, RuleKind, RuleReport,
-};
+use hydrascale_netmap::explain::{Answer, EndReport, Explanation, Step, Verdict};
+use hydrascale_policy::explain::RuleReport;
 
 use crate::context::Context;
 use crate::table::or_empty;
@@ -14,10 +13,10 @@ use crate::table::or_empty;
 /// Arguments of `policy explain`.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Source: a user (alice@), group, tag, autogroup, node (name or id) or IP address
+    /// Source: a user (alice@), group, tag, autogroup, node (name or id), DNS name or IP address
     src: String,
-    /// Destination: same forms, or a host of the policy; put an IPv6 address with a port in
-    /// brackets
+    /// Destination: same forms, a service, or a host of the policy; put an IPv6 address with a port
+    /// in brackets
     #[arg(value_name = "DST[:PORT]")]
     dst: String,
     /// Protocol: tcp, udp, icmp, or another name or number [default: TCP or UDP]
@@ -63,11 +62,16 @@ fn headline(explained: &Explanation) -> String {
     let port = or_empty(explained.port.map(|port| format!(" port {port}")));
     let protocol = explained.protocol.as_ref();
     let protocol = or_empty(protocol.map(|protocol| format!(" over {protocol}")));
+    let version = match explained.policy_version {
+        None => "without a policy".to_owned(),
+        Some(version) => format!("by version {version} of the policy"),
+    };
     let verdict = match explained.verdict {
-        OverallResult::Allowed => "ALLOWED".to_owned(),
-        OverallResult::Denied => "DENIED".to_owned(),
-        OverallResult::Mixed => format!(
-            "ALLOWED for {} of {} pairs",
+        Verdict::Allowed => format!("ALLOWED {version}"),
+        Verdict::Denied => format!("DENIED {version}"),
+        Verdict::Blocked => format!("BLOCKED, although it is allowed {version}"),
+        Verdict::Mixed => format!(
+            "ALLOWED for {} of {} pairs {version}",
             explained.allowed_pairs, explained.pairs
         ),
     };
@@ -75,12 +79,8 @@ fn headline(explained: &Explanation) -> String {
         0 => String::new(),
         more => format!(" ({more} more pairs were not evaluated: specify fewer nodes)"),
     };
-    let version = match explained.policy_version {
-        None => "without a policy".to_owned(),
-        Some(version) => format!("by version {version} of the policy"),
-    };
     format!(
-        "{} to {}{port}{protocol}: {verdict} {version}{unjudged}\n",
+        "{} to {}{port}{protocol}: {verdict}{unjudged}\n",
         explained.src, explained.dst,
     )
 }
@@ -95,32 +95,47 @@ impl Lines {
     }
 
     fn answer(&mut self, answer: &Answer) {
-        let verdict = if answer.allowed { "allowed" } else { "denied" };
+        let verdict = lowercase(answer.verdict);
         for pair in &answer.pairs {
             let (src, dst) = (end(&pair.src), end(&pair.dst));
             self.add(0, &format!("{src} -> {dst}: {verdict}"));
         }
         self.more(0, answer.more_pairs);
+        if let Some(step) = answer.obstacle.and_then(|index| answer.steps.get(index)) {
+            self.obstacle(step);
+        }
+        self.add(1, "Steps");
+        for step in &answer.steps {
+            let mark = if step.problem.is_some() { "FAIL" } else { "ok" };
+            let (stage, text) = (lowercase(step.stage), &step.text);
+            self.add(2, &format!("{mark:4}  {stage:8}  {text}"));
+        }
         self.rules("Allowed by", &answer.rules, answer.more_rules);
         self.rules("Nearly matching rules", &answer.close, answer.more_close);
         self.rules("SSH rules", &answer.logins, answer.more_logins);
         self.visibility(answer);
         let routers = &answer.routers;
         if !routers.is_empty() {
-            self.add(1, "Routed by");
+            self.add(1, "Routers");
         }
         for router in routers {
-            let used = if router.used {
-                ""
-            } else {
-                ", not used by the source"
-            };
-            let (name, route) = (&router.name, &router.route);
-            self.add(2, &format!("{name} ({route}{used})"));
+            let used = or_empty(router.used.then(|| ", used by the source".to_owned()));
+            let (name, route, status) = (&router.name, &router.route, &router.status);
+            self.add(2, &format!("{name} ({route}): {status}{used}"));
         }
         self.more(2, answer.more_routers);
         for note in &answer.notes {
             self.add(1, &format!("Note: {note}"));
+        }
+    }
+
+    fn obstacle(&mut self, step: &Step) {
+        self.add(1, &format!("First to mend: {}", step.text));
+        if let Some(problem) = &step.problem {
+            self.add(2, &format!("Remedy: {}", problem.advice));
+            if let Some(command) = &problem.command {
+                self.add(3, command);
+            }
         }
     }
 
@@ -129,7 +144,7 @@ impl Lines {
             self.add(1, title);
         }
         for rule in rules {
-            self.add(2, &format!("{}: {}", place(rule), rule.reason));
+            self.add(2, &format!("{}: {}", rule.place(), rule.reason));
             self.add(3, &rule.text);
         }
         self.more(2, more);
@@ -137,9 +152,9 @@ impl Lines {
 
     fn visibility(&mut self, answer: &Answer) {
         if answer.visible == Some(false) {
-            self.add(1, "Not in each other's netmap: no rule connects them");
+            self.add(1, "Not in each other's netmap");
         } else if let Some(reverse) = &answer.reverse {
-            let rule = place(reverse);
+            let rule = reverse.place();
             self.add(
                 1,
                 &format!("In each other's netmap: {rule} allows the other direction"),
@@ -166,14 +181,7 @@ fn end(end: &EndReport) -> String {
     }
 }
 
-/// Formats the position of a rule: `acls[0] (line 3, column 5)`.
-fn place(rule: &RuleReport) -> String {
-    let list = match rule.kind {
-        RuleKind::Acl => "acls",
-        RuleKind::Grant => "grants",
-        RuleKind::Ssh => "ssh",
-        RuleKind::Default => return "default".to_owned(),
-    };
-    let (index, line, column) = (rule.index, rule.line, rule.column);
-    format!("{list}[{index}] (line {line}, column {column})")
+/// Returns the name of a verdict or a stage.
+fn lowercase(variant: impl Debug) -> String {
+    format!("{variant:?}").to_lowercase()
 }

@@ -10,6 +10,7 @@ mod connectors;
 mod delta;
 mod dial_plan;
 pub mod dns;
+pub mod explain;
 mod frame;
 mod full_map;
 mod funnel;

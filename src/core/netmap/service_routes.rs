@@ -87,6 +87,12 @@ impl ServiceRoutes {
         next.map_or_else(|| Arc::clone(self), Arc::new)
     }
 
+    /// Returns true if some viewers may be routed to this node for this service.
+    pub(super) fn serves(&self, id: NodeId, service: &Service) -> bool {
+        let names = self.by_host.get(&id);
+        names.is_some_and(|names| names.contains(&service.name))
+    }
+
     /// Returns true if some viewers may be routed to this node.
     pub(super) fn has_host(&self, id: NodeId) -> bool {
         self.by_host.contains_key(&id)

@@ -4,6 +4,7 @@ mod dns_access;
 mod follow;
 mod services;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -67,6 +68,17 @@ impl Engine {
             parse_errors,
             ..Self::new(document, state)
         }
+    }
+
+    /// Returns an engine whose rules also apply to the nodes of its state that are not authorized.
+    /// It serves explanations, and must not compute netmaps.
+    pub fn with_unauthorized(&self, state: &State) -> Cow<'_, Self> {
+        if state.nodes().all(|node| node.is_authorized()) {
+            return Cow::Borrowed(self);
+        }
+        let table = NodeTable::selecting(state, &self.document, |_| true);
+        let (document, services) = (Arc::clone(&self.document), self.services().cloned());
+        Cow::Owned(Self::compile_with(document, table, services.collect()))
     }
 
     /// Compiles a document for these nodes and users.

@@ -235,7 +235,7 @@ pub(super) fn port_ranges<'a>(
 
 /// Returns true if a range of a destination concerns a node: the node has one of the addresses, a
 /// subnet route leads to them, or it is an exit node and they are on the internet.
-pub(super) fn concerns(node: &PolicyNode, scope: &AddressScope, range: &Range) -> bool {
+fn concerns(node: &PolicyNode, scope: &AddressScope, range: &Range) -> bool {
     // A range of the internet can be joined with private addresses next to it.
     let is_public = || match scope.is_internet {
         true => internet().overlaps_range(range),
@@ -245,7 +245,7 @@ pub(super) fn concerns(node: &PolicyNode, scope: &AddressScope, range: &Range) -
 }
 
 /// Returns true if a subnet route of the node overlaps the range.
-pub(super) fn routes_to(node: &PolicyNode, range: &Range) -> bool {
+fn routes_to(node: &PolicyNode, range: &Range) -> bool {
     let mut subnets = node.subnets.iter();
     subnets.any(|route| range.overlaps_prefix(route))
 }

@@ -66,8 +66,17 @@ struct OutOfOrder;
 
 impl NodeTable {
     pub(super) fn of(state: &State, document: &Document) -> Self {
+        Self::selecting(state, document, Node::is_authorized)
+    }
+
+    /// Creates the table of the selected nodes, without the ingresses of Funnel.
+    pub(super) fn selecting(
+        state: &State,
+        document: &Document,
+        selects: fn(&Node) -> bool,
+    ) -> Self {
         let ingress_tags = IngressTags::of(document);
-        let includes = |node: &Node| node.is_authorized() && !ingress_tags.matches(node);
+        let includes = |node: &Node| selects(node) && !ingress_tags.matches(node);
         let table = Self::with(
             state,
             document.needs_hostinfo(),

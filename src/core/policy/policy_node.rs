@@ -88,12 +88,17 @@ impl PolicyNode {
     /// Returns true if the node meets one of the postures; `test_attributes` replace its own
     /// attributes.
     pub(super) fn meets(&self, postures: &[Posture], test_attributes: Option<&Attributes>) -> bool {
-        let stored = |name: &str| Literal::from_json(self.attributes.posture(name)?);
         let attribute = |name: &str| match test_attributes {
             Some(attributes) => attributes.get(name).cloned(),
-            None => self.device.attribute(name).or_else(|| stored(name)),
+            None => self.attribute(name),
         };
         postures.iter().any(|posture| posture.holds(attribute))
+    }
+
+    /// Returns the value of a posture attribute; `None` if it is not set.
+    pub(super) fn attribute(&self, name: &str) -> Option<Literal> {
+        let stored = || Literal::from_json(self.attributes.posture(name)?);
+        self.device.attribute(name).or_else(stored)
     }
 
     /// Returns true if the node has approved routes.

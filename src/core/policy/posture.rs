@@ -32,6 +32,8 @@ pub struct Posture {
 pub struct Condition {
     /// Position of the condition.
     pub at: Position,
+    /// The condition as it is written.
+    pub text: String,
     /// Name with its namespace: `node:os`, `ip:country`, `custom:tier`.
     pub attribute: String,
     /// Comparison that the value must pass.
@@ -220,7 +222,7 @@ impl Condition {
     }
 
     /// Returns true if the condition is met. If the attribute is not set, only `NOT SET` is met.
-    fn holds(&self, value: Option<Literal>) -> bool {
+    pub(super) fn holds(&self, value: Option<Literal>) -> bool {
         use Comparison::{Above, AtLeast, AtMost, Below, In, Is, IsNot, IsSet, NotIn, NotSet};
         let Some(value) = value else {
             return self.comparison == NotSet && self.is_known_to_be_unset();

@@ -121,13 +121,13 @@ pub use self::routers::{Availability, RouterRank};
 pub use self::rows::table_name;
 pub use self::scim::{Directories, Directory, ScimKey};
 pub use self::services::{
-    SERVICE_PREFIX, SERVICES_MAX, Service, Services, is_advertised_port, is_service_name,
+    SERVICE_PREFIX, SERVICES_MAX, Service, Services, is_advertised_port, is_served, is_service_name,
 };
 pub use self::sign_ins::SIGN_IN_LIFE;
 pub use self::ssh_login_limit::SshLoginLimit;
 pub use self::store::State;
 pub use self::tailnet::Tailnet;
-pub use self::tailnet_routes::{ROUTE_GAPS_MAX, RouteConflict};
+pub use self::tailnet_routes::{ROUTE_GAPS_MAX, RouteConflict, VIA_RANGE};
 pub use self::trust::{admits_strangers, claim_path};
 #[cfg(any(test, feature = "testing"))]
 pub use self::unique::assert_unique;

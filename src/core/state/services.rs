@@ -12,7 +12,7 @@ use hydrascale_proto::state::v1::{AdvertisedService, ReportServices};
 use imbl::OrdMap;
 
 pub(super) use self::ports::check_ports;
-pub use self::ports::is_advertised_port;
+pub use self::ports::{is_advertised_port, is_served};
 use hydrascale_types::{NodeId, RegionId};
 
 use super::{Node, State, names};
@@ -58,7 +58,7 @@ impl Service {
     /// Returns a required port that a host does not serve. A service without ports requires any one.
     pub fn missing_port(&self, advertised: &AdvertisedService) -> Option<&str> {
         let mut required = self.required_ports();
-        let missing = required.find(|port| !ports::is_served(port, &advertised.ports));
+        let missing = required.find(|port| !is_served(port, &advertised.ports));
         let serves_nothing = self.ports.is_empty() && advertised.ports.is_empty();
         missing
             .map(String::as_str)

@@ -24,7 +24,7 @@ const CLIENT_RANGES: [IpNet; 2] = [
 ];
 
 /// The range of 4via6 routes, from which no node and no service gets an address.
-const VIA_RANGE: IpNet = v6(Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xb1a, 0, 0, 0, 0), 64);
+pub const VIA_RANGE: IpNet = v6(Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xb1a, 0, 0, 0, 0), 64);
 
 /// Addresses that no route carries: those of the client's own resolver, and the IPv4-mapped ones,
 /// which a client attributes to the node with the IPv4 address.

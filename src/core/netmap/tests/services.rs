@@ -1,13 +1,14 @@
 //! Netmaps of the hosts and the users of a service.
 
 use hydrascale_policy::check;
-use hydrascale_policy::explain::{ExplainContext, Question, access_changes};
+use hydrascale_policy::explain::{Question, access_changes};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::MapResponse;
 use serde_json::json;
 
 use crate::Encoding;
+use crate::explain::explain;
 use crate::testing::{Netmaps, full_map};
 
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": [], "tag:site": []},
@@ -171,18 +172,14 @@ fn tests_explanations_and_reviews_know_services() {
     let warnings = check(&early.replace("svc:web", "svc:later"), &net.state);
     assert!(warnings.unwrap().to_string().contains("does not exist"));
 
-    let context = ExplainContext {
-        engine: &net.basis().engine,
-        state: &net.state,
-        primary: &|_| Vec::new(),
-    };
     for (src, dst, allowed) in [
         ("4", "svc:web:80", 1),
         ("4", by_address.as_str(), 1),
         ("4", "svc:web:81", 0),
         ("3", "svc:web:80", 0),
     ] {
-        let explanation = context.explain(&Question::parse(src, dst, None).unwrap());
+        let question = Question::parse(src, dst, None).unwrap();
+        let explanation = explain(&net.basis(), &net.config, &question, net.now);
         assert_eq!(
             explanation.unwrap().allowed_pairs,
             allowed,

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use hydrascale_state::Service;
+use hydrascale_state::{Node, Service};
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{CapGrant, CapMap, FilterRule};
 use serde_json::{Map, Value, json};
 
 use super::Engine;
 use crate::filter::port_ranges;
-use crate::services::{HostedService, PlannedService, ServiceRule};
+use crate::services::{HostApproval, HostedService, PlannedService, ServiceRule};
 use crate::source_exclusion::exclude_sources;
 use crate::sources::texts;
 
@@ -22,6 +22,11 @@ impl Engine {
     /// Returns all services with their hosts, in the order of their names.
     pub fn services(&self) -> impl Iterator<Item = &HostedService> {
         self.plan.services.iter().map(|planned| &planned.hosted)
+    }
+
+    /// Returns whether a node may host a service.
+    pub fn host_approval(&self, service: &Service, node: &Node) -> HostApproval {
+        HostApproval::of(&self.document, service, node)
     }
 
     /// Returns the services that a node hosts.

@@ -9,12 +9,9 @@ use ipnet::IpNet;
 
 use super::question::ExplainErrorReason;
 use crate::address_scope::AddressScope;
-use crate::address_set::AddressSet;
 use crate::document::Document;
 use crate::node_table::NodeTable;
 use crate::owner::Owner;
-use crate::policy_node::PolicyNode;
-use crate::ranges::internet;
 use crate::resolver::Resolver;
 use crate::selector::{Autogroup, Selector};
 
@@ -23,41 +20,27 @@ const NAMESAKES_MAX: usize = 5;
 
 /// Source or destination of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Endpoint {
-    /// Index of the node; absent for an address that belongs to no node.
-    pub(super) index: Option<usize>,
+pub struct Endpoint {
+    /// The node; absent for an address that belongs to no node.
+    pub node: Option<NodeId>,
     /// Addresses in question: all of a node, or the one that was named.
-    pub(super) addresses: Vec<IpAddr>,
+    pub addresses: Vec<IpAddr>,
     /// Name of the service that has these addresses.
-    pub(super) service: Option<String>,
+    pub service: Option<String>,
 }
 
 impl Endpoint {
     pub(super) fn of_node(table: &NodeTable, index: usize) -> Self {
         let node = table.node(index);
         Self {
-            index: Some(index),
+            node: node.map(|node| node.id),
             addresses: node.map_or_else(Vec::new, |node| node.addresses.clone()),
             service: None,
         }
     }
 
-    /// Returns true if the source reaches the other endpoint without leaving itself: it is the same
-    /// node, or has a route to the address.
-    pub(super) fn includes(&self, other: &Self, table: &NodeTable) -> bool {
-        let (Some(index), Some(address)) = (self.index, other.addresses.first()) else {
-            return self == other;
-        };
-        let has_route = |node: &PolicyNode| {
-            let mut subnets = node.subnets.iter();
-            let mut exits = node.exits.iter();
-            subnets.any(|route| route.contains(address))
-                || (internet().contains(*address) && exits.any(|route| route.contains(address)))
-        };
-        match other.index {
-            Some(other) => index == other,
-            None => other.service.is_none() && table.node(index).is_some_and(has_route),
-        }
+    pub(super) fn index(&self, table: &NodeTable) -> Option<usize> {
+        table.index(self.node?)
     }
 }
 
@@ -181,10 +164,9 @@ impl EndpointResolver<'_> {
             return Err(ExplainErrorReason::Wide(text.to_owned()));
         }
         self.check_subject(text, self.state.node_by_ip(prefix.addr()))?;
-        let nodes = self.table.with_address_in(&AddressSet::of([prefix]));
         let service = self.state.services().with_address(prefix.addr());
         Ok(Endpoint {
-            index: nodes.iter().next(),
+            node: self.state.node_by_ip(prefix.addr()).map(|node| node.id),
             addresses: vec![prefix.addr()],
             service: service.map(|service| service.name.clone()),
         })
@@ -194,7 +176,7 @@ impl EndpointResolver<'_> {
         let service = self.state.services().get(name);
         let service = service.ok_or_else(|| ExplainErrorReason::NoService(name.to_owned()))?;
         Ok(Endpoint {
-            index: None,
+            node: None,
             addresses: service.addresses.clone(),
             service: Some(service.name.clone()),
         })
@@ -260,12 +242,9 @@ impl EndpointResolver<'_> {
         name: &str,
         node: Option<&Arc<Node>>,
     ) -> Result<(), ExplainErrorReason> {
-        let reason = match node {
-            Some(node) if node.owner_suspended => ExplainErrorReason::Suspended,
-            Some(node) if node.awaits_approval => ExplainErrorReason::Waiting,
-            Some(node) if self.table.ingress_tags.matches(node) => ExplainErrorReason::Ingress,
-            Some(_) | None => return Ok(()),
-        };
-        Err(reason(name.to_owned()))
+        match node.is_some_and(|node| self.table.ingress_tags.matches(node)) {
+            true => Err(ExplainErrorReason::Ingress(name.to_owned())),
+            false => Ok(()),
+        }
     }
 }

@@ -2,12 +2,16 @@
 
 use std::net::IpAddr;
 
-use crate::ports::{ICMP, ICMP_V6, SCTP, TCP, UDP, parse_protocol, protocol_name};
+use hydrascale_types::tailcfg::PortRange;
+
+use crate::ports::{
+    DEFAULT_PROTOCOLS, ICMP, ICMP_V6, SCTP, TCP, UDP, parse_protocol, protocol_name,
+};
 
 /// Question: may the source connect to the destination?
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// A user, group, tag, autogroup, node (name or id) or address.
+    /// A user, group, tag, autogroup, node (name or id), DNS name or address.
     pub src: String,
     /// As `src`, or a name of `hosts`; without the port.
     pub dst: String,
@@ -27,8 +31,36 @@ pub struct Connection {
 impl Connection {
     /// Returns true for a ping: clients accept it from every source that may connect to any port of
     /// the address.
-    pub(super) fn is_icmp(self) -> bool {
+    pub fn is_icmp(self) -> bool {
         matches!(self.protocol, Some(ICMP | ICMP_V6))
+    }
+
+    /// Returns the name of the protocol, or its number if it has no name.
+    pub fn protocol_name(self) -> Option<String> {
+        self.protocol.map(protocol_name)
+    }
+
+    /// Returns true if clients accept the connection by a rule for this protocol and these ports.
+    /// They accept protocols without ports only if all ports are open.
+    pub fn is_within(self, protocol: Option<u8>, ports: &[PortRange]) -> bool {
+        let has_ports = |protocol: u8| [TCP, UDP, SCTP].contains(&protocol);
+        let has_port = match (self.port, self.protocol.or(protocol)) {
+            (Some(port), _) => ports.iter().any(|it| (it.first..=it.last).contains(&port)),
+            (None, Some(protocol)) if !has_ports(protocol) => ports.contains(&PortRange::ANY),
+            (None, _) => !ports.is_empty(),
+        };
+        self.is_icmp() || (self.has_protocol(protocol) && has_port)
+    }
+
+    /// Returns true if a rule for this protocol includes a protocol of the connection.
+    pub(super) fn has_protocol(self, protocol: Option<u8>) -> bool {
+        match (protocol, self.protocol) {
+            (None, Some(wanted)) => DEFAULT_PROTOCOLS.contains(&wanted.into()),
+            (Some(own), Some(wanted)) => own == wanted,
+            // A port without a protocol means TCP or UDP.
+            (Some(own), None) => self.port.is_none() || [TCP, UDP].contains(&own),
+            (None, None) => true,
+        }
     }
 
     /// Returns true if an SSH login is included.
@@ -80,7 +112,8 @@ pub enum ExplainErrorReason {
     Format(String),
     /// A name without a prefix that does not exist.
     #[error(
-        "no node, user or host of the policy has the name {0:?}: see `nodes list` and `users list`"
+        "no node, service, DNS record, user or host of the policy has the name {0:?}: see `nodes \
+         list`, `dns list` and `users list`"
     )]
     Unknown(String),
     /// The name belongs to several items.
@@ -119,12 +152,6 @@ pub enum ExplainErrorReason {
     /// The source is a service.
     #[error("{0:?} is a service, which can only be a destination: give one of its hosts")]
     ServiceAsSource(String),
-    /// The user of the node is suspended.
-    #[error("{0:?} has no access, because its user is suspended: see `users list`")]
-    Suspended(String),
-    /// The node waits for device approval.
-    #[error("{0:?} has no access until it is approved: see `nodes list --waiting`")]
-    Waiting(String),
     /// The node is an ingress of Funnel.
     #[error("{0:?} is a Funnel ingress: no rule applies to it, and it reaches only Funnel ports")]
     Ingress(String),
@@ -134,8 +161,8 @@ pub enum ExplainErrorReason {
     /// An autogroup whose meaning depends on the rule.
     #[error("{0:?} is valid in rules only: give a user, node or address")]
     OnlyInRules(String),
-    /// No rule applies: the source is the destination, or has a route to its address.
-    #[error("no rule applies: the source is the destination itself, or has a route to its address")]
+    /// No rule applies: the source is the destination, or is its router or host.
+    #[error("no rule applies: the source is the destination itself, or is its router or host")]
     Same,
     /// Invalid port.
     #[error("invalid port {0:?}: give one number from 1 to 65535")]

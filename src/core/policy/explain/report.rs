@@ -1,113 +1,11 @@
-//! Explanations in text form, as the API sends them: camelCase names, ids as strings, absent values
-//! null. Lists are cut at the limits of [`super`]; a field beside them has the number of entries
-//! that were left out.
+//! Rules in text form, as the API sends them.
 
-use hydrascale_types::NodeId;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::net::IpAddr;
 
-/// Explanation of a question by the policy in force.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Explanation {
-    /// Source, as in the question.
-    pub src: String,
-    /// Destination, as in the question, without the port.
-    pub dst: String,
-    /// Port; null: any.
-    pub port: Option<u16>,
-    /// Name of the protocol; null: TCP or UDP if there is a port, otherwise any.
-    pub protocol: Option<String>,
-    /// Version of the policy; null if none was ever set.
-    pub policy_version: Option<u64>,
-    /// Errors of the policy in force if this version cannot parse it; it then allows nothing.
-    pub fault: Option<String>,
-    /// Result over all evaluated pairs.
-    pub verdict: OverallResult,
-    /// Number of evaluated pairs of a source and a destination.
-    pub pairs: usize,
-    /// Number of evaluated pairs that are allowed.
-    pub allowed_pairs: usize,
-    /// Number of pairs beyond the limit, which were not evaluated.
-    pub unjudged_pairs: usize,
-    /// Answers; pairs with the same answer share one.
-    pub answers: Vec<Answer>,
-    /// Number of answers that were left out.
-    pub more_answers: usize,
-}
+use serde::{Deserialize, Serialize};
 
-/// Result over all pairs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum OverallResult {
-    /// All pairs are allowed.
-    Allowed,
-    /// No pair is allowed.
-    Denied,
-    /// Some pairs are allowed.
-    Mixed,
-}
-
-/// Answer for one or more pairs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Answer {
-    /// True if the connection is allowed.
-    pub allowed: bool,
-    /// Pairs with this answer.
-    pub pairs: Vec<PairReport>,
-    /// Number of pairs that were left out.
-    pub more_pairs: usize,
-    /// Rules that allow the connection, in file order, `acls` first.
-    pub rules: Vec<RuleReport>,
-    /// Number of entries of `rules` that were left out.
-    pub more_rules: usize,
-    /// Rules that fail one condition only, the closest first.
-    pub close: Vec<RuleReport>,
-    /// Number of entries of `close` that were left out.
-    pub more_close: usize,
-    /// Rules that allow the source to log in by SSH, if the question includes SSH.
-    pub logins: Vec<RuleReport>,
-    /// Number of entries of `logins` that were left out.
-    pub more_logins: usize,
-    /// True if the two nodes see each other; null if an end is not a node.
-    pub visible: Option<bool>,
-    /// A rule that allows the reverse connection, if this one is denied: because of it the two
-    /// nodes see each other. Its reason has the ends exchanged.
-    pub reverse: Option<RuleReport>,
-    /// Routers with a route to the destination, if that is an address that belongs to no node.
-    pub routers: Vec<RouterReport>,
-    /// Number of entries of `routers` that were left out.
-    pub more_routers: usize,
-    /// Further facts, one sentence each.
-    pub notes: Vec<String>,
-}
-
-/// A source and a destination.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PairReport {
-    /// Source.
-    pub src: EndReport,
-    /// Destination.
-    pub dst: EndReport,
-}
-
-/// One end of a connection.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct EndReport {
-    /// Id of the node; null for an address that belongs to no node.
-    #[serde(serialize_with = "as_text", deserialize_with = "from_text")]
-    pub id: Option<NodeId>,
-    /// Given name of the node, or the address.
-    pub name: String,
-    /// Name of the owner; empty: none.
-    pub user: String,
-    /// Tags of the node.
-    pub tags: Vec<String>,
-    /// Addresses in question.
-    pub ip_addresses: Vec<String>,
-}
+/// Maximum number of entries that a list of an answer shows.
+const SHOWN_MAX: usize = 5;
 
 /// List of the policy file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,33 +38,46 @@ pub struct RuleReport {
     pub reason: String,
 }
 
-/// A node with a route to an address.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RouterReport {
-    /// Id of the node.
-    #[serde(serialize_with = "as_text", deserialize_with = "from_text")]
-    pub id: Option<NodeId>,
-    /// Given name of the node.
-    pub name: String,
-    /// Route that contains the address.
-    pub route: String,
-    /// True if the source uses this router.
-    pub used: bool,
-}
-
-/// Serializes an id as a string.
-#[expect(clippy::ref_option, reason = "the signature that serde calls")]
-fn as_text<S: Serializer>(id: &Option<NodeId>, serializer: S) -> Result<S::Ok, S::Error> {
-    match id {
-        Some(id) => serializer.collect_str(id),
-        None => serializer.serialize_none(),
+impl RuleReport {
+    /// Returns the position of the rule: `acls[0] (line 3, column 5)`.
+    pub fn place(&self) -> String {
+        let list = match self.kind {
+            RuleKind::Acl => "acls",
+            RuleKind::Grant => "grants",
+            RuleKind::Ssh => "ssh",
+            RuleKind::Default => return "the default rule".to_owned(),
+        };
+        let (index, line, column) = (self.index, self.line, self.column);
+        format!("{list}[{index}] (line {line}, column {column})")
     }
 }
 
-/// Deserializes an id from a string.
-fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<NodeId>, D::Error> {
-    let text = Option::<String>::deserialize(deserializer)?;
-    let id = text.map(|text| text.parse().map(NodeId));
-    id.transpose().map_err(D::Error::custom)
+/// Conditions under which a rule allows a connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AllowingRule<'a> {
+    /// Postures of which the source meets one; empty: no condition.
+    pub postures: &'a [String],
+    /// Tags of which the router must have one; empty: any router.
+    pub via: &'a [String],
+    /// Addresses of the destination that the rule opens to the source.
+    pub addresses: Vec<IpAddr>,
+}
+
+/// First entries of a list, and the number of further ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Truncated<T> {
+    /// The first entries.
+    pub shown: Vec<T>,
+    /// Number of entries that were left out.
+    pub more: usize,
+}
+
+impl<T> Truncated<T> {
+    /// Keeps the first items, converted by `show`.
+    pub fn of<I>(all: impl IntoIterator<Item = I>, show: impl FnMut(I) -> T) -> Self {
+        let mut all = all.into_iter();
+        let shown = all.by_ref().take(SHOWN_MAX).map(show).collect();
+        let more = all.count();
+        Self { shown, more }
+    }
 }

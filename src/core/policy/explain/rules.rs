@@ -30,10 +30,8 @@ pub(super) struct Rule<'a> {
     pub(super) index: usize,
     pub(super) at: Position,
     pub(super) src: Vec<RuleSelector<'a>>,
-    /// Postures of which a source must meet one, and the nodes that do; empty and absent: no
-    /// condition.
+    /// Postures of which a source must meet one; empty: no condition.
     pub(super) postures: &'a [String],
-    pub(super) conforming: Option<Arc<NodeSet>>,
     pub(super) dst: Vec<Destination<'a>>,
     pub(super) via: &'a [String],
     pub(super) app: Option<&'a Caps>,
@@ -44,14 +42,9 @@ pub(super) struct Rule<'a> {
 impl Rule<'_> {
     /// Returns the number of comparisons that it takes to try the rule for one pair.
     pub(super) fn comparisons(&self) -> usize {
-        let routed = if self.via.is_empty() {
-            0
-        } else {
-            self.via.len() + self.dst.len()
-        };
         let ports = self.dst.iter().flat_map(|dst| &dst.open_ports);
         let ports: usize = ports.map(|open| open.ports.len()).sum();
-        self.dst.len() * (1 + self.src.len() + routed) + ports
+        self.dst.len() * (1 + 2 * self.src.len()) + ports
     }
 }
 
@@ -194,7 +187,6 @@ fn allow_all<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> Rule<'a
         at: Position::default(),
         src: vec![RuleSelector::any(postures, resolver)],
         postures,
-        conforming: resolver.conforming(postures),
         dst: vec![Destination {
             named: RuleSelector::any(&[], resolver),
             open_ports: vec![open],
@@ -210,7 +202,6 @@ fn of_acl<'a>(index: usize, acl: &'a Acl, resolver: &mut Resolver<'_>) -> Rule<'
     let src = acl.src.iter();
     let src = src.map(|located| RuleSelector::of(located, postures, resolver));
     let src = src.collect();
-    let conforming = resolver.conforming(postures);
     let dst = acl.dst.iter().map(|(located, ports)| Destination {
         named: RuleSelector::destination(located, resolver),
         open_ports: vec![OpenPorts {
@@ -224,7 +215,6 @@ fn of_acl<'a>(index: usize, acl: &'a Acl, resolver: &mut Resolver<'_>) -> Rule<'
         at: acl.at,
         src,
         postures,
-        conforming,
         dst: dst.collect(),
         via: &[],
         app: None,
@@ -237,7 +227,6 @@ fn of_grant<'a>(index: usize, grant: &'a Grant, resolver: &mut Resolver<'_>) -> 
     let src = grant.src.iter();
     let src = src.map(|located| RuleSelector::of(located, postures, resolver));
     let src = src.collect();
-    let conforming = resolver.conforming(postures);
     let dst = grant.dst.iter().map(|located| Destination {
         named: RuleSelector::destination(located, resolver),
         open_ports: grant
@@ -255,7 +244,6 @@ fn of_grant<'a>(index: usize, grant: &'a Grant, resolver: &mut Resolver<'_>) -> 
         at: grant.at,
         src,
         postures,
-        conforming,
         dst: dst.collect(),
         via: &grant.via,
         app: (!grant.app.is_empty()).then_some(&grant.app),
@@ -283,7 +271,6 @@ fn of_recorder<'a>(index: usize, rule: &'a SshRule, resolver: &mut Resolver<'_>)
         at: rule.at,
         src: servers,
         postures: &[],
-        conforming: None,
         dst: recorders.collect(),
         via: &[],
         app: None,

@@ -1,16 +1,15 @@
-//! Explanations for a small tailnet.
+//! Findings for a small tailnet.
 
 mod access;
 mod agreement;
 mod questions;
-mod routes;
+mod rules;
 mod users;
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_state::RouteTable;
 use hydrascale_state::testing::{Tailnet, op};
 use hydrascale_types::NodeId;
 
@@ -56,62 +55,52 @@ fn engine(net: &Tailnet, policy: &str) -> Engine {
     Engine::new(Arc::new(document), &net.state)
 }
 
-fn explain(
-    net: &Tailnet,
-    engine: &Engine,
+/// Returns the findings for all pairs of a question.
+fn explain<'a>(
+    net: &'a Tailnet,
+    engine: &'a Engine,
     (src, dst, proto): (&str, &str, &str),
-) -> Result<Explanation, String> {
-    let table = RouteTable::of(&net.state);
-    let context = ExplainContext {
-        engine,
-        state: &net.state,
-        primary: &|id| table.primary(id).to_vec(),
-    };
+) -> Result<Vec<Finding<'a>>, String> {
     let question = Question::parse(src, dst, Some(proto)).map_err(|error| error.to_string())?;
-    let explained = context.explain(&question);
-    explained.map_err(|error| format!("{}: {error}", error.part.name()))
+    let mut rulebook = Rulebook::new(engine, &net.state);
+    let sources = rulebook.resolve(&question.src);
+    let sources = sources.map_err(|error| format!("src: {error}"))?;
+    let destinations = rulebook.resolve(&question.dst);
+    let destinations = destinations.map_err(|error| format!("dst: {error}"))?;
+    let mut findings = Vec::new();
+    for src in &sources {
+        let others = destinations.iter().filter(|dst| *dst != src);
+        findings.extend(others.map(|dst| rulebook.find(src, dst, question.connection)));
+    }
+    Ok(findings)
 }
 
-/// Returns the explanation for a question as text, or the error.
+/// Returns the findings for a question as text, or the error.
 fn answer(net: &Tailnet, policy: &str, question: (&str, &str, &str)) -> String {
-    let explained = explain(net, &engine(net, policy), question);
-    explained.map_or_else(|error| error, |explained| summary(&explained))
+    let engine = engine(net, policy);
+    let explained = explain(net, &engine, question);
+    explained.map_or_else(|error| error, |all| all.iter().map(summary).collect())
 }
 
-/// Formats an explanation in short lines.
-fn summary(explanation: &Explanation) -> String {
-    let mut text = format!("{:?}\n", explanation.verdict);
-    for answer in &explanation.answers {
-        for PairReport { src, dst } in &answer.pairs {
-            writeln!(text, "{} -> {}: {}", src.name, dst.name, answer.allowed).unwrap();
+/// Formats a finding in short lines.
+fn summary(finding: &Finding<'_>) -> String {
+    let mut text = match finding.allowing.is_empty() {
+        true => "Denied\n".to_owned(),
+        false => "Allowed\n".to_owned(),
+    };
+    let lists = [
+        ("+", &finding.rules),
+        ("~", &finding.close),
+        ("ssh", &finding.logins),
+    ];
+    for (mark, rules) in lists {
+        for rule in &rules.shown {
+            let (kind, index, reason) = (rule.kind, rule.index, &rule.reason);
+            writeln!(text, "{mark} {kind:?} {index}: {reason}").unwrap();
         }
-        let lists = [
-            ("+", &answer.rules),
-            ("~", &answer.close),
-            ("ssh", &answer.logins),
-        ];
-        for (mark, rules) in lists {
-            for rule in rules {
-                writeln!(
-                    text,
-                    "{mark} {:?} {}: {}",
-                    rule.kind, rule.index, rule.reason
-                )
-                .unwrap();
-            }
-        }
-        if let Some(rule) = &answer.reverse {
-            writeln!(text, "reverse {:?} {}", rule.kind, rule.index).unwrap();
-        }
-        for router in &answer.routers {
-            writeln!(text, "by {} {}: {}", router.name, router.route, router.used).unwrap();
-        }
-        for note in &answer.notes {
-            writeln!(text, "note {note}").unwrap();
-        }
-        if answer.visible == Some(false) {
-            text.push_str("unseen\n");
-        }
+    }
+    if let Some(rule) = &finding.reverse {
+        writeln!(text, "reverse {:?} {}", rule.kind, rule.index).unwrap();
     }
     text
 }
@@ -162,30 +151,24 @@ fn an_allowed_connection_lists_the_rules_that_allow_it() {
             (
                 ("laptop", "web:443", ""),
                 "Allowed
-                 laptop -> web: true
                  + Acl 0: source is in group:dev, destination is in tag:web, port 443 is in 80,443",
             ),
             (
                 ("laptop", "phone:22", "tcp"),
                 "Allowed
-                 laptop -> phone: true
                  + Acl 3: source is in autogroup:member, destination is in autogroup:self, port 22 is in *
                  ssh Ssh 1: the source may log in as autogroup:nonroot if port 22 is open to it",
             ),
             (
                 ("10.1.5.5", "db:53", "udp"),
                 "Allowed
-                 10.1.5.5 -> db: true
-                 + Acl 1: source is in *, destination is in tag:db, port 53 is in udp:53
-                 note the source is not a node of the tailnet: its own routes decide whether it reaches the destination",
+                 + Acl 1: source is in *, destination is in tag:db, port 53 is in udp:53",
             ),
             (
                 ("db", "web", "icmp"),
                 "Allowed
-                 db -> web: true
                  + Grant 0: source is in tag:db, destination is in tag:web, some port is open (tcp:9000-9100), which allows ICMP
-                 ~ Acl 0: the destination matches, but the source is not in group:dev
-                 note clients accept ICMP from every source that may connect to any port of the address",
+                 ~ Acl 0: the destination matches, but the source is not in group:dev",
             ),
         ],
     );
@@ -194,7 +177,6 @@ fn an_allowed_connection_lists_the_rules_that_allow_it() {
         &[(
             ("web", "desk:1", ""),
             "Allowed
-             web -> desk: true
              + Default 0: the policy has neither acls nor grants, so everything is allowed",
         )],
     );
@@ -208,7 +190,6 @@ fn a_denied_connection_lists_rules_that_fail_one_condition() {
             (
                 ("laptop", "db:5432", ""),
                 "Denied
-                 laptop -> db: false
                  ~ Acl 1: source and destination match, but port 5432 is not in udp:53
                  ~ Grant 1: source and destination match, but it only grants example.com/cap/x and opens no port
                  ~ Acl 2: destination and port match, but the source is not in tag:gone, dave@ (no node has tag:gone; there is no user dave@)
@@ -217,18 +198,15 @@ fn a_denied_connection_lists_rules_that_fail_one_condition() {
             (
                 ("db", "web:9050", "udp"),
                 "Denied
-                 db -> web: false
                  ~ Grant 0: source and destination match, but protocol udp is not in tcp:9000-9100
                  reverse Acl 1",
             ),
             (
                 ("desk", "web:80", ""),
                 "Denied
-                 desk -> web: false
                  ~ Acl 0: destination and port match, but the source is not in group:dev
                  ~ Acl 3: source and port match, but the destination is not in autogroup:self
-                 ~ Acl 4: source and port match, but the destination is not in files, autogroup:internet
-                 unseen",
+                 ~ Acl 4: source and port match, but the destination is not in files, autogroup:internet",
             ),
         ],
     );
@@ -241,7 +219,6 @@ fn a_rule_for_the_reverse_connection_is_listed() {
         &[(
             ("web", "laptop", ""),
             "Denied
-             web -> laptop: false
              ~ Acl 1: the source matches, but the destination is not in tag:db
              reverse Acl 0",
         )],
@@ -265,14 +242,12 @@ fn a_posture_that_is_not_met_is_reported() {
             (
                 ("laptop", "desk:22", ""),
                 "Denied
-                 laptop -> desk: false
-                 ~ Acl 1: source and destination match, but port 22 is not in 80
-                 ~ Acl 0: source and destination match, but the source node meets none of posture:mac",
+                 ~ Acl 0: source and destination match, but the source node meets none of posture:mac
+                 ~ Acl 1: source and destination match, but port 22 is not in 80",
             ),
             (
                 ("laptop", "desk:80", ""),
                 "Allowed
-                 laptop -> desk: true
                  + Acl 1: source is in alice@, destination is in bob@, port 80 is in 80",
             ),
         ],

@@ -88,7 +88,9 @@ fn reason(
     match outcome.result {
         RuleMatch::Allows => allowed(rule, outcome.src, dst, connection),
         RuleMatch::NotRouted => {
-            "it opens this on a router that the source does not use for the address".to_owned()
+            "source and destination match, but a rule with via applies only to addresses behind \
+             routers"
+                .to_owned()
         }
         RuleMatch::OtherPort => other_port(dst, connection),
         RuleMatch::OtherProtocol => format!(
@@ -114,11 +116,6 @@ fn reason(
             "{}, but the source is not in {}",
             matching("destination", connection),
             sources()
-        ),
-        RuleMatch::OtherRouter => format!(
-            "source and destination match, but it applies to routers with {}, and none of them has \
-             a route to the destination",
-            items(rule.via.iter().map(String::as_str))
         ),
         RuleMatch::OtherDestination => format!(
             "{}, but the destination is not in {}",
@@ -159,7 +156,7 @@ fn other_port(dst: &Destination<'_>, connection: Connection) -> String {
     let matching = dst
         .open_ports
         .iter()
-        .filter(|open| open.has_protocol(connection));
+        .filter(|open| connection.has_protocol(open.protocol));
     let open_ports = items(matching.map(port_text));
     let Some(port) = connection.port else {
         return format!(

@@ -21,6 +21,7 @@ impl Condition {
         }
         let condition = Self {
             at,
+            text: text.trim().to_owned(),
             attribute,
             comparison,
         };

@@ -54,7 +54,7 @@ pub(crate) fn check_ports(ports: &[String]) -> Result<(), FieldError> {
 }
 
 /// Returns true if one of the advertised ranges contains the required one.
-pub(super) fn is_served(required: &str, advertised: &[String]) -> bool {
+pub fn is_served(required: &str, advertised: &[String]) -> bool {
     let Some(required) = parse(required) else {
         return false;
     };

@@ -1,7 +1,6 @@
-//! Comparison of explanations with the packet filters that nodes get, and with the policy's own
+//! Comparison of the cited rules with the packet filters that nodes get, and with the policy's own
 //! tests where these cover the case.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use hydrascale_state::testing::Tailnet;
@@ -41,7 +40,7 @@ const OPENINGS: [&str; 8] = [
     "icmp:*",
     "1000-2000",
 ];
-const ENDS: [&str; 14] = [
+const ENDS: [&str; 9] = [
     "laptop",
     "phone",
     "desk",
@@ -51,11 +50,6 @@ const ENDS: [&str; 14] = [
     "exit",
     "100.64.0.1",
     "fd7a:115c:a1e0::4",
-    "10.1.2.3",
-    "10.1.200.1",
-    "10.9.9.9",
-    "1.1.1.1",
-    "192.0.2.1",
 ];
 
 /// Generates a rule of `acls` (true) or `grants` (false).
@@ -145,17 +139,17 @@ fn covers(text: &str, ip: IpAddr) -> bool {
 }
 
 /// Returns the node and the addresses of an end of a question.
-fn end(net: &Tailnet, text: &str) -> (Option<NodeId>, Vec<IpAddr>) {
+fn end(net: &Tailnet, text: &str) -> (NodeId, Vec<IpAddr>) {
     if let Ok(ip) = text.parse::<IpAddr>() {
-        return (net.state.node_by_ip(ip).map(|node| node.id), vec![ip]);
+        return (net.state.node_by_ip(ip).unwrap().id, vec![ip]);
     }
     let node = net.state.node_by_given_name(text).unwrap();
     let v4 = node.ipv4.map(IpAddr::from);
     let v6 = node.ipv6.map(IpAddr::from);
-    (Some(node.id), v4.into_iter().chain(v6).collect())
+    (node.id, v4.into_iter().chain(v6).collect())
 }
 
-/// Returns true if a packet passes the filters that the nodes get.
+/// Returns true if a packet passes the filter of the destination node.
 pub(super) fn gets_through(
     net: &Tailnet,
     engine: &Engine,
@@ -163,51 +157,13 @@ pub(super) fn gets_through(
     dst: &str,
     how: (u8, u16),
 ) -> bool {
-    let table = RouteTable::of(&net.state);
-    let (from, sources) = end(net, src);
-    let (to, destinations) = end(net, dst);
-    let mut receivers: Vec<NodeId> = to.into_iter().collect();
-    if to.is_none() {
-        let route_length = |id: NodeId| {
-            let primary = table.primary(id);
-            if from == Some(id) {
-                return None;
-            }
-            let routes = match from {
-                Some(from) if engine.sees(from, id) => engine.routes(from, id, primary),
-                Some(_) => BTreeSet::new(),
-                None => primary
-                    .iter()
-                    .copied()
-                    .chain(hydrascale_state::exit_routes(net.state.node(id).unwrap()))
-                    .collect(),
-            };
-            let routes = routes
-                .into_iter()
-                .filter(|net| net.contains(&destinations[0]));
-            routes.map(|net| net.prefix_len()).max()
-        };
-        let nodes = net
-            .state
-            .nodes()
-            .filter_map(|node| Some((route_length(node.id)?, node.id)));
-        let nodes: Vec<_> = nodes.collect();
-        let best = nodes.iter().map(|(length, _)| *length).max();
-        receivers.extend(
-            nodes
-                .iter()
-                .filter(|(length, _)| Some(*length) == best)
-                .map(|(_, id)| *id),
-        );
-    }
-    receivers.iter().any(|receiver| {
-        let filter = engine.filter(*receiver);
-        sources.iter().any(|src| {
-            let mut same = destinations
-                .iter()
-                .filter(|dst| dst.is_ipv4() == src.is_ipv4());
-            same.any(|dst| accepts_user(&filter, *src, *dst, how.0, how.1))
-        })
+    let ((_, sources), (to, destinations)) = (end(net, src), end(net, dst));
+    let filter = engine.filter(to);
+    sources.iter().any(|src| {
+        let mut same = destinations
+            .iter()
+            .filter(|dst| dst.is_ipv4() == src.is_ipv4());
+        same.any(|dst| accepts_user(&filter, *src, *dst, how.0, how.1))
     })
 }
 
@@ -225,25 +181,17 @@ proptest! {
         let text = policy(&rules, &serde_json::json!([]));
         let engine = engine(&net, &text);
         for src in ENDS {
-            for dst in ENDS {
+            for dst in ENDS.into_iter().filter(|dst| end(&net, src).0 != end(&net, dst).0) {
                 for (proto, number, port) in [("tcp", 6, 22), ("udp", 17, 53), ("icmp", 1, 0)] {
                     let asked = match port {
                         0 => dst.to_owned(),
                         port if dst.contains(':') => format!("[{dst}]:{port}"),
                         port => format!("{dst}:{port}"),
                     };
-                    let Ok(found) = explain(&net, &engine, (src, &asked, proto)) else {
-                        let own = [("router", "10.1."), ("exit", "1.1.1.1"), ("exit", "192.0.2.1")];
-                        let own = own.iter().any(|(node, net)| src == *node && dst.starts_with(net));
-                        prop_assert!(own || end(&net, src).0 == end(&net, dst).0);
-                        continue;
-                    };
+                    let found = explain(&net, &engine, (src, &asked, proto)).unwrap();
                     let through = gets_through(&net, &engine, src, dst, (number, port));
-                    let allowed = found.verdict == OverallResult::Allowed;
+                    let allowed = !found[0].allowing.is_empty();
                     prop_assert_eq!(allowed, through, "{} {} {}: {}", src, dst, proto, text);
-                    let answer = &found.answers[0];
-                    prop_assert_eq!(answer.rules.is_empty(), !through);
-                    prop_assert!(!allowed || answer.visible != Some(false), "{} {}", src, dst);
                 }
             }
         }
@@ -274,9 +222,9 @@ proptest! {
                     let passes: Result<_, PolicyErrors> = crate::check(&tested, &net.state);
                     // A test requires all addresses of a source, but only one address of the
                     // destination.
-                    let all = found.answers.iter().any(|answer| answer.allowed);
-                    let partly = found.answers.iter().any(|answer| !answer.notes.is_empty());
-                    if !partly {
+                    let rules = Vec::from_iter(found.iter().flat_map(|it| &it.allowing));
+                    let all = !rules.is_empty();
+                    if !found.is_empty() && rules.iter().all(|rule| rule.addresses.len() == 2) {
                         prop_assert_eq!(all, passes.is_ok(), "{} {}: {}", src, asked, tested);
                     }
                 }

@@ -81,13 +81,9 @@ fn an_unknown_group_is_an_error_unless_it_names_a_provider() {
 }
 
 #[test]
-fn a_suspension_is_explained_and_fails_no_test_of_the_policy() {
+fn a_suspension_fails_no_test_of_the_policy() {
     let mut net = tailnet();
     let user = set_group(&mut net, "a:ops@idp");
     net.suspend(user.0, true);
     check(POLICY, &net.state).unwrap();
-    for source in ["laptop", "1", "100.64.0.1", "group:a:ops@idp"] {
-        let text = answer(&net, "{}", (source, "web", ""));
-        assert!(text.contains("suspended"), "{text}");
-    }
 }

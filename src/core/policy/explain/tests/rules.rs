@@ -1,73 +1,55 @@
-//! Explanations with routers, address families, recorders and checks.
+//! Rules with `via`, address families, recorders and checks.
 
 use super::*;
 
 #[test]
-fn addresses_behind_routers_list_the_routers() {
+fn rules_for_addresses_are_found_without_regard_to_routes() {
     claim(
         POLICY,
         &[
             (
                 ("bob@", "files:445", ""),
                 "Allowed
-                 desk -> 10.1.2.3: true
-                 + Acl 4: source is in bob@, destination is in files, port 445 is in 445
-                 by router 10.1.0.0/16: true
-                 by exit 0.0.0.0/0: false",
+                 + Acl 4: source is in bob@, destination is in files, port 445 is in 445",
             ),
             (
                 ("laptop", "10.1.9.9:22", ""),
                 "Allowed
-                 laptop -> 10.1.9.9: true
-                 + Grant 2: source is in alice@, destination is in office, through a router with tag:router, port 22 is in tcp:22
-                 by router 10.1.0.0/16: true
-                 by exit 0.0.0.0/0: false",
+                 + Grant 2: source is in alice@, destination is in office, through a router with tag:router, port 22 is in tcp:22",
             ),
             (
                 ("desk", "1.1.1.1:443", ""),
                 "Allowed
-                 desk -> 1.1.1.1: true
-                 + Acl 4: source is in bob@, destination is in autogroup:internet, port 443 is in *
-                 by exit 0.0.0.0/0: true
-                 note only through an exit node, which must be selected on the source",
+                 + Acl 4: source is in bob@, destination is in autogroup:internet, port 443 is in *",
             ),
             (
                 ("laptop", "10.2.9.9:22", ""),
                 "Denied
-                 laptop -> 10.2.9.9: false
-                 ~ Acl 3: source and port match, but the destination is not in autogroup:self
                  ~ Grant 2: source and port match, but the destination is not in office
-                 by exit 0.0.0.0/0: false
-                 note no rule lets the source use a router with a route to the address",
-            ),
-            (
-                ("web", "fd7a::99", ""),
-                "Denied
-                 web -> fd7a::99: false
-                 note no node has the destination address, and no approved route leads to it; see `nodes list-routes`",
+                 ~ Acl 3: source and port match, but the destination is not in autogroup:self",
             ),
         ],
     );
 }
 
 #[test]
-fn a_rule_for_other_routers_is_listed_as_close() {
+fn the_rule_with_the_nearest_port_comes_first() {
     let policy = r#"{
-      "tagOwners": {"tag:web": [], "tag:exit": []},
+      "tagOwners": {"tag:web": []},
       "grants": [
-        {"src": ["*"], "dst": ["10.1.0.0/16"], "ip": ["22"], "via": ["tag:exit"]},
-        {"src": ["*"], "dst": ["10.1.0.0/24"], "ip": ["80"]},
+        {"src": ["*"], "dst": ["tag:web"], "ip": ["22"]},
+        {"src": ["*"], "dst": ["tag:web"], "ip": ["8080"]},
+        {"src": ["*"], "dst": ["tag:web"], "ip": ["8081"], "via": ["tag:web"]},
       ],
     }"#;
     claim(
         policy,
         &[(
-            ("laptop", "10.1.2.3:22", ""),
+            ("laptop", "web:8081", ""),
             "Denied
-             laptop -> 10.1.2.3: false
-             ~ Grant 0: source and destination match, but it applies to routers with tag:exit, and none of them has a route to the destination
-             by router 10.1.0.0/16: true
-             by exit 0.0.0.0/0: false",
+             ~ Grant 2: source and destination match, but a rule with via applies only to addresses behind routers
+             ~ Grant 1: source and destination match, but port 8081 is not in 8080
+             ~ Grant 0: source and destination match, but port 8081 is not in 22",
         )],
     );
 }
@@ -84,24 +66,19 @@ fn a_rule_may_open_one_address_family_only() {
             (
                 ("laptop", "desk:22", ""),
                 "Allowed
-                 laptop -> desk: true
-                 + Acl 0: source is in alice@, destination is in 100.64.0.3, port 22 is in 22
-                 note only over IPv4: the rules do not include the IPv6 address of the source or of the destination",
+                 + Acl 0: source is in alice@, destination is in 100.64.0.3, port 22 is in 22",
             ),
             (
                 ("laptop", "web:22", ""),
                 "Denied
-                 laptop -> web: false
                  ~ Acl 1: it includes the source by an address of one family, and the destination by an address of the other
                  ~ Acl 0: source and port match, but the destination is not in 100.64.0.3",
             ),
             (
                 ("100.64.0.1", "fd7a:115c:a1e0::3", ""),
                 "Denied
-                 laptop -> desk: false
                  ~ Acl 0: the source matches, but the destination is not in 100.64.0.3
-                 ~ Acl 1: the source matches, but the destination is not in fd7a:115c:a1e0::4
-                 note source and destination have no address of the same family, so no connection is possible",
+                 ~ Acl 1: the source matches, but the destination is not in fd7a:115c:a1e0::4",
             ),
         ],
     );
@@ -125,16 +102,13 @@ fn servers_reach_their_recorders() {
             (
                 ("web", "db:80", ""),
                 "Allowed
-                 web -> db: true
                  + Ssh 0: session recording: source is in tag:web, destination is in tag:db, port 80 is in tcp:80",
             ),
             (
                 ("laptop", "web:22", ""),
                 "Denied
-                 laptop -> web: false
                  ssh Ssh 0: the source may log in as root if port 22 is open to it
-                 ssh Ssh 1: it refuses logins as deploy: recording is required, and no recorder exists
-                 unseen",
+                 ssh Ssh 1: it refuses logins as deploy: recording is required, and no recorder exists",
             ),
         ],
     );
@@ -161,11 +135,9 @@ fn a_login_with_a_check_reports_its_period() {
         &[(
             ("laptop", "web:22", ""),
             "Denied
-             laptop -> web: false
              ssh Ssh 0: the source may log in as a with a check every 12h if port 22 is open to it
              ssh Ssh 1: the source may log in as b with a check every 1h30m if port 22 is open to it
-             ssh Ssh 2: the source may log in as c with a check at every login if port 22 is open to it
-             unseen",
+             ssh Ssh 2: the source may log in as c with a check at every login if port 22 is open to it",
         )],
     );
 }

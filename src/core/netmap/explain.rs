@@ -1,0 +1,120 @@
+//! Explanation of why one node can or cannot reach another node, a service or an address.
+//!
+//! ```text
+//! question ─► names ─► for each pair of ends:  delivery   the verdict, from netmaps and filters
+//!                                              way        the router or host that is meant
+//!                                              steps      what stands in the way, and its remedy
+//! ```
+//!
+//! Only `delivery` decides. The steps and the cited rules put its result into words.
+
+mod answer;
+mod delivery;
+mod names;
+mod remedy;
+mod report;
+mod steps;
+mod way;
+
+use hydrascale_policy::explain::{
+    Endpoint, ExplainError, ExplainErrorReason, Part, Question, Rulebook,
+};
+use hydrascale_types::Timestamp;
+
+pub use self::remedy::{Problem, Remedy};
+pub use self::report::{
+    Answer, EndReport, Explanation, PairReport, RouterReport, Stage, Step, Verdict,
+};
+use self::way::Way;
+use crate::node::NodeContext;
+use crate::{Basis, NetmapConfig};
+
+/// Maximum number of pairs that are evaluated.
+const PAIRS_MAX: usize = 256;
+/// Effort after which no further pair is evaluated, in comparisons: about a second.
+const EFFORT_MAX: usize = 32_000_000;
+/// Effort of a node for one pair: it can be a peer, a router, and a source in a packet filter.
+const NODE_EFFORT: usize = 64;
+/// Maximum number of different answers in an explanation.
+const ANSWERS_MAX: usize = 8;
+
+/// Answers a question for the netmaps of a basis; `now` is the time of this replica.
+///
+/// # Errors
+/// An end of the question does not exist, or is ambiguous.
+pub fn explain(
+    basis: &Basis,
+    config: &NetmapConfig,
+    question: &Question,
+    now: Timestamp,
+) -> Result<Explanation, ExplainError> {
+    let now = basis.state.effective_now(now);
+    let context = NodeContext { config, basis, now };
+    let engine = basis.engine.with_unauthorized(&basis.state);
+    let mut rulebook = Rulebook::new(&engine, &basis.state);
+    let at = |part| move |reason| ExplainError { part, reason };
+    let mut resolve = |name, part| names::resolve(context, &mut rulebook, name).map_err(at(part));
+    let sources = resolve(&question.src, Part::Src)?;
+    let destinations = resolve(&question.dst, Part::Dst)?;
+    if let Some(name) = sources.iter().find_map(|source| source.service.clone()) {
+        return Err(at(Part::Src)(ExplainErrorReason::ServiceAsSource(name)));
+    }
+    let ends = (sources.as_slice(), destinations.as_slice());
+    let (answers, unjudged_pairs) = answer_pairs(context, &rulebook, question, ends);
+    if answers.is_empty() {
+        return Err(at(Part::Dst)(ExplainErrorReason::Same));
+    }
+    Ok(summarize(basis, question, answers, unjudged_pairs))
+}
+
+/// Returns an answer for each pair within the limits, and the number of further pairs.
+fn answer_pairs(
+    context: NodeContext<'_>,
+    rulebook: &Rulebook<'_>,
+    question: &Question,
+    (sources, destinations): (&[Endpoint], &[Endpoint]),
+) -> (Vec<Answer>, usize) {
+    let all = sources.len().saturating_mul(destinations.len());
+    let effort = rulebook.comparisons() + NODE_EFFORT * context.basis.state.node_count();
+    // The first pair can be a node with itself.
+    let tried = (EFFORT_MAX / effort.max(1)).clamp(2, PAIRS_MAX);
+    let pairs = sources
+        .iter()
+        .flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
+    let answers = pairs.take(tried).filter_map(|(src, dst)| {
+        let finding = rulebook.find(src, dst, question.connection);
+        let way = Way::of(context, (src, dst), question.connection, &finding)?;
+        Some(Answer::of(&way, finding, all == 1))
+    });
+    (answers.collect(), all.saturating_sub(tried))
+}
+
+fn summarize(
+    basis: &Basis,
+    question: &Question,
+    each: Vec<Answer>,
+    unjudged_pairs: usize,
+) -> Explanation {
+    let pairs = each.len();
+    let count = |verdict| each.iter().filter(|it| it.verdict == verdict).count();
+    let allowed_pairs = count(Verdict::Allowed);
+    let verdicts = [Verdict::Allowed, Verdict::Denied, Verdict::Blocked];
+    let verdict = verdicts.into_iter().find(|it| count(*it) == pairs);
+    let mut answers = Answer::grouped(each);
+    let more_answers = answers.len().saturating_sub(ANSWERS_MAX);
+    answers.truncate(ANSWERS_MAX);
+    Explanation {
+        src: question.src.clone(),
+        dst: question.dst.clone(),
+        port: question.connection.port,
+        protocol: question.connection.protocol_name(),
+        policy_version: basis.state.policy().map(|policy| policy.version),
+        fault: basis.engine.parse_errors().map(ToString::to_string),
+        verdict: verdict.unwrap_or(Verdict::Mixed),
+        pairs,
+        allowed_pairs,
+        unjudged_pairs,
+        answers,
+        more_answers,
+    }
+}

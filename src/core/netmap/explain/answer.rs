@@ -1,0 +1,183 @@
+//! The answer for a pair, and answers that pairs share.
+
+use std::cmp::Reverse;
+use std::net::IpAddr;
+
+use hydrascale_policy::explain::{Endpoint, Finding, Truncated};
+use hydrascale_state::{Availability, State};
+
+use super::delivery::reported_exit_node;
+use super::report::{Answer, EndReport, PairReport, RouterReport, Verdict};
+use super::steps::steps;
+use super::way::{Carrier, Offer, Way};
+
+/// Systems whose clients use subnet routes by default (`ipn.Prefs.DefaultRouteAll`).
+const ACCEPT_ROUTES: [&str; 4] = ["android", "iOS", "macOS", "windows"];
+
+impl Answer {
+    /// Returns the answer for one pair; `is_only` is true if the question has no other.
+    pub(super) fn of(way: &Way<'_>, finding: Finding<'_>, is_only: bool) -> Self {
+        let basis = way.context.basis;
+        let allowed = !way.reached.is_empty();
+        let steps = steps(way, &finding, is_only);
+        let routers = Truncated::of(way.offers.iter().enumerate(), |(number, offer)| {
+            RouterReport::of(offer, number == 0 && way.gets_route(offer), &basis.state)
+        });
+        let nodes = way.src.node.zip(way.dst.node);
+        Self {
+            allowed,
+            verdict: match (allowed, finding.allowing.is_empty()) {
+                (true, _) => Verdict::Allowed,
+                (false, true) => Verdict::Denied,
+                (false, false) => Verdict::Blocked,
+            },
+            pairs: vec![PairReport {
+                src: EndReport::of(way.src, &basis.state),
+                dst: EndReport::of(way.dst, &basis.state),
+            }],
+            more_pairs: 0,
+            obstacle: steps.iter().position(|step| step.problem.is_some()),
+            steps,
+            rules: finding.rules.shown,
+            more_rules: finding.rules.more,
+            close: finding.close.shown,
+            more_close: finding.close.more,
+            logins: finding.logins.shown,
+            more_logins: finding.logins.more,
+            visible: nodes.map(|(src, dst)| basis.engine.sees(src, dst)),
+            reverse: finding.reverse,
+            routers: routers.shown,
+            more_routers: routers.more,
+            notes: notes(way, is_only),
+        }
+    }
+
+    /// Joins answers that differ only in their nodes. Those with the most pairs come first.
+    pub(super) fn grouped(each: Vec<Self>) -> Vec<Self> {
+        let mut groups: Vec<(Self, Self)> = Vec::new();
+        for answer in each {
+            let key = answer.without_nodes();
+            match groups.iter_mut().find(|(known, _)| *known == key) {
+                Some((_, group)) => group.join(answer),
+                None => groups.push((key, answer)),
+            }
+        }
+        let mut answers = Vec::from_iter(groups.into_iter().map(|(_, group)| group));
+        answers.sort_by_key(|answer| Reverse(answer.pairs.len()));
+        for answer in &mut answers {
+            let pairs = Truncated::of(std::mem::take(&mut answer.pairs), |pair| pair);
+            (answer.pairs, answer.more_pairs) = (pairs.shown, pairs.more);
+        }
+        answers
+    }
+
+    fn without_nodes(&self) -> Self {
+        let mut key = self.clone();
+        key.pairs.clear();
+        key.steps.iter_mut().for_each(|step| step.nodes.clear());
+        key
+    }
+
+    fn join(&mut self, other: Self) {
+        self.pairs.extend(other.pairs);
+        for (step, mut other) in self.steps.iter_mut().zip(other.steps) {
+            other.nodes.retain(|id| !step.nodes.contains(id));
+            step.nodes.append(&mut other.nodes);
+        }
+    }
+}
+
+impl EndReport {
+    fn of(end: &Endpoint, state: &State) -> Self {
+        let node = end.node.and_then(|id| state.node(id));
+        let user = node.and_then(|node| state.user(node.user_id?));
+        let addresses = Vec::from_iter(end.addresses.iter().map(ToString::to_string));
+        let name = node.map(|node| &node.given_name).or(end.service.as_ref());
+        Self {
+            id: node.map(|node| node.id.to_string()),
+            name: name.map_or_else(|| addresses.join(", "), String::clone),
+            user: user.map_or_else(String::new, |user| user.name.clone()),
+            tags: node.map_or_else(Vec::new, |node| node.tags.clone()),
+            ip_addresses: addresses,
+        }
+    }
+}
+
+impl RouterReport {
+    fn of(offer: &Offer<'_>, is_routed: bool, state: &State) -> Self {
+        let id = offer.node.id;
+        let is_standby = !offer.is_exit() && state.primary_router(offer.route) != Some(id);
+        let status = match state.availability(id) {
+            _ if !offer.is_advertised => "not advertised",
+            _ if !offer.is_approved => "waits for approval",
+            _ if !offer.node.is_authorized() => "no access",
+            _ if state.lock().locks_out(offer.node) => "not signed",
+            Availability::Expired => "expired",
+            Availability::ShieldsUp => "shields up",
+            Availability::Offline => "offline",
+            Availability::Failing => "does not answer probes",
+            Availability::Healthy if is_standby && !is_routed => "not primary",
+            Availability::Healthy => "ready",
+        };
+        Self {
+            id: id.to_string(),
+            name: offer.node.given_name.clone(),
+            route: offer.route.to_string(),
+            used: is_routed,
+            status: status.to_owned(),
+        }
+    }
+}
+
+/// Returns facts that do not decide the verdict, such as settings that the server cannot see.
+fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
+    let state = &way.context.basis.state;
+    let (sender, receiver) = (way.sender.node(), way.receiver.node());
+    let route = match way.receiver {
+        Carrier::Router(_, offer) => offer,
+        Carrier::Own(_) | Carrier::Host(..) => None,
+    };
+    let is_dual = way.src.addresses.len() > 1 && way.dst.addresses.len() > 1;
+    let only = |is_family: fn(&IpAddr) -> bool| {
+        is_dual && matches!(way.reached.as_slice(), [one] if is_family(one))
+    };
+    let notes = [
+        (only(IpAddr::is_ipv4), "only over IPv4"),
+        (only(IpAddr::is_ipv6), "only over IPv6"),
+        (
+            route.is_some_and(|it| !it.is_exit())
+                && sender.is_some_and(|it| !ACCEPT_ROUTES.contains(&it.hostinfo.os.as_str())),
+            "the source uses subnet routes only after `tailscale set --accept-routes`; clients do \
+             not report that setting",
+        ),
+        (
+            route.is_some_and(|it| it.is_exit())
+                && sender.is_some_and(|it| reported_exit_node(it).is_none()),
+            "the source must select the exit node; its client is too old to report that",
+        ),
+        (
+            route.is_some_and(|it| state.webhooks().is_ip_forwarding_off(it.node.id)),
+            "the router reports that IP forwarding is off on its system, for IPv4 or for IPv6",
+        ),
+        (
+            receiver.is_some_and(|it| state.availability(it.id) == Availability::Failing),
+            "the receiving node did not answer its last probe",
+        ),
+        (
+            way.src.node.is_none(),
+            "the source is not a node of the tailnet: its own routes must lead to its router",
+        ),
+        (
+            way.connection.is_icmp(),
+            "clients accept ICMP from every source that may connect to any port of the address",
+        ),
+    ];
+    let notes = notes.into_iter().filter(|(applies, _)| *applies);
+    let offline = sender.into_iter().chain(receiver);
+    let offline = offline.filter(|node| is_only && !state.is_online(node.id));
+    let seen = offline.map(|node| match node.last_seen {
+        Some(at) => format!("{} was last online at {at}", node.given_name),
+        None => format!("{} has never been online", node.given_name),
+    });
+    notes.map(|(_, text)| text.to_owned()).chain(seen).collect()
+}

@@ -1,0 +1,52 @@
+//! Names in a question: those of the policy, and those that clients resolve by MagicDNS.
+
+use std::collections::BTreeSet;
+
+use hydrascale_policy::explain::{Endpoint, ExplainErrorReason, Rulebook};
+use hydrascale_state::normal_domain;
+
+use crate::dns::{DnsSettings, extra_records, node_by_name, service_by_name};
+use crate::node::NodeContext;
+
+/// Returns the ends that a name stands for; at least one.
+pub(super) fn resolve(
+    context: NodeContext<'_>,
+    rulebook: &mut Rulebook<'_>,
+    name: &str,
+) -> Result<Vec<Endpoint>, ExplainErrorReason> {
+    let known = rulebook.resolve(name);
+    if !matches!(known, Err(ExplainErrorReason::Unknown(_))) {
+        return known;
+    }
+    let mut ends = Vec::new();
+    for target in search(context, &normal_domain(name)) {
+        ends.extend(rulebook.resolve(&target)?);
+    }
+    if ends.is_empty() { known } else { Ok(ends) }
+}
+
+/// Returns the targets of a name as it is, or else below the first search domain that has it.
+fn search(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
+    let config = &context.config.dns;
+    let settings = DnsSettings::of(config, &context.basis.state);
+    let domains = std::iter::once(&config.base_domain).chain(settings.search_domains.iter());
+    let longer = domains.map(|domain| format!("{name}.{}", normal_domain(domain)));
+    let names = std::iter::once(name.to_owned()).chain(longer);
+    let mut found = names.map(|name| targets(context, &name));
+    found.find(|it| !it.is_empty()).unwrap_or_default()
+}
+
+/// Returns the id of the node, the name of the service, or the addresses of the records that have a
+/// full name.
+fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
+    let (config, state) = (&context.config.dns, &context.basis.state);
+    if let Some(node) = node_by_name(state, name, &config.base_domain) {
+        return [node.id.to_string()].into();
+    }
+    if let Some(service) = service_by_name(state, name, &config.base_domain) {
+        return [service.name.clone()].into();
+    }
+    let records = extra_records(config, state).into_iter();
+    let records = records.filter(|record| record.name == name);
+    records.map(|record| record.value).collect()
+}

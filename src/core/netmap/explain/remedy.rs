@@ -1,0 +1,192 @@
+//! Remedies: what removes an obstacle, as a value for programs and as advice for people.
+
+use hydrascale_policy::explain::FailedCondition;
+use hydrascale_state::{Node, State, SuspendedBy};
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+
+/// An obstacle's remedy in three forms.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// The remedy, for the nodes of the step.
+    pub remedy: Remedy,
+    /// The remedy as a sentence.
+    pub advice: String,
+    /// Command that applies it; null if there is none.
+    pub command: Option<String>,
+}
+
+/// Change that removes an obstacle.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "camelCase")]
+pub enum Remedy {
+    /// End the suspension of the node's user.
+    RestoreUser,
+    /// Approve the node.
+    ApproveNode,
+    /// Log in on the node, or extend its key.
+    RenewKey,
+    /// Let the node accept incoming connections.
+    LowerShields,
+    /// Take the attribute `disable-ipv4` from the node.
+    EnableIpv4,
+    /// Use addresses of one family.
+    UseOneFamily,
+    /// Make the node meet a posture.
+    MeetPosture {
+        /// Name of the posture.
+        posture: String,
+        /// Conditions that the node fails.
+        conditions: Vec<FailedCondition>,
+    },
+    /// Add a rule without `via` for the two ends.
+    AddRule,
+    /// Add a rule from the node to the source, which gives the node the route for its answers.
+    AddReverseRule,
+    /// Add a rule from the source to `autogroup:internet`.
+    AllowInternet,
+    /// Advertise a route on the node, or on any node if the step has none.
+    AdvertiseRoute {
+        /// The route.
+        route: IpNet,
+    },
+    /// Approve a route of the node.
+    ApproveRoute {
+        /// The route.
+        route: IpNet,
+    },
+    /// Give the node a tag.
+    TagNode {
+        /// The tag; null: any.
+        tag: Option<String>,
+    },
+    /// Select the node as the exit node of the source.
+    SelectExitNode,
+    /// Advertise a service on the node, or on any tagged node if the step has none.
+    AdvertiseService {
+        /// Name of the service.
+        service: String,
+    },
+    /// Approve the node as a host.
+    ApproveHost {
+        /// Name of the service.
+        service: String,
+    },
+    /// Serve a port of a service on the node.
+    ServePort {
+        /// Name of the service.
+        service: String,
+        /// The port, such as `tcp:443`.
+        port: String,
+    },
+    /// Sign the key of the node for Tailnet Lock.
+    SignNode,
+    /// Bring the node online.
+    ConnectNode,
+}
+
+impl Problem {
+    /// Words a remedy for a node, which the text calls `name`.
+    pub(super) fn of(remedy: Remedy, state: &State, node: Option<&Node>, name: &str) -> Self {
+        Self {
+            advice: remedy.advice(state, node, name),
+            command: remedy.command(state, node),
+            remedy,
+        }
+    }
+}
+
+impl Remedy {
+    fn advice(&self, state: &State, node: Option<&Node>, name: &str) -> String {
+        match self {
+            Self::RestoreUser => match node.and_then(|node| state.user(node.user_id?)) {
+                Some(user) if user.is_signed_out() => "let the user log in again".to_owned(),
+                Some(user) if !user.suspended_by.contains(&SuspendedBy::Admin) => {
+                    "restore the account at the identity provider".to_owned()
+                }
+                Some(_) | None => "restore the user".to_owned(),
+            },
+            Self::ApproveNode => format!("approve {name}"),
+            Self::RenewKey => format!("log in again on {name}, or extend the expiry of its key"),
+            Self::LowerShields => format!("allow incoming connections on {name}"),
+            Self::EnableIpv4 => format!("take disable-ipv4 from {name}, or use and allow IPv6"),
+            Self::UseOneFamily => "use two IPv4 addresses, or two IPv6 addresses".to_owned(),
+            Self::MeetPosture { posture, .. } => {
+                format!("make {name} meet the conditions, or change {posture} in the policy")
+            }
+            Self::AddRule => "add a rule for this connection, or extend the nearest one".to_owned(),
+            Self::AddReverseRule => format!("add a rule from {name} to the address of the source"),
+            Self::AllowInternet => "add a rule from the source to autogroup:internet".to_owned(),
+            Self::AdvertiseRoute { .. } => {
+                format!("add the route to those that {name} advertises")
+            }
+            Self::ApproveRoute { .. } => "approve the route".to_owned(),
+            Self::TagNode { tag: Some(tag) } => {
+                format!("give {name} the tag {tag}, or change the via of the rule")
+            }
+            Self::TagNode { tag: None } => format!("give {name} a tag"),
+            Self::SelectExitNode => format!("select {name} as the exit node on the source"),
+            Self::AdvertiseService { .. } => format!("advertise the service on {name}"),
+            Self::ApproveHost { .. } => "approve the host".to_owned(),
+            Self::ServePort { service, port } => {
+                format!("serve {port} on {name} with `tailscale serve --service={service}`")
+            }
+            Self::SignNode => format!("sign the key of {name} on a node with a trusted key"),
+            Self::ConnectNode => format!("start Tailscale on {name}, and check its network"),
+        }
+    }
+
+    /// Returns the command. It contains no text that a client has chosen, apart from DNS labels.
+    fn command(&self, state: &State, node: Option<&Node>) -> Option<String> {
+        Some(match self {
+            Self::RestoreUser => {
+                let user = state.user(node?.user_id?);
+                let user = user.filter(|it| it.suspended_by.contains(&SuspendedBy::Admin))?;
+                format!("hydrascale users restore -i {}", user.id)
+            }
+            Self::ApproveNode => format!("hydrascale nodes approve -i {}", node?.id),
+            Self::LowerShields => "tailscale set --shields-up=false".to_owned(),
+            Self::AdvertiseRoute { route } if route.prefix_len() == 0 => {
+                "tailscale set --advertise-exit-node".to_owned()
+            }
+            Self::AdvertiseRoute { route } => {
+                let known = node.into_iter().flat_map(|it| &it.hostinfo.routable_ips);
+                let routes = known.filter(|it| it.prefix_len() > 0).chain([route]);
+                format!("tailscale set --advertise-routes={}", list(routes))
+            }
+            Self::ApproveRoute { route } => {
+                let routes = list(node?.approved_routes.iter().chain([route]));
+                format!(
+                    "hydrascale nodes approve-routes -i {} -r {routes}",
+                    node?.id
+                )
+            }
+            Self::SelectExitNode => format!("tailscale set --exit-node={}", node?.given_name),
+            Self::AdvertiseService { service } => {
+                node.map(|_| format!("tailscale serve advertise {service}"))?
+            }
+            Self::ApproveHost { service } => {
+                format!("hydrascale services approve {service} {}", node?.id)
+            }
+            Self::SignNode => {
+                let rotation_key = state.lock().key_of(node?.id).map(|key| format!(" {key}"));
+                let keys = format!("{}{}", node?.node_key, rotation_key.unwrap_or_default());
+                format!("tailscale lock sign {keys}")
+            }
+            Self::RenewKey
+            | Self::EnableIpv4
+            | Self::UseOneFamily
+            | Self::MeetPosture { .. }
+            | Self::AddRule
+            | Self::AddReverseRule
+            | Self::AllowInternet
+            | Self::TagNode { .. }
+            | Self::ServePort { .. }
+            | Self::ConnectNode => return None,
+        })
+    }
+}
+
+fn list<'a>(routes: impl Iterator<Item = &'a IpNet>) -> String {
+    Vec::from_iter(routes.map(ToString::to_string)).join(",")
+}

@@ -1,0 +1,146 @@
+//! Steps for the router of an address, and for the host of a service.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use hydrascale_policy::HostApproval;
+use hydrascale_state::{Node, Service, VIA_RANGE};
+use ipnet::IpNet;
+
+use super::{Subject, Walk};
+use crate::explain::delivery::{forwards, reported_exit_node};
+use crate::explain::remedy::Remedy;
+use crate::explain::report::Stage;
+use crate::explain::way::Offer;
+
+/// Text of a step, and the remedy if it is an obstacle.
+type Check = (String, Option<Remedy>);
+
+impl Walk<'_> {
+    /// Adds the step for the route to an address.
+    pub(super) fn route(
+        &mut self,
+        address: IpAddr,
+        offer: Option<Offer<'_>>,
+        router: Subject<'_>,
+        receives: bool,
+    ) {
+        let (text, remedy) = match offer {
+            Some(offer) => self.check_offer(&offer, receives),
+            None => {
+                let route = address.into();
+                let text = self.no_route(address);
+                (text, Some(Remedy::AdvertiseRoute { route }))
+            }
+        };
+        self.add(Stage::Route, router, text, remedy);
+    }
+
+    fn check_offer(&self, offer: &Offer<'_>, receives: bool) -> Check {
+        let (name, route) = (&offer.node.given_name, offer.route);
+        let what = match offer.is_exit() {
+            true => format!("the exit node {name}"),
+            false => format!("the route {route} of {name}"),
+        };
+        let via = self.finding.allowing.first().map_or(&[][..], |it| it.via);
+        let sender = self.way.sender.node();
+        // Without a rule or without access, no node gets a route.
+        let is_due = !self.finding.allowing.is_empty()
+            && offer.node.is_authorized()
+            && sender.is_some_and(Node::is_authorized);
+        let exit_node = sender.and_then(reported_exit_node);
+        let is_selected = exit_node.is_none_or(|id| id == Some(offer.node.id));
+        let (text, remedy) = if !offer.is_advertised {
+            let text = format!("{what} is approved, but not advertised");
+            (text, Remedy::AdvertiseRoute { route })
+        } else if !offer.is_approved {
+            let text = format!("{what} waits for approval");
+            (text, Remedy::ApproveRoute { route })
+        } else if !receives || !self.way.reached.is_empty() {
+            return (format!("{what} is approved and in use"), None);
+        } else if !offer.fits_via(self.finding) {
+            let (tags, tag) = (via.join(" or "), via.first().cloned());
+            let text = format!("the rule applies via {tags}, but the way leads through {name}");
+            (text, Remedy::TagNode { tag })
+        } else if is_due && offer.is_exit() && !self.way.gets_route(offer) {
+            let text = format!("no rule lets the source use {what}");
+            (text, Remedy::AllowInternet)
+        } else if offer.is_exit() && !is_selected {
+            let text = format!("the source has not selected {what}");
+            (text, Remedy::SelectExitNode)
+        } else {
+            return (format!("{what} is approved"), None);
+        };
+        (text, Some(remedy))
+    }
+
+    /// Returns the text for an address to which no node offers a route.
+    fn no_route(&self, address: IpAddr) -> String {
+        let state = &self.way.context.basis.state;
+        let text = format!("no node has the address {address}, and none advertises a route to it");
+        if let Some(other) = state.subnets().into_iter().find_map(|it| via6(it, address)) {
+            return format!("{text}; a 4via6 route has it as {other}");
+        }
+        let mut routes = state.nodes().flat_map(|node| node.active_routes());
+        match routes.any(|route| route.prefix_len() == 0 && route.contains(&address)) {
+            true if !forwards(IpNet::new_assert(address, 0), address) => {
+                format!("{text}; exit nodes do not forward to private addresses")
+            }
+            true | false => text,
+        }
+    }
+
+    /// Adds the step for the host of a service.
+    pub(super) fn host(&mut self, service: &Service, host: Subject<'_>) {
+        let (text, remedy) = match host.node {
+            Some(node) => self.check_host(service, node),
+            None => {
+                let service = service.name.clone();
+                let text = format!("no node advertises {service}");
+                (text, Some(Remedy::AdvertiseService { service }))
+            }
+        };
+        self.add(Stage::Service, host, text, remedy);
+    }
+
+    fn check_host(&self, definition: &Service, node: &Node) -> Check {
+        let context = self.way.context;
+        let service = definition.name.clone();
+        let what = format!("the host {} of {service}", node.given_name);
+        let advertised = context.basis.state.services().advertised(node.id, &service);
+        let required = advertised.and_then(|it| definition.missing_port(it));
+        let asked = || context.unserved_port(node, &service, self.way.connection);
+        let port = required.map(str::to_owned).or_else(asked);
+        let approve = |service| Remedy::ApproveHost { service };
+        let (text, remedy) = match (context.basis.engine.host_approval(definition, node), port) {
+            (HostApproval::Untagged, _) => {
+                let text = format!("{what} belongs to a user, but a host needs a tag");
+                (text, Remedy::TagNode { tag: None })
+            }
+            (HostApproval::Pending, _) => (format!("{what} waits for approval"), approve(service)),
+            (HostApproval::Refused | HostApproval::Ingress, _) => {
+                (format!("{what} is refused"), approve(service))
+            }
+            _ if advertised.is_none_or(|it| !it.active) => {
+                let text = format!("{what} is drained");
+                (text, Remedy::AdvertiseService { service })
+            }
+            (_, Some(port)) => {
+                let text = format!("{what} does not serve {port}");
+                (text, Remedy::ServePort { service, port })
+            }
+            (_, None) => return (format!("{what} is approved, and serves it"), None),
+        };
+        (text, Some(remedy))
+    }
+}
+
+/// Returns the address under which a 4via6 route leads to an IPv4 address: the last 32 bits of such
+/// a route are an IPv4 prefix.
+fn via6(route: IpNet, address: IpAddr) -> Option<Ipv6Addr> {
+    let (IpNet::V6(net), IpAddr::V4(address)) = (route, address) else {
+        return None;
+    };
+    let site = net.addr().to_bits() & !u128::from(Ipv4Addr::BROADCAST.to_bits());
+    let mapped = Ipv6Addr::from_bits(site | u128::from(address.to_bits()));
+    (VIA_RANGE.contains(&route) && net.contains(&mapped)).then_some(mapped)
+}

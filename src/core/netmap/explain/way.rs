@@ -1,0 +1,270 @@
+//! The nodes through which a connection leads, or would lead if nothing stood in its way.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use hydrascale_policy::explain::{Connection, Endpoint, Finding};
+use hydrascale_state::{Node, Service};
+use ipnet::IpNet;
+
+use super::delivery::{Hop, Packet, forwards, reported_exit_node};
+use crate::node::NodeContext;
+
+/// A route that a node advertises, or that is approved for it.
+#[derive(Clone, Copy)]
+pub(super) struct Offer<'a> {
+    pub(super) node: &'a Node,
+    pub(super) route: IpNet,
+    pub(super) is_advertised: bool,
+    pub(super) is_approved: bool,
+}
+
+/// The node that sends or receives the packets of an end.
+#[derive(Clone, Copy)]
+pub(super) enum Carrier<'a> {
+    /// The end is this node.
+    Own(&'a Node),
+    /// The end is an address behind this router; `None` if no node offers a route.
+    Router(IpAddr, Option<Offer<'a>>),
+    /// The end is a service at this host; `None` if no node advertises it.
+    Host(&'a Service, Option<&'a Node>),
+}
+
+/// Way of a connection.
+pub(super) struct Way<'a> {
+    pub(super) context: NodeContext<'a>,
+    pub(super) src: &'a Endpoint,
+    pub(super) dst: &'a Endpoint,
+    pub(super) connection: Connection,
+    pub(super) sender: Carrier<'a>,
+    pub(super) receiver: Carrier<'a>,
+    /// All routes to the destination, that of the receiver first.
+    pub(super) offers: Vec<Offer<'a>>,
+    /// Addresses of the destination that a packet reaches.
+    pub(super) reached: Vec<IpAddr>,
+}
+
+impl<'a> Way<'a> {
+    /// Follows a connection. Returns `None` if it does not leave the node that sends it.
+    pub(super) fn of(
+        context: NodeContext<'a>,
+        (src, dst): (&'a Endpoint, &'a Endpoint),
+        connection: Connection,
+        finding: &Finding<'_>,
+    ) -> Option<Self> {
+        let mut way = Self {
+            context,
+            src,
+            dst,
+            connection,
+            sender: Carrier::of(context, src)?,
+            receiver: Carrier::of(context, dst)?,
+            offers: Vec::new(),
+            reached: Vec::new(),
+        };
+        if let Carrier::Router(address, offer) = &mut way.sender {
+            *offer = primary_offer(context, *address);
+        }
+        if let Carrier::Router(address, _) = way.receiver {
+            way.offers = offers(context, address);
+        }
+        if src == dst || way.is_local() {
+            return None;
+        }
+        way.sort_offers(finding);
+        let hop = way.send();
+        way.choose_receiver(hop);
+        Some(way)
+    }
+
+    /// Returns true if the sender is the destination, or its nearest router, or answers for it.
+    fn is_local(&self) -> bool {
+        let Some(sender) = self.sender.node() else {
+            return false;
+        };
+        match self.receiver {
+            Carrier::Own(node) => node.id == sender.id,
+            Carrier::Host(service, _) => self.context.basis.services.serves(sender.id, service),
+            Carrier::Router(..) => {
+                let longest = self.offers.iter().map(|it| it.route.prefix_len()).max();
+                let is_alone = self.offers.iter().all(|it| it.node.id == sender.id);
+                self.offers.iter().any(|it| {
+                    let is_nearest = it.is_approved && Some(it.route.prefix_len()) == longest;
+                    it.node.id == sender.id && it.is_advertised && (is_nearest || is_alone)
+                })
+            }
+        }
+    }
+
+    /// Puts the route first that needs the least to carry the connection.
+    fn sort_offers(&mut self, finding: &Finding<'_>) {
+        let (basis, sender) = (self.context.basis, self.sender.node());
+        let exit_node = sender.and_then(reported_exit_node).flatten();
+        let mut offers = std::mem::take(&mut self.offers);
+        offers.retain(|it| sender.is_none_or(|sender| sender.id != it.node.id));
+        offers.sort_by_cached_key(|it| {
+            let flaws = [
+                !it.is_advertised,
+                !it.fits_via(finding),
+                it.is_exit(),
+                it.is_exit() && exit_node != Some(it.node.id),
+                !it.is_approved,
+                !self.gets_route(it),
+                !basis.primary(it.node.id).contains(&it.route),
+            ];
+            let availability = basis.state.availability(it.node.id);
+            (flaws, availability, Reverse(it.route.prefix_len()))
+        });
+        self.offers = offers;
+    }
+
+    /// Returns true if the netmap of the sender has a route.
+    pub(super) fn gets_route(&self, offer: &Offer<'_>) -> bool {
+        let (basis, router) = (self.context.basis, offer.node.id);
+        self.sender.node().is_some_and(|sender| {
+            let routes = basis.routes(sender.id, router);
+            let mut carried = basis.state.carried_by(offer.route).into_iter();
+            basis.engine.sees(sender.id, router) && carried.any(|it| routes.contains(&it))
+        })
+    }
+
+    /// Sends a packet of each address family. Returns the peer that gets them.
+    fn send(&mut self) -> Option<Hop<'a>> {
+        let sender = self.sender.node()?;
+        let best_exit_node = || self.offers.iter().find(|it| it.is_exit());
+        let exit_node = reported_exit_node(sender);
+        let exit_node = exit_node.unwrap_or_else(|| best_exit_node().map(|it| it.node.id));
+        let (sources, connection, mut used) = (&self.src.addresses, self.connection, None);
+        for &dst in &self.dst.addresses {
+            let Some(hop) = self.context.next_hop(sender, dst, exit_node) else {
+                continue;
+            };
+            let src = sources.iter().find(|src| src.is_ipv4() == dst.is_ipv4());
+            let packet = src.map(|&src| Packet {
+                src,
+                dst,
+                connection,
+            });
+            let arrives = packet.is_some_and(|it| self.context.delivers(sender, hop, it));
+            self.reached.extend(arrives.then_some(dst));
+            // An exit node gets all packets without a route, also those that are not meant for it.
+            if arrives || hop.route.prefix_len() > 0 {
+                used = Some(hop);
+            }
+        }
+        used
+    }
+
+    /// Sets the receiver to the peer that gets the packets, or else to the best candidate.
+    fn choose_receiver(&mut self, hop: Option<Hop<'a>>) {
+        self.receiver = match self.receiver {
+            Carrier::Own(node) => Carrier::Own(node),
+            Carrier::Host(service, _) => {
+                let host = hop.map(|it| it.node).or_else(|| self.best_host(service));
+                Carrier::Host(service, host)
+            }
+            Carrier::Router(address, _) => {
+                if let Some(hop) = hop {
+                    self.offers.retain(|it| it.node.id != hop.node.id);
+                    self.offers.insert(0, Offer::of(hop));
+                }
+                Carrier::Router(address, self.offers.first().copied())
+            }
+        };
+    }
+
+    /// Returns the node that needs the least to host a service for the sender.
+    fn best_host(&self, service: &Service) -> Option<&'a Node> {
+        let basis = self.context.basis;
+        let (services, sender) = (basis.state.services(), self.sender.node());
+        let others = services.advertisers(&service.name);
+        let others = others.filter(|id| sender.is_none_or(|sender| sender.id != *id));
+        let nodes = others.filter_map(|id| basis.state.node(id).map(|node| &**node));
+        nodes.min_by_key(|node| {
+            let advertised = services.advertised(node.id, &service.name);
+            let flaws = [
+                !basis.services.serves(node.id, service),
+                node.tags.is_empty(),
+                !basis.engine.host_approval(service, node).is_approved(),
+                !advertised.is_some_and(|it| it.active),
+            ];
+            (flaws, basis.state.availability(node.id))
+        })
+    }
+}
+
+impl<'a> Carrier<'a> {
+    /// Returns the kind of an end, without a router or host.
+    fn of(context: NodeContext<'a>, end: &Endpoint) -> Option<Self> {
+        let state = &context.basis.state;
+        Some(match (end.node, &end.service) {
+            (Some(id), _) => Self::Own(state.node(id)?),
+            (None, Some(name)) => Self::Host(state.services().get(name)?, None),
+            (None, None) => Self::Router(*end.addresses.first()?, None),
+        })
+    }
+
+    pub(super) fn node(self) -> Option<&'a Node> {
+        match self {
+            Self::Own(node) => Some(node),
+            Self::Router(_, offer) => offer.map(|offer| offer.node),
+            Self::Host(_, host) => host,
+        }
+    }
+}
+
+impl<'a> Offer<'a> {
+    const fn of(hop: Hop<'a>) -> Self {
+        Self {
+            node: hop.node,
+            route: hop.route,
+            is_advertised: true,
+            is_approved: true,
+        }
+    }
+
+    pub(super) fn is_exit(&self) -> bool {
+        self.route.prefix_len() == 0
+    }
+
+    /// Returns false if all rules that allow the connection have `via` with other tags.
+    pub(super) fn fits_via(&self, finding: &Finding<'_>) -> bool {
+        let has_tag = |tags: &[String]| tags.iter().any(|tag| self.node.tags.contains(tag));
+        let mut rules = finding.allowing.iter();
+        finding.allowing.is_empty() || rules.any(|rule| rule.via.is_empty() || has_tag(rule.via))
+    }
+}
+
+/// Returns the routes that can carry an address, in the order of their nodes.
+fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
+    let (state, engine) = (&context.basis.state, &context.basis.engine);
+    let carries = |route: &&IpNet| {
+        let has_address = |part: &IpNet| part.contains(&address);
+        forwards(**route, address) && state.carried_by(**route).iter().any(has_address)
+    };
+    let mut offers = Vec::new();
+    for node in state.nodes() {
+        let (advertised, approved) = (&node.hostinfo.routable_ips, &node.approved_routes);
+        let routes = BTreeSet::from_iter(advertised.iter().chain(approved).filter(carries));
+        offers.extend(routes.into_iter().map(|route| Offer {
+            node,
+            route: *route,
+            is_advertised: advertised.contains(route),
+            is_approved: approved.contains(route),
+        }));
+    }
+    offers.retain(|it| !engine.is_ingress(it.node.id));
+    offers
+}
+
+/// Returns the subnet route by which packets from an address enter the tailnet, or the best
+/// candidate.
+fn primary_offer(context: NodeContext<'_>, address: IpAddr) -> Option<Offer<'_>> {
+    let subnets = offers(context, address).into_iter();
+    subnets.filter(|it| !it.is_exit()).min_by_key(|it| {
+        let is_primary = context.basis.state.primary_router(it.route) == Some(it.node.id);
+        let flaws = [!is_primary, !it.is_advertised, !it.is_approved];
+        (flaws, Reverse(it.route.prefix_len()))
+    })
+}
