@@ -300,6 +300,8 @@ struct AccessEntry {
     services: Vec<String>,
     /// Pairs that count: `any`, the pairs of the `same` user, or all `other` ones.
     owners: String,
+    /// Postures of which a source must meet one.
+    postures: Vec<String>,
 }
 
 #[derive(ToSchema)]

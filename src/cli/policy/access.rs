@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::policy::{LIST_ACCESS, PREVIEW_POLICY, PolicyRequest};
-use hydrascale_policy::explain::{AccessEnd, AccessList, Owners};
+use hydrascale_policy::explain::{AccessEnd, AccessEntry, AccessList, Owners};
 use hydrascale_state::POLICY_BYTES_MAX;
 
 use super::check_time;
@@ -78,12 +78,19 @@ fn table(list: &AccessList, names: &Names) -> Table {
             rule.into(),
         ]);
     }
-    table.optional_column("Condition", &list.entries, |entry| match entry.owners {
-        Owners::Any => String::new(),
-        Owners::Same => "only nodes of the same user".to_owned(),
-        Owners::Other => "except nodes of the same user".to_owned(),
-    });
+    table.optional_column("Condition", &list.entries, condition);
     table
+}
+
+fn condition(entry: &AccessEntry) -> String {
+    let owners = match entry.owners {
+        Owners::Any => None,
+        Owners::Same => Some("only nodes of the same user".to_owned()),
+        Owners::Other => Some("except nodes of the same user".to_owned()),
+    };
+    let postures = Some(entry.postures.join(" or ")).filter(|it| !it.is_empty());
+    let postures = postures.map(|names| format!("only sources that meet {names}"));
+    Vec::from_iter(postures.into_iter().chain(owners)).join("; ")
 }
 
 /// Returns the selector with its first nodes and networks.

@@ -30,6 +30,8 @@ pub(super) struct Origin {
     pub(super) line: u32,
     pub(super) src: Arc<str>,
     pub(super) dst: Arc<str>,
+    /// Postures of which the sources meet one.
+    pub(super) postures: Arc<[String]>,
 }
 
 pub(super) struct Entry {
@@ -94,6 +96,7 @@ impl Entries {
         let source = |named: &RuleSelector<'a>| (named.text.into(), hosts.source(named, rule));
         let sources: Vec<(Arc<str>, _)> = rule.src.iter().map(source).collect();
         let names = rule.app.map(capability_names).unwrap_or_default();
+        let postures: Arc<[String]> = rule.postures.into();
         for destination in &rule.dst {
             if self.is_cut || sources.is_empty() {
                 return;
@@ -107,6 +110,7 @@ impl Entries {
                     line: rule.at.line,
                     src: Arc::clone(src_text),
                     dst: Arc::clone(&dst_text),
+                    postures: Arc::clone(&postures),
                 };
                 let region = Region {
                     src: Arc::clone(src),
@@ -145,6 +149,7 @@ fn login_entries(login: &ResolvedSshRule<'_>, suffix: &str, table: &NodeTable) -
         line: rule.at.line,
         src: text(&rule.src),
         dst: text(&rule.dst),
+        postures: Arc::clone(&rule.src_posture),
     };
     let names = rule.users.iter().map(|it| short_name("ssh:", it) + suffix);
     let services = Arc::new(Services::new(&[], names.collect()));

@@ -42,6 +42,8 @@ pub struct AccessEntry {
     pub services: Vec<String>,
     /// Condition on each pair.
     pub owners: Owners,
+    /// Postures of which a source must meet one; the sources are those that do at present.
+    pub postures: Vec<String>,
 }
 
 /// Sources or destinations of an entry.
@@ -94,8 +96,9 @@ impl AccessList {
                 dst: end(&entry.origin.dst, region.dst),
                 services: region.services.texts(),
                 owners: region.owners,
+                postures: entry.origin.postures.to_vec(),
             };
-            bytes += size(&entry.services);
+            bytes += size(&entry.services) + size(&entry.postures);
             list.entries.push(entry);
         }
         list.complete = !entries.is_cut;

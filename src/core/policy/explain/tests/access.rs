@@ -47,6 +47,19 @@ fn logins_and_subnets_are_access_too() {
 }
 
 #[test]
+fn access_under_a_posture_names_it() {
+    let mut net = tailnet();
+    net.set_policy(
+        r#"{"postures": {"posture:linux": ["node:os == 'linux'"]}, "grants": [
+            {"src": ["alice@"], "dst": ["bob@"], "ip": ["22"]},
+            {"src": ["alice@"], "dst": ["bob@"], "ip": ["5432"], "srcPosture": ["posture:linux"]}]}"#,
+    );
+    let entries = access(&net.state).entries;
+    let postures = Vec::from_iter(entries.iter().map(|it| it.postures.join(" ")));
+    assert_eq!(postures, ["", "posture:linux"]);
+}
+
+#[test]
 fn removing_a_check_is_a_gain() {
     let rule =
         |action| json!({"action": action, "src": ["bob@"], "dst": ["tag:db"], "users": ["root"]});
