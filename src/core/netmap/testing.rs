@@ -6,6 +6,7 @@
     reason = "fixtures of tests"
 )]
 
+pub mod cases;
 pub mod client;
 
 use std::ops::{Deref, DerefMut};

@@ -5,6 +5,7 @@ mod authorization;
 mod connectors;
 mod convergence;
 mod exit_nodes;
+mod explain;
 mod followed;
 mod funnel;
 mod messages;
