@@ -134,6 +134,9 @@ node:
   #   recommended: 1.102.5
   # Maximum number of nodes of one user; 0 = no limit. Tagged nodes do not count.
   max_per_user: 0
+  # Absence after which a node is deleted, such as 90d; at least 1d, or 0 = never. Outages of the
+  # cluster do not count. Try the value first: hydrascale nodes prune --not-seen 90d --dry-run
+  prune_after: 0
   ephemeral:
     # Time offline after which an ephemeral node is deleted; must be more than 65s.
     inactivity_timeout: 30m

@@ -51,6 +51,7 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
     let expected = proposed(own.iter().chain(it.entries.iter().copied()));
     let is_by_node = matches!(it.op, Op::RegisterNode(_) | Op::UpdateNode(_));
     let own_records = usize::from(is_by_node && check_node_records(it, found));
+    let own_records = own_records + check_upkeep_records(it, found);
     let recorded = proposed(added().skip(own_records));
     require!(
         found,
@@ -122,6 +123,30 @@ fn check_node_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> bool {
         "the change of {changed:?} has no record"
     );
     entry.is_some()
+}
+
+/// Checks that each pruned node has a record, and returns the number of these records.
+fn check_upkeep_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> usize {
+    if !matches!(it.op, Op::PruneNodes(_)) {
+        return 0;
+    }
+    let is_changed = |old: &&Arc<Node>| {
+        let new = it.after.node(old.id);
+        new.is_none_or(|new| new.given_name != old.given_name)
+    };
+    let changed = it.before.nodes().filter(is_changed);
+    let changed = Vec::from_iter(changed.map(|node| format!("node {} ", node.id)));
+    for node in &changed {
+        let records = it.after.audit_log().after(last_id(&it.before));
+        let mut entries = records.filter_map(|record| record.entry.as_ref());
+        require!(
+            found,
+            Audit,
+            entries.any(|entry| entry.target.starts_with(node)),
+            "the change of {node}has no record"
+        );
+    }
+    changed.len()
 }
 
 /// Checks that only old records and those beyond the size of their chain were deleted, and returns

@@ -3,6 +3,7 @@
 //! [`check_state`], [`check_rows`] and [`check_stored`] need one state. A [`Monitor`] needs each
 //! command of a log. [`revocation`] needs what clients have observed.
 
+mod absence;
 mod address_pools;
 mod audit;
 mod batch;

@@ -5,6 +5,7 @@ use hydrascale_state::{Applied, ApplyContext, State};
 use hydrascale_types::Timestamp;
 
 use crate::Invariant::Atomic;
+use crate::absence::Absences;
 use crate::credentials::Credentials;
 use crate::ids::Ids;
 use crate::violation::require;
@@ -32,6 +33,7 @@ pub struct Step<'a> {
 pub struct Monitor {
     credentials: Credentials,
     ids: Ids,
+    absences: Absences,
     /// Time after the previous command.
     now: Option<Timestamp>,
 }
@@ -71,6 +73,7 @@ impl Monitor {
             events::check(it, &mut found);
             address_pools::check(it, &mut found);
             history::check(it, &mut found);
+            self.absences.observe(it, &mut found);
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {
                 self.credentials.observe(it, step.ctx.index, &mut found);

@@ -79,6 +79,7 @@ impl Monitored {
             .apply(&self.ctx, &Command { op: Some(actual) })
             .unwrap();
         falsify(&mut self.state, &mut applied);
+        let now = applied.set_time.unwrap_or(self.ctx.now);
         let found = self.monitor.observe(&Step {
             ctx: &self.ctx,
             command: &Command { op: Some(claimed) },
@@ -86,6 +87,7 @@ impl Monitored {
             after: &self.state,
             applied: &applied,
         });
+        self.ctx.now = now;
         (applied, found)
     }
 }

@@ -31,6 +31,8 @@ pub enum Invariant {
     Sequence,
     /// What has happened to a node or a key stays as it was, and does not lie in the future.
     History,
+    /// Only a node that has been absent for long enough is pruned.
+    Absence,
 }
 
 impl fmt::Display for Invariant {
@@ -49,6 +51,7 @@ impl fmt::Display for Invariant {
             Self::Pools => "address pools",
             Self::Sequence => "batch as a sequence",
             Self::History => "history",
+            Self::Absence => "absence",
         })
     }
 }

@@ -152,6 +152,8 @@ commands! {
     OpenMapStream 8 open_map_stream,
     CloseMapStream 3 close_map_stream,
     DeleteNode 2 delete_node,
+    PruneNodes 2 prune_nodes,
+    ObserveNodes 2 observe_nodes,
     RenameNode 2 rename_node,
     MoveNode 2 move_node,
     SetNodeExpiry 3 set_node_expiry,

@@ -13,7 +13,7 @@ use super::handle::Cluster;
 type Part = (&'static [&'static str], fn(&mut Settings, &Settings));
 
 #[rustfmt::skip]
-const PARTS: [Part; 8] = [
+const PARTS: [Part; 9] = [
     // Both ranges change together, because a tailnet needs one of them.
     (&["prefixes.v4", "prefixes.v6"], |to, from| {
         to.ipv4_prefix.clone_from(&from.ipv4_prefix);
@@ -23,6 +23,7 @@ const PARTS: [Part; 8] = [
     (&["node.expiry"], |to, from| to.node_expiry_ms = from.node_expiry_ms),
     (&["node.ephemeral.inactivity_timeout"], |to, from| to.ephemeral_inactivity_ms = from.ephemeral_inactivity_ms),
     (&["node.max_per_user"], |to, from| to.nodes_per_user_max = from.nodes_per_user_max),
+    (&["node.prune_after"], |to, from| to.prune_after_ms = from.prune_after_ms),
     (&["preauth_keys.max_nodes"], |to, from| to.nodes_per_key_max = from.nodes_per_key_max),
     (&["max_lifetime"], |to, from| to.max_lifetimes = from.max_lifetimes),
     (&["tuning.register_cache_expiration"], |to, from| to.login_ttl_ms = from.login_ttl_ms),

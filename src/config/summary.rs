@@ -143,6 +143,7 @@ fn settings_values(settings: &Settings) -> Vec<(&'static str, Value)> {
         ("node.expiry", json!(settings.node_expiry)),
         ("node.ephemeral.inactivity_timeout", json!(settings.ephemeral_inactivity)),
         ("node.max_per_user", json!(settings.nodes_per_user_max)),
+        ("node.prune_after", json!(settings.prune_after)),
         ("preauth_keys.max_nodes", json!(settings.nodes_per_key_max)),
         ("max_lifetime", json!(settings.max_lifetimes)),
         ("tuning.register_cache_expiration", json!(settings.login_ttl)),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_netmap::FeatureConfig;
-use hydrascale_state::{MaxLifetimes, Settings};
+use hydrascale_state::{MaxLifetimes, PRUNE_AFTER_MIN, Settings};
 use hydrascale_types::Release;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::Serialize;
@@ -62,6 +62,8 @@ pub struct TailnetConfig {
     pub nodes_per_key_max: u32,
     /// Maximum lifetimes of credentials (`max_lifetime`).
     pub max_lifetimes: MaxLifetimes,
+    /// Absence after which the cluster deletes a node (`node.prune_after`); absent = never.
+    pub prune_after: Option<Duration>,
 }
 
 impl TailnetConfig {
@@ -91,6 +93,7 @@ impl TailnetConfig {
                 .integer("preauth_keys.max_nodes", 0, u32::MAX)
                 .unwrap_or(0),
             max_lifetimes: read_max_lifetimes(reader),
+            prune_after: read_prune_after(reader),
             login_ttl: reader
                 .duration("tuning.register_cache_expiration")
                 .filter(|ttl| ttl.as_millis() > 0)
@@ -112,6 +115,7 @@ impl TailnetConfig {
             nodes_per_user_max: self.nodes_per_user_max,
             nodes_per_key_max: self.nodes_per_key_max,
             max_lifetimes: self.max_lifetimes,
+            prune_after: self.prune_after,
         }
     }
 }
@@ -129,6 +133,17 @@ fn read_max_lifetimes(reader: &mut Reader<'_>) -> MaxLifetimes {
         api_v2: read("max_lifetime.api_v2", default.api_v2),
         console: read("max_lifetime.console", default.console),
     }
+}
+
+fn read_prune_after(reader: &mut Reader<'_>) -> Option<Duration> {
+    const KEY: &str = "node.prune_after";
+    let after = reader.parse(KEY, parse_prometheus_duration);
+    let after = after.filter(|it| !it.is_zero())?;
+    if after < PRUNE_AFTER_MIN {
+        let setting = reader.setting(KEY)?;
+        reader.fail(setting.error("must be at least 1d, such as 90d, or 0 for never"));
+    }
+    Some(after)
 }
 
 fn read_prefixes(reader: &mut Reader<'_>) -> (Option<Ipv4Net>, Option<Ipv6Net>) {

@@ -214,6 +214,15 @@ fn an_unknown_variable_of_either_prefix_is_a_notice() {
 }
 
 #[test]
+fn pruning_is_off_by_default_and_needs_at_least_a_day() {
+    let with = |value: &str| format!("{MINIMAL}\nnode: {{prune_after: {value}}}\n");
+    let after = |text: &str| check(text).unwrap().tailnet.prune_after;
+    assert_eq!([after(MINIMAL), after(&with("0"))], [None, None]);
+    assert_eq!(after(&with("90d")), Some(Duration::from_hours(90 * 24)));
+    assert!(errors(&with("90m")).contains("node.prune_after: \"90m\" must be at least 1d"));
+}
+
+#[test]
 fn every_mistake_is_one_line_with_key_value_and_remedy() {
     let text = errors(
         "server_url: example.com\nprefixes: {v4: 300.0.0.0/8}\nlisten_addr: [1]\n\

@@ -48,6 +48,7 @@ impl<'a> Draw<'a> {
             login_ttl_ms: self.one_of([MINUTE_MS, 15 * MINUTE_MS]),
             nodes_per_user_max: self.one_of([0, 0, 0, 3]),
             nodes_per_key_max: self.one_of([0, 0, 0, 2]),
+            prune_after_ms: self.one_of([0, DAY_MS]),
             max_lifetimes: self.maybe(20, || v1::MaxLifetimes {
                 auth_key_ms: self.one_of([0, 60 * DAY_MS]),
                 client_secret_ms: self.one_of([0, 60 * DAY_MS]),

@@ -8,7 +8,7 @@ use hydrascale_proto::state::v1::{self, AttributeKind};
 use hydrascale_state::Node;
 use serde_json::json;
 
-use super::draw::{Draw, Drawn, HOSTS, Needs, SUBNETS};
+use super::draw::{DAY_MS, Draw, Drawn, HOSTS, MINUTE_MS, Needs, SUBNETS};
 
 const EXIT_ROUTES: [&str; 2] = ["0.0.0.0/0", "::/0"];
 /// Operating system, its version, and the device model.
@@ -129,6 +129,25 @@ impl Draw<'_> {
     pub(super) fn delete_node(&self) -> Drawn<v1::DeleteNode> {
         let node_id = self.node_id()?;
         Ok(v1::DeleteNode { node_id })
+    }
+
+    pub(super) fn prune_nodes(&self) -> Drawn<v1::PruneNodes> {
+        let mut node_ids = self.subset(70, self.state.nodes().map(|it| it.id.0));
+        node_ids.push(self.node_id()?);
+        let times = [MINUTE_MS, DAY_MS, DAY_MS, DAY_MS, 30 * DAY_MS];
+        Ok(v1::PruneNodes {
+            node_ids,
+            not_seen_ms: self.maybe(70, || self.one_of(times)),
+            trusts_last_seen: self.chance(40),
+            replica_id: 0,
+        })
+    }
+
+    pub(super) fn observe_nodes(&self) -> Drawn<v1::ObserveNodes> {
+        let stream = self.state.map_streams().next();
+        stream
+            .map(|_| v1::ObserveNodes {})
+            .ok_or(Needs("OpenMapStream"))
     }
 
     pub(super) fn rename_node(&self) -> Drawn<v1::RenameNode> {

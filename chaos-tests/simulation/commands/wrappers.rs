@@ -19,7 +19,7 @@ const OF_CLIENTS: [&str; 4] = [
 ];
 
 /// Commands whose effect depends most on their caller.
-const OF_CALLERS: [&str; 18] = [
+const OF_CALLERS: [&str; 19] = [
     "CreateApiKey",
     "CreatePreAuthKey",
     "CreateOauthClient",
@@ -29,6 +29,7 @@ const OF_CALLERS: [&str; 18] = [
     "PutService",
     "ExpirePreAuthKey",
     "DeleteNode",
+    "PruneNodes",
     "RenameNode",
     "MoveNode",
     "SetNodeExpiry",

@@ -43,6 +43,7 @@ mod overrides;
 mod paths;
 mod policy;
 mod provider_users;
+mod prune;
 mod refresh_denials;
 mod refused_clients;
 mod register;
@@ -325,6 +326,8 @@ impl Txn<'_> {
             Op::InitTokenKey(op) => self.init_token_key(op),
             Op::RetireTokenKey(op) => self.retire_token_key(op),
             Op::DeleteNode(op) => self.delete_node(op),
+            Op::PruneNodes(op) => self.prune_nodes(op),
+            Op::ObserveNodes(_) => self.observe_nodes(),
             Op::RenameNode(op) => self.rename_node(op),
             Op::MoveNode(op) => self.move_node(op),
             Op::SetNodeExpiry(op) => self.set_node_expiry(op),

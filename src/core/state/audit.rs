@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1::{AuditEntry, AuditRow, TrimAudit};
 use imbl::{OrdMap, OrdSet};
 use prost::Message;
 
-pub(super) use self::changes::{describe_changes, describe_identity};
+pub(super) use self::changes::{describe_changes, describe_deletion, describe_identity};
 
 /// Maximum size of each text of a record, in bytes: enough for an e-mail address or a reason.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;

@@ -36,6 +36,7 @@ pub(super) fn tailnet(row: v1::TailnetRow) -> Result<Tailnet, RowError> {
             array::<16>("last_ipv6", ip).map(Ipv6Addr::from)
         })?,
         announced_until: Timestamp::from_unix_ms(row.now_ms),
+        observed: row.observed,
     })
 }
 

@@ -45,6 +45,7 @@ mod origins;
 mod overrides;
 mod planted;
 mod provider;
+mod prune;
 mod query;
 mod reason;
 mod refused_clients;
@@ -113,6 +114,7 @@ pub use self::names::{
 pub use self::oauth::OAUTH_TOKEN_LIFETIME;
 pub use self::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::provider::{USER_GROUPS_MAX, provider_group, provider_id};
+pub use self::prune::{PRUNE_AFTER_MIN, PRUNED_MAX, PruneRule};
 pub use self::query::MAX_PENDING_LOGINS;
 pub use self::reason::{AUTH_KEY_STOPPED, USER_SUSPENDED};
 pub use self::reservations::{InvalidName, Name, References};

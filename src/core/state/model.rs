@@ -460,4 +460,6 @@ pub struct Settings {
     pub nodes_per_key_max: u32,
     /// Maximum lifetimes of credentials.
     pub max_lifetimes: MaxLifetimes,
+    /// Absence after which the cluster deletes a node; `None` means never.
+    pub prune_after: Option<Duration>,
 }

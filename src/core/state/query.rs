@@ -419,6 +419,12 @@ impl Node {
         !self.tags.is_empty()
     }
 
+    /// Returns the time since which the node has been offline, if it is offline.
+    pub fn last_contact(&self) -> Timestamp {
+        let created_at = self.created_at;
+        self.last_seen.map_or(created_at, |at| at.max(created_at))
+    }
+
     /// Returns true if the node key has expired at this time.
     pub fn is_expired(&self, now: Timestamp) -> bool {
         self.expired_on_request || self.expires_at.is_some_and(|at| at <= now)

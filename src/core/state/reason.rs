@@ -290,6 +290,7 @@ hydrascale_machine::reasons! {
     provider_id_taken(provider_id) "user already exists: provider id {provider_id:?}";
     provider_unknown(other) "provider {other:?} is neither \"\" nor \"oidc\"";
     provider_user_renamed() "cannot edit OIDC user: rename it at the identity provider";
+    prune_too_soon() "nodes can be pruned only after at least 1d: choose a longer time";
     refused_client_invalid(max)
         "a refused client needs a machine key, and printable texts of at most {max} bytes";
     region_id_too_large(wanted) "wanted_region_id {wanted} is above 65535";
@@ -407,6 +408,7 @@ hydrascale_machine::reasons! {
         "the limit of {max} members in all groups is exceeded; provision fewer";
     too_many_scim_users(max) "the limit of {max} users is exceeded; provision fewer";
     too_many_scopes(max) "too many scopes: the limit is {max}";
+    too_many_pruned_nodes(max) "one request can prune at most {max} nodes: send several";
     too_many_service_hosts(max)
         "a service can have at most {max} approved or refused hosts: use autoApprovers";
     too_many_service_ports(max) "a service can have at most {max} ports: use ranges";

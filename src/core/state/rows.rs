@@ -104,6 +104,7 @@ pub(super) fn tailnet(tailnet: &Tailnet) -> Row {
         last_pre_auth_key_id: tailnet.last_pre_auth_key_id,
         last_api_key_id: tailnet.last_api_key_id,
         now_ms: tailnet.announced_until.unix_ms(),
+        observed: tailnet.observed.clone(),
         last_ipv4: tailnet
             .last_ipv4
             .map(|ip| ip.octets().to_vec())

@@ -114,10 +114,8 @@ impl State {
         if !node.ephemeral || self.map_streams.contains_key(&node.id) {
             return None;
         }
-        let since = node
-            .last_seen
-            .map_or(node.created_at, |seen| seen.max(node.created_at));
-        Some(since.saturating_add(self.settings()?.ephemeral_inactivity))
+        let inactivity = self.settings()?.ephemeral_inactivity;
+        Some(node.last_contact().saturating_add(inactivity))
     }
 
     fn login_end(&self, login: &PendingLogin) -> Option<Timestamp> {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use bytes::Bytes;
+use hydrascale_proto::state::v1::ObservedPeriod;
 use hydrascale_types::Timestamp;
 
 use super::Settings;
@@ -29,6 +30,8 @@ pub struct Tailnet {
     pub(super) last_ipv6: Option<Ipv6Addr>,
     /// Time up to which key expiries were announced, so that each is announced only once.
     pub(super) announced_until: Timestamp,
+    /// Periods that count towards the absence of a node, the oldest first.
+    pub(super) observed: Vec<ObservedPeriod>,
 }
 
 impl fmt::Debug for Tailnet {
@@ -42,6 +45,7 @@ impl fmt::Debug for Tailnet {
             .field("last_ipv4", &self.last_ipv4)
             .field("last_ipv6", &self.last_ipv6)
             .field("announced_until", &self.announced_until)
+            .field("observed", &self.observed)
             .finish_non_exhaustive()
     }
 }

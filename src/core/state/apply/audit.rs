@@ -135,7 +135,11 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    fn append_record(&mut self, entry: AuditEntry, record: AuditRow) -> Result<(), Refusal> {
+    pub(super) fn append_record(
+        &mut self,
+        entry: AuditEntry,
+        record: AuditRow,
+    ) -> Result<(), Refusal> {
         let texts = [&entry.actor, &entry.source, &entry.action, &entry.target];
         let is_too_long = |text: &String| text.len() > AUDIT_TEXT_BYTES_MAX;
         if texts.into_iter().chain(&entry.refusal).any(is_too_long) {

@@ -65,7 +65,7 @@ impl Txn<'_> {
         }
     }
 
-    fn delete_inactive(&mut self, id: NodeId) {
+    pub(super) fn delete_inactive(&mut self, id: NodeId) {
         if let Some(node) = self.state.node(id).cloned() {
             // The node may still be connected to headscale, so the next import restores it.
             if let Some(origin) = self.state.origin_of(&node).cloned() {

@@ -135,6 +135,8 @@ impl Txn<'_> {
                 (it.last_ipv4, it.last_ipv6) = (it.last_ipv4.max(ipv4), it.last_ipv6.max(ipv6));
             })?;
         }
+        // The node may be connected to headscale, whatever its last contact says.
+        self.with_tailnet(|it| it.observed.clear())?;
         let id = node.id;
         self.put_node(node);
         self.adopt(&Entity::Node(id));

@@ -24,6 +24,8 @@ impl State {
         let Some(mut tailnet) = self.tailnet().cloned() else {
             return Vec::new();
         };
+        // Any node may have returned in the lost time.
+        tailnet.observed.clear();
         let ids = SKIPPED_MIN.saturating_add(lost.as_secs());
         for last in [
             &mut tailnet.last_user_id,

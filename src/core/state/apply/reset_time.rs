@@ -159,6 +159,7 @@ impl Txn<'_> {
             self.move_nodes_back(step);
             self.move_keys_back(step);
             self.move_presence_back(step);
+            self.forget_observation_after(to)?;
             self.move_grace_back(from.saturating_since(to));
             self.move_webhooks_back(to);
             self.end_logins_from_the_future(step);

@@ -18,6 +18,7 @@ pub(super) fn needed_by(op: &Op) -> Rights {
         | Op::DecideSshCheck(_)
         | Op::DeleteNode(_)
         | Op::MoveNode(_)
+        | Op::PruneNodes(_)
         | Op::RejectLogin(_)
         | Op::RenameNode(_)
         | Op::RevokeNodeApproval(_)

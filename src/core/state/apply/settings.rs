@@ -39,6 +39,7 @@ impl Txn<'_> {
             last_ipv4: None,
             last_ipv6: None,
             announced_until: Timestamp::default(),
+            observed: Vec::new(),
         });
         self.settings_changed();
         Ok(done(0))

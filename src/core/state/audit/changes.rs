@@ -68,6 +68,13 @@ pub(crate) fn describe_identity(old: Option<&Node>, new: &Node) -> Vec<AuditChan
     compare(&format!("node {}", new.id), &old, &identity(new))
 }
 
+/// Returns the name, the owner, the IPv4 address and the last contact of a deleted node.
+pub(crate) fn describe_deletion(node: &Node) -> Vec<AuditChange> {
+    let mut old = identity(node);
+    old.insert("last seen".to_owned(), node.last_contact().to_string());
+    compare(&format!("node {}", node.id), &old, &Fields::new())
+}
+
 /// Compares the rows of a table that [`Change`] does not list.
 fn table<'a, K: Clone + Display + Ord + 'a, V: 'a>(
     kind: &'a str,
