@@ -38,6 +38,24 @@ pub const DELETE_NODE: Endpoint<NoBody, Empty, 1> =
         .parameters(&[NODE_ID])
         .for_limited_keys();
 
+pub const PREVIEW_PRUNE: Endpoint<NoBody, PrunePreview> =
+    Endpoint::v1(Get, "/node/prune", Read(Devices), "node.preview_prune")
+        .openapi("previewPrune", "List the nodes that can be pruned")
+        .parameters(&[
+            query("notSeen", Text, "Shortest absence, such as 90d.").required(),
+            query("trustLastSeen", Flag, "As for pruneNodes."),
+            query("user", Text, "Filter by the name of the owner."),
+            query("tag", Text, "Filter by a tag."),
+        ])
+        .expensive()
+        .for_limited_keys();
+
+pub const PRUNE_NODES: Endpoint<PruneRequest, PruneResponse> =
+    Endpoint::v1(Post, "/node/prune", Write(Devices), "node.prune")
+        .openapi("pruneNodes", "Delete nodes that are still absent")
+        .validated_field("body.nodeIds")
+        .for_limited_keys();
+
 pub const APPROVE_NODE: Endpoint<NoBody, NodeResponse, 1> =
     Endpoint::v1(Post, "/node/{id}/approve", Write(Devices), "node.approve")
         .openapi("approveNode", "Approve a waiting node")
@@ -109,6 +127,31 @@ pub struct NodeResponse {
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct NodesResponse {
     pub nodes: Vec<NodeJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct PrunePreview {
+    pub nodes: Vec<NodeJson>,
+    /// Number of further nodes that `trustLastSeen` would add.
+    pub unconfirmed: u64,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct PruneRequest {
+    /// Nodes of the preview, at most 100. No other node is deleted.
+    pub node_ids: Vec<IdText>,
+    /// Shortest absence, such as `90d`; at least `1d`.
+    pub not_seen: String,
+    /// Also counts the time in which the cluster could not see nodes: outages, leaps of the clock,
+    /// and the time before an import or a restore.
+    pub trust_last_seen: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct PruneResponse {
+    /// Ids of the deleted nodes.
+    pub deleted: Vec<IdText>,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -40,6 +40,7 @@ mod openapi;
 mod pending_logins;
 mod policy;
 mod preauthkeys;
+mod prune;
 mod recheck;
 mod reservations;
 mod routes;
@@ -127,6 +128,7 @@ fn v1_routes() -> Routes {
         .merge(preauthkeys::routes())
         .merge(apikeys::routes())
         .merge(nodes::routes())
+        .merge(prune::routes())
         .merge(inventory::routes())
         .merge(logins::routes())
         .merge(device_approval::routes())

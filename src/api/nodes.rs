@@ -18,7 +18,7 @@ use hydrascale_proto::state::v1::{
     SetNodeTags,
 };
 use hydrascale_state::{Node, RouteTable, State, tags_not_permitted};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::blocking::run_blocking;
 use super::body::{JsonBody, Params, parse_id};
@@ -69,13 +69,7 @@ async fn list(
     Extension(caller): Extension<Caller>,
     params: Params,
 ) -> Result<Response, ApiError> {
-    let user = match params.text("user") {
-        Some(name) => {
-            let unknown = || ApiError::not_found(format!("there is no user {name:?}"));
-            Some(state.user_by_name(name).ok_or_else(unknown)?.id)
-        }
-        None => None,
-    };
+    let user = user_filter(&state, &params)?;
     let waiting = params.optional_flag("waiting")?;
     if user.is_none() && waiting.is_none() && !caller.is_limited_key() {
         return api.node_list.respond(&api.cluster, &api.clock).await;
@@ -95,6 +89,15 @@ async fn list(
     });
     let list = async { list.await.into_response() };
     Ok(api.limits.run(&name, true, list).await)
+}
+
+/// Returns the user whom the parameter `user` names.
+pub(super) fn user_filter(state: &State, params: &Params) -> Result<Option<UserId>, ApiError> {
+    let Some(name) = params.text("user") else {
+        return Ok(None);
+    };
+    let unknown = || ApiError::not_found(format!("there is no user {name:?}"));
+    Ok(Some(state.user_by_name(name).ok_or_else(unknown)?.id))
 }
 
 async fn get(

@@ -8,6 +8,7 @@ mod headplane;
 mod limits;
 pub(crate) mod permissions;
 mod presence;
+mod prune;
 mod scopes;
 mod stale;
 mod tags;

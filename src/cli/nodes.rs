@@ -1,6 +1,7 @@
 //! The `nodes` commands.
 
 mod list;
+mod prune;
 
 use std::net::Ipv4Addr;
 
@@ -27,6 +28,7 @@ use crate::users;
 use crate::value::Value;
 
 pub use self::list::ListArgs;
+pub use self::prune::PruneArgs;
 pub use crate::attributes::{AttributeArgs, AttributesCommand};
 pub use crate::device_approval::ApprovalCommand;
 
@@ -79,6 +81,11 @@ pub enum NodesCommand {
     /// Delete a node
     #[command(visible_alias = "del")]
     Delete(NodeArgs),
+    /// Delete the nodes that have not been seen for some time
+    ///
+    /// Lists the nodes, and asks before it deletes them. A connected node is never deleted. The
+    /// setting node.prune_after lets the cluster do the same by itself.
+    Prune(PruneArgs),
     /// Set the tags of a node
     #[command(visible_aliases = ["tags", "t"])]
     Tag {
@@ -177,6 +184,7 @@ pub async fn run(
             update(context, call, &body, "Node moved to another user").await
         }
         NodesCommand::Delete(node) => delete(node.identifier, context).await,
+        NodesCommand::Prune(args) => prune::run(args, context).await,
         NodesCommand::Tag { node, tags } => {
             let call = SET_TAGS.call([&node.identifier]);
             let body = TagsRequest { tags: Some(tags) };

@@ -8,6 +8,7 @@
 mod backup;
 mod forms;
 mod headscale;
+mod prune;
 mod removal;
 mod transfer;
 mod updates;

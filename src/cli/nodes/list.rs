@@ -156,7 +156,7 @@ fn table(columns: &[Column], nodes: &[NodeJson]) -> Table {
     table
 }
 
-fn narrow_table(nodes: &[NodeJson]) -> Table {
+pub(super) fn narrow_table(nodes: &[NodeJson]) -> Table {
     let mut table = table(NARROW, nodes);
     table.limit_width(NARROW_WIDTH, &["Name", "Owner", "Status"]);
     table

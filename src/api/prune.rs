@@ -1,0 +1,101 @@
+//! Routes that list and delete the nodes that have been absent for long.
+
+use std::time::Duration;
+
+use axum::extract::State as AxumState;
+use axum::{Extension, Json};
+use hydrascale_api_types::nodes::{self as endpoints, PrunePreview, PruneRequest, PruneResponse};
+use hydrascale_api_types::{IdText, NodeJson, NodeView};
+use hydrascale_cluster::AuditEvent;
+use hydrascale_config::parse_prometheus_duration;
+use hydrascale_proto::state::v1::PruneNodes;
+use hydrascale_state::{PRUNE_AFTER_MIN, PruneRule};
+use hydrascale_types::NodeId;
+
+use super::blocking::run_blocking;
+use super::body::{JsonBody, Params, parse_id};
+use super::caller::Caller;
+use super::error::ApiError;
+use super::nodes::user_filter;
+use super::routes::Routes;
+use super::state::{ApiState, ReadState};
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::PREVIEW_PRUNE, preview)
+        .serve(endpoints::PRUNE_NODES, prune)
+}
+
+async fn preview(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(state): ReadState,
+    Extension(caller): Extension<Caller>,
+    params: Params,
+) -> Result<Json<PrunePreview>, ApiError> {
+    let not_seen = parse_not_seen(params.text("notSeen").unwrap_or_default(), "query.notSeen")?;
+    let trusts_last_seen = params.flag("trustLastSeen")?;
+    let (user, now) = (user_filter(&state, &params)?, api.clock.now());
+    let list = move || {
+        let rule = |trusts_last_seen| PruneRule {
+            not_seen,
+            trusts_last_seen,
+            caller: Some(&caller.authority),
+        };
+        let tag = params.text("tag");
+        let (due, unconfirmed): (Vec<_>, Vec<_>) = state
+            .nodes()
+            .filter(|node| user.is_none() || node.user_id == user)
+            .filter(|node| tag.is_none_or(|tag| node.tags.iter().any(|it| it == tag)))
+            .filter(|node| state.is_prunable(node, &rule(true), now))
+            .partition(|node| state.is_prunable(node, &rule(trusts_last_seen), now));
+        let nodes = due.into_iter();
+        let nodes = nodes.map(|node| NodeJson::new(&state, node, NodeView::Single, now));
+        PrunePreview {
+            nodes: nodes.collect(),
+            unconfirmed: unconfirmed.len() as u64,
+        }
+    };
+    Ok(Json(run_blocking(list).await?))
+}
+
+async fn prune(
+    AxumState(api): AxumState<ApiState>,
+    ReadState(before): ReadState,
+    JsonBody(body): JsonBody<PruneRequest>,
+) -> Result<Json<PruneResponse>, ApiError> {
+    let not_seen = parse_not_seen(&body.not_seen, "body.notSeen")?;
+    let ids = body.node_ids.iter();
+    let ids = ids.map(|id| parse_id(id.as_str(), "body.nodeIds"));
+    let mut ids = ids.collect::<Result<Vec<u64>, _>>()?;
+    ids.sort_unstable();
+    ids.dedup();
+    if ids.is_empty() {
+        let detail = "nodeIds is empty: send the ids that GET /api/v1/node/prune lists";
+        return Err(ApiError::bad_request(detail).at("body.nodeIds"));
+    }
+    AuditEvent::set_target(format!("not seen for {}", body.not_seen));
+    if body.trust_last_seen {
+        AuditEvent::extend_target("by last seen");
+    }
+    let op = PruneNodes {
+        node_ids: ids.clone(),
+        not_seen_ms: Some(u64::try_from(not_seen.as_millis()).unwrap_or(u64::MAX)),
+        trusts_last_seen: body.trust_last_seen,
+        replica_id: api.cluster.replica_id().0,
+    };
+    api.cluster.propose(op.into()).await?;
+    let after = api.cluster.state();
+    ids.retain(|id| before.node(NodeId(*id)).is_some() && after.node(NodeId(*id)).is_none());
+    let deleted = ids.into_iter().map(IdText::from).collect();
+    Ok(Json(PruneResponse { deleted }))
+}
+
+fn parse_not_seen(text: &str, location: &str) -> Result<Duration, ApiError> {
+    let invalid = || {
+        let shown = format!("{text:.64}");
+        let detail = format!("invalid absence {shown:?}: must be at least 1d, such as 90d");
+        ApiError::bad_request(detail).at(location.to_owned())
+    };
+    let time = parse_prometheus_duration(text).ok();
+    time.filter(|it| *it >= PRUNE_AFTER_MIN).ok_or_else(invalid)
+}

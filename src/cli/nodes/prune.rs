@@ -1,0 +1,99 @@
+//! The `nodes prune` command.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use hydrascale_api_types::NodeJson;
+use hydrascale_api_types::nodes::{PREVIEW_PRUNE, PRUNE_NODES, PruneRequest, PruneResponse};
+use hydrascale_config::parse_prometheus_duration;
+use hydrascale_state::PRUNED_MAX;
+
+use super::list::narrow_table;
+use crate::context::Context;
+use crate::time;
+
+/// Arguments of `nodes prune`.
+#[derive(Debug, Args)]
+pub struct PruneArgs {
+    /// Shortest absence, such as 90d; at least 1d
+    #[arg(long, value_name = "DURATION", value_parser = parse_prometheus_duration)]
+    not_seen: Duration,
+    /// Delete only nodes of this user
+    #[arg(short, long, value_parser = NonEmptyStringValueParser::new())]
+    user: Option<String>,
+    /// Delete only nodes with this tag
+    #[arg(short, long, value_parser = NonEmptyStringValueParser::new())]
+    tag: Option<String>,
+    /// Also count outages, leaps of the clock, and the time before an import or a restore
+    #[arg(long)]
+    trust_last_seen: bool,
+    /// Only list the nodes
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(super) async fn run(args: PruneArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let not_seen = time::duration(args.not_seen);
+    let call = PREVIEW_PRUNE
+        .call([])
+        .query("notSeen", &not_seen)
+        .query("trustLastSeen", args.trust_last_seen)
+        .optional_query("user", args.user.as_ref())
+        .optional_query("tag", args.tag.as_ref());
+    let preview = context.api()?.call(call).await?;
+    if preview.unconfirmed > 0 {
+        context.warn(&[format!(
+            "left out {} with an old last contact: the cluster has not observed that much time \
+             without an outage, a leap of the clock, an import or a restore; choose a shorter \
+             time, or check them with --trust-last-seen --dry-run",
+            counted(preview.unconfirmed)
+        )]);
+    }
+    let (nodes, table) = (&preview.nodes, narrow_table(&preview.nodes));
+    if args.dry_run {
+        return context.out.list(&table, nodes);
+    }
+    if !nodes.is_empty() {
+        let text = table.render(context.out.has_color());
+        context.out.note(&text);
+        let question = format!("Delete {}?", counted(nodes.len() as u64));
+        if !context.confirm(&question, "No nodes deleted")? {
+            return Ok(());
+        }
+    }
+    let result = delete(nodes, &args, context).await?;
+    let mut sentence = format!("Deleted {}", counted(result.deleted.len() as u64));
+    if result.deleted.len() < nodes.len() {
+        sentence += "; the others have connected or changed since the preview";
+    }
+    context.out.result(&sentence, &result)
+}
+
+async fn delete(
+    nodes: &[NodeJson],
+    args: &PruneArgs,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<PruneResponse> {
+    let mut deleted = Vec::new();
+    for batch in nodes.chunks(PRUNED_MAX) {
+        let body = PruneRequest {
+            node_ids: batch.iter().map(|node| node.id.into()).collect(),
+            not_seen: time::duration(args.not_seen),
+            trust_last_seen: args.trust_last_seen,
+        };
+        let answer = context.api()?.send(PRUNE_NODES.call([]), &body).await;
+        let progress = || format!("stopped after {} of {} nodes", deleted.len(), nodes.len());
+        let answer = answer.with_context(progress)?;
+        deleted.extend(answer.deleted);
+    }
+    Ok(PruneResponse { deleted })
+}
+
+fn counted(nodes: u64) -> String {
+    match nodes {
+        1 => "1 node".to_owned(),
+        _ => format!("{nodes} nodes"),
+    }
+}
