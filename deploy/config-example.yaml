@@ -140,6 +140,9 @@ node:
   ephemeral:
     # Time offline after which an ephemeral node is deleted; must be more than 65s.
     inactivity_timeout: 30m
+    # An ephemeral node that got the name pod-1 gets the name pod once the ephemeral node with that
+    # name is gone, if both have the same user or the same tags; see FEATURES.md.
+    reuse_names: false
   routes:
     # Probes of routers that share a subnet. A primary that stops answering is replaced within
     # probe_interval + probe_timeout. The cluster uses the leader's settings.

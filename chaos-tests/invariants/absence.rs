@@ -1,11 +1,12 @@
-//! A pruned node was named by its command, and has been absent while the cluster could see it.
+//! A pruned node was named by its command, and has been absent while the cluster could see it. A
+//! name passes only from an absent ephemeral node to a connected one of the same owner.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::PruneNodes;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::Node;
+use hydrascale_state::{Name, Node};
 use hydrascale_types::NodeId;
 
 use crate::Invariant::Absence;
@@ -33,6 +34,18 @@ impl Absences {
                     self.may_prune(it, op, node),
                     "node {} was pruned by {op:?}",
                     node.id
+                );
+            }
+        }
+        if matches!(it.op, Op::ReuseNames(_)) {
+            for node in it.after.nodes() {
+                require!(
+                    found,
+                    Absence,
+                    may_have_label(it, node),
+                    "node {} has got the label {}",
+                    node.id,
+                    node.given_name
                 );
             }
         }
@@ -65,13 +78,42 @@ impl Absences {
     }
 }
 
+/// Returns true if a node has kept its label, or has changed it as a predecessor or a successor.
+fn may_have_label(it: &Operation<'_>, new: &Node) -> bool {
+    let (state, label) = (&it.before, &new.given_name);
+    let Some(old) = state.node(new.id).filter(|old| old.given_name != *label) else {
+        return true;
+    };
+    let may_change = |node: &Node| node.ephemeral && !node.name_is_chosen;
+    let is_replaced = |holder: &Node| {
+        let has_owner = (holder.user_id, &holder.tags) == (old.user_id, &old.tags);
+        may_change(holder) && has_owner && !state.is_online(holder.id)
+    };
+    let is_taken = |label| it.after.node_by_given_name(label).is_some();
+    let has_right = match state.node_by_given_name(label) {
+        _ if !state.is_online(old.id) => is_taken(&old.given_name),
+        Some(holder) => old.has_access(it.now) && is_replaced(holder),
+        None => old.has_access(it.now) && old.has_predecessor,
+    };
+    let name = Name::Host(label.clone());
+    let is_free = !state.references_to(&name).any() || state.reservation(&name).is_some();
+    state.settings().is_some_and(|it| it.reuses_names) && may_change(old) && has_right && is_free
+}
+
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::ResetTime;
-    use hydrascale_state::testing::START;
+    use hydrascale_proto::state::v1::{ResetTime, ReuseNames};
+    use hydrascale_state::testing::{START, op};
 
     use super::*;
     use crate::testing::Monitored;
+
+    #[test]
+    fn a_name_that_changes_without_a_replacement_is_reported() {
+        let reuse = ReuseNames::default().into();
+        let found = Monitored::new().pretend(reuse, op::rename_node(1, "pod"));
+        assert!(found.contains(&Absence), "{found:?}");
+    }
 
     #[test]
     fn a_node_that_is_pruned_because_of_a_leap_of_the_clock_is_reported() {

@@ -125,9 +125,10 @@ fn check_node_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> bool {
     entry.is_some()
 }
 
-/// Checks that each pruned node has a record, and returns the number of these records.
+/// Checks that each node that was pruned or has passed on its name has a record. Returns the
+/// number of these records.
 fn check_upkeep_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> usize {
-    if !matches!(it.op, Op::PruneNodes(_)) {
+    if !matches!(it.op, Op::PruneNodes(_) | Op::ReuseNames(_)) {
         return 0;
     }
     let is_changed = |old: &&Arc<Node>| {

@@ -31,7 +31,7 @@ pub enum Invariant {
     Sequence,
     /// What has happened to a node or a key stays as it was, and does not lie in the future.
     History,
-    /// Only a node that has been absent for long enough is pruned.
+    /// Only a node that is absent is pruned, or loses its name to a node that replaces it.
     Absence,
 }
 

@@ -155,6 +155,7 @@ commands! {
     PruneNodes 2 prune_nodes,
     ObserveNodes 2 observe_nodes,
     RenameNode 2 rename_node,
+    ReuseNames 3 reuse_names,
     MoveNode 2 move_node,
     SetNodeExpiry 3 set_node_expiry,
     SetNodeTags 2 set_node_tags,

@@ -13,7 +13,7 @@ use super::handle::Cluster;
 type Part = (&'static [&'static str], fn(&mut Settings, &Settings));
 
 #[rustfmt::skip]
-const PARTS: [Part; 9] = [
+const PARTS: [Part; 10] = [
     // Both ranges change together, because a tailnet needs one of them.
     (&["prefixes.v4", "prefixes.v6"], |to, from| {
         to.ipv4_prefix.clone_from(&from.ipv4_prefix);
@@ -22,6 +22,7 @@ const PARTS: [Part; 9] = [
     (&["prefixes.allocation"], |to, from| to.random_allocation = from.random_allocation),
     (&["node.expiry"], |to, from| to.node_expiry_ms = from.node_expiry_ms),
     (&["node.ephemeral.inactivity_timeout"], |to, from| to.ephemeral_inactivity_ms = from.ephemeral_inactivity_ms),
+    (&["node.ephemeral.reuse_names"], |to, from| to.reuses_names = from.reuses_names),
     (&["node.max_per_user"], |to, from| to.nodes_per_user_max = from.nodes_per_user_max),
     (&["node.prune_after"], |to, from| to.prune_after_ms = from.prune_after_ms),
     (&["preauth_keys.max_nodes"], |to, from| to.nodes_per_key_max = from.nodes_per_key_max),

@@ -142,6 +142,7 @@ fn settings_values(settings: &Settings) -> Vec<(&'static str, Value)> {
         ("prefixes.allocation", json!(settings.random_allocation)),
         ("node.expiry", json!(settings.node_expiry)),
         ("node.ephemeral.inactivity_timeout", json!(settings.ephemeral_inactivity)),
+        ("node.ephemeral.reuse_names", json!(settings.reuses_names)),
         ("node.max_per_user", json!(settings.nodes_per_user_max)),
         ("node.prune_after", json!(settings.prune_after)),
         ("preauth_keys.max_nodes", json!(settings.nodes_per_key_max)),

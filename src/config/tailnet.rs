@@ -64,6 +64,9 @@ pub struct TailnetConfig {
     pub max_lifetimes: MaxLifetimes,
     /// Absence after which the cluster deletes a node (`node.prune_after`); absent = never.
     pub prune_after: Option<Duration>,
+    /// True if an ephemeral node gets the name of the node that it replaces
+    /// (`node.ephemeral.reuse_names`).
+    pub reuses_names: bool,
 }
 
 impl TailnetConfig {
@@ -94,6 +97,7 @@ impl TailnetConfig {
                 .unwrap_or(0),
             max_lifetimes: read_max_lifetimes(reader),
             prune_after: read_prune_after(reader),
+            reuses_names: reader.bool("node.ephemeral.reuse_names").unwrap_or(false),
             login_ttl: reader
                 .duration("tuning.register_cache_expiration")
                 .filter(|ttl| ttl.as_millis() > 0)
@@ -116,6 +120,7 @@ impl TailnetConfig {
             nodes_per_key_max: self.nodes_per_key_max,
             max_lifetimes: self.max_lifetimes,
             prune_after: self.prune_after,
+            reuses_names: self.reuses_names,
         }
     }
 }

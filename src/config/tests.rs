@@ -109,6 +109,7 @@ fn defaults_are_those_of_headscale_and_of_the_design() {
         Duration::from_secs(120)
     );
     assert_eq!(config.tailnet.node_expiry, None);
+    assert!(!config.tailnet.reuses_names);
     assert!(config.dns.magic_dns && config.dns.override_local_dns);
     assert!(config.features.taildrop && !config.features.logtail);
     assert_eq!(config.cluster.peer_listen.to_string(), "127.0.0.1:7443");

@@ -8,7 +8,7 @@ use hydrascale_api::audit_log::retention;
 use hydrascale_api::audit_log::syslog::Exporter;
 use hydrascale_cluster::{
     Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
-    spawn_membership_task, spawn_presence, spawn_pruning, spawn_repair_reports,
+    spawn_membership_task, spawn_name_reuse, spawn_presence, spawn_pruning, spawn_repair_reports,
     spawn_route_approval, spawn_silent_relays,
 };
 use hydrascale_config::Config;
@@ -73,6 +73,7 @@ pub(super) fn spawn_cluster_tasks(
     spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
     spawn_route_approval(cluster.clone(), tasks);
     spawn_pruning(cluster.clone(), tasks);
+    spawn_name_reuse(cluster.clone(), tasks);
     let retention = reloader.select(|config| config.tailnet.clone());
     super::key_retention::spawn(retention, cluster.clone(), tasks);
     spawn_audit_tasks(reloader, cluster, tasks);

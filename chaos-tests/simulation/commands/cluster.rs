@@ -49,6 +49,7 @@ impl<'a> Draw<'a> {
             nodes_per_user_max: self.one_of([0, 0, 0, 3]),
             nodes_per_key_max: self.one_of([0, 0, 0, 2]),
             prune_after_ms: self.one_of([0, DAY_MS]),
+            reuses_names: self.chance(60),
             max_lifetimes: self.maybe(20, || v1::MaxLifetimes {
                 auth_key_ms: self.one_of([0, 60 * DAY_MS]),
                 client_secret_ms: self.one_of([0, 60 * DAY_MS]),

@@ -45,7 +45,27 @@ impl Draw<'_> {
         node.map(|node| &**node)
     }
 
+    /// Returns the registration of a new device with the key and the Hostinfo of an ephemeral node.
+    fn replacement(&self) -> Option<v1::RegisterNode> {
+        let old = self.pick(self.state.nodes().filter(|it| it.ephemeral))?;
+        let key = self.state.pre_auth_key(old.pre_auth_key_id?)?;
+        Some(v1::RegisterNode {
+            machine_key: self.bytes(),
+            node_key: self.bytes(),
+            hostinfo_json: Bytes::copy_from_slice(&old.hostinfo_json),
+            capver: self.capver(),
+            ephemeral: self.chance(90),
+            auth_key: Some(self.proof(key)),
+            entropy: self.number(),
+            address_pools: self.address_pools(key.user_id, &key.tags),
+            ..Default::default()
+        })
+    }
+
     pub(super) fn register_node(&self) -> Drawn<v1::RegisterNode> {
+        if let Some(op) = self.maybe(20, || self.replacement()).flatten() {
+            return Ok(op);
+        }
         let known = self.known_node();
         let former = known.and_then(|node| self.state.pre_auth_key(node.pre_auth_key_id?));
         let key = match former.filter(|_| self.chance(40)) {

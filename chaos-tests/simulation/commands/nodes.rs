@@ -105,7 +105,9 @@ impl Draw<'_> {
     }
 
     pub(super) fn open_map_stream(&self) -> Drawn<v1::OpenMapStream> {
-        let (node, replica) = (self.node()?, self.replica()?);
+        let successor = self.pick(self.state.nodes().filter(|it| it.has_predecessor));
+        let successor = successor.filter(|_| self.chance(50));
+        let (node, replica) = (successor.map_or_else(|| self.node(), Ok)?, self.replica()?);
         Ok(v1::OpenMapStream {
             node_id: self.id([node.id.0], "RegisterNode")?,
             replica_id: replica.id.0,
@@ -156,6 +158,15 @@ impl Draw<'_> {
             given_name: self.text(&[self.one_of(HOSTS), "web-2", "mine", "db-1"]),
             follows_hostname: self.chance(10),
         })
+    }
+
+    /// Without a node that is due, the command is sometimes replaced by a step towards one.
+    pub(super) fn reuse_names(&self) -> Drawn<v1::ReuseNames> {
+        let is_due = self.state.due_successors(self.now).next().is_some();
+        match is_due || self.chance(50) {
+            true => Ok(v1::ReuseNames::default()),
+            false => Err(Needs(self.one_of(["RegisterNode", "OpenMapStream"]))),
+        }
     }
 
     pub(super) fn move_node(&self) -> Drawn<v1::MoveNode> {

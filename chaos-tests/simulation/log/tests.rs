@@ -3,13 +3,17 @@
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
-use hydrascale_machine::{Bug, plant};
+use hydrascale_machine::{Bug, FEATURE_LEVELS, plant};
 use hydrascale_proto::state::v1::Command;
-use hydrascale_state::State;
+use hydrascale_state::{ApplyContext, State};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
 
-use super::{Entry, file, replay, run, shrink, shrink_and_save};
-use crate::commands::{Coverage, name};
+use super::{Entry, Run, START, file, replay, run, shrink, shrink_and_save};
+use crate::commands::{Coverage, Generator, name};
 
 /// Seeds that every test run has.
 const FIXED_SEEDS: Range<u64> = 0..24;
@@ -29,6 +33,49 @@ fn fixed_seeds_keep_the_invariants_and_apply_every_command() {
     }
     let missing = coverage.never_applied();
     assert!(missing.is_empty(), "void run: {missing:?} never succeeded");
+}
+
+/// The usual mixes rarely have days without a gap, or two nodes that want one name.
+#[test]
+fn days_of_joins_and_absences_prune_nodes_and_pass_on_names() {
+    const COMMANDS: [(&str, u32); 12] = [
+        ("RegisterNode", 8),
+        ("OpenMapStream", 6),
+        ("CloseMapStream", 5),
+        ("ObserveNodes", 10),
+        ("PruneNodes", 4),
+        ("ReuseNames", 8),
+        ("UpdateSettings", 1),
+        ("RenameNode", 1),
+        ("SetNodeTags", 1),
+        ("RevokeNodeApproval", 1),
+        ("LogoutNode", 1),
+        ("ReplicaUp", 1),
+    ];
+    let mut records = Vec::new();
+    for seed in 0..12 {
+        let (mut generator, mut rng) = (Generator::steady(seed), StdRng::seed_from_u64(seed));
+        let (mut run, mut now) = (Run::default(), START);
+        for index in 1..=500 {
+            let longest = [30, 1800][index as usize / 50 % 2];
+            now = now.saturating_add(Duration::from_secs(rng.random_range(0..longest)));
+            let (name, _) = COMMANDS.choose_weighted(&mut rng, |it| it.1).unwrap();
+            let op = match run.state().tailnet() {
+                Some(_) => generator.next_of(name, run.state(), now),
+                None => generator.next(run.state(), now),
+            };
+            let level = FEATURE_LEVELS.max;
+            let ctx = ApplyContext { index, now, level };
+            if let Err(failure) = run.apply(&Entry { ctx, op }) {
+                panic!("seed {seed}, command {index}: {failure}");
+            }
+        }
+        let entries = run.state().audit_log().after(0).flat_map(|it| &it.entry);
+        records.extend(entries.map(|it| it.action.clone()));
+    }
+    for action in ["node.delete", "node.yield_name", "node.reuse_name"] {
+        assert!(records.iter().any(|it| it == action), "no {action}");
+    }
 }
 
 #[test]

@@ -36,6 +36,7 @@ mod leavers;
 mod lock;
 mod login;
 mod map_streams;
+mod name_reuse;
 mod new_cluster;
 mod nodes;
 mod oauth;
@@ -329,6 +330,7 @@ impl Txn<'_> {
             Op::PruneNodes(op) => self.prune_nodes(op),
             Op::ObserveNodes(_) => self.observe_nodes(),
             Op::RenameNode(op) => self.rename_node(op),
+            Op::ReuseNames(op) => self.reuse_names(op),
             Op::MoveNode(op) => self.move_node(op),
             Op::SetNodeExpiry(op) => self.set_node_expiry(op),
             Op::SetNodeTags(op) => self.set_node_tags(op),

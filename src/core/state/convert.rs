@@ -65,6 +65,7 @@ pub(super) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, F
         nodes_per_user_max: settings.nodes_per_user_max,
         nodes_per_key_max: settings.nodes_per_key_max,
         max_lifetimes: MaxLifetimes::from_proto(settings.max_lifetimes),
+        reuses_names: settings.reuses_names,
         prune_after: (settings.prune_after_ms != 0)
             .then_some(Duration::from_millis(settings.prune_after_ms)),
     })
@@ -89,6 +90,7 @@ pub(super) fn settings_to_proto(settings: &Settings) -> v1::Settings {
         nodes_per_user_max: settings.nodes_per_user_max,
         nodes_per_key_max: settings.nodes_per_key_max,
         max_lifetimes: settings.max_lifetimes.to_proto(),
+        reuses_names: settings.reuses_names,
         prune_after_ms: settings.prune_after.map_or(0, millis),
     }
 }

@@ -106,6 +106,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         given_name: row.given_name,
         name_is_chosen: row.name_is_chosen,
         funnel_name: row.funnel_name.into(),
+        has_predecessor: row.has_predecessor,
         scheduled_expiry: timestamp(row.scheduled_expiry_ms),
         tags: row.tags,
         pre_auth_key_id: row.pre_auth_key_id,

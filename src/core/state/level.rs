@@ -90,6 +90,7 @@ pub fn required_level(op: &Op) -> u32 {
         | Op::ReserveNames(_)
         | Op::ResetTime(_)
         | Op::RetireTokenKey(_)
+        | Op::ReuseNames(_)
         | Op::RevokeNodeApproval(_)
         | Op::RevokeStolen(_)
         | Op::RotateClientSecret(_)

@@ -39,6 +39,7 @@ pub mod lock;
 mod lock_state;
 mod login_rules;
 mod model;
+mod name_reuse;
 mod names;
 mod oauth;
 mod origins;

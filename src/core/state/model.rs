@@ -75,6 +75,9 @@ pub struct Node {
     pub name_is_chosen: bool,
     /// Label and base domain that the node had when it turned Funnel on; empty while Funnel is off.
     pub funnel_name: Box<str>,
+    /// True if the label got its number because of a node that this one may replace. The node can
+    /// then get the label without the number also after that node is deleted.
+    pub has_predecessor: bool,
     /// IPv4 address; absent if the tailnet has no IPv4 prefix.
     pub ipv4: Option<Ipv4Addr>,
     /// IPv6 address; absent if the tailnet has no IPv6 prefix.
@@ -462,4 +465,6 @@ pub struct Settings {
     pub max_lifetimes: MaxLifetimes,
     /// Absence after which the cluster deletes a node; `None` means never.
     pub prune_after: Option<Duration>,
+    /// True if an ephemeral node gets the label of the node that it replaces.
+    pub reuses_names: bool,
 }

@@ -155,6 +155,7 @@ pub(super) fn node(node: &Node) -> Row {
         given_name: node.given_name.clone(),
         name_is_chosen: node.name_is_chosen,
         funnel_name: node.funnel_name.to_string(),
+        has_predecessor: node.has_predecessor,
         scheduled_expiry_ms: node.scheduled_expiry.map(|at| at.unix_ms()),
         ipv4: node.ipv4.map(|ip| ip.to_string()).unwrap_or_default(),
         ipv6: node.ipv6.map(|ip| ip.to_string()).unwrap_or_default(),

@@ -208,6 +208,7 @@ impl Txn<'_> {
             given_name: String::new(),
             name_is_chosen: false,
             funnel_name: Box::default(),
+            has_predecessor: false,
             scheduled_expiry: None,
             hostname,
             ipv4: self.ipv4_of_pools(registration.address_pools, registration.entropy)?,
@@ -238,6 +239,7 @@ impl Txn<'_> {
         let id = node.id;
         self.record_admission(id, credential);
         node.given_name = self.free_label(&node.hostname, &node.hostinfo.device_model, &node);
+        node.has_predecessor = self.state.has_predecessor_of(&node);
         self.put_node(node);
         Ok(id)
     }

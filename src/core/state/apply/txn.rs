@@ -190,6 +190,7 @@ impl<'a> Txn<'a> {
         let old = self.state.nodes.get(&node.id).cloned();
         if let Some(old) = &old {
             let is_owned_otherwise = (old.user_id, &old.tags) != (node.user_id, &node.tags);
+            node.has_predecessor &= !is_owned_otherwise && old.given_name == node.given_name;
             if is_owned_otherwise || old.hostinfo.routable_ips != node.hostinfo.routable_ips {
                 node.routes_set_under = 0;
             }

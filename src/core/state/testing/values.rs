@@ -121,6 +121,7 @@ pub fn node(number: u8) -> Node {
         given_name: format!("host{number}"),
         name_is_chosen: false,
         funnel_name: Box::default(),
+        has_predecessor: false,
         scheduled_expiry: None,
         ipv4: Some([100, 64, 0, number].into()),
         ipv6: Some([0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 0, number.into()].into()),
