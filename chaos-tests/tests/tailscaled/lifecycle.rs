@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use hydrascale_kit::clients::Tailscaled;
-use hydrascale_kit::cluster::Options;
+use hydrascale_kit::cluster::{Options, Skew};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::{Context, wait};
 
@@ -12,6 +12,7 @@ use crate::tailscaled::tailnet::Tailnet;
 
 /// Time limit for the deletion of an ephemeral node: its inactivity timeout and the grace periods.
 const DELETION_LIMIT: Duration = Duration::from_secs(120);
+const DAY_MS: i64 = 86_400_000;
 
 pub(crate) async fn expiry(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
@@ -107,6 +108,80 @@ pub(crate) async fn ephemeral(context: Context) -> Result<()> {
     wait_deleted(&server, "finished").await?;
     server.expect("status", "crashed").await?;
     wait_deleted(&server, "crashed").await
+}
+
+pub(crate) async fn replaced_pod(context: Context) -> Result<()> {
+    let options = Options {
+        blocks: "node:\n  ephemeral:\n    reuse_names: true\n",
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
+    let server = tailnet.join("server", "").await?;
+    // Each client needs its own host name here; all three give the label `pod`.
+    let first = join_ephemeral(&mut tailnet, "pod").await?;
+    let second = join_ephemeral(&mut tailnet, "pod.lan").await?;
+    let address = second.run("ip -4").await?;
+    server.resolve("pod-1.tail.test", &address).await?;
+
+    context.step("the first pod crashes");
+    drop(first);
+    second
+        .expect_status("\"DNSName\": \"pod-2.tail.test.\"")
+        .await?;
+    server.resolve("pod.tail.test", &address).await?;
+
+    context.step("the second pod logs out, and another replica leads");
+    let third = join_ephemeral(&mut tailnet, "pod.local").await?;
+    tailnet.kill_leader().await?;
+    second.run("logout").await?;
+    let address = third.run("ip -4").await?;
+    server.resolve("pod.tail.test", &address).await?;
+    third.resolve("pod.tail.test", &address).await
+}
+
+pub(crate) async fn prune(context: Context) -> Result<()> {
+    let options = Options {
+        own_clock: true,
+        ..Options::default()
+    };
+    let mut tailnet = Tailnet::start_with(&context, options).await?;
+    let server = tailnet.join("server", "").await?;
+    let lost = tailnet.join("lost", "").await?;
+    server.reach("lost").await?;
+    drop(lost);
+    let is_offline = async || {
+        let nodes = tailnet.administer("nodes list").await.ok()?;
+        (nodes[1]["name"] == "lost" && nodes[1]["online"] != true).then_some(())
+    };
+    wait::until("the node is offline", DELETION_LIMIT, is_offline).await?;
+
+    context.step("all clocks leap by three days");
+    for index in 0..tailnet.cluster.size() {
+        let replica = tailnet.cluster.replica(index)?;
+        replica.set_clock(Skew::step(3 * DAY_MS))?;
+    }
+    let trusting = "nodes prune --not-seen 2d --trust-last-seen";
+    let words = Vec::from_iter(trusting.split(' ').chain(["--dry-run"]));
+    let looks_absent = async || {
+        let listed = tailnet.cluster.retry_command(0, &words).await.ok()?;
+        listed.get(0).map(drop)
+    };
+    wait::until("a node looks absent", DELETION_LIMIT, looks_absent).await?;
+    let answer = tailnet
+        .administer("nodes prune --not-seen 2d --force")
+        .await?;
+    ensure!(
+        answer["deleted"].get(0).is_none(),
+        "the leap has counted: {answer}"
+    );
+    tailnet.administer(&format!("{trusting} --force")).await?;
+    wait_deleted(&server, "lost").await?;
+    let nodes = tailnet.administer("nodes list").await?;
+    ensure!(
+        nodes[0]["name"] == "server",
+        "a connected node is gone: {nodes}"
+    );
+    Ok(())
 }
 
 async fn join_ephemeral(tailnet: &mut Tailnet, hostname: &str) -> Result<Tailscaled> {
