@@ -89,7 +89,7 @@ commands! {
     SetDerpSources 2 set_derp_sources,
 
     SetExtraRecords 1 set_extra_records,
-    AddDnsRecord 1 add_dns_record,
+    AddDnsRecord 2 add_dns_record,
     DeleteDnsRecords 1 delete_dns_records,
     ReserveNames 1 reserve_names,
     ReleaseName 1 release_name,

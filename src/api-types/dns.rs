@@ -1,7 +1,6 @@
 //! Additional DNS records.
 
 use hydrascale_state::rights::Area::Dns;
-use hydrascale_types::tailcfg::DnsRecord;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -17,14 +16,18 @@ pub const LIST_DNS_RECORDS: Endpoint<NoBody, RecordsResponse> =
 
 pub const CREATE_DNS_RECORD: Endpoint<CreateRequest, RecordResponse> =
     Endpoint::v1(Post, "/dns/record", Write(Dns), "dns.create")
-        .openapi("createDnsRecord", "Add an A or AAAA record");
+        .openapi("createDnsRecord", "Add an A or AAAA record, or an alias");
 
 pub const DELETE_DNS_RECORDS: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/dns/record/{name}", Write(Dns), "dns.delete")
         .openapi("deleteDnsRecords", "Delete the records of a name")
         .parameters(&[
             path("name", Text, ""),
-            query("value", Text, "Address of the only record to delete."),
+            query(
+                "value",
+                Text,
+                "Address or target of the only record to delete.",
+            ),
         ]);
 
 /// Place in which a record is defined and can be changed.
@@ -44,22 +47,16 @@ pub struct RecordJson {
     pub r#type: String,
     pub value: String,
     pub source: Source,
-}
-
-impl RecordJson {
-    pub fn new(record: DnsRecord, source: Source) -> Self {
-        Self {
-            name: record.name,
-            r#type: record.r#type,
-            value: record.value,
-            source,
-        }
-    }
+    /// Present addresses of an alias; empty if it has no target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Vec<String>>,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct RecordResponse {
     pub record: RecordJson,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
@@ -71,6 +68,8 @@ pub struct RecordsResponse {
 #[serde(default)]
 pub struct CreateRequest {
     pub name: String,
+    /// `A`, `AAAA` or `ALIAS`; by default it follows from the value.
     pub r#type: Option<String>,
+    /// Address, name of a node, or `svc:NAME`.
     pub value: String,
 }

@@ -64,6 +64,9 @@ pub(super) fn routes() -> Routes {
 async fn status(AxumState(api): AxumState<ApiState>) -> Json<ClusterReport> {
     let mut report = api.cluster.report();
     nodes::add_findings(&mut report, &api.streams);
+    report
+        .warnings
+        .extend(crate::dns::warnings(&api.cluster.state()));
     Json(report)
 }
 

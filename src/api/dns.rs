@@ -1,5 +1,7 @@
 //! Routes under `/dns`.
 
+mod warnings;
+
 use std::net::IpAddr;
 
 use axum::Json;
@@ -10,15 +12,23 @@ use hydrascale_api_types::dns::{
 };
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::parse_ascii_domain;
-use hydrascale_netmap::dns::{configured_records, node_by_name, service_by_name};
+use hydrascale_netmap::dns::{
+    alias_addresses, alias_value, configured_records, node_by_name, service_by_name,
+};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsRecord, DeleteDnsRecords};
+use hydrascale_state::{ALIAS, State, is_service_name, label_of};
 use hydrascale_types::tailcfg::DnsRecord;
 
+use self::warnings::alias_warning;
+pub(super) use self::warnings::warnings;
 use super::body::{JsonBody, Params};
 use super::error::{ApiError, ErrorKind};
 use super::routes::Routes;
 use super::state::{ApiState, ReadState};
+
+const VALUES: &str = "value must be an IPv4 address for type A, an IPv6 address for AAAA, or the \
+                      name of a node or svc:NAME for ALIAS";
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -38,12 +48,29 @@ async fn list(
         Source::Config
     };
     let configured = configured_records(dns, &state).into_iter();
-    let configured = configured.map(|record| RecordJson::new(record, source));
+    let configured = configured.map(|record| show(&state, record, source));
     let added = state.added_dns_records().iter();
-    let added = added.map(|record| RecordJson::new(record.clone(), Source::Api));
+    let added = added.map(|record| show(&state, record.clone(), Source::Api));
     Json(RecordsResponse {
         records: configured.chain(added).collect(),
     })
+}
+
+fn show(state: &State, record: DnsRecord, source: Source) -> RecordJson {
+    let addresses = (record.r#type == ALIAS).then(|| {
+        let target = state.alias_target(&record.value).into_iter();
+        target
+            .flat_map(alias_addresses)
+            .map(|it| it.to_string())
+            .collect()
+    });
+    RecordJson {
+        name: record.name,
+        r#type: record.r#type,
+        value: record.value,
+        source,
+        addresses,
+    }
 }
 
 async fn create(
@@ -51,9 +78,9 @@ async fn create(
     ReadState(state): ReadState,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<RecordResponse>, ApiError> {
-    let record = parse_record(body)?;
     let config = api.streams.config();
     let base_domain = &config.dns.base_domain;
+    let record = parse_record(body, base_domain)?;
     if let Some(node) = node_by_name(&state, &record.name, base_domain) {
         let (name, id) = (&record.name, node.id);
         let detail = format!("{name} is the name of node {id}: choose another or rename the node");
@@ -73,48 +100,61 @@ async fn create(
         value: record.value.clone(),
     });
     api.cluster.propose(op).await?;
+    let state = api.cluster.state();
     Ok(Json(RecordResponse {
-        record: RecordJson::new(record, Source::Api),
+        warnings: Vec::from_iter(alias_warning(&state, &record)),
+        record: show(&state, record, Source::Api),
     }))
 }
 
-/// Deletes the records of a name, or only the one with the address in `value`.
+/// Deletes the records of a name, or only the one with the address or the target in `value`.
 async fn delete(
     AxumState(api): AxumState<ApiState>,
     Path(name): Path<String>,
     params: Params,
 ) -> Result<Json<Empty>, ApiError> {
-    let value = params.parsed::<IpAddr>("value", "an IP address")?;
+    let config = api.streams.config();
+    let value = params.text("value").map(|text| {
+        let parsed = parse_value(text, &config.dns.base_domain);
+        parsed.ok_or_else(|| ApiError::bad_request(VALUES).at("query.value"))
+    });
     let op = Op::DeleteDnsRecords(DeleteDnsRecords {
         name: parse_name(&name, "path.name")?,
-        value: value.map(|address| address.to_string()),
+        value: value.transpose()?.map(|(_, value)| value),
     });
     api.cluster.propose(op).await?;
     Ok(Json(Empty {}))
 }
 
-fn parse_record(body: CreateRequest) -> Result<DnsRecord, ApiError> {
+fn parse_record(body: CreateRequest, base_domain: &str) -> Result<DnsRecord, ApiError> {
     let wanted = body.r#type.unwrap_or_default().to_ascii_uppercase();
-    if !["", "A", "AAAA"].contains(&wanted.as_str()) {
+    if !["", "A", "AAAA", ALIAS].contains(&wanted.as_str()) {
         let detail = format!(
             "type {wanted:.16} is not supported, because Tailscale clients ignore all records but \
-             A and AAAA: put it on a name server and list that in dns.nameservers.split"
+             A and AAAA: use type ALIAS for a node or a service, or put the record on a name \
+             server and list that in dns.nameservers.split"
         );
         return Err(ApiError::bad_request(detail).at("body.type"));
     }
-    let (kind, address) = match (wanted.as_str(), body.value.parse()) {
-        ("" | "A", Ok(address @ IpAddr::V4(_))) => ("A", address),
-        ("" | "AAAA", Ok(address @ IpAddr::V6(_))) => ("AAAA", address),
-        _ => {
-            let detail = "value must be an IPv4 address for type A, or an IPv6 address for AAAA";
-            return Err(ApiError::bad_request(detail).at("body.value"));
-        }
-    };
+    let parsed = parse_value(&body.value, base_domain);
+    let parsed = parsed.filter(|(kind, _)| wanted.is_empty() || wanted == *kind);
+    let (kind, value) = parsed.ok_or_else(|| ApiError::bad_request(VALUES).at("body.value"))?;
     Ok(DnsRecord {
         name: parse_name(&body.name, "body.name")?,
         r#type: kind.to_owned(),
-        value: address.to_string(),
+        value,
     })
+}
+
+/// Returns the type that a value has, and its stored form.
+fn parse_value(text: &str, base_domain: &str) -> Option<(&'static str, String)> {
+    if let Ok(address) = text.parse::<IpAddr>() {
+        let kind = if address.is_ipv4() { "A" } else { "AAAA" };
+        return Some((kind, address.to_string()));
+    }
+    let value = alias_value(text, base_domain);
+    let is_label = label_of(&value) == value && value.parse::<u64>().is_err();
+    (is_label || is_service_name(&value)).then_some((ALIAS, value))
 }
 
 fn parse_name(name: &str, location: &str) -> Result<String, ApiError> {
@@ -129,6 +169,30 @@ mod tests {
     use crate::testing::TestTailnet;
 
     #[tokio::test]
+    async fn an_alias_without_a_target_has_a_warning_that_stays_in_the_status() {
+        let mut tailnet = TestTailnet::new().await;
+        tailnet.node("ann", "web", &[]).await;
+        let alias = |value: &str| json!({ "name": "git.example", "value": value });
+        let added = tailnet.ok("POST", "/dns/record", alias("Web")).await;
+        assert_eq!(added["record"]["addresses"], json!(["100.64.0.1"]));
+        assert!(added["warnings"].is_null(), "{added}");
+        let added = tailnet.ok("POST", "/dns/record", alias("svc:git")).await;
+        assert!(added["warnings"].to_string().contains("svc:git"), "{added}");
+
+        tailnet
+            .call("DELETE", "/dns/record/git.example?value=svc:git", None)
+            .await;
+        tailnet.call("DELETE", "/node/1", None).await;
+        let (_, status) = tailnet.call("GET", "/cluster/status", None).await;
+        let warnings = status["warnings"].to_string();
+        assert!(
+            warnings.contains("`dns delete git.example web`"),
+            "{status}"
+        );
+        assert!(!warnings.contains("svc:git"), "{warnings}");
+    }
+
+    #[tokio::test]
     async fn a_record_that_clients_cannot_use_is_refused_with_its_field() {
         let mut tailnet = TestTailnet::new().await;
         tailnet.node("ann", "web", &[]).await;
@@ -137,6 +201,10 @@ mod tests {
             ("_a._tcp.example", "SRV", "0 0 1 b", 400, "body.type"),
             ("a.example", "A", "fd7a::1", 400, "body.value"),
             ("a.example", "", "b.example", 400, "body.value"),
+            ("a.example", "ALIAS", "10.0.0.1", 400, "body.value"),
+            ("a.example", "A", "web", 400, "body.value"),
+            ("a.example", "", "7", 400, "body.value"),
+            ("a.example", "", "tag:web", 400, "body.value"),
             ("*.example", "A", "10.0.0.1", 400, "body.name"),
             ("\u{e4}.example", "A", "10.0.0.1", 400, "body.name"),
             ("", "A", "10.0.0.1", 400, "body.name"),

@@ -40,7 +40,8 @@ async fn list(ReadState(state): ReadState) -> Json<ReservationsResponse> {
             state.references_to(&name),
             row.holder.clone().unwrap_or_default(),
         );
-        let places = [by.policy.then_some("policy"), by.dns.then_some("dns")];
+        let dns = (by.dns || by.alias).then_some("dns");
+        let places = [by.policy.then_some("policy"), dns];
         ReservationJson {
             name: row.name.clone(),
             former_holder: holder.description,

@@ -2,8 +2,6 @@
 
 mod settings;
 
-use std::net::IpAddr;
-
 use clap::Subcommand;
 use hydrascale_api_types::dns::{
     CREATE_DNS_RECORD, CreateRequest, DELETE_DNS_RECORDS, LIST_DNS_RECORDS, Source,
@@ -17,14 +15,17 @@ pub use self::settings::{ServersArgs, SetCommand};
 /// The `dns` commands.
 #[derive(Debug, Subcommand)]
 pub enum DnsCommand {
-    /// Add a DNS record that all nodes resolve
+    /// Add a DNS record with an address, or an alias of a node or a service
+    ///
+    /// All nodes resolve a record with an address. An alias follows the addresses and the name of
+    /// its target, and only nodes that see the target resolve it.
     #[command(visible_alias = "create")]
     Add {
         /// Full name, such as wiki.tailnet.example.com
         name: String,
-        /// IPv4 or IPv6 address
+        /// IPv4 or IPv6 address, name of a node, or svc:NAME
         value: String,
-        /// Record type, A or AAAA; by default it follows from the address
+        /// Record type, A, AAAA or ALIAS; by default it follows from the value
         #[arg(short = 't', long = "type", value_name = "TYPE")]
         kind: Option<String>,
     },
@@ -36,8 +37,8 @@ pub enum DnsCommand {
     Delete {
         /// Full name of the records
         name: String,
-        /// Address of the record to delete; by default all records of the name
-        value: Option<IpAddr>,
+        /// Address or target of the record to delete; by default all records of the name
+        value: Option<String>,
     },
     /// Show the name servers, the search domains and the other DNS settings in effect
     Settings,
@@ -59,6 +60,7 @@ pub async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::
                 value,
             };
             let answer = api.send(CREATE_DNS_RECORD.call([]), &body).await?;
+            context.warn(&answer.warnings);
             context.out.result("Record added", &answer.record)
         }
         DnsCommand::List => {
@@ -70,7 +72,12 @@ pub async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::
                     Source::File => "file",
                     Source::Api => "api",
                 };
-                table.row([&record.name, &record.r#type, &record.value, source].map(Into::into));
+                let value = match record.addresses.as_deref() {
+                    None => record.value.clone(),
+                    Some([]) => format!("{} (no target)", record.value),
+                    Some(addresses) => format!("{} ({})", record.value, addresses.join(", ")),
+                };
+                table.row([&record.name, &record.r#type, &value, source].map(Into::into));
             }
             context.out.list(&table, &records)
         }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use hydrascale_netmap::dns::ExtraRecord;
-use hydrascale_state::EXTRA_RECORDS_MAX;
+use hydrascale_state::{ALIAS, EXTRA_RECORDS_MAX, is_service_name};
 use hydrascale_types::tailcfg::{self, DecodeError, DnsRecord};
 
 use super::address::{DomainError, parse_domain};
@@ -55,9 +55,9 @@ impl ExtraRecordsFile {
     }
 }
 
-/// Validates a record. Returns `None` for other types than `A` and `AAAA`, which clients ignore. An
-/// absent type follows from the value. The name is converted to lower case, because clients find no
-/// other.
+/// Validates a record. Returns `None` for other types than `A`, `AAAA` and `ALIAS`, which clients
+/// ignore. An absent type follows from the address. The name is converted to lower case, because
+/// clients find no other.
 pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, ExtraRecordsError> {
     let DnsRecord {
         name,
@@ -65,12 +65,15 @@ pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, Ex
         value,
     } = record;
     let wanted = wanted.to_ascii_uppercase();
-    if !["", "A", "AAAA"].contains(&wanted.as_str()) {
+    if !["", "A", "AAAA", ALIAS].contains(&wanted.as_str()) {
         return Ok(None);
     }
     let kind = match value.parse() {
         Ok(IpAddr::V4(_)) => "A",
         Ok(IpAddr::V6(_)) => "AAAA",
+        Err(_) if wanted == ALIAS && (is_service_name(value) || parse_domain(value).is_ok()) => {
+            ALIAS
+        }
         Err(_) => "",
     };
     if kind.is_empty() || !wanted.is_empty() && wanted != kind {
@@ -107,8 +110,8 @@ pub enum ExtraRecordsError {
     MissingField(&'static str),
     /// The value of a record is not an address of its type.
     #[error(
-        "record {name:?} has the value {value:?}; write an IPv4 address for type A, or an IPv6 \
-         address for type AAAA"
+        "record {name:?} has the value {value:?}; write an IPv4 address for type A, an IPv6 \
+         address for type AAAA, or the name of a node or svc:NAME for type ALIAS"
     )]
     Value {
         /// Name of the record.
@@ -129,6 +132,22 @@ pub enum ExtraRecordsError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_alias_needs_its_type_and_a_name_as_its_value() {
+        for (kind, value, is_valid) in [
+            ("alias", "web", true),
+            ("ALIAS", "Web.tn.example.org.", true),
+            ("ALIAS", "svc:web", true),
+            ("ALIAS", "100.64.0.1", false),
+            ("ALIAS", "tag:web", false),
+            ("", "web", false),
+        ] {
+            let text =
+                format!(r#"[{{"name": "a.example", "type": "{kind}", "value": "{value}"}}]"#);
+            assert_eq!(ExtraRecordsFile::parse(&text).is_ok(), is_valid, "{text}");
+        }
+    }
 
     #[test]
     fn a_file_for_headscale_gives_the_records_that_clients_use() {

@@ -10,11 +10,11 @@ use std::time::Duration;
 use hydrascale_cluster::{AppliedChange, Cluster};
 use hydrascale_config::Config;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_netmap::dns::DnsConfig;
-use hydrascale_proto::state::v1::ReserveNames;
+use hydrascale_netmap::dns::{DnsConfig, configured_records};
+use hydrascale_proto::state::v1::{self as pb, ReserveNames};
 use hydrascale_raft::Role;
 use hydrascale_runtime::timers::next_tick;
-use hydrascale_state::{EXTRA_RECORDS_MAX, Name, State};
+use hydrascale_state::{ALIAS, EXTRA_RECORDS_MAX, Name, State};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;
 
@@ -43,14 +43,12 @@ impl Places {
         let (dns, relays) = (&self.dns, state.derp_map().regions.unwrap_or_default());
         let relays = relays.values().flat_map(|region| &region.nodes);
         let trusts = state.oauth_clients().filter_map(|it| it.trust.as_ref());
+        let with_address = dns.extra_records.iter().filter(|it| it.kind != ALIAS);
         let places = (self.hosts.iter().chain(&dns.global))
             .chain(dns.split.values().flatten())
             .chain(&dns.search_domains)
-            .chain(
-                dns.extra_records
-                    .iter()
-                    .flat_map(|it| [&it.name, &it.value]),
-            )
+            .chain(dns.extra_records.iter().map(|it| &it.name))
+            .chain(with_address.map(|it| &it.value))
             .chain(relays.map(|relay| &relay.host_name))
             .chain(trusts.map(|trust| &trust.issuer));
         let (mut labels, mut addresses) = (BTreeSet::new(), BTreeSet::new());
@@ -68,8 +66,21 @@ impl Places {
             labels: list(labels),
             addresses: list(addresses),
             base_domain: dns.base_domain.clone(),
+            aliases: aliases(dns, state),
         }
     }
+}
+
+/// Returns the aliases of `dns.extra_records`, or of the file `dns.extra_records_path`.
+fn aliases(dns: &DnsConfig, state: &State) -> Vec<pb::ExtraRecord> {
+    let records = configured_records(dns, state).into_iter();
+    let aliases = records.filter(|it| it.r#type == ALIAS);
+    let aliases = aliases.map(|it| pb::ExtraRecord {
+        name: it.name,
+        kind: it.r#type,
+        value: it.value,
+    });
+    aliases.take(EXTRA_RECORDS_MAX).collect()
 }
 
 /// Starts the task that keeps the names up to date while this replica is the leader.
@@ -91,10 +102,12 @@ pub(super) fn spawn(places: Reloadable<Places>, cluster: Cluster, tasks: &mut Jo
     });
 }
 
-/// Returns true for a new policy, other relays, and the creation of the tailnet.
+/// Returns true for a new policy, other relays or records, and the creation of the tailnet.
 fn concerns_names(change: &AppliedChange) -> bool {
     match change {
-        AppliedChange::Change(change) => change.policy || change.derp_map || change.settings,
+        AppliedChange::Change(change) => {
+            change.policy || change.derp_map || change.settings || change.extra_records
+        }
         AppliedChange::Reset => true,
     }
 }
@@ -109,7 +122,11 @@ async fn reserve(places: &Places, cluster: &Cluster) {
     let state = cluster.state();
     let names = places.names(&state);
     if state.configured_names() == names
-        || cluster.is_outvoted(&["dns.extra_records", "dns.base_domain"])
+        || cluster.is_outvoted(&[
+            "dns.extra_records",
+            "dns.extra_records_path",
+            "dns.base_domain",
+        ])
     {
         return;
     }
@@ -175,6 +192,23 @@ mod tests {
         reserve(&dns(&["wiki.tn.example.org"]), &tailnet.cluster).await;
         let warnings = tailnet.cluster.report().warnings.join("\n");
         assert!(warnings.contains("nodes rename -i 1"), "{warnings}");
+    }
+
+    #[tokio::test]
+    async fn a_configured_alias_takes_effect_and_its_target_keeps_its_name() {
+        let mut tailnet = TestTailnet::new().await;
+        tailnet.node("ann", "web", &[]).await;
+        let mut places = dns(&[]);
+        places.dns.extra_records.push(ExtraRecord {
+            name: "git.example.org".to_owned(),
+            kind: ALIAS.to_owned(),
+            value: "Web.tn.example.org.".to_owned(),
+        });
+        reserve(&places, &tailnet.cluster).await;
+        let state = tailnet.cluster.state();
+        assert!(state.dns_aliases().map(|it| &it.value).eq(["web"]));
+        assert_eq!(state.reserved_because("web"), None);
+        assert_eq!(state.configured_names(), places.names(&state));
     }
 
     #[tokio::test]

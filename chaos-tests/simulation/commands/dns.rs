@@ -1,6 +1,7 @@
 //! DNS records and settings, and the certificates of nodes and of the cluster.
 
 use hydrascale_proto::state::v1::{self, AcmeChallengeType, AcmeMode};
+use hydrascale_state::ALIAS;
 
 use super::draw::{DAY_MS, Draw, Drawn, Needs};
 
@@ -10,12 +11,26 @@ const DIRECTORY_URL: &str = "https://ca.example/directory";
 
 impl Draw<'_> {
     fn record(&self) -> v1::ExtraRecord {
+        if self.chance(50) {
+            return self.alias();
+        }
         let (kind, value) =
             self.one_of([("A", "10.1.2.3"), ("A", "10.1.2.4"), ("AAAA", "fd00::3")]);
         v1::ExtraRecord {
             name: format!("{}.corp.example", self.one_of(LABELS)),
             kind: kind.into(),
             value: value.into(),
+        }
+    }
+
+    /// Returns an alias of a node, of a service, or of a name that nothing may have yet.
+    fn alias(&self) -> v1::ExtraRecord {
+        let nodes = self.state.nodes().map(|it| it.given_name.clone());
+        let services = self.state.services().iter().map(|it| it.name.clone());
+        v1::ExtraRecord {
+            name: format!("{}.corp.example", self.one_of(LABELS)),
+            kind: ALIAS.into(),
+            value: self.one_of(nodes.chain(services).chain([self.text(&LABELS)])),
         }
     }
 
@@ -45,6 +60,7 @@ impl Draw<'_> {
             labels: self.texts(40, &LABELS),
             addresses: self.several(3, || format!("100.64.0.{}", self.range(1..20))),
             base_domain: self.text(&["", "example.org"]),
+            aliases: self.several(3, || self.alias()),
         })
     }
 

@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use super::connectors::Connectors;
 use super::rust_client::for_all_clients;
 use super::service_routes::ServiceRoutes;
-use crate::dns::{DnsConfig, add_services, dns_config};
+use crate::dns::{Aliases, DnsConfig, add_services, dns_config};
 
 /// State with the derived data that all netmaps need. Cloning is cheap.
 #[derive(Clone)]
@@ -28,6 +28,7 @@ pub struct Basis {
     pub engine: Arc<Engine>,
     routes: Arc<RouteTable>,
     pub(super) connectors: Connectors,
+    pub(super) aliases: Arc<Aliases>,
     pub(super) services: Arc<ServiceRoutes>,
 }
 
@@ -46,6 +47,7 @@ impl Basis {
             index,
             revision: 0,
             connectors: Connectors::of(&state, &engine),
+            aliases: Arc::new(Aliases::of(&state)),
             services: Arc::new(ServiceRoutes::of(&state, &engine)),
             engine,
             routes: Arc::new(RouteTable::of(&state)),
@@ -66,6 +68,7 @@ impl Basis {
             index,
             revision: self.revision,
             connectors: self.connectors.follow(&state, &engine, &change),
+            aliases: self.aliases.follow(&state, &change),
             services: self.services.follow(&state, &engine, &change),
             engine,
             routes,
@@ -102,8 +105,8 @@ impl Basis {
     }
 
     /// Returns the DNS configuration of a viewer with these attributes, including the domains of app
-    /// connectors and the names of services.
-    pub(super) fn dns_config(
+    /// connectors, the names of services and the aliases.
+    pub fn dns_config(
         &self,
         config: &DnsConfig,
         (viewer, attributes): (&Node, &CapMap),
@@ -117,6 +120,8 @@ impl Basis {
             let known = self.engine.services_known_to(viewer.id);
             let hosted = self.engine.services_hosted_by(viewer.id);
             add_services(&mut dns, config, known, hosted);
+            let aliases = self.aliases.records(&self.engine, (viewer, attributes));
+            dns.extra_records.extend(aliases);
         }
         dns
     }

@@ -40,6 +40,8 @@ pub struct Delta {
     difference: Option<Difference>,
     /// True if only peers change: no viewer gets other policy results, DNS routes or profiles.
     is_only_of_peers: bool,
+    /// True if the DNS configuration of any viewer may differ.
+    changes_all_dns: bool,
     /// True if the message of a viewer follows from the changed nodes that it sees.
     groups_by_seen: bool,
 }
@@ -74,9 +76,13 @@ impl Delta {
         let now = after.state.effective_now(now);
         let (old, new) = (&before.engine, &after.engine);
         let difference = (!Arc::ptr_eq(old, new)).then(|| Difference::of(old, new));
+        let changes_all_dns = change.extra_records
+            || change.dns_overrides
+            || !Arc::ptr_eq(&before.aliases, &after.aliases)
+            || difference.is_some() && after.aliases.may_show_others(&change);
         let is_only_of_peers = difference.is_none()
             && change.users.is_empty()
-            && !(change.extra_records || change.dns_overrides)
+            && !changes_all_dns
             && before.connectors.is_empty()
             && after.connectors.is_empty();
         // The routes of a router differ between the viewers that see it.
@@ -97,6 +103,7 @@ impl Delta {
         Self {
             groups_by_seen: is_only_of_peers && is_simple,
             is_only_of_peers,
+            changes_all_dns,
             difference,
             before,
             after,
@@ -125,15 +132,8 @@ impl Delta {
         if self.change.signatures || self.change.services || self.has_new_lock_head() {
             return true;
         }
-        let Change {
-            nodes,
-            users,
-            derp_map,
-            extra_records,
-            ..
-        } = &self.change;
-        let in_all_maps = *derp_map || *extra_records || self.change.dns_overrides;
-        let in_all_maps = in_all_maps || self.changes_duplicates();
+        let Change { nodes, users, .. } = &self.change;
+        let in_all_maps = self.change.derp_map || self.changes_all_dns || self.changes_duplicates();
         !nodes.is_empty() || !users.is_empty() || in_all_maps || self.difference.is_some()
     }
 
@@ -176,8 +176,9 @@ impl Delta {
     /// Returns true if the DNS configuration of a viewer may differ although its attributes do not.
     fn may_change_dns(&self, viewer: NodeId) -> bool {
         let (old, new) = (&self.before.connectors, &self.after.connectors);
-        self.change.extra_records
-            || self.change.dns_overrides
+        let may_see_others = self.difference.is_some() && self.change.nodes.contains_key(&viewer);
+        self.changes_all_dns
+            || may_see_others && self.after.aliases.has_nodes()
             || new.may_differ(old, &self.change, viewer)
             || self.may_describe_anew(viewer)
     }

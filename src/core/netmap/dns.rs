@@ -1,5 +1,6 @@
 //! MagicDNS names and the DNS configuration in a netmap (`tailcfg.DNSConfig`).
 
+mod aliases;
 mod config;
 mod nextdns;
 mod settings;
@@ -9,10 +10,12 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnet::{Ipv4Net, Ipv6Net};
 
+pub(crate) use self::aliases::Aliases;
+pub use self::aliases::{alias_addresses, alias_value};
 pub use self::config::{DnsConfig, ExtraRecord};
 use self::nextdns::NextDns;
 pub use self::settings::DnsSettings;
-use hydrascale_state::{Node, Service, Settings, State, normal_domain};
+use hydrascale_state::{ALIAS, Node, Service, Settings, State, normal_domain};
 use hydrascale_types::tailcfg::{self, CapMap, DnsRecord, Resolver};
 use hydrascale_types::{NodeId, Timestamp};
 
@@ -134,8 +137,8 @@ pub fn dns_config(
     }
 }
 
-/// Returns the additional records in effect: the configured ones, then those that administrators
-/// added.
+/// Returns the records with an address that are in effect: the configured ones, then those that
+/// administrators added.
 pub fn extra_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
     let mut records = configured_records(config, state);
     let mut added = state.added_dns_records().to_vec();
@@ -144,21 +147,27 @@ pub fn extra_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
         added.retain(|it| !known.contains(&(&it.name, &it.value)));
     }
     records.append(&mut added);
+    records.retain(|it| it.r#type != ALIAS);
     records
 }
 
 /// Returns the records of `dns.extra_records`, or the records in the file `dns.extra_records_path`.
 pub fn configured_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
-    if config.extra_records_in_state {
-        let extra = state.extra_records();
-        return extra.map_or_else(Vec::new, |extra| extra.records.clone());
-    }
     let record = |record: &ExtraRecord| DnsRecord {
         name: record.name.clone(),
         r#type: record.kind.clone(),
         value: record.value.clone(),
     };
-    config.extra_records.iter().map(record).collect()
+    let mut records = match config.extra_records_in_state {
+        true => state
+            .extra_records()
+            .map_or_else(Vec::new, |extra| extra.records.clone()),
+        false => config.extra_records.iter().map(record).collect(),
+    };
+    for alias in records.iter_mut().filter(|it| it.r#type == ALIAS) {
+        alias.value = alias_value(&alias.value, &config.base_domain);
+    }
+    records
 }
 
 /// Returns the split DNS routes, and the reverse zones of the tailnet's prefixes that clients do

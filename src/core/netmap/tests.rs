@@ -1,5 +1,6 @@
 //! Tests of full maps and deltas, merged by a model of the client.
 
+mod aliases;
 mod attributes;
 mod authorization;
 mod connectors;

@@ -47,7 +47,8 @@ pub struct Change {
     pub lock: bool,
     /// True if signatures of nodes that are not listed may have become valid or invalid.
     pub signatures: bool,
-    /// True if [`super::State::extra_records`] or [`super::State::added_dns_records`] changed.
+    /// True if [`super::State::extra_records`], [`super::State::added_dns_records`] or
+    /// [`super::State::dns_aliases`] changed.
     pub extra_records: bool,
     /// True if [`super::State::dns_overrides`] changed.
     pub dns_overrides: bool,

@@ -238,6 +238,7 @@ pub(super) fn extra_records(row: v1::ExtraRecordsRow) -> ExtraRecords {
         reserved_labels: row.reserved_labels.into_iter().collect(),
         reserved_addresses: row.reserved_addresses.into_iter().collect(),
         base_domain: row.base_domain,
+        configured_aliases: Vec::from_iter(row.configured_aliases.into_iter().map(extra_record)),
         added: row.added.into_iter().map(extra_record).collect(),
     }
 }

@@ -362,6 +362,8 @@ pub struct ExtraRecords {
     pub records: Vec<DnsRecord>,
     /// Records that administrators added, oldest first. They do not count for the version.
     pub added: Vec<DnsRecord>,
+    /// Aliases of the configuration or its file of records, as the leader has reported them.
+    pub configured_aliases: Vec<DnsRecord>,
     /// Labels of the base domain to which the configuration refers.
     pub reserved_labels: BTreeSet<String>,
     /// Addresses of the records and name servers in the configuration.

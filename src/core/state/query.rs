@@ -367,6 +367,7 @@ impl State {
             labels: it.reserved_labels.iter().cloned().collect(),
             addresses: it.reserved_addresses.iter().cloned().collect(),
             base_domain: it.base_domain.clone(),
+            aliases: Vec::from_iter(it.configured_aliases.iter().map(crate::rows::extra_record)),
         })
     }
 

@@ -14,8 +14,9 @@ use hydrascale_proto::state::v1::{Holder, PolicyReferences, PolicyReferencesRow,
 use imbl::OrdMap;
 use ipnet::IpNet;
 
+use crate::dns_aliases::label_of_alias;
 use crate::rights::{Area, Rights};
-use crate::{Entity, Node, State, User, normal_domain};
+use crate::{ALIAS, Entity, Node, State, User, normal_domain};
 
 /// Name or address that can carry rights. Its text, such as `host:web`, is stored and is its ID in
 /// the API.
@@ -75,12 +76,14 @@ pub struct References {
     pub policy: bool,
     /// True if a DNS record, a name server or the configuration does.
     pub dns: bool,
+    /// True if it is the target of an alias. Unlike the name of a record, a node can have it.
+    pub alias: bool,
 }
 
 impl References {
     /// Returns true if any place does.
     pub const fn any(self) -> bool {
-        self.policy || self.dns
+        self.policy || self.dns || self.alias
     }
 
     /// Returns the rights with which a caller could make these places refer to another name.
@@ -92,7 +95,7 @@ impl References {
                 Rights::NONE
             }
         };
-        of(self.policy, Area::Policy).with(of(self.dns, Area::Dns))
+        of(self.policy, Area::Policy).with(of(self.dns || self.alias, Area::Dns))
     }
 }
 
@@ -235,6 +238,10 @@ impl State {
         for name in self.dns_references(&policy.hosts) {
             references.entry(name).or_default().dns = true;
         }
+        for alias in self.dns_aliases() {
+            let name = Name::Host(label_of_alias(&alias.value).to_owned());
+            references.entry(name).or_default().alias = true;
+        }
         self.registry.references = Arc::new(references);
         self.registry.ranges = ranges.into();
     }
@@ -250,7 +257,10 @@ impl State {
         let split = dns.split.into_iter().flat_map(|it| it.domains);
         let servers = dns.global.into_iter().flat_map(|it| it.servers);
         let servers = Vec::from_iter(servers.chain(split.flat_map(|it| it.servers)));
-        let places = records.flat_map(|it| [&it.name, &it.value]);
+        let places = records.flat_map(|it| {
+            let address = (it.r#type != ALIAS).then_some(&it.value);
+            address.into_iter().chain([&it.name])
+        });
         let places = places
             .chain(servers.iter().map(|it| &it.address))
             .chain(hosts)

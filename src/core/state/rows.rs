@@ -395,19 +395,23 @@ pub(super) fn alarm(subject: &str, text: &str) -> Row {
     row(Table::Alarms.name_key(subject), &message)
 }
 
-pub(super) fn extra_records(extra: &ExtraRecords) -> Row {
-    let record = |record: &DnsRecord| v1::ExtraRecord {
+pub(super) fn extra_record(record: &DnsRecord) -> v1::ExtraRecord {
+    v1::ExtraRecord {
         name: record.name.clone(),
         kind: record.r#type.clone(),
         value: record.value.clone(),
-    };
+    }
+}
+
+pub(super) fn extra_records(extra: &ExtraRecords) -> Row {
     let message = v1::ExtraRecordsRow {
         version: extra.version,
-        records: extra.records.iter().map(record).collect(),
+        records: extra.records.iter().map(extra_record).collect(),
         reserved_labels: extra.reserved_labels.iter().cloned().collect(),
         reserved_addresses: extra.reserved_addresses.iter().cloned().collect(),
         base_domain: extra.base_domain.clone(),
-        added: extra.added.iter().map(record).collect(),
+        configured_aliases: extra.configured_aliases.iter().map(extra_record).collect(),
+        added: extra.added.iter().map(extra_record).collect(),
     };
     row(Table::ExtraRecords.name_key(""), &message)
 }

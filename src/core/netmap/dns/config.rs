@@ -33,9 +33,9 @@ pub struct DnsConfig {
 pub struct ExtraRecord {
     /// Fully qualified name, in lower case, without a dot at either end.
     pub name: String,
-    /// Record type: `A` or `AAAA`.
+    /// Record type: `A`, `AAAA` or `ALIAS`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Address as text.
+    /// Address as text, or the target of an alias.
     pub value: String,
 }

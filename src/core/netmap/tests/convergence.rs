@@ -98,6 +98,11 @@ enum Event {
         device: u8,
         variant: u8,
     },
+    /// A change of the DNS settings or of an address, which can involve the node.
+    Dns {
+        device: u8,
+        variant: u8,
+    },
     /// The node opens a map stream.
     Stream {
         device: u8,
@@ -136,6 +141,7 @@ fn event() -> impl Strategy<Value = Event> {
         2 => (1..20_000_i64).prop_map(|ms| Event::Pass { ms }),
         2 => device().prop_map(|device| Event::Stream { device }),
         5 => (device(), 0..11_u8).prop_map(|(device, variant)| Event::Service { device, variant }),
+        4 => (device(), 0..DNS_VARIANTS).prop_map(|(device, variant)| Event::Dns { device, variant }),
         4 => Just(Event::Flush),
     ]
 }
@@ -216,6 +222,7 @@ impl Viewers {
             | Event::Tags { device, .. }
             | Event::Approve { device, .. }
             | Event::Service { device, .. }
+            | Event::Dns { device, .. }
             | Event::Stream { device } => {
                 if let Some(id) = self.devices.get(&device).copied() {
                     self.handle_node(id, event);
@@ -237,6 +244,7 @@ impl Viewers {
                 net.set_routes(id, ROUTES.get(..variant.into()).unwrap());
             }
             Event::Service { variant, .. } => change_service(net, id, variant),
+            Event::Dns { variant, .. } => change_dns(net, id, variant),
             Event::Stream { .. } => self.stream(id),
             Event::Hostinfo { .. }
             | Event::Endpoints { .. }
@@ -336,6 +344,35 @@ fn change_service(net: &mut Netmaps, id: NodeId, variant: u8) {
             net.decide_host(id, Some(true));
             net.advertise(id, "tcp:80", true);
             net.probe(id, true);
+        }
+    }
+}
+
+const DNS_VARIANTS: u8 = 6;
+
+fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
+    let label = net
+        .state
+        .node(id)
+        .map_or("name0", |it| &it.given_name)
+        .to_owned();
+    let name = "git.example.org".to_owned();
+    match variant {
+        0 => net.add_alias(&name, &label),
+        1 => net.add_alias(&name, "svc:web"),
+        2 => net.configure_alias("ci.example.org", &label),
+        3 => drop(net.apply(pb::DeleteDnsRecords { name, value: None })),
+        4 => {
+            let first = net.state.reservations().next().map(|it| it.0.to_string());
+            let name = first.unwrap_or_default();
+            net.apply(pb::ReleaseName { name });
+        }
+        _ => {
+            let address = u32::from_be_bytes([100, 64, 0, 77]);
+            net.apply(pb::SetNodeIpv4 {
+                node_id: id.0,
+                address,
+            });
         }
     }
 }
@@ -460,6 +497,26 @@ proptest! {
             viewers.handle(event);
         }
         viewers.flush();
+    }
+
+    #[test]
+    fn deltas_lead_to_a_fresh_full_map_with_all_kinds_of_dns_settings(
+        policy in 0..POLICIES.len(),
+        events in prop::collection::vec(event(), 1..30),
+    ) {
+        let mut viewers = Viewers::new();
+        viewers.handle(&Event::Policy { variant: policy });
+        viewers.handle(&Event::Register { device: 3, node_key: 0, by_bob: true });
+        for variant in 0..DNS_VARIANTS {
+            // Variant 3 deletes the added aliases.
+            if variant != 3 {
+                viewers.handle(&Event::Dns { device: 1 + variant % 3, variant });
+            }
+        }
+        for event in [Event::Flush, Event::Stream { device: 3 }].iter().chain(&events) {
+            viewers.handle(event);
+            viewers.flush();
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use hydrascale_types::tailcfg::DnsRecord;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::{ExtraRecords, decode};
+use crate::{ALIAS, ExtraRecords, decode};
 
 /// Maximum number of additional DNS records of a file, and of added ones. Every client gets all of
 /// them with each change.
@@ -68,11 +68,28 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
+    /// Replaces the target of the added aliases that lead to a label.
+    pub(super) fn retarget_aliases(&mut self, old: &str, new: &str) {
+        let mut row = self.extra_records_row();
+        for record in &mut row.added {
+            if record.r#type == ALIAS && record.value == old {
+                new.clone_into(&mut record.value);
+            }
+        }
+        if row.added != self.state.added_dns_records() {
+            self.put_extra_records(row);
+        }
+    }
+
     pub(super) fn reserve_names(&mut self, op: &ReserveNames) -> OpResult {
         // Records have a maximum, and other names are far fewer.
         check_count(op.labels.len().max(op.addresses.len()).div_ceil(2))?;
+        check_count(op.aliases.len())?;
         let old = self.extra_records_row();
         let row = ExtraRecords {
+            configured_aliases: Vec::from_iter(
+                op.aliases.iter().cloned().map(decode::extra_record),
+            ),
             reserved_labels: op.labels.iter().cloned().collect(),
             reserved_addresses: op.addresses.iter().cloned().collect(),
             base_domain: op.base_domain.clone(),

@@ -1,5 +1,7 @@
 //! DNS label of a node, derived from its host name or its device model.
 
+use std::sync::Arc;
+
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::Refusal;
 
@@ -15,9 +17,11 @@ impl Txn<'_> {
         let is_taken = |label: &str| {
             let is_used = Some(label) != own && self.state.node_by_given_name(label).is_some();
             let name = Name::Host(label.to_owned());
+            let is_kept = |old: &Arc<Node>| old.given_name == label && node.has_owner_of(old);
+            let is_open = || self.state.is_open_to(&name, || self.state.holder_of(node));
             is_used
                 || self.state.reserved_because(label).is_some()
-                || !self.state.is_open_to(&name, || self.state.holder_of(node))
+                || !(is_open() || self.state.node(node.id).is_some_and(is_kept))
         };
         let first_free = |base: &str| {
             let free = self.state.index.free_number(base);

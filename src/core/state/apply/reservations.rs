@@ -17,7 +17,7 @@ use super::txn::Txn;
 use crate::index::addresses;
 use crate::rights::{Area, Rights};
 use crate::rows::{self, Table};
-use crate::{Name, Node, Service, SuspendedBy, User, reason};
+use crate::{Name, Node, Service, State, SuspendedBy, User, reason};
 
 /// Number of reservations above which a new one replaces an old one to which nothing refers. A
 /// tailnet frees three names with each service, and two with each user.
@@ -102,8 +102,8 @@ impl Txn<'_> {
             || !is_planted(Bug::NamedAddressAllocated) && !is_open()
     }
 
-    /// Reserves the addresses that a node loses if something refers to them, and its label from the
-    /// moment at which it publishes it with Funnel.
+    /// Reserves the addresses and the label that a node loses if something refers to them, and its
+    /// label from the moment at which it publishes it with Funnel.
     pub(super) fn reserve_names_of_node(&mut self, old: Option<&Node>, new: Option<&Node>) {
         if let Some(old) = old {
             let is_lost = |ip: &IpAddr| new.is_none_or(|new| addresses(new).all(|it| it != *ip));
@@ -112,10 +112,32 @@ impl Txn<'_> {
                     self.reserve(&name, self.state.holder_of(old));
                 }
             }
+            if new.is_none_or(|new| new.given_name != old.given_name) {
+                self.follow_alias_target(old, new);
+            }
         }
         if let Some(new) = new.filter(|node| node.hostinfo.ingress_enabled) {
             let name = Name::Host(new.given_name.clone());
             self.reserve(&name, self.state.holder_of(new));
+        }
+    }
+
+    /// Lets added aliases follow a node to its new label, unless it has gone to another owner. A label
+    /// to which an alias still refers is kept for the former owner.
+    fn follow_alias_target(&mut self, old: &Node, new: Option<&Node>) {
+        let name = Name::Host(old.given_name.clone());
+        let is_target = |state: &State| state.references_to(&name).alias;
+        if let Some(new) = new.filter(|new| is_target(&self.state) && new.has_owner_of(old)) {
+            self.retarget_aliases(&old.given_name, &new.given_name);
+        }
+        if is_target(&self.state) {
+            let holder = Holder {
+                node_id: Some(old.id.0),
+                // One credential can register the nodes of many owners.
+                credential: String::new(),
+                ..self.state.holder_of(old)
+            };
+            self.reserve(&name, holder);
         }
     }
 
@@ -210,6 +232,8 @@ impl Txn<'_> {
         let text = name.to_string();
         if self.state.registry.reservations.contains_key(&text) {
             self.state.registry.reservations.remove(&text);
+            // An alias can lead to the former holder.
+            self.change.extra_records |= self.state.references_to(name).alias;
             self.delete(Table::Reservations.name_key(&text));
         }
     }

@@ -150,6 +150,28 @@ impl Tailnet {
         });
     }
 
+    /// Adds an alias, as the API does.
+    pub fn add_alias(&mut self, name: &str, target: &str) {
+        self.ok(v1::AddDnsRecord {
+            name: name.to_owned(),
+            kind: crate::ALIAS.to_owned(),
+            value: target.to_owned(),
+        });
+    }
+
+    /// Reports the only alias of the configuration, as the leader does.
+    pub fn configure_alias(&mut self, name: &str, target: &str) {
+        let aliases = vec![v1::ExtraRecord {
+            name: name.to_owned(),
+            kind: crate::ALIAS.to_owned(),
+            value: target.to_owned(),
+        }];
+        self.ok(v1::ReserveNames {
+            aliases,
+            ..self.state.configured_names()
+        });
+    }
+
     /// Replaces all additional DNS records by one with an IPv4 address.
     pub fn set_extra_record(&mut self, name: &str, address: &str) {
         let current = self.state.extra_records();
