@@ -253,6 +253,7 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
         ("DNS records", it.extra_records || old.extra_records() == new.extra_records()),
         ("added records", it.extra_records || old.added_dns_records() == new.added_dns_records()),
         ("DNS overrides", it.dns_overrides || old.dns_overrides() == new.dns_overrides()),
+        ("DNS profiles", it.dns_overrides || old.dns_profiles() == new.dns_profiles()),
         ("DNS challenges", it.dns_challenges || old.dns_challenges().eq(new.dns_challenges())),
         ("services", it.services || old.services().iter().eq(new.services().iter())),
         ("hosts", it.services || old.services().reports().eq(new.services().reports())),

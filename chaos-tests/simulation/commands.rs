@@ -95,6 +95,8 @@ commands! {
     ReleaseName 1 release_name,
     OverrideDns 1 override_dns,
     PatchSplitDns 1 patch_split_dns,
+    PutDnsProfile 2 put_dns_profile,
+    DeleteDnsProfile 1 delete_dns_profile,
     AddDnsChallenge 2 add_dns_challenge,
     SetFunnelRecords 1 set_funnel_records,
     DeleteDnsChallenge 2 delete_dns_challenge,

@@ -18,6 +18,7 @@ pub mod cluster;
 pub mod creators;
 pub mod device_approval;
 pub mod dns;
+pub mod dns_profiles;
 mod endpoint;
 pub mod health;
 mod id;

@@ -58,7 +58,7 @@ async fn set_log(
     }
 }
 
-fn find<'a>(state: &'a State, id: &str) -> Result<&'a Node, ApiError> {
+pub(super) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Node, ApiError> {
     let node = match (id.parse(), id.parse()) {
         (Ok(id), _) => state.node(id),
         (_, Ok(address)) => state.node_by_ip(address),

@@ -23,6 +23,7 @@ use hydrascale_proto::state::v1::RecordJoinToken;
 use super::blocking::run_blocking;
 use super::body::JsonBody;
 use super::caller::Caller;
+use super::dns;
 use super::error::ApiError;
 use super::expiry::expiry;
 use super::routes::Routes;
@@ -64,9 +65,7 @@ pub(super) fn routes() -> Routes {
 async fn status(AxumState(api): AxumState<ApiState>) -> Json<ClusterReport> {
     let mut report = api.cluster.report();
     nodes::add_findings(&mut report, &api.streams);
-    report
-        .warnings
-        .extend(crate::dns::warnings(&api.cluster.state()));
+    report.warnings.extend(dns::warnings(&api.cluster).await);
     Json(report)
 }
 

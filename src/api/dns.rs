@@ -1,5 +1,6 @@
 //! Routes under `/dns`.
 
+mod profiles;
 mod warnings;
 
 use std::net::IpAddr;
@@ -21,7 +22,7 @@ use hydrascale_state::{ALIAS, State, is_service_name, label_of};
 use hydrascale_types::tailcfg::DnsRecord;
 
 use self::warnings::alias_warning;
-pub(super) use self::warnings::warnings;
+pub(super) use self::warnings::{profile_warnings, warnings};
 use super::body::{JsonBody, Params};
 use super::error::{ApiError, ErrorKind};
 use super::routes::Routes;
@@ -35,6 +36,7 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::LIST_DNS_RECORDS, list)
         .serve(endpoints::CREATE_DNS_RECORD, create)
         .serve(endpoints::DELETE_DNS_RECORDS, delete)
+        .merge(profiles::routes())
 }
 
 async fn list(

@@ -27,6 +27,7 @@ use sha2::{Digest, Sha256};
 use super::blocking::run_blocking;
 use super::body::{JsonBody, checked_text, parse_id};
 use super::caller::Caller;
+use super::dns::profile_warnings;
 use super::error::{ApiError, ErrorKind};
 use super::routes::Routes;
 use super::state::{ApiState, ReadState};
@@ -217,7 +218,7 @@ pub(super) async fn set_policy(
     }
     let (condition, current) = (headers.get(IF_MATCH).cloned(), Arc::clone(&state));
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
-    let known = Vec::from_iter(retired_tag_warnings(&state, api.clock.now()));
+    let known = dependent_warnings(api, &state).await;
     let (text, mut warnings) = validate(state, text).await?;
     let op = SetPolicy {
         text,
@@ -235,9 +236,17 @@ pub(super) async fn set_policy(
         )
     };
     let policy = state.policy_version(done.id).ok_or_else(gone)?;
-    warnings.extend(retired_tag_warnings(&state, api.clock.now()).filter(|it| !known.contains(it)));
+    let current = dependent_warnings(api, &state).await.into_iter();
+    warnings.extend(current.filter(|it| !known.contains(it)));
     tracing::info!(version = policy.version, "policy updated");
     Ok((Arc::clone(policy), warnings))
+}
+
+/// Returns the warnings about things that need a tag or a group which the policy lacks.
+async fn dependent_warnings(api: &ApiState, state: &State) -> Vec<String> {
+    let mut warnings = profile_warnings(&api.cluster, state).await;
+    warnings.extend(retired_tag_warnings(state, api.clock.now()));
+    warnings
 }
 
 /// Maps a precondition that failed when the log was applied to the same error as one that failed

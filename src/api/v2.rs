@@ -3,7 +3,7 @@
 
 mod device_json;
 mod devices;
-mod dns;
+pub(crate) mod dns;
 mod error;
 mod keys;
 pub(super) mod oauth_token;

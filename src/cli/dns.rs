@@ -1,5 +1,6 @@
 //! The `dns` commands.
 
+mod profiles;
 mod settings;
 
 use clap::Subcommand;
@@ -10,6 +11,7 @@ use hydrascale_api_types::dns::{
 use crate::context::Context;
 use crate::table::Table;
 
+pub use self::profiles::{ProfileArgs, ProfilesCommand};
 pub use self::settings::{ServersArgs, SetCommand};
 
 /// The `dns` commands.
@@ -41,11 +43,18 @@ pub enum DnsCommand {
         value: Option<String>,
     },
     /// Show the name servers, the search domains and the other DNS settings in effect
-    Settings,
+    Settings {
+        /// Show what this node gets, with its profiles and records; an ID, a name or an address
+        #[arg(long)]
+        node: Option<String>,
+    },
     /// Change a DNS setting; the new value overrides the configuration file
     #[command(subcommand)]
     Set(SetCommand),
-    /// Take all DNS settings from the configuration file again; added records stay
+    /// Manage the DNS settings of groups and tags
+    #[command(subcommand, visible_alias = "profile")]
+    Profiles(ProfilesCommand),
+    /// Take all DNS settings from the configuration file again; added records and profiles stay
     Reset,
 }
 
@@ -86,7 +95,9 @@ pub async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::
             let answer = api.call(call.optional_query("value", value)).await?;
             context.out.result("Records deleted", &answer)
         }
-        DnsCommand::Settings => settings::show(context).await,
+        DnsCommand::Settings { node: None } => settings::show(context).await,
+        DnsCommand::Settings { node: Some(node) } => settings::show_node(&node, context).await,
+        DnsCommand::Profiles(command) => profiles::run(command, context).await,
         DnsCommand::Set(command) => settings::set(command, context).await,
         DnsCommand::Reset => settings::reset(context).await,
     }

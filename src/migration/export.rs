@@ -187,6 +187,7 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
             "DNS records added by command",
             state.added_dns_records().len(),
         ),
+        ("DNS profiles", state.dns_profiles().len()),
         ("services", state.services().iter().count()),
         ("webhooks", state.webhooks().iter().count()),
         ("settings from the API", state.overridden_keys().len()),

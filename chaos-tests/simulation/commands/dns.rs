@@ -7,6 +7,8 @@ use super::draw::{DAY_MS, Draw, Drawn, Needs};
 
 const LABELS: [&str; 4] = ["wiki", "db", "web-1", "mail"];
 const DOMAINS: [&str; 3] = ["corp.example", "lab.example", "Corp.Example."];
+/// Groups that the generated policies define.
+const GROUPS: [&str; 2] = ["group:build", "group:run"];
 const DIRECTORY_URL: &str = "https://ca.example/directory";
 
 impl Draw<'_> {
@@ -104,6 +106,26 @@ impl Draw<'_> {
             updates: self.split_domains(&DOMAINS),
             configured: self.split_domains(&DOMAINS[..2]),
         })
+    }
+
+    pub(super) fn put_dns_profile(&self) -> Drawn<v1::PutDnsProfile> {
+        let users = self.state.users().flat_map(|it| it.groups.iter());
+        let of_providers = users.map(|it| format!("group:{it}"));
+        let of_policies = GROUPS.map(str::to_owned);
+        let profile = Some(v1::DnsProfile {
+            target: self.one_of(of_providers.chain(of_policies).chain(self.tags())),
+            priority: self.range(0..3),
+            servers: self.nameservers(),
+            split: self.split_domains(&DOMAINS[..2]),
+            search: self.texts(50, &DOMAINS),
+        });
+        Ok(v1::PutDnsProfile { profile })
+    }
+
+    pub(super) fn delete_dns_profile(&self) -> Drawn<v1::DeleteDnsProfile> {
+        let profile = self.pick(self.state.dns_profiles());
+        let target = self.or_unknown(&profile.ok_or(Needs("PutDnsProfile"))?.target);
+        Ok(v1::DeleteDnsProfile { target })
     }
 
     pub(super) fn add_dns_challenge(&self) -> Drawn<v1::AddDnsChallenge> {

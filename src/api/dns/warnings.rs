@@ -1,5 +1,7 @@
 //! Warnings about DNS settings that have no effect.
 
+use hydrascale_cluster::Cluster;
+use hydrascale_policy::ParsedPolicy;
 use hydrascale_state::{ALIAS, AliasTarget, SERVICE_PREFIX, State};
 use hydrascale_types::tailcfg::DnsRecord;
 
@@ -7,11 +9,50 @@ use hydrascale_types::tailcfg::DnsRecord;
 const WARNINGS_MAX: usize = 10;
 
 /// Returns the warnings for the status.
-pub(crate) fn warnings(state: &State) -> Vec<String> {
+pub(crate) async fn warnings(cluster: &Cluster) -> Vec<String> {
+    let state = &cluster.state();
+    let profiles = profile_warnings(cluster, state).await;
     let aliases = state
         .dns_aliases()
         .filter_map(|it| alias_warning(state, it));
-    aliases.take(WARNINGS_MAX).collect()
+    aliases.take(WARNINGS_MAX).chain(profiles).collect()
+}
+
+/// Returns the warnings about profiles.
+pub(crate) async fn profile_warnings(cluster: &Cluster, state: &State) -> Vec<String> {
+    if state.dns_profiles().is_empty() {
+        return Vec::new();
+    }
+    let policy = cluster.policy(state).await;
+    let profiles = state.dns_profiles().iter();
+    let warnings = profiles.filter_map(|it| profile_warning(state, &policy, &it.target));
+    warnings.take(WARNINGS_MAX).collect()
+}
+
+/// Returns a warning if the group or the tag of a profile does not exist.
+pub(super) fn profile_warning(
+    state: &State,
+    policy: &ParsedPolicy,
+    target: &str,
+) -> Option<String> {
+    let has_tag = || {
+        state
+            .nodes()
+            .any(|node| node.tags.iter().any(|it| it == target))
+    };
+    let cause = if policy.has_group_or_tag(target) || has_tag() {
+        return None;
+    } else if target.starts_with("tag:") {
+        "no node has this tag: add it to tagOwners in the policy"
+    } else if target.contains('@') {
+        "no user has this group from an identity provider: check the name"
+    } else {
+        "there is no such group: add it to groups in the policy"
+    };
+    Some(format!(
+        "the DNS profile of {target} has no effect, because {cause}, or run `dns profiles delete \
+         {target}`"
+    ))
 }
 
 /// Returns a warning if a record is an alias whose value is the name of no node or service.

@@ -97,7 +97,10 @@ fn show_all(dns: DnsSettings) -> ConfigurationResponse {
     }
 }
 
-fn by_domain<T>(split: &[SplitDomain], show: fn(&[Nameserver]) -> T) -> BTreeMap<String, T> {
+pub(crate) fn by_domain<T>(
+    split: &[SplitDomain],
+    show: fn(&[Nameserver]) -> T,
+) -> BTreeMap<String, T> {
     let entry = |it: &SplitDomain| (it.domain.clone(), show(&it.servers));
     split.iter().map(entry).collect()
 }
@@ -106,7 +109,7 @@ fn addresses(servers: &[Nameserver]) -> Vec<String> {
     servers.iter().map(|it| it.address.clone()).collect()
 }
 
-fn resolvers(servers: &[Nameserver]) -> Vec<Resolver> {
+pub(crate) fn resolvers(servers: &[Nameserver]) -> Vec<Resolver> {
     let resolver = |it: &Nameserver| Resolver {
         address: it.address.clone(),
         use_with_exit_node: it.use_with_exit_node,
@@ -242,7 +245,7 @@ fn describe(set: &DnsOverrides) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn parse_servers<T: Into<Resolver>>(
+pub(crate) fn parse_servers<T: Into<Resolver>>(
     list: List<T>,
     location: &str,
 ) -> Result<Vec<Nameserver>, ApiError> {
@@ -256,7 +259,7 @@ fn parse_servers<T: Into<Resolver>>(
     list.into_iter().flatten().map(T::into).map(parse).collect()
 }
 
-fn parse_split<T: Into<Resolver>>(
+pub(crate) fn parse_split<T: Into<Resolver>>(
     split: BTreeMap<String, List<T>>,
     location: &str,
 ) -> Result<Vec<SplitDomain>, ApiError> {
@@ -274,7 +277,7 @@ fn parse_split<T: Into<Resolver>>(
     split.into_iter().map(parse).collect()
 }
 
-fn parse_search(list: List<String>) -> Result<SearchDomains, ApiError> {
+pub(crate) fn parse_search(list: List<String>) -> Result<SearchDomains, ApiError> {
     let texts = list.iter().flatten();
     let domains = texts.map(|text| parse_domain(text, "body.searchPaths"));
     let domains = domains.collect::<Result<_, _>>()?;

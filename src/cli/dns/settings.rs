@@ -2,9 +2,10 @@
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use hydrascale_api_types::dns_profiles::GET_NODE_DNS;
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::dns::{
-    Configuration, ConfigurationResponse, GET_CONFIGURATION, GlobalRequest, MagicDns,
+    Configuration, ConfigurationResponse, GET_CONFIGURATION, GlobalRequest, MagicDns, Preferences,
     RESET_CONFIGURATION, Resolver, SET_CONFIGURATION, SET_NAMESERVERS, SET_PREFERENCES,
     SET_SEARCH_PATHS, SearchRequest, UPDATE_SPLIT_DNS,
 };
@@ -63,6 +64,30 @@ pub(super) async fn show(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     context.out.result(&text, &dns)
 }
 
+pub(super) async fn show_node(node: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let dns = context.api()?.call(GET_NODE_DNS.call([&node])).await?;
+    if !dns.has_access {
+        let note = "the node gets no DNS settings while it is expired, suspended or not approved";
+        context.warn(&[note.to_owned()]);
+    }
+    let mut table = table(&ConfigurationResponse {
+        nameservers: dns.nameservers.clone(),
+        preferences: Preferences {
+            magic_dns: dns.magic_dns,
+            override_local_dns: dns.override_local_dns,
+        },
+        search_paths: dns.search_paths.clone(),
+        split: dns.split.clone(),
+    });
+    let mut row = |name: &str, value: &str| table.row([name.into(), value.into()]);
+    row("profiles", &dns.profiles.join(", "));
+    for (name, addresses) in &dns.records {
+        row(&format!("record {name}"), &addresses.join(", "));
+    }
+    let text = table.render(context.out.has_color());
+    context.out.result(&text, &dns)
+}
+
 /// Changes one setting with the endpoint that overrides the fewest keys of the configuration file.
 pub(super) async fn set(command: SetCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let api = context.api()?;
@@ -100,7 +125,9 @@ pub(super) async fn reset(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     }
     let call = RESET_CONFIGURATION.call([&OWN_TAILNET]);
     let dns = context.api()?.call(call).await?;
-    context.out.result("DNS settings reset", &dns)
+    context
+        .out
+        .result("DNS settings reset; added records and profiles stay", &dns)
 }
 
 async fn get(api: &ApiClient) -> Result<ConfigurationResponse, ClientError> {
@@ -182,7 +209,7 @@ fn table(dns: &ConfigurationResponse) -> Table {
     table
 }
 
-fn joined(servers: &[Resolver]) -> String {
+pub(super) fn joined(servers: &[Resolver]) -> String {
     let text = |server: &Resolver| match server.use_with_exit_node {
         true => format!("{} (also with an exit node)", server.address),
         false => server.address.clone(),

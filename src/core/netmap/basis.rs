@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use super::connectors::Connectors;
 use super::rust_client::for_all_clients;
 use super::service_routes::ServiceRoutes;
-use crate::dns::{Aliases, DnsConfig, add_services, dns_config};
+use crate::dns::{Aliases, DnsConfig, add_services, dns_config, profiles_of};
 
 /// State with the derived data that all netmaps need. Cloning is cheap.
 #[derive(Clone)]
@@ -112,7 +112,8 @@ impl Basis {
         (viewer, attributes): (&Node, &CapMap),
         now: Timestamp,
     ) -> tailcfg::DnsConfig {
-        let mut dns = dns_config(config, &self.state, (viewer, attributes), now);
+        let profiles = profiles_of(&self.state, &self.engine, viewer);
+        let mut dns = dns_config(config, &self.state, (viewer, attributes), &profiles, now);
         if let Some(routes) = &mut dns.routes {
             routes.extend(self.connectors.dns_routes(&self.engine, viewer.id));
         }

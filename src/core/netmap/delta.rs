@@ -4,6 +4,7 @@
 //! Effects of the policy (other rules, or nodes that match other rules) come from a comparison of
 //! the two policy engines.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,9 +12,10 @@ use hydrascale_machine::{Bug, is_planted};
 use hydrascale_policy::Difference;
 use hydrascale_state::{Change, Node};
 use hydrascale_types::tailcfg::{CapMap, FilterRule, MapResponse};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::dial_plan::dial_plan;
+use super::dns::regrouped_users;
 use super::frame::encode_in_steps;
 use super::message_builder::{MessageBuilder, concerns_itself, replaces_filter_in_place};
 use super::narrowing::may_narrow;
@@ -42,6 +44,8 @@ pub struct Delta {
     is_only_of_peers: bool,
     /// True if the DNS configuration of any viewer may differ.
     changes_all_dns: bool,
+    /// Users whose nodes may have other DNS profiles.
+    regrouped: BTreeSet<UserId>,
     /// True if the message of a viewer follows from the changed nodes that it sees.
     groups_by_seen: bool,
 }
@@ -78,6 +82,7 @@ impl Delta {
         let difference = (!Arc::ptr_eq(old, new)).then(|| Difference::of(old, new));
         let changes_all_dns = change.extra_records
             || change.dns_overrides
+            || change.policy && !after.state.dns_profiles().is_empty()
             || !Arc::ptr_eq(&before.aliases, &after.aliases)
             || difference.is_some() && after.aliases.may_show_others(&change);
         let is_only_of_peers = difference.is_none()
@@ -104,6 +109,7 @@ impl Delta {
             groups_by_seen: is_only_of_peers && is_simple,
             is_only_of_peers,
             changes_all_dns,
+            regrouped: regrouped_users(&before.state, &after.state, &change),
             difference,
             before,
             after,
@@ -177,14 +183,16 @@ impl Delta {
     fn may_change_dns(&self, viewer: NodeId) -> bool {
         let (old, new) = (&self.before.connectors, &self.after.connectors);
         let may_see_others = self.difference.is_some() && self.change.nodes.contains_key(&viewer);
+        let user = || self.after.state.node(viewer)?.user_id;
         self.changes_all_dns
+            || !self.regrouped.is_empty() && user().is_some_and(|it| self.regrouped.contains(&it))
             || may_see_others && self.after.aliases.has_nodes()
             || new.may_differ(old, &self.change, viewer)
             || self.may_describe_anew(viewer)
     }
 
-    /// Returns true if a name, an address or the system of the viewer may differ. Its DNS
-    /// configuration contains them, for its certificate and for NextDNS.
+    /// Returns true if a name, an address, the owner or the system of the viewer may differ. Its DNS
+    /// configuration depends on them, for its certificate, its profiles and NextDNS.
     fn may_describe_anew(&self, viewer: NodeId) -> bool {
         let own = self.change.nodes.get(&viewer);
         own.is_some_and(|own| own.full || own.hostinfo)

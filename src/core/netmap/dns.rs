@@ -3,6 +3,7 @@
 mod aliases;
 mod config;
 mod nextdns;
+mod profiles;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,10 @@ pub(crate) use self::aliases::Aliases;
 pub use self::aliases::{alias_addresses, alias_value};
 pub use self::config::{DnsConfig, ExtraRecord};
 use self::nextdns::NextDns;
+pub use self::profiles::profiles_of;
+pub(crate) use self::profiles::regrouped_users;
 pub use self::settings::DnsSettings;
+use hydrascale_proto::state::v1::DnsProfile;
 use hydrascale_state::{ALIAS, Node, Service, Settings, State, normal_domain};
 use hydrascale_types::tailcfg::{self, CapMap, DnsRecord, Resolver};
 use hydrascale_types::{NodeId, Timestamp};
@@ -98,19 +102,20 @@ pub(crate) fn add_services<'a>(
     }
 }
 
-/// Returns the `tailcfg.DNSConfig` of a node with these attributes. A node without access
-/// gets an empty one.
+/// Returns the `tailcfg.DNSConfig` of a node with these attributes and profiles. A node without
+/// access gets an empty one.
 pub fn dns_config(
     config: &DnsConfig,
     state: &State,
     (viewer, attributes): (&Node, &CapMap),
+    profiles: &[&DnsProfile],
     now: Timestamp,
 ) -> tailcfg::DnsConfig {
     if !viewer.has_access(now) {
         return tailcfg::DnsConfig::default();
     }
     let nextdns = NextDns::of(viewer, attributes);
-    let dns = DnsSettings::of(config, state);
+    let dns = DnsSettings::of(config, state).with_profiles(profiles);
     let global = nextdns.resolvers(&dns.global);
     let (resolvers, fallback_resolvers) = if dns.override_local_dns {
         (global, vec![])
@@ -259,7 +264,7 @@ mod tests {
 
     fn client_view(config: &DnsConfig) -> tailcfg::DnsConfig {
         let viewer = (&node(1), &CapMap::new());
-        dns_config(config, &State::default(), viewer, Timestamp::default())
+        dns_config(config, &State::default(), viewer, &[], Timestamp::default())
     }
 
     #[test]
@@ -349,7 +354,7 @@ mod tests {
         viewer.expires_at = Some(Timestamp::from_unix_ms(5));
         let viewer = (&viewer, &CapMap::new());
         let now = Timestamp::from_unix_ms(5);
-        let dns = dns_config(&config, &State::default(), viewer, now);
+        let dns = dns_config(&config, &State::default(), viewer, &[], now);
         assert_eq!(dns, tailcfg::DnsConfig::default());
     }
 

@@ -5,6 +5,7 @@ mod attributes;
 mod authorization;
 mod connectors;
 mod convergence;
+mod dns_profiles;
 mod exit_nodes;
 mod explain;
 mod followed;

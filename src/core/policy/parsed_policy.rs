@@ -65,6 +65,19 @@ impl ParsedPolicy {
         Ok(Permissions::new(version, document, Arc::clone(&self.users)))
     }
 
+    /// Returns true if the policy defines `group:NAME` or `tag:NAME`, or if an identity provider has
+    /// reported a member of the group.
+    pub fn has_group_or_tag(&self, name: &str) -> bool {
+        self.document.as_ref().is_ok_and(|document| {
+            let names = &document.names;
+            let has_member =
+                |group: &str| self.users.list.iter().any(|it| it.groups.contains(group));
+            names.groups.contains_key(name)
+                || names.tag_owners.contains_key(name)
+                || names.provider_group(name).is_some_and(has_member)
+        })
+    }
+
     /// Returns warnings about parts that have no effect: users can be removed after a policy is
     /// set. Also about hidden characters, which an import or an older backup can bring.
     pub fn warnings(&self) -> Warnings {

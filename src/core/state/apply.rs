@@ -24,6 +24,7 @@ mod deadlines;
 mod decisions;
 mod derp_sources;
 mod dns_challenges;
+mod dns_profiles;
 mod events;
 mod extra_records;
 mod funnel_records;
@@ -271,6 +272,8 @@ impl Txn<'_> {
             Op::SetDeviceApproval(op) => self.set_device_approval(op),
             Op::OverrideDns(op) => self.override_dns(op),
             Op::PatchSplitDns(op) => self.patch_split_dns(op),
+            Op::PutDnsProfile(op) => self.put_dns_profile(op),
+            Op::DeleteDnsProfile(op) => self.delete_dns_profile(op),
             Op::OverrideSettings(op) => self.override_settings(op),
             Op::SetNodeIpv4(op) => self.set_node_ipv4(op),
             Op::RevokeNodeApproval(op) => self.revoke_node_approval(op),

@@ -50,7 +50,7 @@ pub struct Change {
     /// True if [`super::State::extra_records`], [`super::State::added_dns_records`] or
     /// [`super::State::dns_aliases`] changed.
     pub extra_records: bool,
-    /// True if [`super::State::dns_overrides`] changed.
+    /// True if [`super::State::dns_overrides`] or [`super::State::dns_profiles`] changed.
     pub dns_overrides: bool,
     /// True if [`super::State::dns_challenges`] changed.
     pub dns_challenges: bool,

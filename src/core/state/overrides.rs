@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::state::v1::DnsOverrides;
+use hydrascale_proto::state::v1::{DnsOverrides, DnsProfile};
 
 use super::State;
 
@@ -10,6 +10,11 @@ impl State {
     /// Returns the DNS settings that replace configured ones.
     pub fn dns_overrides(&self) -> Option<&DnsOverrides> {
         self.overrides.dns.as_ref()
+    }
+
+    /// Returns the DNS settings of groups and tags, in the order in which they apply.
+    pub fn dns_profiles(&self) -> &[DnsProfile] {
+        &self.overrides.dns_profiles
     }
 
     /// Returns true if clients update themselves by default, given `auto_update.enabled`.

@@ -89,6 +89,8 @@ hydrascale_machine::reasons! {
     derp_port_too_large(port) "derp_port {port} is above 65535";
     derp_sources_invalid() "the DERP sources are invalid or too large";
     disco_key_invalid() "disco key is not 32 bytes";
+    dns_profile_not_found(target) "{target:?} has no DNS profile: see `dns profiles list`";
+    dns_profile_without_target() "a DNS profile needs a target: write group:NAME or tag:NAME";
     dns_record_not_found()
         "no such DNS record was added; `dns list` shows the source of each record";
     dns_records_changed(version)
@@ -396,6 +398,7 @@ hydrascale_machine::reasons! {
     too_many_claim_rules(max) "too many claim rules: the limit is {max}";
     too_many_cli_logins() "too many command line logins are pending: try again later";
     too_many_dns_challenges() "too many DNS challenges are pending; try again in ten minutes";
+    too_many_dns_profiles(max) "there can be at most {max} DNS profiles: delete one first";
     too_many_dns_records(count, max) "{count} DNS records are more than the maximum of {max}";
     too_many_endpoints(length, max)
         "{length} endpoints are more than the {max} that a node may have";

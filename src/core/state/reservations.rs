@@ -265,6 +265,11 @@ impl State {
             .chain(servers.iter().map(|it| &it.address))
             .chain(hosts)
             .chain(&search);
+        let places = places.chain(self.dns_profiles().iter().flat_map(|it| {
+            let split = it.split.iter().flat_map(|split| &split.servers);
+            let servers = it.servers.iter().chain(split);
+            servers.map(|server| &server.address).chain(&it.search)
+        }));
         let places = places.chain(extra.iter().flat_map(|it| &it.reserved_addresses));
         let labels = extra.iter().flat_map(|it| &it.reserved_labels);
         let found = places.filter_map(|place| Name::in_place(place, self.base_domain()));

@@ -1,8 +1,10 @@
 //! DNS settings in effect: the settings of the configuration file, unless the API has replaced
 //! them.
 
-use hydrascale_proto::state::v1::{Nameserver, SplitDomain};
-use hydrascale_state::State;
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::{DnsProfile, Nameserver, SplitDomain};
+use hydrascale_state::{State, normal_domain};
 
 use super::config::DnsConfig;
 
@@ -38,6 +40,25 @@ impl DnsSettings {
             magic_dns: set.magic_dns.unwrap_or(config.magic_dns),
             override_local_dns: set.override_local_dns.unwrap_or(config.override_local_dns),
         }
+    }
+
+    /// Returns the settings of a node with these profiles, of which the first one takes precedence.
+    pub(crate) fn with_profiles(mut self, profiles: &[&DnsProfile]) -> Self {
+        for profile in profiles.iter().rev() {
+            if !profile.servers.is_empty() {
+                self.global.clone_from(&profile.servers);
+                // Otherwise clients would use the servers only with some exit nodes.
+                self.override_local_dns = true;
+            }
+            // Of two entries for a domain, the later one becomes the route.
+            self.split.extend_from_slice(&profile.split);
+            let search = profile.search.iter().cloned();
+            self.search_domains.splice(..0, search);
+        }
+        let mut seen = BTreeSet::new();
+        self.search_domains
+            .retain(|it| seen.insert(normal_domain(it)));
+        self
     }
 }
 

@@ -9,6 +9,7 @@ use hydrascale_types::tailcfg::{MapResponse, Node};
 use hydrascale_types::{NodeId, RegionId};
 use proptest::prelude::*;
 
+use super::dns_profiles::profile;
 use crate::testing::client::Client;
 use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{Delta, DeltaFrames, Encoding, encode};
@@ -348,7 +349,7 @@ fn change_service(net: &mut Netmaps, id: NodeId, variant: u8) {
     }
 }
 
-const DNS_VARIANTS: u8 = 6;
+const DNS_VARIANTS: u8 = 10;
 
 fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
     let label = net
@@ -366,6 +367,13 @@ fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
             let first = net.state.reservations().next().map(|it| it.0.to_string());
             let name = first.unwrap_or_default();
             net.apply(pb::ReleaseName { name });
+        }
+        5 => drop(net.ok(profile("group:all", 2))),
+        6 => drop(net.ok(profile("group:eng", 1))),
+        7 => drop(net.ok(profile("tag:web", 3))),
+        8 => {
+            let target = "group:all".to_owned();
+            net.apply(pb::DeleteDnsProfile { target });
         }
         _ => {
             let address = u32::from_be_bytes([100, 64, 0, 77]);
@@ -413,7 +421,7 @@ fn report(event: &Event) -> pb::UpdateNode {
 
 /// Policies that differ in all results that clients get: peers, filters, routes and their nodes,
 /// SSH logins and attributes.
-const POLICIES: [&str; 12] = [
+const POLICIES: [&str; 13] = [
     "",
     super::funnel::POLICY,
     r#"{"tagOwners": {"tag:web": []},
@@ -423,6 +431,7 @@ const POLICIES: [&str; 12] = [
                                                       "https://tailscale.com/cap/funnel-ports?ports=8443"]}]}"#,
     super::connectors::POLICY,
     super::services::POLICY,
+    super::dns_profiles::POLICY,
     r#"{"tagOwners": {"tag:web": []},
         "grants": [{"src": ["tag:web", "100.64.0.0/29"], "dst": ["svc:web", "alice@"], "ip": ["*"]}]}"#,
     r#"{"acls": []}"#,
@@ -508,8 +517,8 @@ proptest! {
         viewers.handle(&Event::Policy { variant: policy });
         viewers.handle(&Event::Register { device: 3, node_key: 0, by_bob: true });
         for variant in 0..DNS_VARIANTS {
-            // Variant 3 deletes the added aliases.
-            if variant != 3 {
+            // Two variants delete what the others add.
+            if ![3, 8].contains(&variant) {
                 viewers.handle(&Event::Dns { device: 1 + variant % 3, variant });
             }
         }

@@ -1,18 +1,33 @@
-//! Access to the resolver of an app connector: nodes that may connect to its TCP port 53 have it.
+//! Queries for the DNS settings of a node: its groups and tags, and the app connectors that it may ask.
+//! Nodes that may connect to the TCP port 53 of a connector have access to its resolver.
 
 use std::collections::BTreeSet;
 
+use hydrascale_state::Node;
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{FilterRule, NetPortRange, PortRange};
 
 use super::Engine;
+use crate::owner::Owner;
 use crate::plan::{Rule, Source, Target};
+use crate::selector::Selector;
 use crate::sources::texts;
 
 const DNS_PORT: u16 = 53;
 const TCP: u8 = 6;
 
 impl Engine {
+    /// Returns true if `group:NAME` or `tag:NAME` matches a node, as it would in a rule.
+    pub fn is_member(&self, node: &Node, name: &str) -> bool {
+        let users = &self.table.users;
+        let owner = Owner::of(node.user_id.and_then(|id| users.user(id)), &node.tags);
+        let selector = match owner {
+            Owner::User(_) => Selector::Group(name.to_owned()),
+            Owner::Tags(_) => Selector::Tag(name.to_owned()),
+        };
+        owner.matches(&selector, &self.document.names, users)
+    }
+
     /// Returns true if `viewer` may send DNS queries to `connector`.
     pub fn may_query(&self, viewer: NodeId, connector: NodeId) -> bool {
         self.table.index(viewer).is_some_and(|viewer| {

@@ -16,7 +16,7 @@ use crate::reason;
 use crate::rows::{self, Table};
 
 /// Maximum encoded size of the DNS overrides, about 1,000 domains: every full map contains them.
-const DNS_BYTES_MAX: usize = 64 * 1024;
+pub(super) const DNS_BYTES_MAX: usize = 64 * 1024;
 
 impl Txn<'_> {
     pub(super) fn override_dns(&mut self, op: &OverrideDns) -> OpResult {
@@ -71,7 +71,7 @@ impl Txn<'_> {
         if dns != self.state.overrides.dns {
             self.put_overrides(OverridesRow {
                 dns,
-                ..*self.state.overrides
+                ..(*self.state.overrides).clone()
             });
             self.change.dns_overrides = true;
             self.state.refresh_references();
@@ -79,7 +79,7 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    fn put_overrides(&mut self, overrides: OverridesRow) {
+    pub(super) fn put_overrides(&mut self, overrides: OverridesRow) {
         match rows::overrides(&overrides) {
             Some(row) => self.put(row),
             None => self.delete(Table::Overrides.name_key("")),

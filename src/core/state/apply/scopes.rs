@@ -44,9 +44,11 @@ pub(super) fn needed_by(op: &Op) -> Rights {
         Op::OffboardUser(_) => return Rights::OFFBOARDING,
         Op::SetPolicy(_) | Op::ReleaseName(_) => Area::Policy,
         Op::AddDnsRecord(_)
+        | Op::DeleteDnsProfile(_)
         | Op::DeleteDnsRecords(_)
         | Op::OverrideDns(_)
-        | Op::PatchSplitDns(_) => Area::Dns,
+        | Op::PatchSplitDns(_)
+        | Op::PutDnsProfile(_) => Area::Dns,
         Op::OverrideSettings(_) | Op::SetDeviceApproval(_) => Area::Settings,
         Op::DecideServiceHost(_) | Op::DeleteService(_) | Op::PutService(_) => Area::Services,
         Op::CreateWebhook(_) | Op::DeleteWebhook(_) | Op::TestWebhook(_) | Op::UpdateWebhook(_) => {

@@ -160,6 +160,19 @@ fn tailnet(state: &State) -> Fields {
             servers(&split.servers),
         );
     }
+    for profile in state.dns_profiles() {
+        let mut add =
+            |field: &str, value| all.insert(format!("{field} for {}", profile.target), value);
+        add("DNS priority", profile.priority.to_string());
+        add("name servers", servers(&profile.servers));
+        add("search domains", list(&profile.search));
+        for split in &profile.split {
+            add(
+                &format!("name servers of {}", split.domain),
+                servers(&split.servers),
+            );
+        }
+    }
     for record in state.added_dns_records() {
         let values = all
             .entry(format!("DNS record {}", record.name))

@@ -1,6 +1,7 @@
 //! Scenario of the recorded log of DNS records and challenges.
 
 use hydrascale_proto::state::v1;
+use hydrascale_types::NodeId;
 
 use crate::testing::Tailnet;
 
@@ -36,5 +37,28 @@ pub(super) fn scenario() -> Tailnet {
             challenge: Some(challenge),
         });
     }
+    aliases_and_profiles(&mut net, node);
     net
+}
+
+fn aliases_and_profiles(net: &mut Tailnet, node: NodeId) {
+    net.rename(node, "web");
+    net.add_alias("git.example.org", "web");
+    net.configure_alias("ci.example.org", "web");
+    net.rename(node, "shop");
+    net.delete(node);
+    net.add_node(2);
+    for (target, priority) in [("tag:a", 2), ("group:b", 1), ("", 0)] {
+        let profile = Some(v1::DnsProfile {
+            target: target.into(),
+            priority,
+            search: vec!["corp.example".into()],
+            ..Default::default()
+        });
+        net.apply(v1::PutDnsProfile { profile });
+    }
+    for _ in 0..2 {
+        let target = "tag:a".into();
+        net.apply(v1::DeleteDnsProfile { target });
+    }
 }
