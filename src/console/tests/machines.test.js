@@ -78,6 +78,13 @@ test('a router has one role for each route', () => {
   assert.deepEqual(roles(false).slice(0, 3), Array(3).fill('Unavailable'));
 });
 
+test('a router with shields up is unavailable, and its page says why', () => {
+  const routes = { availableRoutes: ['a'], approvedRoutes: ['a'], subnetRoutes: ['a'] };
+  const router = machine(routes, { blocksIncomingConnections: true });
+  assert.equal(offersOf(router)[0].role, 'Unavailable');
+  assert.match(diagnose(router).at(-1).problem[0], /can use its routes/);
+});
+
 test('each guide names the server, and shares no key', () => {
   for (const [system, { key, steps, share }] of Object.entries(guidesFor('https://hs.example', 'SECRET'))) {
     const code = steps.map((step) => step.code).join();

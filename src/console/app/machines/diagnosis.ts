@@ -67,7 +67,7 @@ function lock({ device, nodeKey }: Machine): Result {
   return failed('bad', 'Locked out', `Tailnet Lock refuses it: ${device.tailnetLockError}.`, remedy);
 }
 
-function client({ online, lastSeen, multipleConnections, device }: Machine): Result {
+function client({ online, lastSeen, multipleConnections, approvedRoutes, device }: Machine): Result {
   if (!online) {
     const cause =
       !lastSeen || lastSeen.startsWith('0001')
@@ -81,5 +81,6 @@ function client({ online, lastSeen, multipleConnections, device }: Machine): Res
   }
   if (!device?.blocksIncomingConnections) return { tone: 'good', state: 'Online' };
   const remedy = 'Allow them in the app, or with `tailscale set --shields-up=false`.';
-  return failed('warn', 'Shields up', 'It blocks incoming connections.', remedy);
+  const effect = approvedRoutes.length ? ', so no other machine can use its routes' : '';
+  return failed('warn', 'Shields up', `It blocks incoming connections${effect}.`, remedy);
 }

@@ -36,7 +36,7 @@ function roleOf(route: string, machine: Machine): Offer['role'] {
   const isIn = (routes: string[]) => withBothFamilies(route).some((it) => routes.includes(it));
   if (!isIn(machine.availableRoutes)) return 'Not advertised';
   if (!isIn(machine.approvedRoutes)) return 'Needs approval';
-  if (!isConnected(machine)) return 'Unavailable';
+  if (!isConnected(machine) || machine.device?.blocksIncomingConnections) return 'Unavailable';
   if (isExitRoute(route)) return 'Available';
   return isIn(machine.subnetRoutes) ? 'Primary' : 'Standby';
 }
