@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use hydrascale_types::tailcfg::needs_escape;
+use ipnet::IpNet;
 
 use super::decode::{Decoder, unknown_field};
 use crate::applications::APP_CONNECTORS;
@@ -124,6 +125,21 @@ impl Decoder<'_> {
                         self.warn(item.at, message);
                     }
                 }
+            } else if key.eq_ignore_ascii_case("routes") {
+                self.check_ranges(value);
+            }
+        }
+    }
+
+    fn check_ranges(&mut self, ranges: &Value) {
+        for item in ranges.items() {
+            let range = self.scalar(item).unwrap_or_default();
+            if range.parse::<IpNet>().is_err() {
+                let message = format!(
+                    "route {range:?} makes connectors ignore all applications: write a range such \
+                     as \"192.0.2.0/24\""
+                );
+                self.warn(item.at, message);
             }
         }
     }

@@ -29,6 +29,8 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
     let ssh = r#"{"ssh": [{"action": "accept", "users": ["root"], "acceptEnv": [@]}]}"#;
     let users = r#"{"ssh": [{"action": "accept", "users": [@]}]}"#;
     let apps = r#"{"nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": [{"connectors": [@]}]}}]}"#;
+    let ranges = &*apps.replace("\"connectors\"", "\"routes\"");
+    let recorders = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {"tailscale.com/cap/kubernetes": [{"recorder": [@]}]}}]}"#;
     let products = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {@: []}}]}"#;
     let (tags, hosts) = (r#"{"tagOwners": {@: []}}"#, r#"{"hosts": {@: "10.0.0.1"}}"#);
     let attrs = r#"{"nodeAttrs": [{"target": ["*"], "attr": [@]}]}"#;
@@ -72,6 +74,8 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
             "write \"tailscale.com/cap/kubernetes",
         ),
         (apps, "tag:typo", "is not a tag of tagOwners"),
+        (ranges, "192.0.2.1", "makes connectors ignore"),
+        (recorders, "tag:typo", "is not a tag of tagOwners"),
         (
             postures,
             "node:os IN ['linux', 'macOS']",
