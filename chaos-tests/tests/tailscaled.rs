@@ -11,6 +11,7 @@ mod connectors;
 mod diagnostics;
 mod dns;
 mod duplicates;
+mod effects;
 mod funnel;
 mod identity;
 mod knot;
@@ -55,6 +56,10 @@ pub(crate) fn group() -> Group {
         })
         .ci(short_scenarios())
         .release(release_scenarios())
+        .release(scenarios! {
+            4 * LIMIT, NEEDS;
+            "each key and attribute of the policy changes what clients do" => effects::all,
+        })
 }
 
 /// Returns the measurements, which `make scenarios` does not repeat with each client version.
@@ -104,6 +109,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a sign-in to the web client is approved on another replica" => identity::web_client,
         "a device attribute opens and closes access" => attributes::posture,
         "node attributes come from the policy and per node" => attributes::node_attributes,
+        "some keys and attributes of the policy change what clients do" => effects::some,
         "capability version 152 gets the tailnet id and the versions of peers" => capver::newest,
         "diagnostic commands report no problem" => diagnostics::commands,
         "ACME: one order outlasts its leader, and a renewal closes no connection" => acme::one_order,

@@ -142,7 +142,7 @@ async fn expire_and_log_in(tailnet: &mut Tailnet, client: Tailscaled) -> Result<
     Ok(client)
 }
 
-async fn lock_key(client: &Tailscaled) -> Result<String> {
+pub(super) async fn lock_key(client: &Tailscaled) -> Result<String> {
     let status = client.run("lock status").await?;
     let (_, own) = status.split_once("lock key:").context("no lock key")?;
     word(own, "tlpub:")
