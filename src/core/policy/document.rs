@@ -24,6 +24,8 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 
+#[cfg(test)]
+pub(super) use self::capabilities::DOCUMENTED_CAPS;
 pub use self::derp_regions::DerpRegions;
 pub use self::derp_source::parse_derp_source;
 pub(super) use self::names::tag_warning;

@@ -4,6 +4,7 @@ mod appearance;
 mod attributes;
 mod bounds;
 mod checks;
+mod effects;
 mod exit_nodes;
 mod formats;
 mod fuzz;

@@ -149,6 +149,27 @@ fn an_ssh_test_of_tags_without_nodes_is_judged_by_the_rules() {
 }
 
 #[test]
+fn an_ssh_test_tells_a_check_from_an_accept_and_has_its_own_posture() {
+    for (action, os, list, passes) in [
+        ("check", "linux", "check", true),
+        ("accept", "linux", "check", false),
+        ("accept", "linux", "accept", true),
+        ("accept", "ios", "accept", false),
+        ("accept", "ios", "deny", true),
+    ] {
+        let policy = json!({
+            "postures": {"posture:linux": ["node:os == 'linux'"]},
+            "ssh": [{"action": action, "src": ["ada@"], "srcPosture": ["posture:linux"],
+                "dst": ["ada@"], "users": ["ci"]}],
+            "sshTests": [{"src": "ada@", "srcPostureAttrs": {"node:os": os}, "dst": ["ada@"],
+                list: ["ci"]}],
+        });
+        let result = TestNodes::of(&["ada"]).try_engine(&policy.to_string());
+        assert_eq!(result.is_ok(), passes, "{policy}");
+    }
+}
+
+#[test]
 fn a_person_who_has_never_logged_in_is_tested_as_a_member() {
     let dora = "dora@example.org";
     for (selector, has_dora) in [
