@@ -57,16 +57,20 @@ impl State {
                 false => now.saturating_since(left.max(stream.opened_at)) >= RECONNECT_TIME,
             }
         };
-        let is_vacant = match self.node_by_given_name(&label) {
+        let holder = self.node_by_given_name(&label);
+        let is_vacant = match holder {
             Some(it) => !self.is_online(it.id) && node.may_replace(it) && has_left(it),
             None => node.has_predecessor,
         };
+        let name = Name::Host(label.clone());
+        // An alias would reserve the label for the owner of the holder, who also owns the node.
+        let is_handed_on = || holder.is_some() && self.references_to(&name).alias;
         is_vacant
             && self.is_stream_open(stream)
             && node.has_access(now)
             && !self.lock.locks_out(node)
             && self.reserved_because(&label).is_none()
-            && self.is_open_to(&Name::Host(label), || self.holder_of(node))
+            && (self.is_open_to(&name, || self.holder_of(node)) || is_handed_on())
     }
 }
 

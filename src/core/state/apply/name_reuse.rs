@@ -32,7 +32,9 @@ impl Txn<'_> {
                     ..Node::clone(&holder)
                 };
                 let numbered = self.free_label(label, "", &nameless);
-                self.relabel(&holder, numbered, "node.yield_name", op)?;
+                self.relabel(&holder, numbered.clone(), "node.yield_name", op)?;
+                // Aliases have followed the predecessor, but they belong to the successor.
+                self.retarget_aliases(&numbered, label);
             }
             self.relabel(successor, label.clone(), "node.reuse_name", op)?;
         }

@@ -97,6 +97,22 @@ fn the_name_of_a_pod_that_logs_out_goes_only_to_a_pod_of_its_owner() {
 }
 
 #[test]
+fn the_aliases_of_a_replaced_pod_go_to_its_successor() {
+    let changes: [fn(&mut Tailnet); 2] = [|net| net.disconnect(OLD), |net| net.delete(OLD)];
+    for (end, is_configured) in changes.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let mut net = tailnet();
+        match is_configured {
+            true => net.configure_alias("app.example", "pod"),
+            false => net.add_alias("app.example", "pod"),
+        }
+        join(&mut net, pod(3, "ann"));
+        end(&mut net);
+        assert_eq!(holder_after(&mut net, 100), Some(NEW));
+        assert!(net.state.dns_aliases().map(|it| &it.value).eq(["pod"]));
+    }
+}
+
+#[test]
 fn a_name_stays_with_another_owner_an_administrator_and_a_reservation() {
     let reserve = |net: &mut Tailnet| {
         net.ok(ReserveNames {
