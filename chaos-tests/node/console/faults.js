@@ -67,8 +67,9 @@ async function invalidInput(admin) {
     ['Users', 'Create user', {}, 'Name', 'alice', /alice/],
     ['Keys', 'Create auth key', {}, 'Tags', 'web', /tag:/],
     ['Keys', 'Create API key', {}, 'Scopes', 'everything', /everything/],
-    ['DNS', 'Add record', { Name: 'wiki.example.com' }, 'Address', '10.1', /IPv4/],
+    ['DNS', 'Add record', { Name: 'wiki.example.com' }, 'Value', '10.1', /IPv4/],
     ['DNS', 'Add split domain', { Domain: 'corp.example.com' }, 'Addresses', 'nowhere', /nowhere/],
+    ['DNS', 'Add profile', { 'Group or tag': 'group:dev' }, 'Split DNS', 'corp.example.com nowhere', /nowhere/],
     ['Services', 'Create service', { Name: 'wiki' }, 'Ports', 'tcp:none', /tcp:none/],
     ['Settings', 'Create OAuth client', {}, 'Scopes', 'everything', /everything/],
   ];

@@ -197,6 +197,36 @@ async function revokeAsStolen(admin) {
   assert.ok(!nodes.some((it) => it.name === 'intruder'));
 }
 
+async function dnsOfGroups(admin) {
+  await admin.goTo('DNS');
+  await admin.click('Add record');
+  await admin.fill('Name', 'sql.example.com');
+  await admin.fill('Value', 'db');
+  await admin.confirm('Add record');
+  await admin.seeRow('sql.example.com', 'ALIAS', /100\.\d+\.\d+\.\d+/);
+  await clientSees('laptop', 'dns status --all', 'sql.example.com');
+  for (const target of ['group:none', 'group:dev']) {
+    await admin.click('Add profile');
+    await admin.fill('Group or tag', target);
+    await admin.fill('Split DNS', 'corp.example.com 10.1.0.53');
+    if (target === 'group:none') await admin.click('Add profile');
+    await admin.confirm(target === 'group:none' ? 'Close' : 'Add profile');
+  }
+  await admin.seeRow('group:none', 'No effect');
+  await admin.checkAxe('DNS profiles');
+  await choose(admin, 'group:none', 'Delete');
+  await admin.confirm('Delete');
+  await admin.seeNo('group:none');
+  await choose(admin, 'group:dev', 'Edit');
+  await admin.fill('Search domains', 'dev.example.com');
+  await admin.confirm('Save');
+  await admin.seeRow('group:dev', '10.1.0.53', 'dev.example.com');
+  await clientSees('laptop', 'dns status', 'dev.example.com');
+  await admin.goTo('Machines');
+  await admin.page.locator('table.machines').getByRole('link', { name: 'laptop', exact: true }).click();
+  await admin.see('tail.test, dev.example.com');
+}
+
 module.exports = async ({ open }) => {
   await startTailnet();
   const [admin, key] = [await open(), await createKey()];
@@ -213,6 +243,7 @@ module.exports = async ({ open }) => {
     await admin.page.close();
     await ask({ start: victim });
   }
+  await dnsOfGroups(admin);
   await offboard(admin);
   await revokeAsStolen(admin);
   await helpDesk(admin);

@@ -2,19 +2,26 @@
 
 import { Trash2 } from 'lucide-preact';
 import { path } from '../api';
-import { DialogButton, type Values, dialogItem } from '../form';
+import { DialogButton, type Values, dialogItem, showWarnings } from '../form';
 import { can, change, read } from '../live';
 import { Menu } from '../menu';
-import type { DnsRecord, ListDnsRecordsResponse } from '../openapi';
+import { readMachines } from '../machines/list';
+import type { CreateDnsRecordResponse, DnsRecord, ListDnsRecordsResponse } from '../openapi';
 import { Table } from '../table';
-import { Loaded, Section } from '../ui';
+import { Badge, Loaded, Section } from '../ui';
 
+const SUGGESTIONS_MAX = 1000;
 const ORIGINS = { config: 'Configuration file', file: 'File of records', api: 'Console or API' };
 
 const COLUMNS = {
   Name: { key: (it: DnsRecord) => it.name, cell: (it: DnsRecord) => it.name },
   Type: (it: DnsRecord) => it.type,
-  Value: (it: DnsRecord) => <code>{it.value}</code>,
+  Value: ({ value, addresses }: DnsRecord) => (
+    <>
+      <code>{value}</code> {addresses?.length === 0 && <Badge tone="warn">No target</Badge>}
+      {addresses && <div class="quiet">{addresses.join(', ')}</div>}
+    </>
+  ),
   Origin: (it: DnsRecord) => ORIGINS[it.source],
 };
 
@@ -25,7 +32,7 @@ export function Records() {
   return (
     <Section
       title="Records"
-      summary="Names that all machines resolve, in addition to those of machines and services."
+      summary="Names in addition to those of machines and services. An alias follows its target, and only machines that see the target resolve it."
       actions={can('dns') && <DialogButton dialog={add}>Add record</DialogButton>}
     >
       <Loaded from={read<ListDnsRecordsResponse>('/v1/dns/record')} show={show} />
@@ -46,7 +53,18 @@ const add = () => ({
   title: 'Add a DNS record',
   fields: [
     { name: 'name', label: 'Name', hint: 'Such as grafana.example.com.' },
-    { name: 'value', label: 'Address', hint: 'IPv4 or IPv6.' },
+    {
+      name: 'value',
+      label: 'Value',
+      hint: 'An IPv4 or IPv6 address. For an alias, the name of a machine, or svc:NAME.',
+      suggestions: readMachines()
+        .data?.slice(0, SUGGESTIONS_MAX)
+        .map((it) => it.givenName),
+    },
   ],
-  action: ({ name, value }: Values) => change('POST /v1/dns/record', { name: name.trim(), value: value.trim() }),
+  async action({ name, value }: Values) {
+    const body = { name: name.trim(), value: value.trim() };
+    const { warnings } = await change<CreateDnsRecordResponse>('POST /v1/dns/record', body);
+    showWarnings('The alias has no target yet', warnings);
+  },
 });

@@ -5,6 +5,7 @@ import { Radio, SearchX } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { asError, call, path } from '../api';
 import { History } from '../audit/history';
+import { DnsOfMachine } from '../dns/profiles';
 import { DialogButton } from '../form';
 import { type Resource, can, isLimited } from '../live';
 import { Menu } from '../menu';
@@ -72,6 +73,7 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
           <General machine={machine} />
           <OwnRoutes machine={machine} all={all} />
           <Identity machine={machine} />
+          {can('dns:read') && can('devices:core:read') && !isLimited() && <DnsOfMachine id={machine.id} />}
         </div>
         <div>
           {can('policy_file:read') && <Reach machine={machine} all={all} />}

@@ -6,7 +6,9 @@ import type { ComponentChildren } from 'preact';
 import * as changes from '../dns/changes';
 import { CONFIGURATION, type Configuration, PRESETS, type Resolver, addresses } from '../dns/changes';
 import { readDomain } from '../dns/domain';
+import { Profiles } from '../dns/profiles';
 import { Records } from '../dns/records';
+import { resolver } from '../dns/resolver';
 import { DialogButton, type DialogProps, dialogItem } from '../form';
 import { can, read } from '../live';
 import { readMachines } from '../machines/list';
@@ -14,7 +16,7 @@ import { Menu, type MenuItem } from '../menu';
 import { readSettings } from '../settings/machines';
 import { OnOff, Origin, ResetButton, Setting, Switch } from '../settings/rows';
 import { Table } from '../table';
-import { Badge, Copyable, Loaded, Page, Section } from '../ui';
+import { Copyable, Loaded, Page, Section } from '../ui';
 
 /** Keys of the configuration file. */
 const KEYS = {
@@ -32,6 +34,7 @@ export function Dns() {
       <NameServers {...settings} />
       <SplitDomains {...settings} />
       <SearchDomains {...settings} />
+      <Profiles />
       <Records />
     </>
   );
@@ -124,12 +127,6 @@ function rowMenu(name: string, remove: () => Promise<unknown>, ...others: MenuIt
   });
   return can('dns') && <Menu label={`Actions for ${name}`} items={[...others, item]} />;
 }
-
-const resolver = ({ address, useWithExitNode }: Resolver) => (
-  <div>
-    <code>{address}</code> {useWithExitNode && <Badge>Also with an exit node</Badge>}
-  </div>
-);
 
 const operatorOf = ({ address }: Resolver) => Object.entries(PRESETS).find(([, all]) => all.includes(address))?.[0];
 

@@ -1,0 +1,164 @@
+// DNS settings of groups and tags, and the settings that one machine gets.
+
+import { Pencil, Trash2 } from 'lucide-preact';
+import { ApiError, call, path } from '../api';
+import { DialogButton, type Field, type Values, dialogItem, showWarnings } from '../form';
+import { can, change, read } from '../live';
+import { Menu } from '../menu';
+import type {
+  DnsProfile,
+  GetNodeDnsResponse,
+  ListDnsProfilesResponse,
+  Resolver,
+  SetDnsProfileResponse,
+} from '../openapi';
+import { Table } from '../table';
+import { count } from '../text';
+import { Badge, Chip, Facts, Loaded, Message, Notice, Section } from '../ui';
+import { bodyOf, textsOf } from './profile_form';
+import { resolver } from './resolver';
+
+const PROFILES = '/v1/dns/profile';
+const EMPTY = { priority: '100', nameservers: '', splitDNS: '', searchPaths: '' };
+
+const split = (domains: Record<string, Resolver[]>) =>
+  Object.entries(domains).map(([domain, resolvers]) => (
+    <div>
+      {domain} {resolvers.map(resolver)}
+    </div>
+  ));
+
+const COLUMNS = {
+  For: ({ target, warnings }: DnsProfile) => (
+    <>
+      <Chip text={target} /> {warnings.length > 0 && <Badge tone="warn">No effect</Badge>}
+    </>
+  ),
+  Priority: (it: DnsProfile) => String(it.priority),
+  'Name servers': (it: DnsProfile) => it.nameservers.map(resolver),
+  'Split DNS': (it: DnsProfile) => split(it.splitDNS),
+  'Search domains': (it: DnsProfile) => it.searchPaths.join(', '),
+};
+
+export function Profiles() {
+  const show = ({ profiles }: ListDnsProfilesResponse) => (
+    <>
+      {profiles
+        .flatMap((it) => it.warnings)
+        .map((text) => (
+          <Notice key={text} tone="warn">
+            <Message text={text} />
+          </Notice>
+        ))}
+      <Table rows={profiles} columns={COLUMNS} id={(it) => it.target} actions={actions} empty="There is no profile." />
+    </>
+  );
+  return (
+    <Section
+      title="Profiles"
+      summary="Settings for the machines of a group or a tag. They come before the settings above, the first row first."
+      actions={can('dns') && <DialogButton dialog={add}>Add profile</DialogButton>}
+    >
+      <Loaded from={read<ListDnsProfilesResponse>(PROFILES)} show={show} />
+    </Section>
+  );
+}
+
+function actions(profile: DnsProfile) {
+  const { target } = profile;
+  const remove = () => ({
+    title: `Delete the profile of ${target}`,
+    action: () => change(path`DELETE /v1/dns/profile/${target}`),
+  });
+  const items = [
+    dialogItem('Edit', () => edit(profile), { icon: Pencil }),
+    dialogItem('Delete', remove, { icon: Trash2, isDestructive: true }),
+  ];
+  return can('dns') && <Menu label={`Actions for ${target}`} items={items} />;
+}
+
+const fields = (texts: typeof EMPTY): Field[] => [
+  {
+    name: 'nameservers',
+    label: 'Name servers',
+    value: texts.nameservers,
+    hint: 'Addresses, separated by commas. They replace the global and the local name servers.',
+    isOptional: true,
+  },
+  {
+    name: 'splitDNS',
+    label: 'Split DNS',
+    type: 'textarea',
+    value: texts.splitDNS,
+    hint: 'A domain and its name servers on each line, such as corp.example.com 10.0.0.53.',
+    isOptional: true,
+  },
+  { name: 'searchPaths', label: 'Search domains', value: texts.searchPaths, isOptional: true },
+  {
+    name: 'priority',
+    label: 'Priority',
+    type: 'number',
+    value: texts.priority,
+    hint: 'If a machine has several profiles, the lowest number comes first.',
+  },
+];
+
+const load = async (target: string) =>
+  (await call<ListDnsProfilesResponse>(`GET ${PROFILES}`)).profiles.find((it) => it.target === target);
+
+async function save(target: string, texts: Values, old?: DnsProfile) {
+  const { profile } = await change<SetDnsProfileResponse>(path`PUT /v1/dns/profile/${target}`, bodyOf(texts, old));
+  showWarnings('The profile has no effect yet', profile.warnings);
+}
+
+const add = () => ({
+  title: 'Add a DNS profile',
+  fields: [{ name: 'target', label: 'Group or tag', hint: 'Such as group:dev or tag:web.' }, ...fields(EMPTY)],
+  async action(values: Values) {
+    const target = values.target.trim();
+    if (await load(target)) throw new ApiError(`${target} has a profile already: edit it.`, 409, 'target');
+    await save(target, values);
+  },
+});
+
+/** The fields that the user has not changed keep the values that they have at the time of the request. */
+const edit = (shown: DnsProfile) => ({
+  title: `Profile of ${shown.target}`,
+  submit: 'Save',
+  fields: fields(textsOf(shown)),
+  async action(values: Values) {
+    const [current, before] = [(await load(shown.target)) ?? shown, textsOf(shown) as Values];
+    const changed = Object.entries(values).filter(([name, text]) => text !== before[name]);
+    await save(shown.target, { ...textsOf(current), ...Object.fromEntries(changed) }, current);
+  },
+});
+
+export function DnsOfMachine({ id }: { id: string }) {
+  const some = <T,>(items: T[]) => items.length > 0 && items;
+  function show(dns: GetNodeDnsResponse) {
+    if (!dns.hasAccess) return <p class="empty">The machine gets no DNS settings while it has no access.</p>;
+    const records = Object.entries(dns.records).map(([name, addresses]) => (
+      <div>
+        {name} <code>{addresses.join(', ')}</code>
+      </div>
+    ));
+    const facts = {
+      Profiles: dns.profiles.join(', ') || 'None',
+      'Name servers': dns.overrideLocalDNS ? dns.nameservers.map(resolver) : 'Its local ones',
+      'Split DNS': some(split(dns.splitDNS)),
+      'Search domains': dns.searchPaths.join(', '),
+      Records: records.length > 0 && (
+        <details>
+          <summary>{count(records.length, 'name')}</summary>
+          {records}
+        </details>
+      ),
+    };
+    return <Facts facts={facts} />;
+  }
+  return (
+    <Section title="DNS">
+      <Loaded from={read<GetNodeDnsResponse>(path`/v1/dns/node/${id}`)} show={show} />
+    </Section>
+  );
+}
