@@ -101,6 +101,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a closed port stays closed over a restart without the control server" => access::stored_filter,
         "names from a changed file of DNS records resolve" => services::extra_records,
         "added DNS records and split DNS resolve" => dns::records,
+        "DNS aliases follow their targets, and profiles their groups and tags" => dns::aliases_and_profiles,
         "serve gets a certificate through the replicas as name servers" => dns::own_name_servers,
         "serve gets a certificate through dynamic DNS updates" => dns::dynamic_updates,
         "serve and funnel without certificates say what works" => dns::without_provider,

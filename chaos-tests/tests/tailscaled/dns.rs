@@ -10,7 +10,7 @@ use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::Options;
 use hydrascale_kit::pebble::{self, Settings};
 use hydrascale_kit::program::is_tailscale_at_least;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::tailscaled::knot;
 use crate::tailscaled::tailnet::Tailnet;
@@ -29,6 +29,8 @@ pub(crate) const RFC_2136: &str = "
 const SPLIT: &str = "
     split: {corp.test: [127.0.0.2]}
   extra_records: [{name: git.tail.test, type: A, value: 100.64.0.77}]";
+const ALIAS: &str = "
+  extra_records: [{name: ci.tail.test, type: ALIAS, value: web.tail.test}]";
 
 pub(crate) async fn own_name_servers(context: Context) -> Result<()> {
     let mut tailnet = start(&context, BUILTIN).await?;
@@ -118,6 +120,87 @@ pub(crate) async fn records(context: Context) -> Result<()> {
     let proxy = laptop.proxy_url();
     let line = format!("--proxy {proxy} --header Host:wiki-1 http://wiki.tail.test/");
     pebble::curl(&context, &line).await.map(drop)
+}
+
+pub(crate) async fn aliases_and_profiles(context: Context) -> Result<()> {
+    let _server = knot::secondary(&context).await?;
+    let mut tailnet = start(&context, ALIAS).await?;
+    tailnet.set_policy(&policy_with_group(&["alice@"])).await?;
+    let laptop = tailnet.join("laptop", "").await?;
+    let app = tailnet.join("app", "").await?;
+    aliases(&mut tailnet, &laptop, &app).await?;
+    profiles(&mut tailnet, &laptop, &app).await
+}
+
+fn policy_with_group(members: &[&str]) -> Value {
+    json!({
+        "groups": {"group:eng": members},
+        "tagOwners": {"tag:lab": []},
+        "grants": [{"src": ["alice@"], "dst": ["alice@", "svc:shop"], "ip": ["*"]}],
+    })
+}
+
+/// Leaves `app` with a tag, with which the two nodes do not see each other.
+async fn aliases(tailnet: &mut Tailnet, laptop: &Tailscaled, app: &Tailscaled) -> Result<()> {
+    let (id, names) = (app.id().await?, ["git.tail.test", "ci.tail.test"]);
+    let status = tailnet.administer("cluster status").await?.to_string();
+    ensure!(status.contains("no node is called web"), "{status}");
+    for line in [
+        "dns add git.tail.test app",
+        &format!("nodes rename -i {id} web"),
+        &format!("nodes rename -i {id} store"),
+        &format!("nodes set-ip -i {id} 100.64.7.7"),
+        "services create svc:shop --ports tcp:80",
+        "dns add buy.tail.test svc:shop",
+    ] {
+        tailnet.administer(line).await?;
+    }
+    for name in names {
+        laptop.resolve(name, "100.64.7.7").await?;
+    }
+    let records = tailnet.administer("dns list").await?;
+    let address = records[2]["addresses"][0].as_str();
+    let address = address.with_context(|| format!("the service has no address: {records}"))?;
+    laptop.resolve("buy.tail.test", address).await?;
+
+    tailnet
+        .administer(&format!("nodes tag -i {id} -t tag:lab"))
+        .await?;
+    laptop
+        .expect("dns query git.tail.test", "NameError")
+        .await?;
+    app.expect("dns query buy.tail.test", "NameError").await?;
+    app.resolve("git.tail.test", "100.64.7.7").await
+}
+
+async fn profiles(tailnet: &mut Tailnet, laptop: &Tailscaled, app: &Tailscaled) -> Result<()> {
+    let server = knot::SECONDARY;
+    for profile in [
+        format!("group:eng --split corp.test={server} --search-domains eng.test"),
+        format!("tag:lab --nameservers {server}"),
+    ] {
+        tailnet
+            .administer(&format!("dns profiles set {profile}"))
+            .await?;
+    }
+    for client in [laptop, app] {
+        client.resolve("docs.corp.test", "192.0.2.7").await?;
+    }
+    laptop.expect("dns status", "eng.test").await?;
+    let status = app.run("dns status").await?;
+    ensure!(!status.contains("eng.test"), "{status}");
+
+    // A client that has the new search domain has also got the policy before it.
+    tailnet.set_policy(&policy_with_group(&[])).await?;
+    tailnet
+        .administer("dns set search-domains all.test")
+        .await?;
+    let status = laptop.expect("dns status", "all.test").await?;
+    ensure!(
+        !status.contains("eng.test") && !status.contains("corp.test"),
+        "{status}"
+    );
+    Ok(())
 }
 
 async fn start(context: &Context, dns_lines: &'static str) -> Result<Tailnet> {
