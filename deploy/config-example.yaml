@@ -94,6 +94,7 @@ dns:
   search_domains: []
   extra_records: []
   #  - {name: grafana.tailnet.example.com, type: A, value: 100.64.0.3}
+  #  - {name: git.example.com, type: ALIAS, value: web} # follows the node web; or: svc:web
   # Instead of extra_records: a JSON list of such records. A change of the file takes effect within
   # seconds, for all replicas. If the replicas' files differ, the most recently changed one applies.
   # extra_records_path: records.json
