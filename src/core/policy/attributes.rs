@@ -49,6 +49,10 @@ pub(super) const AUDIT_LOGS: &str = "https://tailscale.com/cap/data-plane-audit-
 pub(super) const ESCAPED_NAME: &str =
     "tailscale-rs closes its map stream at a name with a quote, a backslash or a control character";
 
+/// Risk of [`DISABLE_IPV4`].
+pub(super) const ONE_ADDRESS: &str = "Tailscale's Rust client stops if it is or sees a node with \
+                                      only one address, until its program restarts";
+
 /// Returns the reason why no client may get an attribute.
 pub(super) fn harm(name: &str) -> Option<&'static str> {
     if name == AUDIT_LOGS {
@@ -63,13 +67,7 @@ pub(super) fn harm(name: &str) -> Option<&'static str> {
 /// Returns an effect of an attribute that is unexpected, or that a later policy may not undo.
 pub fn risk(name: &str) -> Option<&'static str> {
     match name {
-        DISABLE_IPV4 => Some(
-            "Tailscale's Rust client stops if it is or sees a node with only one address, until \
-             its program restarts",
-        ),
-        "traffic-steering" => Some(
-            "this server gives exit nodes no priorities, so clients suggest one whatever its latency",
-        ),
+        DISABLE_IPV4 => Some(ONE_ADDRESS),
         "default-auto-update" => {
             Some("clients store the first value that they get and ignore later ones")
         }

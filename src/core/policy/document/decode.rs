@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Document, Names, Text};
+use crate::attributes::ONE_ADDRESS;
 use crate::error::{PolicyError, PolicyErrors, Position};
 use crate::hujson::{Kind, Member, Value};
 use crate::policy_users::{Directory, PolicyUsers};
@@ -125,6 +126,9 @@ impl<'a> Decoder<'a> {
         document.derp_map_at = fields.get("derpMap").map(|it| it.at).unwrap_or_default();
         document.randomize_client_port = self.flag(&fields, "randomizeClientPort");
         document.disable_ipv4 = self.flag(&fields, "disableIPv4");
+        if let Some(value) = fields.get("disableIPv4").filter(|_| document.disable_ipv4) {
+            self.warn(value.at, format!("disableIPv4: {ONE_ADDRESS}"));
+        }
         document.one_cgnat_route = self.one_cgnat_route(&fields);
         document.uses_postures = document.has_postures(&self.default_posture);
         document.is_legacy = self.is_legacy;

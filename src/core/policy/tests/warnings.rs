@@ -15,6 +15,13 @@ fn a_rule_with_a_check_causes_no_warning() {
 }
 
 #[test]
+fn disabling_ipv4_for_all_nodes_causes_a_warning_about_the_rust_client() {
+    let warnings = |text| TestNodes::default().warnings(text);
+    assert!(warnings(r#"{"disableIPv4": true}"#).contains("Rust client stops"));
+    assert_eq!(warnings(r#"{"disableIPv4": false}"#), "");
+}
+
+#[test]
 fn a_derp_map_without_relays_causes_a_warning() {
     let tailnet = TestNodes::of(&["ada"]);
     let none = r#"{"derpMap": {"OmitDefaultRegions": true, "Regions": {"900": null}}}"#;
