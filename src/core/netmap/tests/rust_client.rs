@@ -171,6 +171,8 @@ enum Event {
     Outside(Value),
     Replica(String),
     Resolver(String),
+    Profile(String),
+    Alias(&'static str),
     Lock,
     Node(NodeId, NodeEvent),
 }
@@ -204,6 +206,8 @@ fn event() -> impl Strategy<Value = Event> {
         1 => region().prop_map(Event::Outside),
         1 => text().prop_map(Event::Replica),
         1 => resolver().prop_map(Event::Resolver),
+        1 => resolver().prop_map(Event::Profile),
+        1 => select(vec!["host1", "svc:web"]).prop_map(Event::Alias),
         1 => Just(Event::Lock),
         10 => (1..=u64::from(NODES), of_node).prop_map(|(id, it)| Event::Node(NodeId(id), it)),
     ]
@@ -230,6 +234,18 @@ fn handle(net: &mut Tailnet, event: Event) {
             net.apply(pb::PatchSplitDns {
                 updates,
                 ..Default::default()
+            });
+        }
+        Event::Profile(address) => {
+            let mut op = super::dns_profiles::profile("tag:web", 1);
+            op.profile.get_or_insert_default().servers[0].address = address;
+            net.apply(op);
+        }
+        Event::Alias(target) => {
+            net.apply(pb::AddDnsRecord {
+                name: "alias.example.org".to_owned(),
+                kind: "ALIAS".to_owned(),
+                value: target.to_owned(),
             });
         }
         Event::Lock => lock(net, &[1, 2]),
