@@ -227,6 +227,37 @@ async function dnsOfGroups(admin) {
   await admin.see('tail.test, dev.example.com');
 }
 
+/** An import brings a machine whose last contact is old, which alone does not make it absent. */
+async function cleanUp(admin) {
+  const key = await administer('apikeys create --scopes cluster:secrets');
+  const time = '2020-01-01T00:00:00Z';
+  const node = {
+    ...{ id: 900, name: 'attic', hostname: 'attic', tags: ['tag:web'], ipv4: '100.64.9.9', hostinfo: '{}' },
+    ...{ machineKey: `mkey:${'9'.repeat(64)}`, nodeKey: `nodekey:${'9'.repeat(64)}`, registerMethod: 'cli' },
+    ...{ approvedRoutes: [], endpoints: [], ephemeral: false, createdAt: time, lastSeen: time },
+  };
+  const empty = { users: [], preAuthKeys: [], apiKeys: [], oauthClients: [], oauthTokens: [] };
+  await send({ ...admin, key }, 'POST /v1/import', { format: 'hydrascale-tailnet/1', nodes: [node], ...empty });
+  await admin.goTo('Machines');
+  await admin.click('Clean up');
+  await admin.fill('Not seen for', '90m');
+  await admin.click('List machines');
+  await admin.see('must be at least 1d');
+  await admin.fill('Not seen for', '90d');
+  await admin.click('List machines');
+  await admin.see('leaves out 1 machine');
+  await admin.confirm('Close');
+  await admin.click('Clean up');
+  await admin.field('Trust the time of the last contact').check();
+  await admin.click('List machines');
+  await admin.seeRow('attic', 'tag:web');
+  await admin.checkAxe('cleaning up');
+  await admin.click('Remove 1 machine');
+  await admin.see('Removed 1 machine');
+  await admin.confirm('Close');
+  assert.doesNotMatch(JSON.stringify(await administer('nodes list')), /attic/);
+}
+
 module.exports = async ({ open }) => {
   await startTailnet();
   const [admin, key] = [await open(), await createKey()];
@@ -244,6 +275,7 @@ module.exports = async ({ open }) => {
     await ask({ start: victim });
   }
   await dnsOfGroups(admin);
+  await cleanUp(admin);
   await offboard(admin);
   await revokeAsStolen(admin);
   await helpDesk(admin);

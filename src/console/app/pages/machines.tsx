@@ -5,6 +5,8 @@ import { Check, Download, MonitorSmartphone, Plus, SearchX } from 'lucide-preact
 import { useMemo, useState } from 'preact/hooks';
 import { asError } from '../api';
 import { download } from '../download';
+import { DialogButton } from '../form';
+import { can } from '../live';
 import { ActionButtons } from '../machines/actions';
 import { openAddDevice } from '../machines/add';
 import { Checklist } from '../machines/checklist';
@@ -13,6 +15,7 @@ import { Details } from '../machines/details';
 import { type Facet, chosenValues, facetsOf, toggled } from '../machines/facets';
 import { isConnected, parseFilter } from '../machines/filter';
 import { readMachines } from '../machines/list';
+import { cleanUp } from '../machines/prune';
 import { MachineTable, SORT_KEYS } from '../machines/table';
 import { Menu } from '../menu';
 import { parameter, route, setParameters } from '../route';
@@ -24,10 +27,13 @@ import { Button, Empty, Loaded, Page, Search } from '../ui';
 export function Machines() {
   const [{ id }, machines] = [route(), readMachines()];
   if (id) return <Details id={id} machines={machines} />;
-  const add = (
-    <Button kind="primary" icon={Plus} onClick={openAddDevice}>
-      Add device
-    </Button>
+  const actions = (
+    <>
+      {can('devices:core') && !!machines.data?.length && <DialogButton dialog={cleanUp}>Clean up</DialogButton>}
+      <Button kind="primary" icon={Plus} onClick={openAddDevice}>
+        Add device
+      </Button>
+    </>
   );
   const show = (all: Machine[]) => (
     <>
@@ -42,7 +48,7 @@ export function Machines() {
     </>
   );
   return (
-    <Page title="Machines" actions={add}>
+    <Page title="Machines" actions={actions}>
       <Loaded from={machines} show={show} />
     </Page>
   );

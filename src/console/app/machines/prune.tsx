@@ -1,0 +1,81 @@
+// Dialogs that list the machines that have been absent for long, and remove them.
+
+import { call, changeSignal } from '../api';
+import { type DialogProps, type Values, openDialog } from '../form';
+import { change } from '../live';
+import type { Node, PreviewPruneResponse, PruneNodesResponse } from '../openapi';
+import { Table } from '../table';
+import { count } from '../text';
+import { Notice, Time } from '../ui';
+
+/** Number of machines that one request can remove. */
+const BATCH_MAX = 100;
+
+interface Rule {
+  notSeen: string;
+  trustLastSeen: boolean;
+}
+
+export const cleanUp = (): DialogProps => ({
+  title: 'Clean up machines',
+  content: <p>The next step lists the machines before any is removed. A connected machine is never removed.</p>,
+  submit: 'List machines',
+  fields: [
+    { name: 'notSeen', label: 'Not seen for', value: '90d', hint: 'Such as 30d, 12w or 1y; at least 1d.' },
+    { name: 'user', label: 'Only of the user', isOptional: true },
+    { name: 'tag', label: 'Only with the tag', isOptional: true },
+    {
+      name: 'trustLastSeen',
+      label: 'Trust the time of the last contact',
+      type: 'checkbox',
+      hint: 'Also counts outages, leaps of the clock, and the time before an import or a restore.',
+    },
+  ],
+  async action({ notSeen, user, tag, trustLastSeen }: Values) {
+    const rule = { notSeen, trustLastSeen: !!trustLastSeen };
+    const query = new URLSearchParams({ notSeen, user, tag, trustLastSeen: `${rule.trustLastSeen}` });
+    showPreview(await call<PreviewPruneResponse>(`GET /v1/node/prune?${query}`), rule);
+  },
+});
+
+function showPreview({ nodes, unconfirmed }: PreviewPruneResponse, rule: Rule) {
+  const columns = {
+    Machine: (it: Node) => it.givenName,
+    Owner: (it: Node) => it.tags.join(', ') || it.user?.name,
+    'Last seen': (it: Node) => it.lastSeen && <Time at={it.lastSeen} />,
+  };
+  const content = (
+    <>
+      {unconfirmed > 0 && (
+        <Notice tone="warn">
+          The list leaves out {count(unconfirmed, 'machine')} with an old last contact. The cluster has not observed
+          that much time without an outage, a leap of the clock, an import or a restore.
+        </Notice>
+      )}
+      <Table rows={nodes} columns={columns} id={(it) => it.id} empty="No machine has been absent for that long." />
+    </>
+  );
+  openDialog({
+    title: `Machines not seen for ${rule.notSeen}`,
+    content,
+    isWide: true,
+    isDestructive: true,
+    submit: `Remove ${count(nodes.length, 'machine')}`,
+    action: nodes.length > 0 ? remover(nodes, rule) : undefined,
+  });
+}
+
+/** Returns an action that removes these machines and no others. If it is repeated, it continues. */
+function remover(nodes: Node[], rule: Rule) {
+  let [sent, removed] = [0, 0];
+  return async () => {
+    const signal = changeSignal();
+    for (; sent < nodes.length; sent += BATCH_MAX) {
+      if (signal.aborted) return;
+      const nodeIds = nodes.slice(sent, sent + BATCH_MAX).map((it) => it.id);
+      removed += (await change<PruneNodesResponse>('POST /v1/node/prune', { ...rule, nodeIds })).deleted.length;
+    }
+    const content = removed < nodes.length && <p>The others have connected or changed since they were listed.</p>;
+    openDialog({ title: `Removed ${count(removed, 'machine')}`, content });
+  };
+}
