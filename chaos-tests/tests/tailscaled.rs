@@ -12,6 +12,7 @@ mod diagnostics;
 mod dns;
 mod duplicates;
 mod effects;
+mod explain;
 mod funnel;
 mod identity;
 mod knot;
@@ -60,6 +61,10 @@ pub(crate) fn group() -> Group {
             4 * LIMIT, NEEDS;
             "each key and attribute of the policy changes what clients do" => effects::all,
         })
+        .release(scenarios! {
+            5 * LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale];
+            "explanations of thirty generated cases agree with packets" => explain::all_cases,
+        })
 }
 
 /// Returns the measurements, which `make scenarios` does not repeat with each client version.
@@ -98,6 +103,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a restarted client needs only the relay of one replica" => relays::restart_with_own_relays,
         "an exit node forwards connections" => routes::exit_node,
         "every exit node of a via grant stays usable, without a removed range" => access::exit_nodes,
+        "explanations of five generated cases agree with packets" => explain::some_cases,
         "a closed port stays closed over a restart without the control server" => access::stored_filter,
         "names from a changed file of DNS records resolve" => services::extra_records,
         "added DNS records and split DNS resolve" => dns::records,

@@ -7,7 +7,7 @@ use hydrascale_kit::program::Program;
 
 use crate::tailscaled::tailnet::Tailnet;
 
-const SIGNED: &str = "This node is accessible";
+pub(super) const SIGNED: &str = "This node is accessible";
 const LOCKED_OUT: &str = "This node is LOCKED OUT";
 const UNLOCKED: &str = "is NOT enabled";
 
