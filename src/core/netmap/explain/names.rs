@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hydrascale_policy::explain::{Endpoint, ExplainErrorReason, Rulebook};
-use hydrascale_state::normal_domain;
+use hydrascale_state::{AliasTarget, normal_domain};
 
 use crate::dns::{DnsSettings, extra_records, node_by_name, service_by_name};
 use crate::node::NodeContext;
@@ -36,8 +36,8 @@ fn search(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     found.find(|it| !it.is_empty()).unwrap_or_default()
 }
 
-/// Returns the id of the node, the name of the service, or the addresses of the records that have a
-/// full name.
+/// Returns the ids of the nodes, the names of the services, and the addresses of the records that have
+/// a full name.
 fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     let (config, state) = (&context.config.dns, &context.basis.state);
     if let Some(node) = node_by_name(state, name, &config.base_domain) {
@@ -48,5 +48,10 @@ fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     }
     let records = extra_records(config, state).into_iter();
     let records = records.filter(|record| record.name == name);
-    records.map(|record| record.value).collect()
+    let aliases = state.dns_aliases().filter(|alias| alias.name == name);
+    let aliased = aliases.filter_map(|alias| match state.alias_target(&alias.value)? {
+        AliasTarget::Node(node) => Some(node.id.to_string()),
+        AliasTarget::Service(service) => Some(service.name.clone()),
+    });
+    records.map(|record| record.value).chain(aliased).collect()
 }

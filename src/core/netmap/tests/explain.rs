@@ -70,9 +70,10 @@ fn names_of_magic_dns_are_ends_and_an_offline_destination_is_said_to_be_offline(
     case.devices[1].offline = true;
     let mut net = case.build();
     net.set_extra_record("wiki.corp.example", "100.64.0.2");
+    net.add_alias("git.corp.example", "desk");
     net.config.dns.search_domains = vec!["corp.example".to_owned()];
     net.take_delta();
-    let names = "desk Desk desk.net.example.com DESK.net.example.com. wiki.corp.example wiki";
+    let names = "desk Desk desk.net.example.com DESK.net.example.com. wiki.corp.example wiki git";
     for name in names.split(' ') {
         let answer = answer(&net, "laptop.net.example.com", &format!("{name}:22"));
         assert_eq!(obstacle(&answer), "desk is offline", "{name}");
