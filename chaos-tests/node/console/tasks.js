@@ -117,11 +117,11 @@ const TASKS = {
     await admin.seeNo('tcp:5432');
     await admin.click(`tag:web to tag:db: tcp:${round}000`);
     await admin.page.getByRole('link', { name: 'Line 6 of the policy' }).click();
-    await admin.fill('From', 'alice');
+    await admin.fill('From', 'laptop');
     await admin.fill('To', 'db:5432');
     await admin.click('Ask');
     await admin.see('Allowed.');
-    await admin.see(`Line ${6 + round}:`);
+    await admin.see(`Allowed by, line ${6 + round}:`);
   },
 
   async 'expire a key'(admin, round) {
@@ -150,7 +150,16 @@ async function helpDesk(admin) {
   await admin.click('Check');
   await admin.see('No rule allows it.');
   await admin.see(/Closest rule, line \d+: .*port 22 is not in tcp:5432/);
+  await admin.fill('Destination', 'db.tail.test:5432');
+  await admin.click('Check');
+  await admin.see('Allowed.');
+  await admin.page.getByText('All steps').click();
+  await admin.see('presence passes:');
+  await admin.checkAxe('an explanation');
   await administer('users suspend -i 1');
+  await admin.click('Check');
+  await admin.see(/First to mend: .*suspended/);
+  await admin.see('hydrascale users restore -i 1');
   await find('router');
   await admin.see('This machine cannot connect. Its user alice is suspended.');
 }
@@ -229,7 +238,7 @@ async function dnsOfGroups(admin) {
 
 /** An import brings a machine whose last contact is old, which alone does not make it absent. */
 async function cleanUp(admin) {
-  const key = await administer('apikeys create --scopes cluster:secrets');
+  const key = await administer('apikeys create --scope cluster:secrets');
   const time = '2020-01-01T00:00:00Z';
   const node = {
     ...{ id: 900, name: 'attic', hostname: 'attic', tags: ['tag:web'], ipv4: '100.64.9.9', hostinfo: '{}' },

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { arrange, linksOf, portsOf, select } from '../app/network/cells';
 
 const entry = (line, src, dst, services) => ({
-  ...{ line, services, owners: 'any' },
+  ...{ line, services, owners: 'any', postures: [] },
   ...{ src: { selector: src, hosts: 0 }, dst: { selector: dst, hosts: 1 } },
 });
 const LIST = {
@@ -18,6 +18,12 @@ const LIST = {
 };
 const RULES = [{ line: 1, src: ['group:dev', 'group:new'], targets: [{ dst: 'tag:db', services: ['tcp:5432'] }] }];
 const LINKS = linksOf(LIST, RULES);
+
+test('a port that needs a posture is not shown as plain access', () => {
+  const guarded = { ...entry(2, 'a@', 'b@', ['tcp:22', 'tcp:5432']), postures: ['posture:linux'] };
+  const links = linksOf({ ...LIST, entries: [entry(1, 'a@', 'b@', ['tcp:22']), guarded] }, []);
+  assert.deepEqual(portsOf({ links }), ['tcp:22', 'tcp:5432 (posture)']);
+});
 
 test('each selector appears once, also if it has no machines', () => {
   const { sources, destinations, cells } = arrange(LINKS);

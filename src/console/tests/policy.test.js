@@ -124,6 +124,7 @@ test('an answer becomes a test with names that a policy knows', () => {
   const answers = [{ pairs: [{ src: end('laptop'), dst: end('db') }] }];
   const answer = { src: 'alice', dst: 'db', port: 22, verdict: 'denied', unjudgedPairs: 0, answers };
   assert.equal(format(testOf(answer, '').value), '{"src": "alice@", "deny": ["100.64.0.2:22"]}');
+  assert.ok(testOf({ ...answer, verdict: 'blocked' }, '').value.accept);
   assert.equal(testOf({ ...answer, verdict: 'mixed' }, ''), undefined);
   assert.equal(testOf({ ...answer, port: null }, ''), undefined);
 });

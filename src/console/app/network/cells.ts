@@ -77,6 +77,7 @@ export type Grid = ReturnType<typeof arrange>;
 /** Returns the ports of a cell, each once. SSH users and the values of capabilities are left to the rule. */
 export function portsOf({ links }: Cell) {
   const short = (service: string) => (service === '*' ? 'all' : service.replace(/^(ssh|app):.*/s, '$1'));
-  const ports = new Set(links.flatMap((link) => link.services.map(short)));
-  return [...ports];
+  const portsIn = (links: Link[]) => new Set(links.flatMap((link) => link.services.map(short)));
+  const plain = portsIn(links.filter((link) => !link.entry?.postures.length));
+  return [...portsIn(links)].map((port) => (plain.has(port) || plain.has('all') ? port : `${port} (posture)`));
 }

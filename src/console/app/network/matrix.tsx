@@ -12,7 +12,8 @@ interface Props {
 }
 
 const isIdle = (cell: Cell) => cell.links.every((link) => !link.entry);
-const toneOf = (cell: Cell) => (isIdle(cell) ? 'idle' : portsOf(cell).includes('all') ? 'open' : 'limited');
+const toneOf = (cell: Cell) =>
+  isIdle(cell) ? 'idle' : portsOf(cell).some((it) => it.startsWith('all')) ? 'open' : 'limited';
 const labelOf = (cell: Cell) =>
   `${cell.src} to ${cell.dst}: ${portsOf(cell).join(' ')}${isIdle(cell) ? ', no machines yet' : ''}`;
 

@@ -1,7 +1,7 @@
 // Rules behind one cell of the matrix.
 
 import { readMachines } from '../machines/list';
-import { ownersNote, serviceName } from '../policy/access';
+import { conditionsOf, serviceName } from '../policy/access';
 import type { Rule } from '../policy/outline';
 import { hostNames } from '../policy/review';
 import { useRedraw } from '../redraw';
@@ -18,7 +18,7 @@ export function CellRules({ cell, list, rules }: { cell: Cell; list: AccessList;
       Ports: services.map(serviceName).join(', '),
       From: entry && hostNames(list, entry.src),
       To: entry && hostNames(list, entry.dst),
-      Condition: entry && ownersNote(list, entry, readMachines().data ?? []),
+      Condition: entry && conditionsOf(list, entry, readMachines().data ?? []),
       Machines: !entry && 'None at present. The rule applies once both sides have machines or routes.',
     };
     return (

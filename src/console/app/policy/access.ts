@@ -27,6 +27,12 @@ export const hasPort = (entry: { services: string[] }, port: number) =>
 
 export const serviceName = (service: string) => (service === '*' ? 'all' : service);
 
+/** Returns the conditions of an entry on the postures of its sources and on the owners of its pairs. */
+export function conditionsOf(list: AccessList, entry: AccessEntry, machines: Machine[]) {
+  const posture = entry.postures.length > 0 && `only machines that meet ${entry.postures.join(' or ')}`;
+  return [posture, ownersNote(list, entry, machines)].filter(Boolean).join('; ');
+}
+
 /** Returns the condition on the owners of an entry's pairs; nothing if it excludes no pair. */
 export function ownersNote(list: AccessList, { owners, src, dst }: AccessEntry, machines: Machine[]) {
   if (owners !== 'other') return owners === 'same' ? 'only machines of the same user' : '';

@@ -5,7 +5,7 @@ import type { ExplainPolicyResponse } from '../openapi';
 export type Explanation = Required<ExplainPolicyResponse>;
 export type { CitedRule, ExplainedPairs as Answer } from '../openapi';
 
-/** Returns an entry for `tests`; nothing if the question has no port or no single verdict. */
+/** Returns an entry for `tests`; nothing if the question has no port or no single verdict. A test judges only the rules. */
 export function testOf(explanation: Explanation, proto: string) {
   const { port, verdict, answers, unjudgedPairs } = explanation;
   if (port === null || verdict === 'mixed' || unjudgedPairs > 0) return undefined;
@@ -17,7 +17,7 @@ export function testOf(explanation: Explanation, proto: string) {
   });
   const isRenamed = !src.startsWith(explanation.src) || !dst.startsWith(explanation.dst);
   return {
-    value: { src, proto: proto || undefined, [verdict === 'allowed' ? 'accept' : 'deny']: [`${dst}:${port}`] },
+    value: { src, proto: proto || undefined, [verdict === 'denied' ? 'deny' : 'accept']: [`${dst}:${port}`] },
     comment: isRenamed ? `${explanation.src} to ${explanation.dst}` : '',
   };
 }

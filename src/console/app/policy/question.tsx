@@ -1,18 +1,16 @@
-// Question whether a connection is allowed, answered with the rules of the policy in force.
+// Question whether a connection works, answered for the policy in force.
 
 import { useEffect, useState } from 'preact/hooks';
 import { call } from '../api';
 import { DialogButton, type Field, Form, type Values } from '../form';
 import { parameter } from '../route';
-import { some, withoutControls } from '../text';
-import { Message, Status } from '../ui';
-import { type Answer, type CitedRule, type Explanation, testOf } from './answer';
+import { Status } from '../ui';
+import { type Explanation, testOf } from './answer';
 import { checkEntry } from './check';
 import { DRAFT_NOTE } from './forms';
 import { addEntry, find, format, items, parse } from './hujson';
+import { VERDICTS, Ways } from './way';
 
-const VERDICTS = { allowed: 'Allowed.', denied: 'Denied.', mixed: 'Allowed for some machines.' };
-const TONES = { allowed: 'good', denied: 'bad', mixed: 'warn' } as const;
 const FIELDS: Field[] = [
   { name: 'src', label: 'From', hint: 'Such as alice@, tag:web or a machine.' },
   { name: 'dst', label: 'To', hint: 'With a port, such as db:5432.' },
@@ -42,13 +40,10 @@ export function Question({ etag, text, edit }: { etag: string; text: string; edi
       <div role="status">
         {answer && (
           <div class="answer" ref={reveal}>
-            <Status tone={TONES[answer.verdict]}>
-              <strong>{VERDICTS[answer.verdict]}</strong>
+            <Status tone={VERDICTS[answer.verdict].tone}>
+              <strong>{VERDICTS[answer.verdict].text}</strong>
             </Status>
-            {answer.answers.map(explain)}
-            {answer.unjudgedPairs + answer.moreAnswers > 0 && (
-              <p>Not all pairs are shown; ask about single machines.</p>
-            )}
+            <Ways explanation={answer} />
           </div>
         )}
       </div>
@@ -68,30 +63,3 @@ const testDialog = (test: { value: object; comment: string }, text: string, edit
     edit(next);
   },
 });
-
-function explain(answer: Answer) {
-  const pairs = answer.pairs.map(({ src, dst }) => `${src.name} to ${dst.name}`);
-  const denial = answer.close.length > 0 ? 'no rule matches; the closest are' : 'no rule matches';
-  const rule = ({ line, text, reason }: CitedRule) => (
-    <li>
-      {line > 0 && <a href={`#/policy?line=${line}`}>Line {line}:</a>} {reason}
-      <pre>{withoutControls(text)}</pre>
-    </li>
-  );
-  return (
-    <>
-      <p>
-        {some(pairs.slice(0, answer.morePairs > 0 ? 2 : undefined), 2)}
-        {answer.morePairs > 0 && ' and others'}: {answer.allowed ? 'allowed by' : denial}
-      </p>
-      <ul>
-        {[...(answer.allowed ? answer.rules : answer.close), ...answer.logins].map(rule)}
-        {answer.notes.map((note) => (
-          <li>
-            <Message text={note} />
-          </li>
-        ))}
-      </ul>
-    </>
-  );
-}

@@ -9,7 +9,7 @@ import { Table } from '../table';
 import { some } from '../text';
 import type { AccessEnd, AccessEntry, AccessList } from '../types';
 import { Message, Notice } from '../ui';
-import { ownersNote, serviceName } from './access';
+import { conditionsOf, serviceName } from './access';
 import { Diff } from './editor';
 
 const NAMES_MAX = 6;
@@ -77,7 +77,7 @@ function AccessTable({ list, empty }: { list: AccessList; empty: string }) {
   const end = (end: AccessEnd) => [<code>{end.selector}</code>, <small>{hostNames(list, end)}</small>];
   const columns = {
     From: (it: AccessEntry) => end(it.src),
-    To: (it: AccessEntry) => [end(it.dst), <small>{ownersNote(list, it, readMachines().data ?? [])}</small>],
+    To: (it: AccessEntry) => [end(it.dst), <small>{conditionsOf(list, it, readMachines().data ?? [])}</small>],
     Ports: (it: AccessEntry) => it.services.map(serviceName).join(', '),
     Rule: (it: AccessEntry) => (it.line ? `line ${it.line}` : 'default'),
   };
