@@ -5,6 +5,7 @@
 //! that is not reported has equal results; a node that is reported can have equal results, too.
 
 mod affected;
+mod audience;
 mod comparison;
 mod filters;
 
@@ -28,6 +29,7 @@ pub struct Difference {
     attributes: AffectedNodes,
     /// Nodes whose attributes or IPv4 address change for all their peers.
     changed_for_peers: BTreeSet<NodeId>,
+    audience: Option<BTreeSet<NodeId>>,
 }
 
 /// Peers that become visible or stop being visible.
@@ -50,16 +52,26 @@ impl Difference {
                 ssh_policies: AffectedNodes::All,
                 attributes: AffectedNodes::All,
                 changed_for_peers: changed_for_peers(before, after, &AffectedNodes::All),
+                audience: None,
             };
         };
         let attributes = comparison.attributes();
-        Self {
+        let mut difference = Self {
             filters: comparison.filters(),
             funnel_filters,
             ssh_policies: comparison.ssh_policies(),
             changed_for_peers: changed_for_peers(before, after, &attributes),
             attributes,
-        }
+            audience: None,
+        };
+        difference.audience = comparison.audience(&difference);
+        difference
+    }
+
+    /// Returns the nodes for which any result may differ: their peers, the routes and attributes of
+    /// these, or their own results. `None` stands for all nodes.
+    pub const fn audience(&self) -> Option<&BTreeSet<NodeId>> {
+        self.audience.as_ref()
     }
 
     /// Returns true if the packet filter of a node may differ.

@@ -249,6 +249,32 @@ impl Engine {
         peers
     }
 
+    /// Returns the nodes that see one of these nodes, and perhaps further nodes of their owners.
+    pub fn viewers(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
+        let indexes = NodeSet::of(nodes.iter().filter_map(|id| self.table.index(*id)));
+        let (viewers, ids) = (self.viewers_at(&indexes), self.table.ids());
+        let by_rules = viewers.iter().filter_map(|index| ids.get(index).copied());
+        let by_funnel = nodes.iter().flat_map(|id| self.funnel.peers(*id));
+        by_rules.chain(by_funnel).collect()
+    }
+
+    /// The same by indexes. Two nodes see each other or not at all, so these are their peers.
+    pub(super) fn viewers_at(&self, nodes: &NodeSet) -> NodeSet {
+        let mut viewers = NodeSet::default();
+        let (mut classes, mut owners) = (BTreeSet::new(), BTreeSet::new());
+        for index in nodes.iter() {
+            let class = self.classes.class(index);
+            if let Some(class) = class.filter(|_| classes.insert(self.classes.number(index))) {
+                viewers.add(&class.peers);
+            }
+            let owned = self.owned_with(index);
+            if owners.insert(owned.first()) {
+                owned.iter().for_each(|index| viewers.insert(*index));
+            }
+        }
+        viewers
+    }
+
     /// Returns the nodes of the same owner; none if no rule has `autogroup:self`.
     fn owned_with(&self, index: usize) -> &[usize] {
         let node = self

@@ -100,6 +100,7 @@ fn check_logins(engine: &Engine, state: &State) {
 /// Checks that nodes that are not reported as different have equal results, and that visibility
 /// changes are complete.
 fn check_difference(before: &Engine, after: &Engine, state: &State) {
+    check_audience(before, after, state);
     let difference = Difference::of(before, after);
     for node in state.nodes() {
         let id = node.id;
@@ -132,6 +133,31 @@ fn check_difference(before: &Engine, after: &Engine, state: &State) {
         let change = PeerChange::of(before, after, id);
         assert!(change.added.iter().eq(new.difference(&old)));
         assert!(change.removed.iter().eq(old.difference(&new)));
+    }
+}
+
+/// Checks that all results are equal for a node outside the audience, and that the viewers of a node are
+/// complete.
+fn check_audience(before: &Engine, after: &Engine, state: &State) {
+    let difference = Difference::of(before, after);
+    let results = |engine: &Engine, id| {
+        let peers = engine.peers(id).map(|peer| {
+            let primary = state.node(peer).map(|it| state.carried_subnets(it));
+            let routes = engine.routes(id, peer, &primary.unwrap_or_default());
+            let marks = (engine.peer_attributes(peer), engine.hides_ipv4(peer));
+            (peer, routes, marks)
+        });
+        let own = (engine.ssh_policy(id), engine.attributes(id));
+        (Vec::from_iter(peers), filter(engine, id), own)
+    };
+    for id in state.nodes().map(|node| node.id) {
+        if difference.audience().is_some_and(|it| !it.contains(&id)) {
+            assert_eq!(results(before, id), results(after, id), "results of {id:?}");
+        }
+        for peer in after.peers(id) {
+            let viewers = after.viewers(&[peer].into());
+            assert!(viewers.contains(&id), "{id:?} sees {peer:?}");
+        }
     }
 }
 
@@ -239,6 +265,7 @@ fn adding_and_removing_a_rule_restores_the_results() {
             let known = answers(&before, tailnet.state());
             let there = tailnet.apply_step(&Step::SetPolicy(other));
             let between = before.follow(tailnet.state(), &there);
+            check_difference(&before, &between, tailnet.state());
             let back = tailnet.apply_step(&Step::SetPolicy(policy));
             let after = between.follow(tailnet.state(), &back);
             assert_eq!(answers(&after, tailnet.state()), known);

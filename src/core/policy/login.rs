@@ -36,7 +36,7 @@ pub(super) const RECORDER_PORT: u16 = 80;
 const NOT_RECORDED: &str = "This session must be recorded, but no recorder can be reached.";
 
 /// A rule of `ssh`.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct LoginRule {
     pub(super) src: Vec<TermNo>,
     pub(super) dst: Vec<TermNo>,

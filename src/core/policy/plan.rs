@@ -59,7 +59,7 @@ pub(super) struct ViaRouting {
 }
 
 /// The rules of a document; terms and source lists are referred to by index.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct Plan {
     pub(super) terms: Vec<Term>,
     pub(super) sources: Vec<Source>,

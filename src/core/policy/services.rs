@@ -115,7 +115,7 @@ impl HostedService {
 }
 
 /// A service with the rules that open it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct PlannedService {
     pub(super) hosted: HostedService,
     /// Term of the hosts. The sources of all rules are linked with it.
@@ -124,7 +124,7 @@ pub(super) struct PlannedService {
 }
 
 /// The part of a rule that opens a service.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct ServiceRule {
     pub(super) source: SourceNo,
     /// Addresses of the service that the rule names.

@@ -41,9 +41,19 @@ impl<'a> EngineComparison<'a> {
         [self.before, self.after]
     }
 
+    /// Returns the number in the later plan of a term of the earlier one.
+    pub(super) fn later(&self, term: TermNo) -> Option<TermNo> {
+        self.later.get(term).copied().flatten()
+    }
+
+    /// Returns the number in the earlier plan of a term of the later one.
+    pub(super) fn earlier(&self, term: TermNo) -> Option<TermNo> {
+        self.earlier.get(term).copied().flatten()
+    }
+
     /// Returns true if a term of the earlier plan resolves to the same in both engines.
     pub(super) fn is_same(&self, term: TermNo) -> bool {
-        let later = self.later.get(term).copied().flatten();
+        let later = self.later(term);
         let later = later.and_then(|later| self.after.terms.resolved(later));
         let earlier = self.before.terms.resolved(term);
         earlier
@@ -57,7 +67,7 @@ impl<'a> EngineComparison<'a> {
 
     /// Returns true if a term matches nothing in one of the engines, and something in the other.
     pub(super) fn changes_emptiness(&self, term: TermNo) -> bool {
-        let later = self.later.get(term).copied().flatten();
+        let later = self.later(term);
         let later = later.and_then(|later| self.after.terms.resolved(later));
         let earlier = self.before.terms.resolved(term);
         let both = earlier.zip(later);
@@ -67,7 +77,7 @@ impl<'a> EngineComparison<'a> {
     /// Returns true if a term names other addresses. A filter contains the whole range around its
     /// node, so it can differ although the node matches the term in both engines.
     pub(super) fn changes_addresses(&self, term: TermNo) -> bool {
-        let later = self.later.get(term).copied().flatten();
+        let later = self.later(term);
         let later = later.and_then(|later| self.after.terms.resolved(later));
         let both = self.before.terms.resolved(term).zip(later);
         both.is_none_or(|(one, other)| one.scope.addresses != other.scope.addresses)
@@ -79,7 +89,7 @@ impl<'a> EngineComparison<'a> {
     pub(super) fn changed_matches(&self, terms: &[TermNo]) -> NodeSet {
         let mut nodes = NodeSet::default();
         for term in terms.iter().filter(|term| !self.is_same(**term)) {
-            let later = self.later.get(*term).copied().flatten();
+            let later = self.later(*term);
             let (old, new) = (&[*term][..], later.as_slice());
             let (before, after) = (&self.before.terms, &self.after.terms);
             for (old, new) in [
@@ -132,7 +142,7 @@ impl<'a> EngineComparison<'a> {
     /// alike in both engines. Each new node matches `*`, but is not listed.
     pub(super) fn writes_same_wildcard(&self, rule: &Rule) -> bool {
         let has_same_texts = |term: &TermNo| {
-            let later = self.later.get(*term).copied().flatten();
+            let later = self.later(*term);
             let later = later.and_then(|later| self.after.terms.resolved(later));
             let both = self.before.terms.resolved(*term).zip(later);
             !self.changes_emptiness(*term)
@@ -163,17 +173,15 @@ impl<'a> EngineComparison<'a> {
         };
         let mut new = new.clone();
         *new.source_mut() = old.source();
-        let earlier = |term: &mut TermNo| {
-            *term = self
-                .earlier
-                .get(*term)
-                .copied()
-                .flatten()
-                .unwrap_or(TermNo::MAX);
-        };
+        let earlier = |term: &mut TermNo| self.renumber(term);
         new_source.terms.iter_mut().for_each(earlier);
         new.terms_mut().for_each(earlier);
         old_source == new_source && *old == new
+    }
+
+    /// Gives a term of the later plan its number in the earlier one, or a number that no term has.
+    fn renumber(&self, term: &mut TermNo) {
+        *term = self.earlier(*term).unwrap_or(TermNo::MAX);
     }
 
     pub(super) fn ssh_policies(&self) -> AffectedNodes {
@@ -181,7 +189,14 @@ impl<'a> EngineComparison<'a> {
         if old.is_empty() && new.is_empty() {
             return AffectedNodes::Indexes(NodeSet::default());
         }
-        if !self.has_same_plan() {
+        let is_alike = |(old, new): (&LoginRule, &LoginRule)| {
+            let mut new = new.clone();
+            let terms = [&mut new.src, &mut new.dst, &mut new.recorder].into_iter();
+            terms.flatten().for_each(|term| self.renumber(term));
+            *old == new
+        };
+        let are_alike = || old.len() == new.len() && old.iter().zip(new).all(is_alike);
+        if !self.has_same_plan() && !are_alike() {
             return AffectedNodes::All;
         }
         let mut affected = self.changed_nodes.clone();
@@ -202,30 +217,32 @@ impl<'a> EngineComparison<'a> {
             changed_nodes.add(readdressed);
         }
         let is_unchanged = |terms: &[TermNo]| {
-            let is_changed =
-                |engine: &&Engine| engine.terms.matched_nodes(terms).intersects(&changed_nodes);
-            self.are_same(terms) && !self.engines().iter().any(is_changed)
+            self.are_same(terms) && !self.matched_nodes(terms).intersects(&changed_nodes)
         };
         let has_same_recorders = is_unchanged(&rule.recorder);
         if has_same_recorders && is_unchanged(&rule.src) {
             return;
         }
-        for engine in self.engines() {
-            affected.add(&engine.terms.matched_nodes(&rule.dst));
-            if rule.has_localparts() {
-                affected.add(&engine.terms.matched_nodes(&rule.src));
-            }
+        affected.add(&self.matched_nodes(&rule.dst));
+        if rule.has_localparts() {
+            affected.add(&self.matched_nodes(&rule.src));
         }
         if rule.is_self {
             // A changed recorder concerns all destinations of the rule: the nodes of the sources'
             // owners.
             if !has_same_recorders {
-                for engine in self.engines() {
-                    changed_nodes.add(&engine.terms.matched_nodes(&rule.src));
-                }
+                changed_nodes.add(&self.matched_nodes(&rule.src));
             }
             affected.add(&self.owned_with(&changed_nodes));
         }
+    }
+
+    /// Returns the nodes that these terms of the earlier plan match in either engine.
+    fn matched_nodes(&self, terms: &[TermNo]) -> NodeSet {
+        let later = Vec::from_iter(terms.iter().filter_map(|term| self.later(*term)));
+        let mut nodes = self.before.terms.matched_nodes(terms);
+        nodes.add(&self.after.terms.matched_nodes(&later));
+        nodes
     }
 
     pub(super) fn attributes(&self) -> AffectedNodes {
@@ -235,7 +252,7 @@ impl<'a> EngineComparison<'a> {
             &self.after.plan.attribute_grants,
         );
         let are_alike = |(old, new): (&AttributeGrant, &AttributeGrant)| {
-            let later = |term: &TermNo| self.later.get(*term).copied().flatten();
+            let later = |term: &TermNo| self.later(*term);
             let old_targets: Option<Vec<Option<TermNo>>> = old
                 .targets
                 .as_ref()
@@ -247,8 +264,9 @@ impl<'a> EngineComparison<'a> {
             old.attributes == new.attributes && old_targets == new_targets
         };
         let is_same = old.len() == new.len() && old.iter().zip(new).all(are_alike);
-        let has_services = self.engines().iter().any(|it| !it.plan.services.is_empty());
-        if !is_same || !has_same_admins || (has_services && !self.has_same_plan()) {
+        let has_same_services =
+            self.has_same_plan() || self.before.services().eq(self.after.services());
+        if !is_same || !has_same_admins || !has_same_services {
             return AffectedNodes::All;
         }
         let mut affected = self.changed_nodes.clone();
@@ -257,6 +275,9 @@ impl<'a> EngineComparison<'a> {
             affected.add(&self.changed_matches(grant.targets.as_deref().unwrap_or_default()));
         }
         let plan = &self.before.plan;
+        if !plan.services.is_empty() {
+            affected.add(&self.relinked_nodes());
+        }
         let sources = plan
             .services
             .iter()

@@ -46,7 +46,9 @@ impl Engine {
                 && IngressTags::of(&document) == table.ingress_tags;
             let next = if keeps_table {
                 let plan = Plan::of(&document, HostedService::all(&document, state));
-                self.recompiled(document, Arc::new(plan), table, &changed_nodes)
+                let same = (plan == *self.plan).then(|| Arc::clone(&self.plan));
+                let plan = same.unwrap_or_else(|| Arc::new(plan));
+                self.recompiled(document, plan, table, &changed_nodes)
             } else {
                 Self::new(document, state)
             };
