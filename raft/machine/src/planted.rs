@@ -35,6 +35,12 @@ pub enum Bug {
     RemovalOmitted,
     /// A delta omits a packet filter that allows less than before.
     FilterNotResent,
+    /// The audience of a new policy omits the nodes whose results differ.
+    RuleAudienceOmitted,
+    /// The audience of a changed user omits the viewers of the user's nodes.
+    UserViewersOmitted,
+    /// The audience of a changed host omits the viewers of its service.
+    ServiceViewersOmitted,
     /// Map streams get no full map after a snapshot was installed.
     NoResetAfterSnapshot,
     /// A full map without peers does not remove the peers that the client has.
@@ -101,7 +107,7 @@ pub enum Bug {
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 42] = [
+    pub const ALL: [Self; 45] = [
         Self::VoteNotSynced,
         Self::AckBeforeStoring,
         Self::ApplyNotDeterministic,
@@ -113,6 +119,9 @@ impl Bug {
         Self::ApplyPanics,
         Self::RemovalOmitted,
         Self::FilterNotResent,
+        Self::RuleAudienceOmitted,
+        Self::UserViewersOmitted,
+        Self::ServiceViewersOmitted,
         Self::NoResetAfterSnapshot,
         Self::LastPeersKept,
         Self::MapWithoutBarrier,
@@ -196,6 +205,9 @@ impl Bug {
             Self::ApplyPanics => "apply-panics",
             Self::RemovalOmitted => "removal-omitted",
             Self::FilterNotResent => "filter-not-resent",
+            Self::RuleAudienceOmitted => "rule-audience-omitted",
+            Self::UserViewersOmitted => "user-viewers-omitted",
+            Self::ServiceViewersOmitted => "service-viewers-omitted",
             Self::NoResetAfterSnapshot => "no-reset-after-snapshot",
             Self::LastPeersKept => "last-peers-kept",
             Self::MapWithoutBarrier => "map-without-barrier",

@@ -88,6 +88,10 @@ impl Connectors {
         self.0.is_empty()
     }
 
+    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.0.keys().copied()
+    }
+
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.0.contains_key(&id)
     }

@@ -4,6 +4,8 @@
 //! Effects of the policy (other rules, or nodes that match other rules) come from a comparison of
 //! the two policy engines.
 
+mod audience;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -14,6 +16,7 @@ use hydrascale_state::{Change, Node};
 use hydrascale_types::tailcfg::{CapMap, FilterRule, MapResponse};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
+pub use self::audience::Audience;
 use super::dial_plan::dial_plan;
 use super::dns::regrouped_users;
 use super::frame::encode_in_steps;
@@ -80,10 +83,7 @@ impl Delta {
         let now = after.state.effective_now(now);
         let (old, new) = (&before.engine, &after.engine);
         let difference = (!Arc::ptr_eq(old, new)).then(|| Difference::of(old, new));
-        let changes_all_dns = change.extra_records
-            || change.dns_overrides
-            || change.policy && !after.state.dns_profiles().is_empty()
-            || !Arc::ptr_eq(&before.aliases, &after.aliases)
+        let changes_all_dns = changes_dns_settings(&before, &after, &change)
             || difference.is_some() && after.aliases.may_show_others(&change);
         let is_only_of_peers = difference.is_none()
             && change.users.is_empty()
@@ -438,6 +438,14 @@ impl Delta {
             now: self.now,
         }
     }
+}
+
+/// Returns true if the records, aliases or profiles differ, or possibly the members of a profile.
+fn changes_dns_settings(before: &Basis, after: &Basis, change: &Change) -> bool {
+    change.extra_records
+        || change.dns_overrides
+        || change.policy && !after.state.dns_profiles().is_empty()
+        || !Arc::ptr_eq(&before.aliases, &after.aliases)
 }
 
 impl DeltaFrames {

@@ -34,7 +34,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 pub use self::basis::Basis;
-pub use self::delta::{Delta, DeltaFrames, Group};
+pub use self::delta::{Audience, Delta, DeltaFrames, Group};
 pub use self::frame::{Encoding, KeepAlive, encode};
 pub use self::full_map::{FullMapBuilder, Page};
 pub use self::funnel::FunnelProblem;

@@ -93,6 +93,11 @@ impl ServiceRoutes {
         names.is_some_and(|names| names.contains(&service.name))
     }
 
+    /// Returns the nodes to which some viewers may be routed.
+    pub(super) fn hosts(&self) -> impl Iterator<Item = NodeId> {
+        self.by_host.keys().copied()
+    }
+
     /// Returns true if some viewers may be routed to this node.
     pub(super) fn has_host(&self, id: NodeId) -> bool {
         self.by_host.contains_key(&id)

@@ -303,7 +303,13 @@ impl Viewers {
         let state = &delta.basis().state;
         self.streams.retain(|id, _| state.node(*id).is_some());
         self.assert_sharing_is_exact(&delta);
+        let audience = delta.audience();
         for (id, client) in &mut self.streams {
+            let [old, new] = [delta.before(), delta.basis()].map(|it| it.funnel_problem(*id));
+            assert!(old == new || audience.contains(*id), "Funnel of node {id}");
+            if !audience.contains(*id) {
+                continue;
+            }
             match frames_for(&self.net, &delta, *id, Encoding::Raw) {
                 DeltaFrames::Empty => {}
                 DeltaFrames::Frames(frames) => client.take_frames(&frames),

@@ -1,0 +1,110 @@
+//! The audience of a delta: the viewers that may need a message.
+//!
+//! It is computed from the changed nodes, users and rules, and not by asking each viewer. When in doubt,
+//! a viewer belongs to it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use hydrascale_machine::{Bug, is_planted};
+use hydrascale_state::NodeChange;
+use hydrascale_types::{NodeId, UserId};
+
+use super::{Delta, changes_dns_settings};
+
+/// Viewers that may need a message, or other warnings, after a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// All viewers: the change concerns them all, or its audience has no cheap bound.
+    Everyone,
+    /// These nodes, in ID order.
+    Nodes(Vec<NodeId>),
+}
+
+impl Audience {
+    /// Returns true if the viewer may need a message.
+    pub fn contains(&self, viewer: NodeId) -> bool {
+        match self {
+            Self::Everyone => true,
+            Self::Nodes(nodes) => nodes.binary_search(&viewer).is_ok(),
+        }
+    }
+}
+
+impl Delta {
+    /// Computes the audience. The netmap of every other viewer is equal in both bases.
+    pub fn audience(&self) -> Audience {
+        let Some(mut nodes) = self.audience_of_policy().filter(|_| !self.is_in_all_maps()) else {
+            return Audience::Everyone;
+        };
+        let shown = self.nodes_that_differ_for_peers();
+        for basis in [&self.before, &self.after] {
+            nodes.extend(basis.engine.viewers(&shown));
+        }
+        nodes.extend(shown);
+        nodes.extend(self.change.nodes.keys());
+        nodes.extend(self.nodes_of(&self.change.users));
+        nodes.extend(self.nodes_of(&self.regrouped));
+        // The parts are sorted already, which the stable sort uses.
+        nodes.sort();
+        nodes.dedup();
+        Audience::Nodes(nodes)
+    }
+
+    fn is_in_all_maps(&self) -> bool {
+        let change = &self.change;
+        change.signatures
+            || change.derp_map
+            || change.duplicates
+            || self.has_new_lock_head()
+            || changes_dns_settings(&self.before, &self.after, change)
+    }
+
+    /// Returns the nodes for which a result of the policy may differ; `None` for all nodes.
+    fn audience_of_policy(&self) -> Option<Vec<NodeId>> {
+        let is_omitted = is_planted(Bug::RuleAudienceOmitted) && self.change.policy;
+        match self.difference.as_ref().filter(|_| !is_omitted) {
+            Some(difference) => Some(difference.audience()?.iter().copied().collect()),
+            None => Some(Vec::new()),
+        }
+    }
+
+    /// Returns the nodes of which peers may get other fields, another owner's profile, other addresses of
+    /// services, or other DNS routes.
+    fn nodes_that_differ_for_peers(&self) -> BTreeSet<NodeId> {
+        let (before, after, change) = (&self.before, &self.after, &self.change);
+        let changed = change.nodes.iter();
+        let changed = changed.filter(|(id, it)| is_shown(it, after.state.is_online(**id)));
+        let mut nodes = BTreeSet::from_iter(changed.map(|(id, _)| *id));
+        if !is_planted(Bug::UserViewersOmitted) {
+            nodes.extend(self.nodes_of(&change.users));
+        }
+        if change.policy || before.connectors != after.connectors {
+            nodes.extend(before.connectors.nodes().chain(after.connectors.nodes()));
+        }
+        if change.services || !Arc::ptr_eq(&before.services, &after.services) {
+            nodes.extend(before.services.hosts().chain(after.services.hosts()));
+        }
+        if is_planted(Bug::ServiceViewersOmitted) {
+            nodes.retain(|id| !before.services.has_host(*id) && !after.services.has_host(*id));
+        }
+        nodes
+    }
+
+    fn nodes_of<'a>(&'a self, users: &'a BTreeSet<UserId>) -> impl Iterator<Item = NodeId> {
+        let nodes = users.iter().map(|id| self.after.state.nodes_by_user(*id));
+        nodes.flatten().map(|node| node.id)
+    }
+}
+
+/// Returns true if peers may get a field of this change. The policy engine reports the effects of attributes.
+fn is_shown(change: &NodeChange, is_online: bool) -> bool {
+    let shown = NodeChange {
+        details: false,
+        marks: false,
+        attributes: false,
+        last_seen: change.last_seen && !is_online,
+        ..*change
+    };
+    shown != NodeChange::default()
+}
