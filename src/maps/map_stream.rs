@@ -1,7 +1,7 @@
 //! Map streams: long polls in which a node receives its netmap and all later changes of it.
 //!
 //! ```text
-//! Cluster --changes--> feed (one task: batches into one Delta) --shared Delta--> driver (one per
+//! Cluster --changes--> feed (one task: batches into one Delta) --to its audience--> driver (one per
 //! stream: full map, deltas, keep-alives) --frames--> FrameSink (HTTP/2 inside Noise)
 //! registry (open streams) --> recorder (one task) --stream records--> Cluster
 //! ```
@@ -27,6 +27,7 @@ mod registry;
 mod service_state;
 mod shared_delta;
 mod stream;
+mod subscribers;
 #[cfg(test)]
 mod tests;
 
@@ -81,13 +82,7 @@ impl MapStreams {
         let clock = Clock::new(clock);
         let mut tasks = JoinSet::new();
         let metrics = MapMetrics::default();
-        let feed = Feed::spawn(
-            &cluster,
-            &config,
-            clock.clone(),
-            metrics.headscale.clone(),
-            &mut tasks,
-        );
+        let feed = Feed::spawn(&cluster, &config, clock.clone(), &metrics, &mut tasks);
         let registry = Arc::new(Registry::default());
         let c2n = Arc::new(C2n::new(cluster.clone()));
         let recorder = Recorder::new(

@@ -180,6 +180,9 @@ fn a_wrong_delta_is_found_on_one_replica() {
         Bug::RemovalOmitted,
         Bug::FilterNotResent,
         Bug::LastPeersKept,
+        Bug::RuleAudienceOmitted,
+        Bug::UserViewersOmitted,
+        Bug::ServiceViewersOmitted,
     ] {
         plant(Some(bug));
         assert!((1..5).any(|seed| run(seed).is_err()), "{bug:?}");

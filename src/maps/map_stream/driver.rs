@@ -13,19 +13,19 @@ use hydrascale_runtime::timers::coarse_deadline;
 use hydrascale_state::State;
 use hydrascale_types::tailcfg::PingRequest;
 use rand::Rng;
-use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use super::Clock;
 use super::compute_limit::ComputeLimit;
-use super::feed::{Feed, Item};
+use super::feed::Feed;
 use super::full_maps::{FRESH_TIME_MAX, FullMaps, Slot};
 use super::headscale_metrics::MessageKind;
 use super::metrics::{Bound, MapMetrics, StreamEnd};
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
 use super::stream::{MapKind, MapStream, Step, StreamRequest};
+use super::subscribers::{Item, Subscription};
 use crate::c2n::{C2n, Inbox};
 
 /// Idle time before a keep-alive, in seconds; clients give up after 120 s. It is random, so that
@@ -87,9 +87,8 @@ pub(super) struct StreamContext {
 pub(super) struct Driver<'a> {
     context: &'a Arc<StreamContext>,
     stream: MapStream,
-    items: broadcast::Receiver<Item>,
+    items: Subscription<'a>,
     service: watch::Receiver<ServiceState>,
-    config: watch::Receiver<Arc<NetmapConfig>>,
     requests: Inbox<'a>,
     kind: MapKind,
     /// True if the first map could not be confirmed as current: it contains the warning in any
@@ -110,9 +109,8 @@ impl<'a> Driver<'a> {
         Self {
             context,
             // Subscribes before the state is read, so that no later change is missed.
-            items: context.feed.subscribe(),
+            items: context.feed.subscribe(request.node_id),
             service: context.feed.service(),
-            config: context.config.subscribe(),
             requests: context.c2n.inbox(request.node_id),
             kind: request.kind,
             assume_degraded: request.stale,
@@ -149,9 +147,6 @@ impl<'a> Driver<'a> {
         if self.service.has_changed().unwrap_or(false) {
             return Event::ServiceState;
         }
-        if self.config.has_changed().unwrap_or(false) {
-            return Event::Config;
-        }
         if self.stream.has_new_warnings() {
             return Event::Warnings;
         }
@@ -165,40 +160,40 @@ impl<'a> Driver<'a> {
         if timer.is_elapsed() || timer.deadline() > due {
             timer.as_mut().reset(due);
         }
+        let item = async {
+            if let Some(item) = self.items.next(self.stream.sent_version()) {
+                return Some(item);
+            }
+            self.stream.rest();
+            self.items.changed().await;
+            self.items.next(self.stream.sent_version())
+        };
         tokio::select! {
             biased;
             () = sink.closed() => Event::Closed,
             () = timer => Event::Timer,
             Some(request) = self.requests.next() => Event::Request(request),
-            item = self.items.recv() => Event::Item(item),
+            item = item => Event::Item(item),
         }
     }
 
     async fn handle(&mut self, event: Event, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
         let kind = match event {
-            Event::Item(_)
-            | Event::ServiceState
-            | Event::Warnings
-            | Event::Config
-            | Event::Closed => MessageKind::Delta,
+            Event::Item(_) | Event::ServiceState | Event::Warnings | Event::Closed => {
+                MessageKind::Delta
+            }
             Event::Request(_) => MessageKind::Request,
             Event::Timer => MessageKind::KeepAlive,
         };
         let step = match event {
-            Event::Item(Ok(item)) => self.item_step(item, sink).await?,
-            // The next item shows whether a delta was missed.
-            Event::Item(Err(RecvError::Lagged(_))) => {
-                self.context.metrics.bound_hit(Bound::Deltas);
-                Step::Idle
-            }
-            Event::Item(Err(RecvError::Closed)) => return Err(StreamEnd::Stopped),
+            Event::Item(Some(item)) => self.item_step(item, sink).await?,
+            Event::Item(None) => Step::Idle,
             Event::ServiceState => {
                 let service = *self.service.borrow_and_update();
                 self.schedule_leave(service);
                 self.stream.service(service)
             }
             Event::Warnings => self.stream.warnings(),
-            Event::Config => Step::SendFullMap(None),
             Event::Request(request) => Step::Send(self.stream.request_frame(*request)),
             Event::Timer => self.timer_step()?,
             Event::Closed => return Err(StreamEnd::Closed),
@@ -218,28 +213,25 @@ impl<'a> Driver<'a> {
         item: Item,
         sink: &mut impl FrameSink,
     ) -> Result<Step, StreamEnd> {
-        let has_sent = |version| self.stream.has_sent(version);
+        self.stream.resume(item.before());
         match item {
-            Item::Wake => return Ok(Step::Idle),
-            Item::Reset(version) if has_sent(version) => return Ok(Step::Idle),
-            Item::Reset(_) => {}
-            Item::Joining { after, .. } if !has_sent(after + 1) => return Ok(Step::Idle),
-            Item::Delta(since, delta) | Item::Joining { since, delta, .. } => {
-                if has_sent(delta.basis().version()) {
-                    return Ok(Step::Idle);
-                } else if has_sent(since) && !has_sent(delta.version_before() + 1) {
-                    return self.compute_delta_step(delta, sink).await;
-                }
+            Item::Delta(delta) | Item::Joining(delta, _) => {
+                self.compute_delta_step(delta, sink).await
+            }
+            Item::Reset(..) => {
+                self.context.metrics.resent_full_map();
+                Ok(Step::SendFullMap(None))
             }
         }
-        self.context.metrics.resent_full_map();
-        Ok(Step::SendFullMap(None))
     }
 
     /// Returns the step that is due now.
     fn timer_step(&mut self) -> Result<Step, StreamEnd> {
-        let StreamContext { config, clock, .. } = &**self.context;
-        self.stream.check_key_expiry(&config.get(), clock.now());
+        let (context, time) = (self.context, self.context.clock.now());
+        if self.stream.is_key_warning_due(time) {
+            let (config, basis) = (context.config.get(), context.feed.basis());
+            self.stream.update_notices(&config, &basis, time);
+        }
         let now = Instant::now();
         if self.leave_at.is_some_and(|at| at <= now) {
             return Err(StreamEnd::HandedOff);
@@ -303,7 +295,6 @@ impl<'a> Driver<'a> {
         &mut self,
         sink: &mut impl FrameSink,
     ) -> Result<(), StreamEnd> {
-        self.config.mark_unchanged();
         // Changes applied after this reach the stream as items.
         let (needed, _) = self.context.cluster.changed();
         let context = self.context;
@@ -446,11 +437,11 @@ async fn build_full_map(
 }
 
 enum Event {
-    Item(Result<Item, RecvError>),
+    /// `None` after a wake-up without an item.
+    Item(Option<Item>),
     Request(Box<PingRequest>),
     ServiceState,
     Warnings,
-    Config,
     /// A keep-alive, the storing of the filter, or the end of the stream may be due.
     Timer,
     Closed,

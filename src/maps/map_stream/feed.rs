@@ -1,4 +1,4 @@
-//! Task that turns applied changes into deltas that all streams of this replica share.
+//! Task that turns applied changes into deltas that the streams of this replica share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +20,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::headscale_metrics::HeadscaleMetrics;
 use super::joins::Joins;
+use super::metrics::MapMetrics;
 use super::service_state::ServiceState;
 use super::shared_delta::SharedDelta;
+use super::subscribers::{Item, Subscribers, Subscription};
 use super::{Clock, duplicates};
 
 /// Minimum time after a sent delta in which changes are batched into the next one, so that a burst
@@ -43,9 +45,6 @@ const STORM_GAP: Duration = Duration::from_millis(100);
 /// shorter windows the deltas slow the storm down, and a longer storm needs more deltas.
 const STORM_WINDOW_PER_STREAM: Duration = Duration::from_millis(20);
 pub(super) const STORM_WINDOW_MAX: Duration = Duration::from_secs(1);
-/// Number of deltas that a slow stream may lag before it gets a new full map; at most one is
-/// published per [`BATCH_WINDOW`].
-pub(super) const DELTAS_KEPT: usize = 256;
 /// Interval at which the service state of this replica is evaluated.
 const SERVICE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -55,28 +54,9 @@ const TIME_STEP_MIN: Duration = Duration::from_secs(60);
 /// Interval at which the cluster time is checked for such a step.
 const TIME_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Item sent to all streams.
-#[derive(Clone, Debug)]
-pub(super) enum Item {
-    /// Changes since this [`Basis::version`], at which the previous item ended.
-    Delta(u64, Arc<SharedDelta>),
-    /// A delta for the streams that started after the version `after`. The others do not know the
-    /// nodes that it changes, and get them later in one delta ([`Joins`]).
-    Joining {
-        after: u64,
-        since: u64,
-        delta: Arc<SharedDelta>,
-    },
-    /// Anything may have changed up to this version: streams send a new full map.
-    Reset(u64),
-    /// The service state or the configuration has changed. Streams check both after every item,
-    /// which costs less than waiting for them.
-    Wake,
-}
-
 /// Source of the items, the basis and the service state for streams.
 pub(super) struct Feed {
-    items: broadcast::Sender<Item>,
+    subscribers: Arc<Subscribers>,
     basis: watch::Receiver<Arc<Basis>>,
     service: watch::Receiver<ServiceState>,
 }
@@ -86,10 +66,10 @@ impl Feed {
         cluster: &Cluster,
         config: &Reloadable<NetmapConfig>,
         clock: Clock,
-        metrics: HeadscaleMetrics,
+        metrics: &MapMetrics,
         tasks: &mut JoinSet<()>,
     ) -> Self {
-        let items = broadcast::channel(DELTAS_KEPT).0;
+        let subscribers = Arc::new(Subscribers::new(metrics.clone()));
         // Subscribes before the state is read, so that no later change is missed.
         let changes = cluster.subscribe();
         let (index, state) = cluster.changed();
@@ -100,32 +80,30 @@ impl Feed {
             batch: Batch::default(),
             committed: (index, state),
             reports: Arc::default(),
-            sent_version: index,
             joins: None,
             basis: first,
             published,
-            items: items.clone(),
+            subscribers: Arc::clone(&subscribers),
             checked_time: clock.now(),
             stepped_back: false,
             clock,
-            metrics,
+            metrics: metrics.headscale.clone(),
         };
         let (report_sender, reports) = watch::channel(Arc::default());
-        tasks.spawn(batcher.run(changes, reports));
+        tasks.spawn(batcher.run(changes, reports, config.subscribe()));
         let (sender, service) = watch::channel(ServiceState::Normal);
         tasks.spawn(watch_cluster(cluster.clone(), sender, report_sender));
-        tasks.spawn(wake_on_change(service.clone(), items.clone()));
-        tasks.spawn(wake_on_change(config.subscribe(), items.clone()));
+        tasks.spawn(wake_on_change(service.clone(), Arc::clone(&subscribers)));
         Self {
-            items,
+            subscribers,
             basis,
             service,
         }
     }
 
-    /// Subscribes to items sent from now on.
-    pub(super) fn subscribe(&self) -> broadcast::Receiver<Item> {
-        self.items.subscribe()
+    /// Subscribes to the items for a node that are sent from now on.
+    pub(super) fn subscribe(&self, node: NodeId) -> Subscription<'_> {
+        self.subscribers.subscribe(node)
     }
 
     /// Returns the newest basis.
@@ -153,12 +131,10 @@ struct Batcher {
     committed: (u64, Arc<State>),
     /// Uncommitted reports whose paths `basis` contains.
     reports: Reports,
-    /// Version at which the previous item ended.
-    sent_version: u64,
     joins: Option<Joins>,
     basis: Arc<Basis>,
     published: watch::Sender<Arc<Basis>>,
-    items: broadcast::Sender<Item>,
+    subscribers: Arc<Subscribers>,
     /// Cluster time at its last check.
     checked_time: Timestamp,
     /// True if the last check found that the cluster time was set back.
@@ -197,6 +173,7 @@ impl Batcher {
         mut self,
         mut changes: broadcast::Receiver<Arc<Applied>>,
         mut reports: watch::Receiver<Reports>,
+        mut config: watch::Receiver<Arc<NetmapConfig>>,
     ) {
         let mut quiet_until = Instant::now();
         let mut check_at = coarse_deadline(TIME_CHECK_INTERVAL);
@@ -211,6 +188,7 @@ impl Batcher {
                     check_at = coarse_deadline(TIME_CHECK_INTERVAL);
                     self.check_time();
                 }
+                Ok(()) = config.changed() => self.batch.reset = true,
                 received = changes.recv() => if !self.take(received) {
                     return;
                 },
@@ -219,7 +197,7 @@ impl Batcher {
             if !self.collect(&mut changes, quiet_until).await {
                 return;
             }
-            let window = batch_window(self.items.receiver_count(), self.batch.change.nodes.len());
+            let window = batch_window(self.subscribers.count(), self.batch.change.nodes.len());
             let reports = Arc::clone(&reports.borrow_and_update());
             let Some(published) = self.publish(reports).await else {
                 return;
@@ -241,7 +219,7 @@ impl Batcher {
     ) -> bool {
         let start = Instant::now();
         loop {
-            let storm_end = self.batch.storm_end(start, self.items.receiver_count());
+            let storm_end = self.batch.storm_end(start, self.subscribers.count());
             let end = storm_end.map_or(quiet_until, |end| end.max(quiet_until));
             let Ok(next) = timeout_at(end, changes.recv()).await else {
                 return true;
@@ -316,41 +294,36 @@ impl Batcher {
         if reset || delta.changes_duplicates() {
             duplicates::log_changes(&self.basis.state, &delta.basis().state);
         }
-        self.basis = Arc::clone(delta.basis());
+        let before = std::mem::replace(&mut self.basis, Arc::clone(delta.basis()));
         log_policy_error(&self.basis);
         self.published.send_replace(Arc::clone(&self.basis));
-        let concerns = reset || delta.concerns_clients();
+        let concerns = reset || delta.delta().concerns_clients();
         if reset {
-            (self.sent_version, self.joins) = (self.basis.version(), None);
-            self.send(Item::Reset(self.sent_version));
+            self.joins = None;
+            self.subscribers
+                .send(&Item::Reset(before, self.basis.version()));
         } else if concerns {
-            self.send_delta(delta).await;
+            self.send_delta(Arc::new(delta)).await;
         }
         Some(concerns)
     }
 
     /// Sends a delta, or adds it to the joins that are announced later.
-    async fn send_delta(&mut self, delta: Delta) {
-        let since = std::mem::replace(&mut self.sent_version, self.basis.version());
+    async fn send_delta(&mut self, delta: Arc<SharedDelta>) {
         if let Some(joins) = &mut self.joins
-            && joins.try_add(&delta)
+            && joins.try_add(delta.delta())
         {
-            let (after, is_due) = (joins.version_before(), joins.has_reachable_node());
-            let delta = Arc::new(SharedDelta::new(delta));
-            self.send(Item::Joining {
-                after,
-                since,
-                delta,
-            });
-            if is_due {
+            let item = Item::Joining(delta, joins.version_before());
+            self.subscribers.send(&item);
+            if joins.has_reachable_node() {
                 self.announce_joins().await;
             }
             return;
         }
         self.announce_joins().await;
-        self.joins = Joins::start(since, &delta, Instant::now());
+        self.joins = Joins::start(delta.delta(), Instant::now());
         if self.joins.is_none() {
-            self.send(Item::Delta(since, Arc::new(SharedDelta::new(delta))));
+            self.subscribers.send(&Item::Delta(delta));
         }
     }
 
@@ -358,15 +331,11 @@ impl Batcher {
         let Some(joins) = self.joins.take() else {
             return;
         };
-        let (since, now) = (joins.since, self.clock.now());
-        if let Some(delta) = joined(spawn_blocking(move || joins.into_delta(now)).await) {
-            self.send(Item::Delta(since, Arc::new(SharedDelta::new(delta))));
+        let now = self.clock.now();
+        let compute = move || SharedDelta::new(joins.into_delta(now));
+        if let Some(delta) = joined(spawn_blocking(compute).await) {
+            self.subscribers.send(&Item::Delta(Arc::new(delta)));
         }
-    }
-
-    fn send(&self, item: Item) {
-        // There is no receiver while no stream is open.
-        let _ = self.items.send(item);
     }
 }
 
@@ -380,11 +349,11 @@ fn times(each: Duration, count: usize) -> Duration {
     each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
 }
 
-/// Sends [`Item::Wake`] after each change of a value.
-async fn wake_on_change<T>(mut value: watch::Receiver<T>, items: broadcast::Sender<Item>) {
-    while value.changed().await.is_ok() {
-        // There is no receiver while no stream is open.
-        let _ = items.send(Item::Wake);
+/// Wakes all streams after each change of the service state. They check it whenever they wake, which
+/// costs less than waiting for it.
+async fn wake_on_change(mut service: watch::Receiver<ServiceState>, subscribers: Arc<Subscribers>) {
+    while service.changed().await.is_ok() {
+        subscribers.wake_all();
     }
 }
 
@@ -398,7 +367,7 @@ fn compute_delta(
     mut change: Change,
     mut reset: bool,
     now: Timestamp,
-) -> (Delta, bool) {
+) -> (SharedDelta, bool) {
     let reported = old_reports.iter().chain(reports.iter());
     let reported: Vec<NodeId> = reported.map(|report| NodeId(report.node_id)).collect();
     if !reported.is_empty() {
@@ -412,7 +381,7 @@ fn compute_delta(
     };
     after.revision = before.revision + u64::from(reset || !reported.is_empty());
     let delta = Delta::new(before, Arc::new(after), change, now);
-    (delta, reset)
+    (SharedDelta::new(delta), reset)
 }
 
 /// Logs a policy in force that this version cannot apply: it may be from a later version, or older

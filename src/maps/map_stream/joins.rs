@@ -17,8 +17,6 @@ pub(super) const JOIN_DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// Consecutive deltas that contain only new nodes and their reports.
 pub(super) struct Joins {
-    /// Version at which the last item before them ended.
-    pub(super) since: u64,
     /// Time at which they are announced at the latest.
     pub(super) deadline: Instant,
     before: Arc<Basis>,
@@ -28,9 +26,8 @@ pub(super) struct Joins {
 
 impl Joins {
     /// Starts with `delta`; `None` if it must be sent at once.
-    pub(super) fn start(since: u64, delta: &Delta, now: Instant) -> Option<Self> {
+    pub(super) fn start(delta: &Delta, now: Instant) -> Option<Self> {
         let mut joins = Self {
-            since,
             deadline: now + JOIN_DELAY_MAX,
             before: Arc::clone(delta.before()),
             after: Arc::clone(delta.before()),

@@ -57,6 +57,9 @@ hydrascale_net::metrics! {
             CounterBy::new("reason").with(StreamEnd::Closed);
         resent: Counter = "map_resent_whole",
             "Full maps sent again in an open stream that lagged, or after a change of settings";
+        woken: Counter = "map_streams_woken", "Map streams that were woken because a change may concern them";
+        to_everyone: Counter = "map_changes_to_everyone",
+            "Changes that woke all map streams, because they concern all or their audience is unknown";
         pages: Counter = "map_pages_encoded", "Pages of peers encoded, for one full map or for several";
         /// Metrics under headscale's names, which are registered separately.
         pub headscale: HeadscaleMetrics;
@@ -79,6 +82,14 @@ impl MapMetrics {
         self.resent.inc();
     }
 
+    pub(super) fn woke(&self, streams: usize) {
+        self.woken.inc_by(streams as u64);
+    }
+
+    pub(super) fn sent_to_everyone(&self) {
+        self.to_everyone.inc();
+    }
+
     pub(super) fn page_encoded(&self) {
         self.pages.inc();
     }
@@ -96,6 +107,11 @@ impl MapMetrics {
     /// Returns the number of full maps sent again in an open stream.
     pub fn resent(&self) -> u64 {
         self.resent.get()
+    }
+
+    /// Returns how often a change has woken a stream.
+    pub fn woken(&self) -> u64 {
+        self.woken.get()
     }
 
     /// Returns the number of encoded pages of peers.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_netmap::{Basis, Delta, DeltaFrames, Encoding, Group, NetmapConfig, Outline};
+use hydrascale_netmap::{
+    Audience, Basis, Delta, DeltaFrames, Encoding, Group, NetmapConfig, Outline,
+};
 use hydrascale_state::Node;
 use hydrascale_types::NodeId;
 
@@ -13,6 +15,7 @@ use super::once_map::OnceMap;
 #[derive(Debug)]
 pub(super) struct SharedDelta {
     delta: Delta,
+    audience: Audience,
     groups: OnceMap<Group, Arc<Common>>,
     /// The values of `groups` by outline: many groups have equal outlines.
     commons: OnceMap<Outline, Arc<Common>>,
@@ -27,8 +30,10 @@ struct Common {
 }
 
 impl SharedDelta {
+    /// Computes the audience, which can take as long as the delta.
     pub(super) fn new(delta: Delta) -> Self {
         Self {
+            audience: delta.audience(),
             delta,
             groups: OnceMap::default(),
             commons: OnceMap::default(),
@@ -40,9 +45,12 @@ impl SharedDelta {
         self.delta.basis()
     }
 
-    /// Returns the [`Basis::version`] before the change.
-    pub(super) fn version_before(&self) -> u64 {
-        self.delta.before().version()
+    pub(super) const fn delta(&self) -> &Delta {
+        &self.delta
+    }
+
+    pub(super) const fn audience(&self) -> &Audience {
+        &self.audience
     }
 
     /// Returns true if several clients have started or stopped using one node.

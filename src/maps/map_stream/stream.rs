@@ -54,12 +54,13 @@ pub(super) struct MapStream {
     request: StreamRequest,
     /// Key of the node when the stream started; the stream ends when the node gets another one.
     node_key: Option<NodeKey>,
-    /// [`Basis::version`] up to which the client has received all changes.
+    /// [`Basis::version`] of the last message. No later change has concerned the client, apart from those
+    /// in its queue.
     sent_version: u64,
     /// State in which the node was found; `None` after the first full map.
     found: Option<Arc<State>>,
-    /// Basis of the messages sent so far. Streams that keep up share the newest one, so it costs
-    /// each stream one pointer, and no list of sent peers is needed.
+    /// Basis of the client's netmap, so that no list of sent peers is needed. `None` while the stream
+    /// waits for a change, because it would keep an old state in memory.
     basis: Option<Arc<Basis>>,
     service: ServiceState,
     /// True if the last full map was for an expired node, which gets no deltas.
@@ -173,14 +174,24 @@ impl MapStream {
         Step::Send(shared.frame(viewer, &message, &peers, self.encoding()))
     }
 
-    /// Returns true if the client has received all changes up to this version.
-    pub(super) const fn has_sent(&self, version: u64) -> bool {
-        self.sent_version >= version
+    /// Returns the version of the last message.
+    pub(super) const fn sent_version(&self) -> u64 {
+        self.sent_version
     }
 
     /// Returns true if the client has received a full map.
     pub(super) const fn is_established(&self) -> bool {
-        self.basis.is_some()
+        self.found.is_none()
+    }
+
+    /// Drops the basis, when the client has all changes that concern it.
+    pub(super) fn rest(&mut self) {
+        self.basis = None;
+    }
+
+    /// Continues at the basis before the next change that concerns the client.
+    pub(super) fn resume(&mut self, before: &Arc<Basis>) {
+        self.basis.get_or_insert_with(|| Arc::clone(before));
     }
 
     /// Returns true if the client needs [`Self::store_filter`].
@@ -207,9 +218,6 @@ impl MapStream {
         now: Timestamp,
     ) -> Step {
         let basis = delta.basis();
-        if self.has_sent(basis.version()) {
-            return Step::Idle;
-        }
         let Some((frames, has_unstored_filter)) = self.frames(config, delta, now) else {
             return self.end(config, &basis.state, now);
         };
@@ -232,16 +240,14 @@ impl MapStream {
         step
     }
 
-    /// Begins the warning about the node key if it is due. The timer for keep-alives expires
-    /// every minute, so the warning needs none of its own.
-    pub(super) fn check_key_expiry(&mut self, config: &NetmapConfig, now: Timestamp) {
-        let is_due = self.warn_at.is_some_and(|at| at <= now);
-        if let Some(basis) = self.basis.as_ref().filter(|_| is_due) {
-            self.update_notices(config, &Arc::clone(basis), now);
-        }
+    /// Returns true if the warning about the node key is due. The timer for keep-alives expires every
+    /// minute, so the warning needs none of its own.
+    pub(super) fn is_key_warning_due(&self, now: Timestamp) -> bool {
+        self.warn_at.is_some_and(|at| at <= now)
     }
 
-    fn update_notices(&mut self, config: &NetmapConfig, basis: &Basis, now: Timestamp) {
+    /// Computes the messages for the user.
+    pub(super) fn update_notices(&mut self, config: &NetmapConfig, basis: &Basis, now: Timestamp) {
         let node = basis.state.node(self.request.node_id);
         self.has_funnel = node.is_some_and(|it| it.hostinfo.ingress_enabled);
         let client = (self.request.node_id, self.request.release);

@@ -1,6 +1,7 @@
 //! Tests of map streams on an in-memory cluster, from the client's side, with a paused clock that
 //! only advances while all tasks wait.
 
+mod audience;
 mod duplicates;
 mod joins;
 mod lifetime;
@@ -11,7 +12,7 @@ mod pace;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_cluster::testing::{Start as _, Tailnet, op};
+use hydrascale_cluster::testing::{Start, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
@@ -70,8 +71,11 @@ struct Replica {
 
 impl Replica {
     async fn with_nodes(count: u8) -> Self {
-        let nodes = Tailnet::builder().at(NOW).user("alice").nodes(count);
-        let (cluster, control) = nodes.start().await;
+        Self::start(Tailnet::builder().at(NOW).user("alice").nodes(count)).await
+    }
+
+    async fn start(tailnet: impl Start) -> Self {
+        let (cluster, control) = tailnet.start().await;
         let streams = streams_on(&cluster);
         sleep(JOIN_DELAY_MAX).await;
         settle().await;

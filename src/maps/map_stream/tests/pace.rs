@@ -5,8 +5,9 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::map_stream::Bound;
-use crate::map_stream::feed::{DELTAS_KEPT, STORM_WINDOW_MAX};
+use crate::map_stream::feed::STORM_WINDOW_MAX;
 use crate::map_stream::full_maps::{FRESH_TIME_MAX, SLOTS, SLOW_BYTES_MAX, Slot};
+use crate::map_stream::subscribers::DELTAS_KEPT;
 
 const KEEP_ALIVE: &[u8] = b"\x12\0\0\0{\"KeepAlive\":true}";
 
