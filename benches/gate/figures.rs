@@ -19,6 +19,8 @@ pub(crate) enum Metric {
     Allocations,
     /// Bytes sent to clients, or bytes of stored rows.
     Bytes,
+    /// Map streams that a change has woken.
+    Streams,
 }
 
 impl fmt::Display for Metric {
@@ -27,6 +29,7 @@ impl fmt::Display for Metric {
             Self::Instructions => "instructions",
             Self::Allocations => "allocations",
             Self::Bytes => "bytes",
+            Self::Streams => "streams",
         })
     }
 }
@@ -37,11 +40,11 @@ pub(crate) struct Series(pub(crate) BTreeMap<usize, u64>);
 
 impl Series {
     /// Returns the exponent of the power law through the smallest and the largest size; `None` for
-    /// a single size.
+    /// a single size, or if both values are zero.
     pub(crate) fn exponent(&self) -> Option<f64> {
         let mut points = self.0.iter().map(|(n, value)| (*n as f64, *value as f64));
         let (small, large) = (points.next()?, points.next_back()?);
-        Some((large.1 / small.1).log(large.0 / small.0))
+        Some((large.1 / small.1).log(large.0 / small.0)).filter(|it| !it.is_nan())
     }
 }
 

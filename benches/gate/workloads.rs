@@ -24,6 +24,10 @@ pub(crate) fn exponent_max(workload: &str) -> f64 {
     match workload {
         // The result has the same size in every tailnet; only the search trees get deeper.
         "register" | "full-map.isolated" => 0.3,
+        // The audience has the same size in every tailnet.
+        "rule.isolated" | "rename.isolated" | "online.isolated" => 0.3,
+        // No stream wakes, but the policy engine still reads all users or nodes.
+        "user.isolated" | "group.isolated" => 0.6,
         _ => 1.2,
     }
 }

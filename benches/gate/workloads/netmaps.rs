@@ -8,9 +8,13 @@ use hydrascale_maps::map_stream::MapKind;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::tailcfg::{MapResponse, PeerChange};
+use serde_json::json;
 
 use super::streams::{Frames, Streams};
-use super::tailnet::{INCARNATION, OTHER_REPLICA, Policy, SERVERS, Tailnet, endpoints, rule};
+use super::tailnet::{
+    INCARNATION, LAPTOPS_PER_USER, OTHER_REPLICA, Policy, SERVERS, Tailnet, endpoints, rule,
+};
+use crate::figures::Metric;
 use crate::meter::Section;
 
 /// Number of a server, which all nodes see.
@@ -28,7 +32,14 @@ pub(super) async fn run(nodes: usize, policy: Policy) -> Result<Vec<Section>> {
         replica.online().await.context("online")?,
     ];
     if policy == Policy::Isolated {
-        sections.push(replica.policy().await.context("policy")?);
+        sections.extend([
+            replica.user().await.context("user")?,
+            replica.group().await.context("group")?,
+            replica.rule().await.context("rule")?,
+            replica.rename().await.context("rename")?,
+            replica.leave().await.context("leave")?,
+            replica.policy().await.context("policy")?,
+        ]);
     }
     Ok(sections)
 }
@@ -66,12 +77,15 @@ impl Replica {
         cause: impl AsyncFnOnce(&mut Self) -> Result<()>,
     ) -> Result<(Section, Frames)> {
         let (name, n) = (format!("{name}.{}", self.tailnet.policy.name()), self.n);
+        let woken = self.streams.woken();
         let work = async {
             cause(self).await?;
             self.streams.receive(receivers).await
         };
-        let (section, mut frames) = Section::measure(&name, n, work).await?;
+        let (mut section, mut frames) = Section::measure(&name, n, work).await?;
         self.streams.settle(&mut frames).await;
+        let woken = self.streams.woken() - woken;
+        section.costs.insert(Metric::Streams, woken);
         Ok((section.with_bytes(frames.bytes()), frames))
     }
 
@@ -159,6 +173,69 @@ impl Replica {
             ..PeerChange::default()
         };
         frames.check(&peers, |messages| is_only(messages, &patch))?;
+        Ok(section)
+    }
+
+    /// An administrator creates a user.
+    async fn user(&mut self) -> Result<Section> {
+        let create = Op::CreateUser(pb::CreateUser {
+            name: "newcomer".to_owned(),
+            ..Default::default()
+        });
+        let (section, frames) = self.command("user", 0, create).await?;
+        frames.check(&[], |_| false)?;
+        Ok(section)
+    }
+
+    /// The policy gets a group that no rule uses.
+    async fn group(&mut self) -> Result<Section> {
+        let groups = json!({"group:unused": ["user0@"]});
+        let set = self.tailnet.policy.command_with_groups(&[], &groups);
+        let (section, frames) = self.command("group", 0, set).await?;
+        frames.check(&[], |_| false)?;
+        Ok(section)
+    }
+
+    /// A new rule lets the first user reach the second one. It is removed afterwards.
+    async fn rule(&mut self) -> Result<Section> {
+        let both = Vec::from_iter(LAPTOP..LAPTOP + 2 * LAPTOPS_PER_USER);
+        let set = self.tailnet.policy.command(&[rule("user0@", "user1@:22")]);
+        let (section, frames) = self.command("rule", both.len(), set).await?;
+        frames.check(&both, |messages| {
+            let new = messages.iter().flat_map(|message| &message.peers_changed);
+            new.count() == LAPTOPS_PER_USER
+        })?;
+        let unset = self.tailnet.policy.command(&[]);
+        self.tailnet.cluster.propose(unset).await?;
+        self.streams.settle(&mut Frames::default()).await;
+        Ok(section)
+    }
+
+    /// An administrator renames a laptop.
+    async fn rename(&mut self) -> Result<Section> {
+        let receivers = Vec::from_iter(0..LAPTOP + LAPTOPS_PER_USER);
+        let rename = Op::RenameNode(pb::RenameNode {
+            node_id: self.tailnet.nodes[LAPTOP].0,
+            given_name: "renamed".to_owned(),
+            follows_hostname: false,
+        });
+        let (section, frames) = self.command("rename", receivers.len(), rename).await?;
+        frames.check(&receivers, |messages| {
+            let nodes = messages.iter();
+            let mut nodes = nodes.flat_map(|it| it.peers_changed.iter().chain(&it.node));
+            nodes.any(|node| node.name.starts_with("renamed"))
+        })?;
+        Ok(section)
+    }
+
+    /// The laptop of [`Self::join`] is deleted.
+    async fn leave(&mut self) -> Result<Section> {
+        let (id, peers) = (self.tailnet.nodes[self.n], self.tailnet.peers_of(self.n));
+        let delete = Op::DeleteNode(pb::DeleteNode { node_id: id.0 });
+        let (section, frames) = self.command("leave", peers.len(), delete).await?;
+        frames.check(&peers, |messages| {
+            messages.iter().any(|it| it.peers_removed == [id])
+        })?;
         Ok(section)
     }
 

@@ -126,6 +126,11 @@ impl Streams {
         tokio::spawn(async move { server.serve(request, state, &mut sink).await });
     }
 
+    /// Returns how often a change has woken a stream.
+    pub(super) fn woken(&self) -> u64 {
+        self.server.metrics().woken()
+    }
+
     /// Waits for `count` frames, and then until all tasks are idle.
     pub(super) async fn receive(&mut self, count: usize) -> Result<Frames> {
         let mut frames = Vec::with_capacity(count);

@@ -15,7 +15,7 @@ use super::log::Log;
 
 /// Number of servers; they are the first nodes.
 pub(super) const SERVERS: usize = 20;
-const LAPTOPS_PER_USER: usize = 4;
+pub(super) const LAPTOPS_PER_USER: usize = 4;
 /// Replica that runs the workloads.
 const THIS_REPLICA: ReplicaId = ReplicaId(1);
 /// Replica that exists only in the state.
@@ -45,6 +45,11 @@ impl Policy {
 
     /// Returns the command that sets this policy with further rules.
     pub(super) fn command(self, further: &[Value]) -> Op {
+        self.command_with_groups(further, &json!({}))
+    }
+
+    /// Returns the command that sets this policy with further rules, and with these groups.
+    pub(super) fn command_with_groups(self, further: &[Value], groups: &Value) -> Op {
         let rules = match self {
             Self::AllowAll => vec![rule("*", "*:*")],
             Self::Isolated => vec![
@@ -55,7 +60,8 @@ impl Policy {
         };
         let acls = [&rules, further].concat();
         Op::SetPolicy(pb::SetPolicy {
-            text: json!({"tagOwners": {"tag:server": []}, "acls": acls}).to_string(),
+            text: json!({"groups": groups, "tagOwners": {"tag:server": []}, "acls": acls})
+                .to_string(),
             author: "gate".to_owned(),
             ..Default::default()
         })
