@@ -1,10 +1,11 @@
-//! Rows `memory`, `idle`, `fan-out` and `reconnect`. They share one fleet under the policy of
+//! Rows `memory`, `idle`, `fan-out`, `workday` and `reconnect`. They share one fleet under the policy of
 //! isolated users, because building it takes longer than most of the measurements.
 
 mod memory;
 mod prober;
 mod reconnect;
 mod revoker;
+mod workday;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -20,10 +21,11 @@ use crate::bench::{Bench, Sample, Side};
 use crate::storm::OPTIONS;
 
 /// The rows in the order in which they use a fleet.
-pub(crate) const ROWS: [&str; 4] = [MEMORY, IDLE, FAN_OUT, RECONNECT];
+pub(crate) const ROWS: [&str; 5] = [MEMORY, IDLE, FAN_OUT, WORKDAY, RECONNECT];
 const MEMORY: &str = "memory";
 const IDLE: &str = "idle";
 const FAN_OUT: &str = "fan-out";
+const WORKDAY: &str = "workday";
 const RECONNECT: &str = "reconnect";
 
 const SIZES: [usize; 4] = [1000, 2500, 5000, 10_000];
@@ -70,8 +72,9 @@ fn pairs(row: &str, n: usize) -> usize {
     match (row, n) {
         (_, 10_000) => 3,
         (FAN_OUT, 1000) => 5,
+        (WORKDAY, 1000) => 3,
         // A figure needs a whole period of keep-alives, which is too long for each size of a plot.
-        (IDLE, 2500 | 5000) => 0,
+        (IDLE | WORKDAY, 2500 | 5000) => 0,
         _ => 1,
     }
 }
@@ -134,6 +137,11 @@ impl Pair<'_> {
         }
         if self.has(FAN_OUT) {
             samples.extend(self.samples(FAN_OUT, side, &self.fan_out(&mut fleet, &pids).await?));
+        }
+        if self.has(WORKDAY) {
+            let work = workday::measure(&cluster, &mut fleet, self.n);
+            let figures = self.bench.profiled(WORKDAY, &pids, work).await??;
+            samples.extend(self.samples(WORKDAY, side, &figures));
         }
         let lost = fleet.traffic().retries - retries;
         ensure!(
