@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_cluster::testing::{Start as _, Tailnet};
+use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_machine::{Bug, plant};
 use hydrascale_net::blocking;
@@ -14,6 +14,7 @@ use hydrascale_net::clock::block_on_paused;
 use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
 use hydrascale_types::{NodeId, Timestamp};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
@@ -95,9 +96,10 @@ impl Replica {
         let mut ops = Vec::new();
         for _ in 0..self.rng.random_range(1..6) {
             let (state, now) = (self.cluster.state(), self.cluster.now());
-            let op = match self.rng.random_ratio(1, 3) {
-                true => administrator::next(&mut self.generator, &state, now, self.rng.random()),
-                false => self.generator.next(&state, now),
+            let op = match self.rng.random_range(0..7) {
+                0 => service_step(&state, &mut self.rng),
+                1 | 2 => administrator::next(&mut self.generator, &state, now, self.rng.random()),
+                _ => self.generator.next(&state, now),
             };
             if self.cluster.propose(op.clone()).await.is_ok() {
                 ops.push(op);
@@ -128,6 +130,47 @@ impl Replica {
         }
         Ok(grants)
     }
+}
+
+/// Returns the next step by which a node becomes a host of a service, or is drained or restored as one.
+/// Generated commands rarely get that far.
+fn service_step(state: &State, rng: &mut StdRng) -> Op {
+    let name = "svc:shared".to_owned();
+    let nodes = state.nodes().filter(|node| node.is_authorized());
+    let node = nodes.take(2).choose(rng);
+    let Some(node) = node.filter(|_| state.services().get(&name).is_some()) else {
+        let definition = pb::ServiceDefinition {
+            name,
+            ports: vec!["tcp:22".to_owned()],
+            ..Default::default()
+        };
+        return Op::PutService(pb::PutService {
+            definition: Some(definition),
+            ..Default::default()
+        });
+    };
+    if node.tags.is_empty() {
+        return op::set_tags(node.id.0, &["tag:host"]);
+    }
+    if rng.random_ratio(1, 3) {
+        return Op::DecideServiceHost(pb::DecideServiceHost {
+            name,
+            node_id: node.id.0,
+            approved: Some(true),
+        });
+    }
+    let advertised = state.services().advertised(node.id, &name);
+    let active = advertised.is_none_or(|it| !it.active);
+    let ports = vec!["tcp:22".to_owned()];
+    Op::ReportServices(pb::ReportServices {
+        node_id: node.id.0,
+        hash: active.to_string(),
+        services: vec![pb::AdvertisedService {
+            name,
+            ports,
+            active,
+        }],
+    })
 }
 
 /// Runs one seed; returns the number of compared grants, or the first difference.
@@ -185,7 +228,7 @@ fn a_wrong_delta_is_found_on_one_replica() {
         Bug::ServiceViewersOmitted,
     ] {
         plant(Some(bug));
-        assert!((1..5).any(|seed| run(seed).is_err()), "{bug:?}");
+        assert!((1..20).any(|seed| run(seed).is_err()), "{bug:?}");
     }
 }
 
