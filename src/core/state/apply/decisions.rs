@@ -6,7 +6,7 @@ use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::caller::States;
-use super::routes::includes;
+use super::routes::overlaps;
 use crate::difference::differing;
 use crate::reason::{self, Reason};
 use crate::{Authority, Node};
@@ -42,7 +42,6 @@ pub(super) fn undone_for_node(
 fn approved_again(old: &Node, new: &Node) -> Option<IpNet> {
     let is_new = |route: &&IpNet| old.approved_routes.binary_search(route).is_err();
     let gained = Vec::from_iter(new.approved_routes.iter().filter(is_new).copied());
-    let overlaps = |one, other| includes(one, other) || includes(other, one);
     let mut withdrawn = old.withdrawn_routes.iter().copied();
     let found = withdrawn.find(|route| gained.iter().any(|it| overlaps(*it, *route)));
     found.filter(|_| !is_planted(Bug::WithdrawalUndone))

@@ -16,6 +16,15 @@ use crate::{Approval, Entity, Node};
 /// Maximum number of approved routes per node: each is an entry in the netmap of every peer.
 const MAX_ROUTES: usize = 1024;
 
+/// Ranges for private networks (RFC 1918, RFC 6598, RFC 4193).
+const PRIVATE_RANGES: [&str; 5] = [
+    "10.0.0.0/8",
+    "172.16.0.0/12",
+    "192.168.0.0/16",
+    "100.64.0.0/10",
+    "fc00::/7",
+];
+
 impl Txn<'_> {
     pub(super) fn set_approved_routes(&mut self, op: &SetApprovedRoutes) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
@@ -124,8 +133,21 @@ fn withdrawn(node: &Node, approved: &[IpNet]) -> Vec<IpNet> {
 
 /// Returns true if a route includes another. An exit route includes no subnet, because it applies
 /// only to the clients that choose it.
-pub(super) fn includes(outer: IpNet, inner: IpNet) -> bool {
+fn includes(outer: IpNet, inner: IpNet) -> bool {
     outer == inner || outer.prefix_len() > 0 && outer.contains(&inner)
+}
+
+/// Returns true if two routes can carry traffic to the same address. An exit route carries none to private
+/// addresses.
+pub(super) fn overlaps(one: IpNet, other: IpNet) -> bool {
+    let is_private = |route: IpNet| {
+        let mut ranges = PRIVATE_RANGES.iter().flat_map(|it| it.parse::<IpNet>());
+        ranges.any(|range| range.contains(&route))
+    };
+    let carries = |outer: IpNet, inner| {
+        includes(outer, inner) || outer.contains(&inner) && !is_private(inner)
+    };
+    carries(one, other) || carries(other, one)
 }
 
 /// Sorts the routes, removes duplicates and checks their number.
@@ -345,6 +367,17 @@ mod tests {
         assert_eq!(set_limited(&mut net, &["10.2.0.0/16", "10.3.0.0/16"]), None);
         set(&mut net, NodeId(1), &["10.0.0.0/8"]);
         assert_eq!(set_limited(&mut net, &["10.1.0.0/16"]), None);
+    }
+
+    #[test]
+    fn a_withdrawn_exit_route_does_not_return_as_subnets() {
+        let mut net = with_limited_key();
+        set(&mut net, NodeId(1), &["0.0.0.0/0"]);
+        set(&mut net, NodeId(1), &[]);
+        for route in ["0.0.0.0/1", "128.0.0.0/1", "2000::/3", "198.51.100.0/24"] {
+            assert!(set_limited(&mut net, &[route]).is_some(), "{route}");
+        }
+        assert_eq!(set_limited(&mut net, &["192.168.1.0/24"]), None);
     }
 
     #[test]
