@@ -71,6 +71,8 @@ fn names_of_magic_dns_are_ends_and_an_offline_destination_is_said_to_be_offline(
     let mut net = case.build();
     net.set_extra_record("wiki.corp.example", "100.64.0.2");
     net.add_alias("git.corp.example", "desk");
+    // A host name decides nothing.
+    net.report(NodeId(3), r#"{"Hostname": "git.corp.example"}"#);
     net.config.dns.search_domains = vec!["corp.example".to_owned()];
     net.take_delta();
     let names = "desk Desk desk.net.example.com DESK.net.example.com. wiki.corp.example wiki git";

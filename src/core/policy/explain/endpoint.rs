@@ -15,9 +15,6 @@ use crate::owner::Owner;
 use crate::resolver::Resolver;
 use crate::selector::{Autogroup, Selector};
 
-/// Maximum number of nodes with the same hostname that an error lists.
-const NAMESAKES_MAX: usize = 5;
-
 /// Source or destination of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
@@ -183,57 +180,37 @@ impl EndpointResolver<'_> {
     }
 
     /// Resolves a name without a prefix or `@`: a node's id or name, a name of `hosts`, or a user.
+    /// The host name that a node reports is no such name, because its user can choose any.
     fn bare_name(&mut self, name: &str) -> Result<Vec<Endpoint>, ExplainErrorReason> {
         let by_id = name.parse().ok().and_then(|id| self.state.node(NodeId(id)));
-        self.check_subject(name, by_id.or_else(|| self.state.node_by_given_name(name)))?;
-        let nodes = self.nodes_named(name);
+        let node = by_id.or_else(|| self.state.node_by_given_name(name));
+        self.check_subject(name, node)?;
+        let index = node.and_then(|node| self.table.index(node.id));
+        let node = index.map(|index| Endpoint::of_node(self.table, index));
+        let is_own = |host: &IpNet| node.iter().any(|it| it.addresses.contains(&host.addr()));
         let host = self.document.names.hosts.get(name).copied();
-        let host = host.filter(|host| !self.is_address_of(&nodes, *host));
-        let users = self.table.users.named(name).len();
-        let mut remedies: Vec<String> = Vec::new();
-        for index in &nodes {
-            let id = self.table.node(*index).map(|node| node.id);
-            remedies.extend(id.map(|id| format!("{id} (the node)")));
-        }
-        remedies.extend(host.map(|_| format!("host:{name}")));
-        if users > 0 {
-            remedies.push(format!("{name}@ (the user)"));
-        }
-        match (nodes.as_slice(), host, users) {
-            ([], None, 0) => match self.state.services().with_label(name) {
+        let host = host.filter(|host| !is_own(host));
+        let is_user = !self.table.users.named(name).is_empty();
+        let remedies = [
+            node.as_ref()
+                .and_then(|it| it.node)
+                .map(|id| format!("{id} (the node)")),
+            host.map(|_| format!("host:{name}")),
+            is_user.then(|| format!("{name}@ (the user)")),
+        ];
+        match (node, host, is_user) {
+            (None, None, false) => match self.state.services().with_label(name) {
                 Some(service) => Ok(vec![self.service(&service.name)?]),
                 None => Err(ExplainErrorReason::Unknown(name.to_owned())),
             },
-            ([index], None, 0) => Ok(vec![Endpoint::of_node(self.table, *index)]),
-            ([], Some(prefix), 0) => Ok(vec![self.address(name, prefix)?]),
-            ([], None, _) => self.user(name),
+            (Some(node), None, false) => Ok(vec![node]),
+            (None, Some(prefix), false) => Ok(vec![self.address(name, prefix)?]),
+            (None, None, true) => self.user(name),
             _ => Err(ExplainErrorReason::Ambiguous {
                 name: name.to_owned(),
-                remedies: remedies.join(", "),
+                remedies: Vec::from_iter(remedies.into_iter().flatten()).join(", "),
             }),
         }
-    }
-
-    /// Returns the node with this id, else the node with this name, else the nodes with this
-    /// hostname.
-    fn nodes_named(&self, name: &str) -> Vec<usize> {
-        let by_id = name.parse().ok().map(NodeId);
-        let by_id = by_id.and_then(|id| self.table.index(id));
-        let by_name = || {
-            let node = self.state.node_by_given_name(name)?;
-            self.table.index(node.id)
-        };
-        if let Some(index) = by_id.or_else(by_name) {
-            return vec![index];
-        }
-        let nodes = self.state.nodes().filter(|node| node.hostname == name);
-        let indexes = nodes.filter_map(|node| self.table.index(node.id));
-        indexes.take(NAMESAKES_MAX).collect()
-    }
-
-    fn is_address_of(&self, nodes: &[usize], prefix: IpNet) -> bool {
-        let mut named = nodes.iter().filter_map(|n| self.table.node(*n));
-        named.any(|node| node.addresses.contains(&prefix.addr()))
     }
 
     /// Fails if no rule applies to the node that `name` stands for.
