@@ -43,6 +43,25 @@ async fn every_route_needs_exactly_its_permission() {
 }
 
 #[tokio::test]
+async fn an_explanation_shows_posture_values_only_to_who_may_read_them() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("ann", "laptop", &[]).await;
+    tailnet.node("bob", "desk", &[]).await;
+    let policy = r#"{"postures": {"posture:new": ["custom:tier == 'new'"]},
+        "grants": [{"src": ["ann@"], "dst": ["bob@"], "ip": ["22"], "srcPosture": ["posture:new"]}]}"#;
+    tailnet
+        .ok("PUT", "/policy", json!({"policy": policy}))
+        .await;
+    for (scope, is_shown) in [("policy_file:read", false), ("all:read", true)] {
+        let key = local_key(&tailnet, json!([scope])).await;
+        let request = "GET /policy/explain?src=laptop&dst=desk:22";
+        let text = call(&tailnet, &key, request, json!({})).await.1.to_string();
+        assert!(text.contains("fails posture:new"), "{text}");
+        assert_eq!(text.contains("not set"), is_shown, "{text}");
+    }
+}
+
+#[tokio::test]
 async fn a_key_cannot_create_or_revoke_a_stronger_key() {
     let tailnet = start().await;
     let root = tailnet.api_key(9, None).await;

@@ -5,7 +5,7 @@
 use hydrascale_policy::explain::RuleReport;
 use serde::{Deserialize, Serialize};
 
-use super::remedy::Problem;
+use super::remedy::{Problem, Remedy};
 
 /// Explanation of a question by the present netmaps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,26 @@ pub struct Explanation {
     pub answers: Vec<Answer>,
     /// Number of answers that were left out.
     pub more_answers: usize,
+}
+
+impl Explanation {
+    /// Removes the values of posture attributes, for a reader who may not see them.
+    pub fn hide_posture_values(&mut self) {
+        for step in self.answers.iter_mut().flat_map(|it| &mut it.steps) {
+            let remedy = step.problem.as_mut().map(|it| &mut it.remedy);
+            if let Some(Remedy::MeetPosture {
+                posture,
+                conditions,
+            }) = remedy
+            {
+                conditions.clear();
+                step.text = format!(
+                    "the source fails {posture}; its values are shown only with the permission \
+                     devices:posture_attributes:read"
+                );
+            }
+        }
+    }
 }
 
 /// Result for one pair, or for several.
