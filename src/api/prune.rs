@@ -9,7 +9,7 @@ use hydrascale_api_types::{IdText, NodeJson, NodeView};
 use hydrascale_cluster::AuditEvent;
 use hydrascale_config::parse_prometheus_duration;
 use hydrascale_proto::state::v1::PruneNodes;
-use hydrascale_state::{PRUNE_AFTER_MIN, PruneRule};
+use hydrascale_state::{PRUNE_AFTER_MIN, PruneRule, tag_problem};
 use hydrascale_types::NodeId;
 
 use super::blocking::run_blocking;
@@ -35,6 +35,9 @@ async fn preview(
     let not_seen = parse_not_seen(params.text("notSeen").unwrap_or_default(), "query.notSeen")?;
     let trusts_last_seen = params.flag("trustLastSeen")?;
     let (user, now) = (user_filter(&state, &params)?, api.clock.now());
+    if let Some(problem) = params.text("tag").and_then(tag_problem) {
+        return Err(ApiError::bad_request(problem).at("query.tag"));
+    }
     let list = move || {
         let rule = |trusts_last_seen| PruneRule {
             not_seen,
