@@ -41,7 +41,7 @@ impl Txn<'_> {
             return Err(forbidden(reason::name_reserved(name, &former.description)));
         } else if missing != Rights::NONE {
             return Err(forbidden(
-                match missing.covers(Rights::write(Area::Policy)) {
+                match by.policy && !self.authority().rights.covers(Rights::write(Area::Policy)) {
                     true => reason::name_used_by_policy(name),
                     false => reason::name_used_by_dns(name),
                 },
