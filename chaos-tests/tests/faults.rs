@@ -52,6 +52,7 @@ fn short_scenarios() -> Vec<Scenario> {
         #[alone = "counts elections while it limits the CPU time itself"]
         "latency: a lack of CPU time causes no chain of elections" => latency::short_of_cpu,
         "logs: a dead replica costs one line at its loss and one at its return" => logs::dead_short,
+        #[alone = "a start that lacks CPU time leaves its relay silent for over a second"]
         "logs: a normal stop and start have no warning and no error" => logs::restart,
         "disk: a wiped replica is told to use `cluster replace`" => disk::wiped,
         "disk: a replica warns before its disk is full, and then exits with 74" => disk::full,
