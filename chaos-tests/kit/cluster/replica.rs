@@ -290,14 +290,16 @@ impl Replica {
 
     /// Returns the command that starts the program, without its arguments.
     fn launcher(&self) -> Command {
-        let Some(hosts) = &self.hosts else {
+        if self.hosts.is_none() && self.clock.is_none() {
             return Command::new(&self.executable);
-        };
+        }
         let mut command = Command::new("unshare");
-        command.args(["--mount", "sh", "-c", WITH_HOSTS, "sh"]);
-        command.arg(hosts);
-        // Fault runs read debug pages.
-        command.env("TS_DEBUG_TRUSTED_CIDRS", format!("{BALANCER_IP}/24"));
+        command.arg("--mount");
+        if let Some(hosts) = &self.hosts {
+            command.args(["sh", "-c", WITH_HOSTS, "sh"]).arg(hosts);
+            // Fault runs read debug pages.
+            command.env("TS_DEBUG_TRUSTED_CIDRS", format!("{BALANCER_IP}/24"));
+        }
         let mut libraries = Vec::new();
         if let Some(clock) = &self.clock {
             // `/dev/shm` must stay visible if it contains the data folder.
