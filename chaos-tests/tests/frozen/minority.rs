@@ -22,6 +22,8 @@ const LAST: usize = 2;
 const WATCH: Duration = Duration::from_secs(10);
 /// Time without a quorum that is longer than `STALE_SERVICE_MAX` of the server.
 const LONG_OUTAGE: Duration = Duration::from_secs(16 * 60);
+/// Interval between measurements of the relays. A client keeps its home for 8 s after a frame.
+const MEASURE_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy)]
 enum Absence {
@@ -134,9 +136,26 @@ async fn move_to_last_relay(context: &Context, delay: Option<Duration>) -> Resul
     let took = until("the clients use the last relay", is_relayed).await?;
     context.measured("relayed traffic without a quorum", format!("{took:.1?}"));
     let last = tailnet.cluster.replica(LAST)?.name();
-    wait_home(&server, "laptop", last).await?;
-    wait_home(&laptop, "server", last).await?;
+    tokio::try_join!(
+        wait_new_home(&laptop, &server, last),
+        wait_new_home(&server, &laptop, last),
+    )?;
     tailnet.cluster.check_alive()
+}
+
+/// Makes `client` measure the relays until `viewer` sees its home at `replica`. An idle client stops
+/// measuring, and stays at its old home for as long as another relay stands in for that one.
+async fn wait_new_home(client: &Tailscaled, viewer: &Tailscaled, replica: &str) -> Result<()> {
+    let measure = async {
+        loop {
+            sleep(MEASURE_EVERY).await;
+            client.run("debug restun").await?;
+        }
+    };
+    tokio::select! {
+        seen = wait_home(viewer, client.hostname(), replica) => seen,
+        failed = measure => failed,
+    }
 }
 
 /// Joins a client without direct paths whose map stream and home relay are at replica `home`, as
