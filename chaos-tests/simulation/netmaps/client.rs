@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_netmap::Basis;
 use hydrascale_state::State;
 use hydrascale_types::tailcfg::{CURRENT_CAPVER, MapResponse};
 use hydrascale_types::{DiscoKey, Timestamp};
@@ -183,12 +184,19 @@ impl Visit<'_> {
         let states = committed.between(floor..=last);
         let mut newest_difference = None;
         for (index, state) in &states {
-            let expected = committed.netmap(*index, state, self.viewer);
-            let Err(difference) = netmap.compare(expected.as_ref(), paths) else {
-                world::count("netmaps compared during the run");
-                return Ok(());
-            };
-            newest_difference.get_or_insert(difference);
+            let as_committed = committed.netmap(*index, state, self.viewer);
+            // A replica ends access on request by its own clock, before the end is committed.
+            let as_ended = state.without_ended_access(now).map(|ended| {
+                let basis = Arc::new(Basis::of(*index, Arc::new(ended)));
+                Netmap::of(&basis, self.viewer, announced(state))
+            });
+            for expected in as_ended.into_iter().chain([as_committed]) {
+                let Err(difference) = netmap.compare(expected.as_ref(), paths) else {
+                    world::count("netmaps compared during the run");
+                    return Ok(());
+                };
+                newest_difference.get_or_insert(difference);
+            }
         }
         let is_open = states.iter().any(|(_, state)| has_due_expiry(state, now));
         newest_difference.filter(|_| !is_open).map_or(Ok(()), Err)
