@@ -136,7 +136,8 @@ impl Series {
         }
     }
 
-    /// Reads the reports of earlier runs of this commit, if `.ci/report` names the commit.
+    /// Reads the reports of earlier runs of this commit, if `.ci/report` names the commit. Failed seeds
+    /// run again, because a change of the simulation alone keeps that name.
     fn resume(&mut self) -> Option<()> {
         let folder = PathBuf::from(setting("HYDRASCALE_TEST_CACHE")?).join("simulate");
         let name = format!("{}-{}", setting("HYDRASCALE_COMMIT")?, self.tier.name());
@@ -147,7 +148,8 @@ impl Series {
             .lines()
             .filter_map(|it| serde_json::from_str(it).ok());
         let reports = lines.map(|(time, report): (_, Report)| (report.seed, (time, report)));
-        self.reports = reports.filter(|it| self.seeds.contains(&it.0)).collect();
+        let passed = reports.filter(|(_, (_, report))| report.violations.is_empty());
+        self.reports = passed.filter(|it| self.seeds.contains(&it.0)).collect();
         self.journal = File::options().create(true).append(true).open(path).ok();
         Some(())
     }
