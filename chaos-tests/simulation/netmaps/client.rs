@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_netmap::Basis;
 use hydrascale_state::State;
 use hydrascale_types::tailcfg::{CURRENT_CAPVER, MapResponse};
 use hydrascale_types::{DiscoKey, Timestamp};
@@ -183,20 +182,12 @@ impl Visit<'_> {
         };
         let states = committed.between(floor..=last);
         let mut newest_difference = None;
-        for (index, state) in &states {
-            let as_committed = committed.netmap(*index, state, self.viewer);
-            // A replica ends access on request by its own clock, before the end is committed.
-            let as_ended = state.without_ended_access(now).map(|ended| {
-                let basis = Arc::new(Basis::of(*index, Arc::new(ended)));
-                Netmap::of(&basis, self.viewer, announced(state))
-            });
-            for expected in as_ended.into_iter().chain([as_committed]) {
-                let Err(difference) = netmap.compare(expected.as_ref(), paths) else {
-                    world::count("netmaps compared during the run");
-                    return Ok(());
-                };
-                newest_difference.get_or_insert(difference);
-            }
+        for expected in committed.netmaps(&states, self.viewer, now) {
+            let Err(difference) = netmap.compare(expected.as_ref(), paths) else {
+                world::count("netmaps compared during the run");
+                return Ok(());
+            };
+            newest_difference.get_or_insert(difference);
         }
         let is_open = states.iter().any(|(_, state)| has_due_expiry(state, now));
         newest_difference.filter(|_| !is_open).map_or(Ok(()), Err)
@@ -258,8 +249,10 @@ fn check_grants(shared: &Shared, viewer: Viewer, mut grants: Vec<Grant>, replica
     if grants.is_empty() {
         return;
     }
-    for (index, state) in shared.committed.between(floor..=u64::MAX) {
-        let given = shared.committed.netmap(index, &state, viewer);
+    let states = shared.committed.between(floor..=u64::MAX);
+    // The check of delivery finds access that ends too early.
+    let any_time = Timestamp::from_unix_ms(i64::MAX);
+    for given in shared.committed.netmaps(&states, viewer, any_time) {
         let given = given.map(|netmap| netmap.grants()).unwrap_or_default();
         grants.retain(|grant| !given.contains(grant));
         if grants.is_empty() {

@@ -1,6 +1,7 @@
 //! Committed states, and the netmaps that they give.
 
 use std::collections::BTreeMap;
+use std::iter;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +66,29 @@ impl Committed {
             world::violation(format!("access: at index {index}, {wrong}"));
         }
         Some(netmap)
+    }
+
+    /// Returns the full maps that a replica with one of these states may send at `now`: first those of
+    /// the states, and then those after each end of access on request, which it applies by its own clock.
+    pub(super) fn netmaps(
+        &self,
+        states: &[(u64, Arc<State>)],
+        viewer: Viewer,
+        now: Timestamp,
+    ) -> impl Iterator<Item = Option<Netmap>> {
+        let after_next_end = move |state: &Arc<State>| {
+            let end = state.next_access_change().filter(|at| *at <= now)?;
+            state.without_ended_access(end).map(Arc::new)
+        };
+        let ended = states.iter().flat_map(move |(index, state)| {
+            iter::successors(after_next_end(state), after_next_end).map(move |later| {
+                let basis = Arc::new(Basis::of(*index, later));
+                Netmap::of(&basis, viewer, announced(state))
+            })
+        });
+        let committed = states.iter();
+        let committed = committed.map(move |(index, state)| self.netmap(*index, state, viewer));
+        committed.chain(ended)
     }
 
     fn basis(&self, index: u64, state: &Arc<State>) -> Arc<Basis> {
