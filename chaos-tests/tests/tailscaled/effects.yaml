@@ -96,8 +96,12 @@ cases:
     attr: disable-relay-client
     look: laptop debug peer-relay-servers
     loses: [100.64.0.2]
-  - {attr: randomize-client-port, look: &port laptop status --json --peers=false, loses: ['10.99.0.11:22001"']}
-  - {with: {randomizeClientPort: true}, look: *port, loses: ['10.99.0.11:22001"']}
+  # A client lists its new port only after a measurement of the relays, and an idle one makes none.
+  - attr: randomize-client-port
+    again: &restun [laptop debug restun]
+    look: &port laptop status --json --peers=false
+    loses: ['10.99.0.11:22001"']
+  - {with: {randomizeClientPort: true}, again: *restun, look: *port, loses: ['10.99.0.11:22001"']}
   - {attr: disable-ipv4, look: laptop ip, loses: [100.64.0.1]}
   - {with: {disableIPv4: true}, look: server ip, loses: [100.64.0.2]}
   - {attr: only-tcp-443, look: laptop ping --c=1 --until-direct=false server, loses: [via 10.], gains: [via DERP]}
