@@ -115,9 +115,17 @@ fn unshare() -> Command {
 
 /// Removes a folder with files of the users of a namespace, which only root of a namespace may do.
 pub(crate) fn remove_folder(folder: &Path) {
-    if let Err(error) = run(unshare().args(["rm", "-rf", "--"]).arg(folder)) {
+    let remove = |()| run(unshare().args(["rm", "-rf", "--"]).arg(folder));
+    if let Err(error) = unmount_below(folder).and_then(remove) {
         println!("cannot remove {}: {error:#}", folder.display());
     }
+}
+
+fn unmount_below(folder: &Path) -> Result<()> {
+    let mounts = fs::read_to_string("/proc/self/mounts")?;
+    let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
+    let mut below = points.rev().filter(|it| Path::new(it).starts_with(folder));
+    below.try_for_each(|point| run(Command::new("umount").args(["--lazy", point])))
 }
 
 /// Sets up the network inside the namespace. `scratch` takes the name server configuration;
