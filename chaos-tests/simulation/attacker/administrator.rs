@@ -69,6 +69,13 @@ impl World {
                 return Some(Step::by_administrator(None, "tag:old leaves tagOwners"));
             }
             (13..16, ..) => (self.follow_up()?, None),
+            // Few of the attacker's nodes have a route that could be withdrawn.
+            (19, Some(node), _) => {
+                let route = format!("192.168.{}.0/24", self.dice.roll() % 200 + 1);
+                let approval = format!(r#"POST /v2/device/{node}/routes {{"routes":["{route}"]}}"#);
+                self.replica.try_to(&approval).await?;
+                withdrawal(node, route)
+            }
             _ => (self.fill(self.dice.of(&CHORES)), None),
         };
         self.replica.try_to(&request).await?;
@@ -122,9 +129,7 @@ impl World {
         let node = old.id;
         let (request, decision) = match self.dice.roll() % 5 {
             _ if !old.approved_routes.is_empty() && self.dice.chance(50) => {
-                let request = format!(r#"POST /v2/device/{node}/routes {{"routes":[]}}"#);
-                let route = self.dice.of(&old.approved_routes).to_string();
-                (request, Decision::Withdrawn(node, route))
+                return withdrawal(node, self.dice.of(&old.approved_routes).to_string());
             }
             // A later time for a key that has expired only gives time to log in.
             0 if old.logged_out || !old.is_expired(self.replica.now()) => {
@@ -134,7 +139,6 @@ impl World {
             }
             1 => {
                 // Also names that look as if the host name had led to them.
-
                 let label = format!("{}-{node}0", self.dice.of(&[&old.hostname, "quarantine"]));
                 let request = format!("POST /v1/node/{node}/rename/{label}");
                 (request, Decision::Named(node, label))
@@ -203,4 +207,10 @@ impl World {
             &requests.join(", "),
         ))
     }
+}
+
+/// Returns the request that withdraws all routes of a node, and the decision about one of them.
+fn withdrawal(node: NodeId, route: String) -> (String, Option<Decision>) {
+    let request = format!(r#"POST /v2/device/{node}/routes {{"routes":[]}}"#);
+    (request, Some(Decision::Withdrawn(node, route)))
 }
