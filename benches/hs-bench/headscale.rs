@@ -19,7 +19,8 @@ use tokio::process::Command;
 use crate::bench::{Bench, Side};
 
 pub(crate) const SIDES: [Side; 2] = [Side::Current, Side::Headscale];
-const SIZES: [usize; 2] = [100, 300];
+/// While 300 nodes join on two cores, headscale 0.29.2 ends map streams, which fails the run.
+const SIZES: [usize; 1] = [100];
 const PAIRS: usize = 3;
 /// Number of registrations in flight.
 const CLIENTS: usize = 16;
