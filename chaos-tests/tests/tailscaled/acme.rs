@@ -1,5 +1,6 @@
 //! Certificate of the cluster from Pebble.
 
+use std::collections::HashSet;
 use std::fs;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -108,6 +109,9 @@ async fn renew_under_connections(world: &mut World, old: &str) -> Result<String>
         world.join("laptop", 1).await?,
         world.join("server", 2).await?,
     ];
+    for client in &clients {
+        wait_for_all_relays(client).await?;
+    }
     clients[0].reach("server").await?;
     let marks = clients.each_ref().map(|it| it.process().log().mark());
     let address = world.tailnet.cluster.replica(0)?.client_address();
@@ -134,6 +138,20 @@ async fn renew_under_connections(world: &mut World, old: &str) -> Result<String>
         ensure!(lines.is_empty(), "a connection has ended: {lines:?}");
     }
     Ok(new)
+}
+
+/// Waits until each region starts with another relay. The relay of a replica that has started slowly
+/// returns only after some seconds, and the clients then reconnect.
+async fn wait_for_all_relays(client: &Tailscaled) -> Result<()> {
+    wait::until_ok("all relays have returned", LIMIT, async || {
+        let map: Value = client.run("debug derp-map").await?.parse()?;
+        let regions = map["Regions"].as_object().context("no regions")?;
+        let first = regions.values().map(|it| &it["Nodes"][0]["HostName"]);
+        let first: HashSet<_> = first.collect();
+        ensure!(first.len() == 3, "the regions start with {first:?}");
+        Ok(())
+    })
+    .await
 }
 
 pub(crate) async fn tls_alpn_and_renewal_information(context: Context) -> Result<()> {
