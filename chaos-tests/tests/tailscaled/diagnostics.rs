@@ -7,6 +7,7 @@ use hydrascale_kit::Context;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Cluster, Options};
 use hydrascale_kit::log::Mark;
+use hydrascale_kit::program::is_tailscale_at_least;
 use tokio::time::sleep;
 
 use crate::tailscaled::tailnet::Tailnet;
@@ -17,6 +18,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 const SETTLING: Duration = Duration::from_secs(10);
 /// Maximum number of map requests of an idle client in a minute.
 const MAP_REQUESTS_MAX: usize = 3;
+/// Part of the output of `debug derp` if a relay of the region works.
+const CONNECTED: &str = "established a DERP connection";
 
 pub(crate) async fn commands(context: Context) -> Result<()> {
     // `debug derp` reports a missing IPv6 address as an error, and up to 1.94 a pinned certificate.
@@ -28,11 +31,16 @@ pub(crate) async fn commands(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let laptop = tailnet.join("laptop", "").await?;
     expect_healthy(&laptop).await?;
-    expect_relays(&laptop, &tailnet.cluster, "\"Errors\": null").await?;
+    // In 1.80.3, the command also dials the nodes with `STUNOnly`, and reports each attempt as an error.
+    let success = match is_tailscale_at_least(94) {
+        true => "\"Errors\": null",
+        false => CONNECTED,
+    };
+    expect_relays(&laptop, &tailnet.cluster, success).await?;
     tailnet.kill_leader().await?;
     expect_healthy(&laptop).await?;
     // Each region also lists the relay of the dead replica, which is an error.
-    expect_relays(&laptop, &tailnet.cluster, "established a DERP connection").await
+    expect_relays(&laptop, &tailnet.cluster, CONNECTED).await
 }
 
 /// The command waits 5 s for STUN from each relay that stands in, although the map turns that off.

@@ -11,7 +11,7 @@ use hydrascale_kit::cluster::Options;
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::netns::ip;
 use hydrascale_kit::process::Signal;
-use hydrascale_kit::program::Program;
+use hydrascale_kit::program::{Program, is_tailscale_at_least};
 use hydrascale_kit::wait::until;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -182,6 +182,10 @@ pub(crate) async fn via6(context: Context) -> Result<()> {
 }
 
 pub(crate) async fn stolen_addresses(context: Context) -> Result<()> {
+    if !is_tailscale_at_least(94) {
+        context.step("NOT APPLICABLE: the scenario needs a client that can host a service");
+        return Ok(());
+    }
     let mut tailnet = Tailnet::start(&context).await?;
     let policy = json!({
         "tagOwners": {"tag:connector": ["alice@"], "tag:web": ["alice@"]},

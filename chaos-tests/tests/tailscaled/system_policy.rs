@@ -3,13 +3,17 @@
 use anyhow::{Context as _, Result};
 use hydrascale_kit::Context;
 use hydrascale_kit::clients::Tailscaled;
-use hydrascale_kit::program::Program;
+use hydrascale_kit::program::{Program, is_tailscale_at_least};
 use hydrascale_kit::tailnet::Tailnet;
 use serde_json::Value;
 
 const GUIDE: &str = include_str!("../../../deploy/docs/MDM.md");
 
 pub(crate) async fn joins(context: Context) -> Result<()> {
+    if !is_tailscale_at_least(102) {
+        context.step("NOT APPLICABLE: clients before 1.102 read no file with a system policy");
+        return Ok(());
+    }
     let mut tailnet = Tailnet::start(&context).await?;
     let (server, options) = (tailnet.join("server", "").await?, tailnet.client("kiosk"));
     let example = GUIDE
