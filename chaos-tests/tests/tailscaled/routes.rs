@@ -99,6 +99,10 @@ pub(crate) async fn shielded_router(context: Context) -> Result<()> {
 }
 
 pub(crate) async fn shielded_exit_node_and_host(context: Context) -> Result<()> {
+    if !is_tailscale_at_least(94) {
+        context.step("NOT APPLICABLE: the scenario needs a client that can host a service");
+        return Ok(());
+    }
     let mut tailnet = Tailnet::start(&context).await?;
     let policy = json!({
         "tagOwners": {"tag:web": ["alice@"]},
