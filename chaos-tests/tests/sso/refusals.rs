@@ -97,7 +97,8 @@ async fn invalid_callbacks(sso: &mut Sso, link: &str) -> Result<()> {
 
 pub(crate) async fn ended_links(context: Context) -> Result<()> {
     let options = Options {
-        blocks: "tuning:\n  register_cache_expiration: 20s\n",
+        // If three browsers start at once on two cores, the first sign-in takes more than 20 s.
+        blocks: "tuning:\n  register_cache_expiration: 45s\n",
         ..Options::default()
     };
     let mut sso = Sso::start_with(&context, EXPIRY, options).await?;
