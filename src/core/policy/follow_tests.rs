@@ -194,7 +194,8 @@ proptest! {
     #![proptest_config(ProptestConfig {
         cases: 3,
         failure_persistence: None,
-        max_shrink_iters: 2_000,
+        // In milliseconds. The test must report its case before the time limit of the runner.
+        max_shrink_time: 60_000,
         ..ProptestConfig::default()
     })]
 
@@ -476,4 +477,24 @@ fn an_ssh_rule_or_an_attribute_for_one_tag_concerns_only_its_nodes() {
         assert_eq!(Vec::from_iter(concerned), [NodeId(7)], "{section}");
         assert!(difference.audience().is_some());
     }
+}
+
+#[test]
+fn an_ingress_is_in_the_audience_of_a_funnel_node_that_loses_its_ipv4_address() {
+    let mut tailnet = small();
+    tailnet.apply_step(&set(r#"{"tagOwners":{"tag:x":[]},"acls":[],"nodeAttrs":[
+            {"target":["tag:x"],"attr":["funnel-ingress"]},
+            {"target":["autogroup:member"],"attr":["funnel"]},
+            {"target":["autogroup:admin"],"attr":["disable-ipv4"]}]}"#));
+    tailnet.apply_step(&Step::Reinstall(2, true));
+    tailnet.apply_step(&Step::SetRole(2, 1));
+    let (ingress, node) = (NodeId(7), NodeId(3));
+    let before = Arc::new(Engine::of(tailnet.state()));
+    assert!(before.sees(ingress, node) && !before.hides_ipv4(node));
+
+    let change = tailnet.apply_step(&Step::SetRole(1, 1));
+    let after = before.follow(tailnet.state(), &change);
+    assert!(after.hides_ipv4(node));
+    let difference = Difference::of(&before, &after);
+    assert!(difference.audience().unwrap().contains(&ingress));
 }

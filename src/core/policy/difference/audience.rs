@@ -23,12 +23,6 @@ impl EngineComparison<'_> {
             return None;
         }
         let mut nodes = self.moved_nodes();
-        for engine in self.engines() {
-            let marked = difference.changed_for_peers.iter();
-            nodes.add(&NodeSet::of(
-                marked.filter_map(|id| engine.table.index(*id)),
-            ));
-        }
         for viewers in self.engines().map(|engine| engine.viewers_at(&nodes)) {
             nodes.add(&viewers);
         }
@@ -46,6 +40,10 @@ impl EngineComparison<'_> {
         // A node beyond the end of the later table no longer exists.
         let ids = self.after.table.ids();
         let ids = nodes.iter().filter_map(|index| ids.get(index).copied());
+        // Every viewer gets these changes, also one that sees the node only because of Funnel.
+        let marked = &difference.changed_for_peers;
+        let viewers = self.engines().map(|engine| engine.viewers(marked));
+        let ids = ids.chain(viewers.iter().flatten().chain(marked).copied());
         Some(ids.chain(self.funnel_nodes()).collect())
     }
 
