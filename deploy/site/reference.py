@@ -209,9 +209,7 @@ def routes(openapi):
             for status, response in operation["responses"].items():
                 if status not in failures:
                     text += f"- Response {status}: {content_types(response) or description(response)}\n"
-            # The tag is the part of the path after the tailnet, so the route of the tailnet itself has none.
-            group = operation["tags"][0] or "tailnet"
-            groups[group] += text + (f"- [Errors](#errors): {', '.join(failures)}\n\n" if failures else "\n")
+            groups[operation["tags"][0]] += text + (f"- [Errors](#errors): {', '.join(failures)}\n\n" if failures else "\n")
     version = openapi["info"]["version"]
     page = f"# REST API {version}\n\n{description(openapi['info'])}\n\n"
     page += f"This page is generated from `/api/{version}/openapi.json`, which every replica serves. [API.md](../docs/API.md) has\n"

@@ -65,7 +65,7 @@ pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
         "application/hujson": {"schema": {"type": "string"}},
         "application/json": {"schema": {"type": "object"}},
     });
-    let takes_policy = route.method == Method::Post && tag(route) == Some("acl");
+    let takes_policy = route.method == Method::Post && tag(route) == "acl";
     let request = match request() {
         Some(schema) => Some(content(schema, "Request")),
         None => takes_policy.then(|| policy.clone()),
@@ -95,10 +95,10 @@ pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
     paths[path][route.method.as_str().to_lowercase()] = operation;
 }
 
-/// Returns the group of a route: the first segment of its path after the tailnet.
-fn tag(route: &Route) -> Option<&str> {
+/// Returns the group of a route: the first segment of its path after the tailnet, if there is one.
+fn tag(route: &Route) -> &str {
     let path = route.path.trim_start_matches("/tailnet/{tailnet}");
-    path.split('/').nth(1)
+    path.split('/').nth(1).unwrap_or("tailnet")
 }
 
 fn permission(route: &Route) -> String {

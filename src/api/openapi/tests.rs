@@ -60,3 +60,13 @@ async fn the_documentation_needs_no_key_and_no_script() {
     assert!(html.contains("GET /api/v1/node/{nodeId}") && html.contains("nodes: [Node]"));
     assert!(!html.contains("<script"));
 }
+
+#[test]
+fn every_operation_has_the_name_of_a_group() {
+    for document in [&DOCUMENT_V1, &DOCUMENT_V2] {
+        for (path, operations) in document.value["paths"].as_object().unwrap() {
+            let mut operations = operations.as_object().unwrap().values();
+            assert!(operations.all(|it| it["tags"][0].is_string()), "{path}");
+        }
+    }
+}
