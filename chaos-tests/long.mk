@@ -12,7 +12,7 @@
 # make cli-targets    check that the command line compiles for macOS and Windows
 # make advisories     check the dependencies against RustSec's database; ADVISORY_DB=folder uses a clone of it
 # make simulate       run every command under 2,000 seeds of simulated faults
-# make properties     run the unit tests RUNS times (10), each time with other generated cases
+# make properties     run the property tests RUNS times (30), each time with other generated cases
 # make planted        prove that the tests detect known bugs
 # make fuzz           fuzz every parser until it has had TIME seconds of CPU in all
 # make reproducible   build the release twice in different folders, and compare the files
@@ -115,7 +115,7 @@ simulate: setup-build
 
 # `make unit SEED=N` repeats a run.
 properties: test-build
-	@for run in $$(seq $(or $(RUNS),10)); do SEED=$$SRANDOM $(STAGE) properties .ci/test unit || exit; done
+	@for run in $$(seq $(or $(RUNS),30)); do SEED=$$SRANDOM ONLY_PROPERTIES=1 $(STAGE) properties .ci/test unit || exit; done
 
 # Prints after how many seeds the simulation finds each planted bug; fails if one is missed. BUG=name selects one.
 # Every build of the tests has the bugs. To plant one in real replicas:
