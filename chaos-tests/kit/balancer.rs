@@ -85,7 +85,11 @@ impl Balancer {
         }
         let log = context.scratch().join("haproxy.log");
         let process = Process::start("haproxy", command, &log)?;
-        let listens = async || TcpStream::connect(balancer_address()).await.ok();
+        // HAProxy opens its listeners one after the other, the admin socket after the client port.
+        let listens = async || {
+            UnixStream::connect(&socket).await.ok()?;
+            TcpStream::connect(balancer_address()).await.ok()
+        };
         wait::until("haproxy is listening", Duration::from_secs(5), listens)
             .await
             .with_context(|| format!("see {}", log.display()))?;
