@@ -123,15 +123,19 @@ impl Cluster {
         let token = token.with_context(|| format!("no join token in {made}"))?;
         self.replica(index)?.write_token(token)?;
         self.up(index).await?;
-        // The membership must have settled before the next replica joins.
+        // A joint configuration still needs a majority of the old voters. The new replica must know
+        // its end too, or the loss of the leader could leave the others in it.
         let count = self.running().count();
         let settled = async || {
-            let status = self.status(asked).await.ok()?;
-            let members = status["members"].as_array()?;
-            let placed = members
-                .iter()
-                .filter(|member| member["voter"] == true || member["nonVoting"] == true);
-            (placed.count() == count).then_some(())
+            for witness in [asked, index] {
+                let status = self.status(witness).await.ok()?;
+                let members = status["members"].as_array()?;
+                let placed = members
+                    .iter()
+                    .filter(|member| member["voter"] == true || member["nonVoting"] == true);
+                (status["joint"] == false && placed.count() == count).then_some(())?;
+            }
+            Some(())
         };
         let what = format!("{count} replicas are voters or configured as non-voting");
         wait::until(&what, READY_LIMIT, settled).await.map(drop)
