@@ -37,6 +37,11 @@ class Admin {
     });
     for (const end of ['requestfinished', 'requestfailed'])
       page.on(end, (request) => this.#pending.delete(request) && this.#requests.emit('ended'));
+    // Playwright 1.64 with Chromium 156 reports no end for the requests of a document that a navigation has replaced.
+    page.on('domcontentloaded', () => {
+      this.#pending.clear();
+      this.#requests.emit('ended');
+    });
   }
 
   checkClean() {
@@ -117,7 +122,9 @@ class Admin {
     for (let quietFrames = 0; quietFrames < QUIET_FRAMES; quietFrames += 1) {
       while (this.#pending.size > 0) {
         quietFrames = 0;
-        await once(this.#requests, 'ended', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+        await once(this.#requests, 'ended', { signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() =>
+          assert.fail(`no response to ${[...this.#pending].map((it) => it.url()).join(', ')}`),
+        );
       }
       await rendered();
     }

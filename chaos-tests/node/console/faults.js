@@ -14,6 +14,7 @@ module.exports = async ({ open }) => {
   await invalidInput(admin);
   const other = await open();
   await other.signIn(key);
+  await aPageSettlesAfterAReloadDuringARequest(other);
   await aLateEditorLeavesTheFocus(other);
   await merge(admin, other);
   await other.page.close();
@@ -113,6 +114,19 @@ async function invalidInput(admin) {
   await admin.page.getByTitle('right-to-left override').waitFor();
   await admin.click('Discard');
   await admin.confirm('Discard');
+}
+
+/** Tests `Admin` itself. The console polls, so any script can leave a page while a request has no response. */
+async function aPageSettlesAfterAReloadDuringARequest(admin) {
+  const { page } = admin;
+  await page.route('**/unanswered', () => {});
+  await Promise.all([
+    page.waitForRequest('**/unanswered'),
+    page.evaluate(() => void fetch('unanswered').catch(() => {})),
+  ]);
+  await page.reload();
+  await admin.see('Sign out');
+  await admin.settle();
 }
 
 async function aLateEditorLeavesTheFocus(admin) {
