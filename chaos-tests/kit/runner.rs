@@ -32,6 +32,8 @@ const ALONE: &str = "HYDRASCALE_CHAOS_ALONE";
 const SCENARIO: &str = "HYDRASCALE_CHAOS_SCENARIO";
 /// Environment variable that tells the process in the namespace its scratch folder.
 const SCRATCH: &str = "HYDRASCALE_CHAOS_SCRATCH";
+/// File of the scratch folder in which the process in the namespace leaves the error of its scenario.
+const ERROR_FILE: &str = "error.txt";
 
 /// Context of a running scenario.
 #[derive(Clone)]
@@ -107,6 +109,7 @@ fn inside(groups: &[Group]) -> Result<()> {
         alone: scenario.alone || env::var_os(ALONE).is_some(),
     };
     netns::set_up(context.scratch(), &client_folder()).context("set up the namespace")?;
+    let error_file = context.scratch().join(ERROR_FILE);
     let context = context.in_subfolder("run")?;
     let begin = Instant::now();
     let done = block_on(async {
@@ -115,7 +118,8 @@ fn inside(groups: &[Group]) -> Result<()> {
     });
     let (wall, cpu) = (begin.elapsed().as_secs_f64(), cpu_seconds());
     suite::record("times.tsv", &format!("{wall:.1}\t{cpu:.1}\t{name}"))?;
-    done
+    // The error is printed in any case, so a full disk must not replace it.
+    done.inspect_err(|error| drop(fs::write(error_file, format!("{error:#}"))))
 }
 
 /// Returns the CPU time of all processes of the namespace, and of the children that they have reaped.

@@ -3,7 +3,7 @@
 
 use std::{
     env,
-    fs::File,
+    fs::{self, File},
     io::Write as _,
     path::Path,
     process::{ExitCode, Stdio},
@@ -15,7 +15,7 @@ use clap::ValueEnum as _;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use super::scenario::{Entry, Group, Scenario, Tier};
-use super::{SCENARIO, SCRATCH, SEED, keep_unless, new_scratch, seed};
+use super::{ERROR_FILE, SCENARIO, SCRATCH, SEED, keep_unless, new_scratch, seed};
 use crate::netns;
 
 /// Environment variable for the tiers that run, such as `test,ci`. The scenarios of the other tiers
@@ -26,6 +26,8 @@ const TIERS: &str = "HYDRASCALE_TIERS";
 const DESCRIBE: &str = "HYDRASCALE_CHAOS_DESCRIBE";
 /// Environment variable for the folder in which scenarios record their times and failures.
 const RECORDS: &str = "HYDRASCALE_TEST_RECORDS";
+/// Number of lines of an error that the summary of a test run shows.
+const ERROR_LINES: usize = 6;
 
 pub(super) fn run(groups: Vec<Group>) -> Result<ExitCode> {
     let mut arguments = Arguments::from_args();
@@ -116,12 +118,21 @@ fn run_process(name: &str) -> Result<()> {
     command.env(SCENARIO, name).env(SCRATCH, scratch.path());
     command.env(SEED, seed.to_string()).stdin(Stdio::null());
     let succeeded = command.status().context("start the scenario")?.success();
+    let error = fs::read_to_string(scratch.path().join(ERROR_FILE)).unwrap_or_default();
     keep_unless(succeeded, scratch);
     if !succeeded {
-        record("failures.tsv", &format!("{name}\t{place}"))?;
+        record("failures.tsv", &failure(name, &place, &error))?;
     }
     ensure!(succeeded, "{place}");
     Ok(())
+}
+
+/// Returns the record of a failed scenario, with a tab before each further line. It has the start of
+/// the error, because the summary is often all that remains of a run on another machine.
+fn failure(name: &str, place: &str, error: &str) -> String {
+    let lines = error.lines().map(str::trim).filter(|it| !it.is_empty());
+    let fields = [name, place].into_iter().chain(lines.take(ERROR_LINES));
+    fields.collect::<Vec<_>>().join("\t")
 }
 
 /// Appends a line to a file of this test run, if the run keeps records.
@@ -171,6 +182,15 @@ mod tests {
         let names: Vec<_> = group.entries.iter().map(Entry::name).collect();
         assert_eq!(names, ["group::claim", "group::claim [alone]"]);
         assert!(include_str!("../../../.config/nextest.toml").contains("test(~[alone])"));
+    }
+
+    #[test]
+    fn the_summary_says_why_a_scenario_failed() {
+        let error = format!("no leader\n\n{}", "    at a step\n".repeat(100));
+        let steps = "\tat a step".repeat(ERROR_LINES - 1);
+        let expected = format!("group::claim\tlogs\tno leader{steps}");
+        assert_eq!(failure("group::claim", "logs", &error), expected);
+        assert_eq!(failure("group::claim", "logs", ""), "group::claim\tlogs");
     }
 
     #[test]
