@@ -11,10 +11,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     collect(Path::new("hydrascale"), &mut files)?;
     files.sort();
     let descriptors = protox::compile(&files, ["."])?;
-    let state = descriptors
-        .file
-        .iter()
-        .filter(|file| file.package() == "hydrascale.state.v1");
+    let state = descriptors.file.iter().filter(|file| file.package() == "hydrascale.state.v1");
     let command = state
         .flat_map(|file| &file.message_type)
         .find(|message| message.name() == "Command")

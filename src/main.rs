@@ -38,11 +38,7 @@ fn main() -> ExitCode {
     disable_core_dumps();
     let argv: Vec<_> = env::args_os().collect();
     let environment = Environment::of_process();
-    let hooks = Hooks {
-        serve,
-        demo: run_demo,
-        ingress,
-    };
+    let hooks = Hooks { serve, demo: run_demo, ingress };
     ExitCode::from(Output::with_standard_streams(|out| {
         hydrascale_commands::run(&argv, &environment, &hooks, out)
     }))
@@ -51,10 +47,7 @@ fn main() -> ExitCode {
 /// Keeps the keys in memory from reaching a core file, or another process of the same user. Neither
 /// call fails with these arguments.
 fn disable_core_dumps() {
-    let none = Rlimit {
-        current: Some(0),
-        maximum: Some(0),
-    };
+    let none = Rlimit { current: Some(0), maximum: Some(0) };
     let _ = setrlimit(Resource::Core, none);
     // A handler such as systemd-coredump gets the dump regardless of the limit.
     #[cfg(target_os = "linux")]
@@ -84,18 +77,12 @@ fn serve(config: Config) -> anyhow::Result<()> {
 fn start_again(program: io::Result<PathBuf>) -> io::Error {
     let mut arguments = env::args_os();
     let name = arguments.next().unwrap_or_default();
-    program.map_or_else(
-        |error| error,
-        |it| Command::new(it).arg0(name).args(arguments).exec(),
-    )
+    program.map_or_else(|error| error, |it| Command::new(it).arg0(name).args(arguments).exec())
 }
 
 fn ingress(args: &IngressArgs) -> anyhow::Result<()> {
     let serving = async {
-        let log = LogConfig {
-            level: args.log_level,
-            format: LogFormat::Text,
-        };
+        let log = LogConfig { level: args.log_level, format: LogFormat::Text };
         let _telemetry = telemetry::init(&log, None, "ingress")?;
         hydrascale_server::raise_open_files_limit();
         let stop = CancellationToken::new();
@@ -146,10 +133,7 @@ fn run_demo(args: DemoArgs, _environment: &Environment) -> anyhow::Result<()> {
 }
 
 fn runtime() -> anyhow::Result<Runtime> {
-    Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")
+    Builder::new_multi_thread().enable_all().build().context("cannot start the async runtime")
 }
 
 #[cfg(test)]

@@ -61,9 +61,8 @@ pub(crate) fn instructions(profile: &str) -> Result<u64> {
             // The next line has the cost of the callee, which also has its own lines.
             lines.next();
         } else if is_rust && let Some(cost) = cost_of(line) {
-            let cost: u64 = cost
-                .parse()
-                .with_context(|| format!("invalid profile line {line:?}"))?;
+            let cost: u64 =
+                cost.parse().with_context(|| format!("invalid profile line {line:?}"))?;
             total += cost;
         }
     }

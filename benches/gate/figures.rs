@@ -67,10 +67,7 @@ impl Figures {
                 series.0.insert(section.n, *value);
             }
         }
-        Self {
-            platform,
-            workloads,
-        }
+        Self { platform, workloads }
     }
 
     /// Reads a file that [`Self::write`] has written.

@@ -38,10 +38,8 @@ const LONG_PAUSE: Duration = Duration::from_secs(1);
 
 /// Metrics of the parallel readers, without and with changes of nodes.
 const PARALLEL: [(&str, f64); 2] = [("64 readers, p50", 0.5), ("64 readers, p99", 0.99)];
-const CHANGING: [(&str, f64); 2] = [
-    ("64 readers beside changes, p50", 0.5),
-    ("64 readers beside changes, p99", 0.99),
-];
+const CHANGING: [(&str, f64); 2] =
+    [("64 readers beside changes, p50", 0.5), ("64 readers beside changes, p99", 0.99)];
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     for n in bench.sizes(&[NODES]) {
@@ -58,10 +56,7 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
 
 /// Returns the figures of the list and of the copy.
 async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
-    let options = Options {
-        log_level: "info",
-        ..Options::default()
-    };
+    let options = Options { log_level: "info", ..Options::default() };
     let cluster = bench.cluster(Side::Current, 3, options).await?;
     let rest = Rest::new(&cluster).await?;
     let _streams = fill(&rest, n).await?;
@@ -93,17 +88,12 @@ async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
 
 /// Registers the nodes. The policy gives them no peers, so that the load generator stays idle.
 async fn fill(rest: &Rest, n: usize) -> Result<Vec<Fleet>> {
-    rest.ok("PUT", "/policy", json!({"policy": r#"{"acls": []}"#}))
-        .await?;
+    rest.ok("PUT", "/policy", json!({"policy": r#"{"acls": []}"#})).await?;
     let mut streams = Vec::new();
     for user in 0..n / NODES_PER_USER {
-        let key = rest
-            .user_with_key(&format!("user{user}"), json!({"reusable": true}))
-            .await?;
-        let register = async |number| {
-            rest.register(&key, &format!("node-{user}-{number}"), &[])
-                .await
-        };
+        let key = rest.user_with_key(&format!("user{user}"), json!({"reusable": true})).await?;
+        let register =
+            async |number| rest.register(&key, &format!("node-{user}-{number}"), &[]).await;
         try_join_all((CONNECTED_PER_USER..NODES_PER_USER).map(&register)).await?;
         streams.push(connect(rest, key).await?);
     }
@@ -138,9 +128,7 @@ fn describe(body: &[u8], n: usize) -> Result<[Figure; 2]> {
 
 async fn rename_a_node(rest: &Rest, n: usize) -> Result<()> {
     let (id, name) = (rand::random_range(1..=n), rand::random::<u64>());
-    rest.ok("POST", &format!("/node/{id}/rename/n{name:x}"), json!({}))
-        .await
-        .map(drop)
+    rest.ok("POST", &format!("/node/{id}/rename/n{name:x}"), json!({})).await.map(drop)
 }
 
 async fn keep_changing(rest: &Rest, n: usize) -> Result<()> {
@@ -209,9 +197,7 @@ impl Reader {
         let mut head = String::new();
         while self.stream.read_line(&mut head).await? > "\r\n".len() {}
         ensure!(head.starts_with("HTTP/1.1 200"), "response {head:?}");
-        let length = head
-            .lines()
-            .find_map(|line| line.strip_prefix("content-length: "));
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
         let mut left: usize = length.context("the response has no length")?.parse()?;
         while left > 0 {
             let bytes = self.stream.fill_buf().await?;

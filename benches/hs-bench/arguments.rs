@@ -113,11 +113,7 @@ impl Arguments {
             Side::Derper => installed(Program::Derper)?,
             Side::Floor => env::current_exe()?.with_file_name("hs-load"),
         };
-        ensure!(
-            file.is_file(),
-            "the executable of side {side} does not exist: {}",
-            file.display()
-        );
+        ensure!(file.is_file(), "the executable of side {side} does not exist: {}", file.display());
         Ok(path::absolute(file)?)
     }
 }

@@ -64,18 +64,8 @@ impl Sample {
         side: Side,
         figures: &[Figure],
     ) -> Vec<Self> {
-        let sample = |&Figure {
-                          metric,
-                          value,
-                          unit,
-                      }| Self {
-            workload,
-            n,
-            side,
-            metric,
-            value,
-            unit,
-        };
+        let sample =
+            |&Figure { metric, value, unit }| Self { workload, n, side, metric, value, unit };
         figures.iter().map(sample).collect()
     }
 }
@@ -197,8 +187,7 @@ impl Bench {
     /// Returns the given sides that `--sides` selects.
     pub(crate) fn sides(&self, all: &[Side]) -> Vec<Side> {
         let all = all.iter().copied();
-        all.filter(|side| self.arguments.wants_side(*side))
-            .collect()
+        all.filter(|side| self.arguments.wants_side(*side)).collect()
     }
 
     /// Returns the executable of a side; for [`Side::Floor`] it is `hs-load`.
@@ -271,14 +260,7 @@ impl Bench {
     /// profiled.
     pub(crate) fn record(&self, pair: usize, samples: &[Sample]) -> Result<()> {
         for sample in samples {
-            let Sample {
-                workload,
-                n,
-                side,
-                metric,
-                value,
-                unit,
-            } = sample;
+            let Sample { workload, n, side, metric, value, unit } = sample;
             self.context.step(&format!(
                 "{workload}, n = {n}, pair {pair}: {side:8} {metric} {value:.3} {unit}"
             ));

@@ -49,17 +49,11 @@ async fn measure(bench: &Bench, side: Side, n: usize, probed: bool) -> Result<Ve
     };
     let idle = count(Event::IdleSecond).await?;
     let mut figures = idle.figures("idle second", idle.seconds, leader);
-    for (name, event) in [
-        ("endpoint change", Event::EndpointChange),
-        ("join", Event::Join),
-    ] {
+    for (name, event) in [("endpoint change", Event::EndpointChange), ("join", Event::Join)] {
         let counts = count(event).await?.without(&idle);
         figures.extend(counts.figures(name, COUNT as f64, leader));
     }
-    ensure!(
-        cluster.term().await? == term,
-        "an election has changed the counts; repeat the run"
-    );
+    ensure!(cluster.term().await? == term, "an election has changed the counts; repeat the run");
     Ok(figures)
 }
 
@@ -86,11 +80,7 @@ async fn count_unprobed(
 
 impl Counts {
     fn without(mut self, idle: &Self) -> Self {
-        subtract(
-            &mut self.replicas,
-            &idle.replicas,
-            self.seconds / idle.seconds,
-        );
+        subtract(&mut self.replicas, &idle.replicas, self.seconds / idle.seconds);
         self
     }
 

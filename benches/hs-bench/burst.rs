@@ -19,9 +19,7 @@ const SCRAPE_LIMIT: Duration = Duration::from_secs(10);
 const REASONS: [&str; 4] = ["map_ends", "mapresponse_ended", "bound_hits", "raft_term"];
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
-    bench
-        .once(WORKLOAD, &[NODES], async |n| measure(bench, n).await)
-        .await
+    bench.once(WORKLOAD, &[NODES], async |n| measure(bench, n).await).await
 }
 
 async fn measure(bench: &Bench, n: usize) -> Result<Vec<Figure>> {
@@ -33,9 +31,7 @@ async fn measure(bench: &Bench, n: usize) -> Result<Vec<Figure>> {
         changes: 0,
         pids: cluster.pids(),
     };
-    let figures = bench
-        .profiled(WORKLOAD, &cluster.pids(), load.run())
-        .await?;
+    let figures = bench.profiled(WORKLOAD, &cluster.pids(), load.run()).await?;
     if figures.is_err() {
         print_reasons(&cluster).await;
     }
@@ -48,9 +44,8 @@ async fn print_reasons(cluster: &Cluster) {
         let Ok((metrics, _)) = wait::until("metrics", SCRAPE_LIMIT, scrape).await else {
             continue;
         };
-        let counted = metrics
-            .lines()
-            .filter(|line| !line.starts_with('#') && !line.ends_with(" 0"));
+        let counted =
+            metrics.lines().filter(|line| !line.starts_with('#') && !line.ends_with(" 0"));
         for line in counted.filter(|line| REASONS.iter().any(|it| line.contains(it))) {
             println!("     {}: {line}", replica.client_address());
         }

@@ -63,9 +63,7 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
     let per_restart = cost(&observer, metrics, restarts).await?;
     reach(&observer, &restarted).await?;
 
-    let seen = observer.status().await?["Peer"]
-        .as_object()
-        .map_or(0, |all| all.len());
+    let seen = observer.status().await?["Peer"].as_object().map_or(0, |all| all.len());
     ensure!(seen == n + restarted.len(), "the client has {seen} peers");
     fleet.converge().await?;
     Ok([per_join, per_restart].concat())
@@ -73,11 +71,7 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
 
 async fn join_fleet(cluster: &Cluster, key: &str, size: usize) -> Result<Fleet> {
     let plan = Plan {
-        servers: cluster
-            .client_addresses()
-            .into_iter()
-            .map(Into::into)
-            .collect(),
+        servers: cluster.client_addresses().into_iter().map(Into::into).collect(),
         policy: Policy::AllowAll,
         auth_keys: vec![key.to_owned()],
         size,

@@ -62,9 +62,8 @@ impl Etcd {
     pub(crate) fn up(&mut self, index: usize) -> Result<()> {
         let name = |index: usize| format!("etcd-{index}");
         let peer = |index: usize| format!("http://{}:{PEER_PORT}", replica_ip(index));
-        let all: Vec<String> = (0..MEMBERS)
-            .map(|index| format!("{}={}", name(index), peer(index)))
-            .collect();
+        let all: Vec<String> =
+            (0..MEMBERS).map(|index| format!("{}={}", name(index), peer(index))).collect();
         let client = format!("http://{}", Self::address(index));
         let mut command = Command::new(Program::Etcd.path());
         command
@@ -85,10 +84,7 @@ impl Etcd {
     /// Kills a member with SIGKILL.
     pub(crate) async fn kill(&mut self, index: usize) -> Result<()> {
         let running = self.member(index)?.take();
-        running
-            .context("the etcd member is not running")?
-            .kill()
-            .await
+        running.context("the etcd member is not running")?.kill().await
     }
 
     /// Returns the index of the leader, according to its own status.
@@ -138,8 +134,6 @@ impl Etcd {
     }
 
     fn member(&mut self, index: usize) -> Result<&mut Option<Process>> {
-        self.members
-            .get_mut(index)
-            .with_context(|| format!("no etcd member {index}"))
+        self.members.get_mut(index).with_context(|| format!("no etcd member {index}"))
     }
 }

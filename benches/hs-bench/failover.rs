@@ -34,18 +34,13 @@ const STEADY: Duration = Duration::from_secs(600);
 const NUMBERS: usize = 1_000_000;
 
 /// Creates a user, which is one command in the Raft log.
-const USER: Api = Api {
-    path: "/api/v1/user",
-    body: |number| format!(r#"{{"name":"user-{number}"}}"#),
-};
+const USER: Api =
+    Api { path: "/api/v1/user", body: |number| format!(r#"{{"name":"user-{number}"}}"#) };
 
 /// Metrics of the delays after faults, and of the slowest writes without a fault.
 const DELAY: [(&str, f64); 3] = [("p50", 0.5), ("p99", 0.99), ("slowest", 1.0)];
-const CALM: [(&str, f64); 3] = [
-    ("p50 without a fault", 0.5),
-    ("p99 without a fault", 0.99),
-    ("slowest without a fault", 1.0),
-];
+const CALM: [(&str, f64); 3] =
+    [("p50 without a fault", 0.5), ("p99 without a fault", 0.99), ("slowest without a fault", 1.0)];
 
 /// Measures the time from the kill or freeze of the leader to the next acknowledged write.
 pub(crate) async fn leader(bench: &Bench) -> Result<()> {
@@ -57,9 +52,7 @@ pub(crate) async fn leader(bench: &Bench) -> Result<()> {
         };
         bench.compare("leader-kill", n, 1, &sides, kills).await?;
         let freezes = async |side| freeze_leaders(start(bench, side).await?, n).await;
-        bench
-            .compare("leader-freeze", n, 1, &VERSIONS, freezes)
-            .await?;
+        bench.compare("leader-freeze", n, 1, &VERSIONS, freezes).await?;
     }
     Ok(())
 }
@@ -91,18 +84,13 @@ pub(crate) async fn steady(bench: &Bench) -> Result<()> {
             Figure::millis("slowest", writes.slowest()?),
         ])
     };
-    bench
-        .compare("steady", 1, 1, &[Side::Current], measure)
-        .await
+    bench.compare("steady", 1, 1, &[Side::Current], measure).await
 }
 
 /// Fails unless the cluster is still in this term.
 pub(crate) async fn check_no_election(cluster: &Cluster, term: u64) -> Result<()> {
     let elections = cluster.term().await? - term;
-    ensure!(
-        elections == 0,
-        "{elections} elections happened without a fault"
-    );
+    ensure!(elections == 0, "{elections} elections happened without a fault");
     Ok(())
 }
 
@@ -221,11 +209,7 @@ async fn slowest_since(
 ) -> Result<Duration> {
     let load = Writer::start(to.clone(), USER, first, EVERY);
     let (begin, writes) = around(load, fault, AFTER_SMALL).await?;
-    ensure!(
-        writes.failed() == 0,
-        "{} writes failed in a measurement window",
-        writes.failed()
-    );
+    ensure!(writes.failed() == 0, "{} writes failed in a measurement window", writes.failed());
     writes.since(begin).slowest()
 }
 

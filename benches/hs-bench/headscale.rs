@@ -74,9 +74,7 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
             figures.extend(stream(start(bench, side).await?, n).await?);
             Ok(figures)
         };
-        bench
-            .compare("headscale", n, PAIRS, &SIDES, measure)
-            .await?;
+        bench.compare("headscale", n, PAIRS, &SIDES, measure).await?;
     }
     Ok(())
 }
@@ -114,15 +112,11 @@ async fn stream(control: Control, size: usize) -> Result<Vec<Figure>> {
         pids: control.pids.clone(),
     };
     let renamed = |(phase, figure): (&str, Figure)| {
-        let (.., metric) = FIGURES
-            .iter()
-            .find(|it| (it.0, it.1) == (phase, figure.metric))?;
+        let (.., metric) = FIGURES.iter().find(|it| (it.0, it.1) == (phase, figure.metric))?;
         Some(Figure { metric, ..figure })
     };
     let figures = streams.run().await?.into_iter().filter_map(renamed);
-    Ok(figures
-        .chain([Figure::new("memory without nodes", empty, "MiB")])
-        .collect())
+    Ok(figures.chain([Figure::new("memory without nodes", empty, "MiB")]).collect())
 }
 
 async fn start(bench: &Bench, side: Side) -> Result<Control> {
@@ -139,25 +133,17 @@ async fn start(bench: &Bench, side: Side) -> Result<Control> {
 }
 
 async fn start_headscale(bench: &Bench) -> Result<Control> {
-    let (executable, context) = (
-        bench.executable(Side::Headscale)?,
-        bench.context_alone().await?,
-    );
+    let (executable, context) = (bench.executable(Side::Headscale)?, bench.context_alone().await?);
     let folder = context.scratch();
     fs::write(folder.join("config.yaml"), CONFIG)?;
     let command = |line: &str| {
         let mut command = Command::new(&executable);
-        command
-            .current_dir(folder)
-            .args(line.split(' '))
-            .args(["--config", "config.yaml"]);
+        command.current_dir(folder).args(line.split(' ')).args(["--config", "config.yaml"]);
         command
     };
     let process = Process::start("headscale", command("serve"), &folder.join("log"))?;
-    wait::until_ok("headscale serves clients", LIMIT, async || {
-        fetch_server_key(ADDRESS).await
-    })
-    .await?;
+    wait::until_ok("headscale serves clients", LIMIT, async || fetch_server_key(ADDRESS).await)
+        .await?;
     let call = async |line: &str| -> Result<Value> {
         let done = command(line).args(["--output", "json"]).output().await?;
         let error = String::from_utf8_lossy(&done.stderr);
@@ -169,10 +155,7 @@ async fn start_headscale(bench: &Bench) -> Result<Control> {
     Ok(Control {
         addresses: vec![ADDRESS],
         pids: vec![process.pid()],
-        auth_key: made["key"]
-            .as_str()
-            .context("headscale printed no key")?
-            .to_owned(),
+        auth_key: made["key"].as_str().context("headscale printed no key")?.to_owned(),
         _processes: (None, Some(process)),
     })
 }

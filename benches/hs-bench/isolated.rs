@@ -51,21 +51,15 @@ struct Pair<'a> {
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     for n in bench.sizes(&SIZES) {
         let wanted = ROWS.into_iter().filter(|row| bench.wants(row));
-        let missing: Vec<_> = wanted
-            .map(|row| (row, bench.missing_pairs(row, n, pairs(row, n))))
-            .collect();
+        let missing: Vec<_> =
+            wanted.map(|row| (row, bench.missing_pairs(row, n, pairs(row, n)))).collect();
         let numbers: BTreeSet<usize> = missing.iter().flat_map(|(_, all)| all).copied().collect();
         for number in numbers {
             let lacking = missing.iter().filter(|(_, all)| all.contains(&number));
             let rows = Vec::from_iter(lacking.map(|(row, _)| *row));
             // `memory` needs nodes that register before they connect, and `joins` others.
             for rows in rows.chunk_by(|one, next| (*one, *next) != (JOINS, MEMORY)) {
-                let pair = Pair {
-                    bench,
-                    n,
-                    number,
-                    rows: rows.to_vec(),
-                };
+                let pair = Pair { bench, n, number, rows: rows.to_vec() };
                 bench.record(number, &pair.measure().await?)?;
             }
         }
@@ -116,17 +110,15 @@ impl Pair<'_> {
         let mut fleet = Fleet::new(self.timed(side, "created the users", plan).await?).await?;
         let mut samples = Vec::new();
         if !self.has(JOINS) {
-            self.timed(side, "registered the nodes", fleet.register())
-                .await?;
+            self.timed(side, "registered the nodes", fleet.register()).await?;
         }
         if self.has(MEMORY) {
             fleet.hold(SETTLE).await?;
             memory.note_nodes(&pids)?;
         }
         if self.needs_spread_streams() {
-            let figures = self
-                .timed(side, "opened the streams", self.connect(&mut fleet, &pids))
-                .await?;
+            let figures =
+                self.timed(side, "opened the streams", self.connect(&mut fleet, &pids)).await?;
             if self.has(JOINS) {
                 samples.extend(self.samples(JOINS, side, &figures));
             }
@@ -147,10 +139,7 @@ impl Pair<'_> {
             samples.extend(self.workday(side, day, &pids).await?);
         }
         let lost = fleet.traffic().retries - retries;
-        ensure!(
-            lost == 0,
-            "{side} lost streams during a measurement: {lost} retries"
-        );
+        ensure!(lost == 0, "{side} lost streams during a measurement: {lost} retries");
         if self.has(RECONNECT) {
             samples.extend(reconnect::measure(self, side, &mut cluster, &mut fleet).await?);
         }
@@ -162,17 +151,11 @@ impl Pair<'_> {
         let work = async {
             let (before, begin) = (cpu_time(pids)?, Instant::now());
             // An overloaded replica may end streams while the fleet is built.
-            let start = Start {
-                reconnects: true,
-                ..Start::default()
-            };
+            let start = Start { reconnects: true, ..Start::default() };
             fleet.connect(start).await;
             let complete = fleet.converge().await?;
             let cpu = (cpu_time(pids)? - before) / u32::try_from(self.n)?;
-            Ok([
-                Figure::millis("cpu per node", cpu),
-                Figure::seconds("wall", complete - begin),
-            ])
+            Ok([Figure::millis("cpu per node", cpu), Figure::seconds("wall", complete - begin)])
         };
         match self.has(JOINS) {
             true => self.bench.profiled(JOINS, pids, work).await?,
@@ -210,10 +193,7 @@ impl Pair<'_> {
             let cpu = cpu_time(pids)? - before;
             let above_idle = cpu.saturating_sub(begin.elapsed().mul_f64(idle_share));
             figures.push(Figure::millis(CPU_PER_CHANGE, above_idle / CHANGES));
-            figures.push(Figure::millis(
-                "cpu per change with idle work",
-                cpu / CHANGES,
-            ));
+            figures.push(Figure::millis("cpu per change with idle work", cpu / CHANGES));
             Ok(figures)
         };
         self.bench.profiled(FAN_OUT, pids, work).await?
@@ -223,10 +203,7 @@ impl Pair<'_> {
         runner::wait_until_alone().await?;
         let hs_load = self.bench.executable(Side::Floor)?;
         let least = floor::write_loop(&hs_load, self.n, floor::DELTA_BYTES)?;
-        Ok([
-            Figure::millis(CPU_PER_CHANGE, least.cpu),
-            Figure::millis("last receiver", least.wall),
-        ])
+        Ok([Figure::millis(CPU_PER_CHANGE, least.cpu), Figure::millis("last receiver", least.wall)])
     }
 
     /// Runs a step of the preparation, and prints its duration.
@@ -239,9 +216,7 @@ impl Pair<'_> {
         let begin = Instant::now();
         let result = work.await?;
         let (n, took) = (self.n, begin.elapsed());
-        self.bench
-            .context()
-            .step(&format!("{side}, n = {n}: {done} in {took:.1?}"));
+        self.bench.context().step(&format!("{side}, n = {n}: {done} in {took:.1?}"));
         Ok(result)
     }
 

@@ -39,10 +39,8 @@ const SINK_SOURCE: &str = "const [host, port] = process.argv[1].split(':');
 
 /// Metrics of the logins by key, beside the other logins and without them.
 const LOADED: [(&str, f64); 2] = [("login by key, p50", 0.5), ("login by key, p99", 0.99)];
-const ALONE: [(&str, f64); 2] = [
-    ("login by key without load, p50", 0.5),
-    ("login by key without load, p99", 0.99),
-];
+const ALONE: [(&str, f64); 2] =
+    [("login by key without load, p50", 0.5), ("login by key without load, p99", 0.99)];
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     installed(Program::Haproxy)?;
@@ -63,10 +61,7 @@ async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
     let context = bench.context_alone().await?;
     let _provider = Provider::start(&context, PROVIDER_DELAY).await?;
     let _sink = start_sink(&context).await?;
-    let options = Options {
-        blocks: Provider::config("").leak(),
-        ..Options::PRODUCTION
-    };
+    let options = Options { blocks: Provider::config("").leak(), ..Options::PRODUCTION };
     let server = bench.executable(Side::Current)?;
     let mut cluster = Cluster::start_executable(&context, &server, 3, options).await?;
     let balancer = Balancer::start(&context).await?;
@@ -75,14 +70,10 @@ async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
     let ((), mut served) = devices.beside(sleep(IDLE), &ALONE).await?;
 
     let before = memory(&cluster, "VmRSS")?;
-    served.push(largest_size("memory before", &cluster, |it| {
-        it.memory("VmRSS")
-    })?);
+    served.push(largest_size("memory before", &cluster, |it| it.memory("VmRSS"))?);
     let (users, figures) = log_in_all(&devices, n).await?;
     served.extend(figures);
-    served.push(largest_size("peak memory", &cluster, |it| {
-        it.memory("VmHWM")
-    })?);
+    served.push(largest_size("peak memory", &cluster, |it| it.memory("VmHWM"))?);
     for (before, peak) in before.into_iter().zip(memory(&cluster, "VmHWM")?) {
         ensure!(
             peak <= before + n.max(LOGINS) as u64 * GROWTH_BYTES_MAX,
@@ -104,9 +95,8 @@ async fn log_in_all(devices: &Devices, n: usize) -> Result<(Vec<User>, Vec<Figur
         .pool_idle_timeout(Duration::from_secs(2))
         .build()?;
     let user = |number| User::new(format!("user{number}"), http.clone());
-    let logins: JoinSet<_> = (0..n)
-        .map(|number| devices.clone().log_in(number, user(number)))
-        .collect();
+    let logins: JoinSet<_> =
+        (0..n).map(|number| devices.clone().log_in(number, user(number))).collect();
     let ((users, wall), mut figures) = devices.beside(join_all(logins), &LOADED).await?;
     figures.push(wall);
     Ok((users?, figures))
@@ -157,20 +147,11 @@ impl Devices {
     /// Logs in a device that has the name of its user.
     async fn log_in(self, number: usize, mut user: User) -> Result<User> {
         let mut connection = self.connect(number).await?;
-        let mut request = Registration {
-            hostname: user.name.clone(),
-            ..Registration::default()
-        };
+        let mut request = Registration { hostname: user.name.clone(), ..Registration::default() };
         request.followup = connection.register(&request).await?.auth_url;
-        let (answer, ()) = tokio::try_join!(
-            connection.register(&request),
-            user.sign_in(&request.followup)
-        )?;
-        ensure!(
-            answer.authorized,
-            "{} is not admitted: {answer:?}",
-            user.name
-        );
+        let (answer, ()) =
+            tokio::try_join!(connection.register(&request), user.sign_in(&request.followup))?;
+        ensure!(answer.authorized, "{} is not admitted: {answer:?}", user.name);
         Ok(user)
     }
 
@@ -212,19 +193,12 @@ async fn start_sink(context: &Context) -> Result<Process> {
     let mut command = Command::new("node");
     command.args(["--eval", SINK_SOURCE, SINK]);
     let process = Process::start("sink", command, &context.scratch().join("sink.log"))?;
-    wait::until("the sink listens", LIMIT, async || {
-        TcpStream::connect(SINK).await.ok()
-    })
-    .await?;
+    wait::until("the sink listens", LIMIT, async || TcpStream::connect(SINK).await.ok()).await?;
     Ok(process)
 }
 
 fn memory(cluster: &Cluster, field: &str) -> Result<Vec<u64>> {
-    cluster
-        .replicas()
-        .iter()
-        .map(|replica| replica.memory(field))
-        .collect()
+    cluster.replicas().iter().map(|replica| replica.memory(field)).collect()
 }
 
 /// Checks that every replica has the device of every user.
@@ -234,11 +208,7 @@ async fn check_owners(cluster: &Cluster, n: usize) -> Result<()> {
         let nodes = nodes.as_array().into_iter().flatten();
         let owned = nodes.filter(|node| node["name"] == node["user"]["name"]);
         let count = BTreeSet::from_iter(owned.map(|node| node["name"].as_str())).len();
-        ensure!(
-            count == n,
-            "replica {} has {count} devices with the right owner",
-            replica.name()
-        );
+        ensure!(count == n, "replica {} has {count} devices with the right owner", replica.name());
     }
     Ok(())
 }

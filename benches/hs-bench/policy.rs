@@ -23,16 +23,8 @@ const SIDES: [Side; 2] = [Side::Current, Side::Floor];
 const PAIRS: usize = 3;
 /// Time for which each operation is repeated.
 const SECONDS: Duration = Duration::from_secs(1);
-const OPERATIONS: [&str; 8] = [
-    "parse",
-    "full",
-    "rule",
-    "tag",
-    "node",
-    "router",
-    "difference",
-    "filter",
-];
+const OPERATIONS: [&str; 8] =
+    ["parse", "full", "rule", "tag", "node", "router", "difference", "filter"];
 /// Number of engines created to measure the memory of one.
 const HELD: u64 = 8;
 
@@ -47,9 +39,7 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
     bench.once("policy-memory", &SIZES, memory).await?;
     for n in bench.sizes(&SIZES) {
         let count = async |side| instructions(side, n).await;
-        bench
-            .compare("policy-instructions", n, 1, &SIDES, count)
-            .await?;
+        bench.compare("policy-instructions", n, 1, &SIDES, count).await?;
     }
     Ok(())
 }

@@ -42,11 +42,7 @@ impl Profile {
         let mut perf = Process::start("perf", command, &log)
             .context("--profile needs the package linux-perf")?;
         tokio::time::sleep(ATTACH).await;
-        ensure!(
-            perf.try_status().is_none(),
-            "perf exited: see {}",
-            log.display()
-        );
+        ensure!(perf.try_status().is_none(), "perf exited: see {}", log.display());
         Ok(Self { perf, file })
     }
 

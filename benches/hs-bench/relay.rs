@@ -45,9 +45,7 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
         bench.compare(WORKLOAD, n, pairs, &SIDES, loaded).await?;
     }
     let single = async |side| Ok(measure(bench, side, 1, 1).await?.latency());
-    bench
-        .compare("relay-latency", 1, PAIRS, &SIDES, single)
-        .await
+    bench.compare("relay-latency", 1, PAIRS, &SIDES, single).await
 }
 
 async fn measure(bench: &Bench, side: Side, n: usize, window: usize) -> Result<Figures> {
@@ -140,9 +138,6 @@ impl Figures {
     }
 
     fn latency(&self) -> Vec<Figure> {
-        vec![
-            Figure::new("p50", self.p50_ms, "ms"),
-            Figure::new("p99", self.p99_ms, "ms"),
-        ]
+        vec![Figure::new("p50", self.p50_ms, "ms"), Figure::new("p99", self.p99_ms, "ms")]
     }
 }

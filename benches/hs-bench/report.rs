@@ -24,10 +24,9 @@ pub(crate) fn run(folder: Option<&Path>, file: Option<&Path>) -> Result<()> {
     for (name, metrics) in &workloads {
         println!("### {name}\n\n{}", table::build(metrics));
     }
-    for (name, svg) in [
-        ("cost.svg", plot::build(&workloads)?),
-        ("peers.svg", peers::build(&workloads)?),
-    ] {
+    for (name, svg) in
+        [("cost.svg", plot::build(&workloads)?), ("peers.svg", peers::build(&workloads)?)]
+    {
         let plot = results.folder().join(name);
         fs::write(&plot, svg).with_context(|| format!("write {}", plot.display()))?;
         println!("Plot: {}", plot.display());

@@ -55,11 +55,7 @@ impl Results {
         if !git(&["status", "--porcelain"])?.is_empty() {
             commit += DIRTY;
         }
-        let mut results = Self {
-            folder,
-            commit,
-            records: Vec::new(),
-        };
+        let mut results = Self { folder, commit, records: Vec::new() };
         results.records = read(&results.file())?;
         Ok(results)
     }
@@ -133,9 +129,7 @@ fn without_repeated(records: &[Record]) -> Vec<Record> {
     let (trials, regular): (Vec<&Record>, Vec<&Record>) = records.iter().partition(|it| it.trial);
     let mut dates = BTreeMap::new();
     let measured: BTreeSet<&String> = regular.iter().map(|it| &it.workload).collect();
-    let trials = trials
-        .into_iter()
-        .filter(|it| !measured.contains(&it.workload));
+    let trials = trials.into_iter().filter(|it| !measured.contains(&it.workload));
     for record in trials.chain(regular) {
         dates.insert(key(record), &record.date);
     }
@@ -176,22 +170,12 @@ pub(crate) mod tests {
     fn a_trial_does_not_replace_a_regular_pair() {
         let regular = run("monday", false, Side::Current);
         let trial = run("tuesday", true, Side::Current);
-        let other_size = Record {
-            n: 20,
-            ..trial.clone()
-        };
-        assert_eq!(
-            without_repeated(&[regular.clone(), trial, other_size]),
-            [regular]
-        );
+        let other_size = Record { n: 20, ..trial.clone() };
+        assert_eq!(without_repeated(&[regular.clone(), trial, other_size]), [regular]);
     }
 
     fn run(date: &str, trial: bool, side: Side) -> Record {
-        Record {
-            date: date.to_owned(),
-            trial,
-            ..record(10, side, 0, 1.0)
-        }
+        Record { date: date.to_owned(), trial, ..record(10, side, 0, 1.0) }
     }
 
     /// Returns a record of the metric `cpu` of the workload `storm`.

@@ -56,9 +56,7 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
     let mut parts = Parts::start(&cluster, &plan).await?;
     let joined = parts.converge().await?;
     let took = begin.elapsed();
-    bench
-        .context()
-        .step(&format!("{n} nodes joined in {took:.1?}"));
+    bench.context().step(&format!("{n} nodes joined in {took:.1?}"));
     let mut figures = vec![
         Figure::seconds("join wall", took),
         Figure::seconds("join cpu", cpu_time(&pids)? - cpu_before),
@@ -68,12 +66,8 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
     sleep(SETTLE).await;
     let idle = Activity::during(&pids, sleep(bench.seconds(IDLE)).map(Ok)).await?;
     figures.extend(idle_figures(&cluster, &idle)?);
-    figures.push(mean_size("peak per replica", &cluster, |it| {
-        it.memory("VmHWM")
-    })?);
-    figures.push(mean_size("data per replica", &cluster, |it| {
-        Ok(file_bytes(&it.data()))
-    })?);
+    figures.push(mean_size("peak per replica", &cluster, |it| it.memory("VmHWM"))?);
+    figures.push(mean_size("data per replica", &cluster, |it| Ok(file_bytes(&it.data())))?);
 
     figures.extend(workday::measure(&cluster, &mut parts, n).await?);
     let before = parts.converge().await?;
@@ -81,14 +75,8 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
     let busy = bench.profiled(WORKLOAD, &pids, work).await??;
     let after = parts.converge().await?;
     let lost = after.retries - joined.retries;
-    ensure!(
-        lost == 0,
-        "streams were lost after the join: {lost} retries"
-    );
-    let cpu = busy
-        .iter()
-        .zip(&idle)
-        .map(|(busy, idle)| busy.cpu_above(idle));
+    ensure!(lost == 0, "streams were lost after the join: {lost} retries");
+    let cpu = busy.iter().zip(&idle).map(|(busy, idle)| busy.cpu_above(idle));
     let micros = cpu.sum::<Duration>().as_secs_f64() * 1e6;
     let (bytes, deltas) = (after.bytes - before.bytes, after.deltas - before.deltas);
     let each = |metric, sum, unit| Figure::new(metric, sum / (CHANGES * (n - 1)) as f64, unit);
@@ -113,19 +101,11 @@ async fn change_endpoints(parts: &mut Parts, n: usize) -> Result<()> {
 
 /// Returns the size of the full map of one more node, which joins with the pre-auth key at `key`.
 async fn full_map(metric: &'static str, plan: &Plan, key: usize) -> Result<Figure> {
-    let plan = Plan {
-        auth_keys: vec![plan.auth_keys[key].clone()],
-        size: 1,
-        ..plan.clone()
-    };
+    let plan = Plan { auth_keys: vec![plan.auth_keys[key].clone()], size: 1, ..plan.clone() };
     let mut fleet = Fleet::new(plan).await?;
     fleet.connect(Start::default()).await;
     fleet.nodes().await?;
-    Ok(Figure::new(
-        metric,
-        fleet.traffic().full_map_bytes as f64,
-        "B",
-    ))
+    Ok(Figure::new(metric, fleet.traffic().full_map_bytes as f64, "B"))
 }
 
 /// Returns the length of a file, or of all files in a folder. The database may delete files meanwhile.

@@ -39,11 +39,7 @@ async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result
     let rates = rates.map(|((after, before), it)| (after - before) as f64 / it.wall.as_secs_f64());
     let most = rates.fold(0.0, f64::max) * SECONDS_PER_DAY / 1e6;
     let mut figures = idle_figures(&cluster, &idle)?;
-    figures.push(Figure::new(
-        "idle writes to the busiest disk",
-        most,
-        "MB/day",
-    ));
+    figures.push(Figure::new("idle writes to the busiest disk", most, "MB/day"));
     Ok(figures)
 }
 

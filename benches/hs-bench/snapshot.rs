@@ -24,25 +24,18 @@ const BUILD_LIMIT: Duration = Duration::from_secs(60);
 const BUILT: &str = "snapshot built";
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
-    bench
-        .once("snapshot", &[NODES], async |n| measure(bench, n).await)
-        .await
+    bench.once("snapshot", &[NODES], async |n| measure(bench, n).await).await
 }
 
 async fn measure(bench: &Bench, n: usize) -> Result<Vec<Figure>> {
-    let options = Options {
-        snapshot_every: Some(SNAPSHOT_EVERY),
-        ..Options::PRODUCTION
-    };
+    let options = Options { snapshot_every: Some(SNAPSHOT_EVERY), ..Options::PRODUCTION };
     let mut cluster = bench.cluster(Side::Current, 3, options).await?;
     let term = cluster.term().await?;
     let mut figures = fill(&cluster, n).await?;
     figures.extend(build(&cluster).await?);
     figures.extend(backup(bench, cluster.replica(0)?).await?);
     figures.extend(install(&mut cluster).await?);
-    figures.push(largest_size("peak memory", &cluster, |it| {
-        it.memory("VmHWM")
-    })?);
+    figures.push(largest_size("peak memory", &cluster, |it| it.memory("VmHWM"))?);
     let follower = (cluster.leader().await? + 1) % 3;
     cluster.terminate(follower).await?;
     figures.push(Figure::seconds("start", cluster.up(follower).await?));
@@ -73,23 +66,17 @@ async fn build(cluster: &Cluster) -> Result<[Figure; 2]> {
     for replica in cluster.replicas() {
         let is_built = |line: &str| line.contains(BUILT);
         let log = replica.log()?;
-        log.wait_for("a snapshot is built", Mark::START, BUILD_LIMIT, is_built)
-            .await?;
+        log.wait_for("a snapshot is built", Mark::START, BUILD_LIMIT, is_built).await?;
         let took = logged(replica, BUILT, "took_ms")?;
         (fastest, slowest) = (took.min(fastest), took.max(slowest));
     }
-    Ok([
-        Figure::new("fastest build", fastest, "ms"),
-        Figure::new("slowest build", slowest, "ms"),
-    ])
+    Ok([Figure::new("fastest build", fastest, "ms"), Figure::new("slowest build", slowest, "ms")])
 }
 
 /// Measures how long a separate process takes to read and decode the same rows from a file.
 async fn backup(bench: &Bench, replica: &Replica) -> Result<[Figure; 3]> {
     let file = bench.context().scratch().join("tailnet.backup");
-    let name = file
-        .to_str()
-        .context("the path of the backup is not valid UTF-8")?;
+    let name = file.to_str().context("the path of the backup is not valid UTF-8")?;
     let timed = async |metric, verb| {
         let begin = Instant::now();
         replica.command(&["backup", verb, name]).await?;
@@ -111,28 +98,16 @@ async fn install(cluster: &mut Cluster) -> Result<[Figure; 4]> {
     let (took, new) = (begin.elapsed(), cluster.replica(index)?);
     Ok([
         Figure::new("size", logged(new, "snapshot received", "bytes")?, "B"),
-        Figure::new(
-            "transfer",
-            logged(new, "snapshot received", "took_ms")?,
-            "ms",
-        ),
-        Figure::new(
-            "installation",
-            logged(new, "snapshot installed", "took_ms")?,
-            "ms",
-        ),
+        Figure::new("transfer", logged(new, "snapshot received", "took_ms")?, "ms"),
+        Figure::new("installation", logged(new, "snapshot installed", "took_ms")?, "ms"),
         Figure::seconds("time until a new replica votes", took),
     ])
 }
 
 /// Returns a field of the last log line with this message, such as `snapshot built took_ms=45`.
 fn logged(replica: &Replica, message: &str, field: &str) -> Result<f64> {
-    let lines = replica
-        .log()?
-        .lines_since(Mark::START, |line| line.contains(message));
-    let last = lines
-        .last()
-        .with_context(|| format!("the log has no line with `{message}`"))?;
+    let lines = replica.log()?.lines_since(Mark::START, |line| line.contains(message));
+    let last = lines.last().with_context(|| format!("the log has no line with `{message}`"))?;
     let mut words = last.text.split_whitespace();
     let value = words.find_map(|word| word.strip_prefix(field)?.strip_prefix('=')?.parse().ok());
     value.with_context(|| format!("no field {field} in log line: {}", last.text))

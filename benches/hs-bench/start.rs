@@ -122,12 +122,7 @@ impl Store {
         self.cluster.up(0).await?;
         let size = nodes - self.nodes;
         let plan = Plan {
-            servers: self
-                .cluster
-                .client_addresses()
-                .into_iter()
-                .map(Into::into)
-                .collect(),
+            servers: self.cluster.client_addresses().into_iter().map(Into::into).collect(),
             policy: Policy::AllowAll,
             auth_keys: vec![self.auth_key.clone()],
             size,

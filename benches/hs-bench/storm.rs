@@ -12,10 +12,7 @@ use hydrascale_kit::{fleet, runner};
 use crate::bench::{Bench, Sample, Side};
 
 /// Options of the clusters that serve a fleet.
-pub(crate) const OPTIONS: Options = Options {
-    tls: Tls::Replicas,
-    ..Options::PRODUCTION
-};
+pub(crate) const OPTIONS: Options = Options { tls: Tls::Replicas, ..Options::PRODUCTION };
 
 const WORKLOAD: &str = "storm";
 const SIZES: [usize; 4] = [250, 500, 1000, 2000];
@@ -47,11 +44,7 @@ async fn join(bench: &Bench, side: Side, n: usize) -> Result<(Vec<Figure>, Traff
     let cluster = bench.cluster(side, 3, OPTIONS).await?;
     let mut fleet = Fleet::new(fleet::prepare(&cluster, Policy::AllowAll, n).await?).await?;
     let (pids, own) = (cluster.pids(), [std::process::id()]);
-    let start = Start {
-        server: None,
-        at_once: true,
-        reconnects: true,
-    };
+    let start = Start { server: None, at_once: true, reconnects: true };
     let work = async {
         let (server_before, generator_before) = (cpu_time(&pids)?, cpu_time(&own)?);
         let begin = Instant::now();
@@ -75,9 +68,5 @@ async fn least_cpu(bench: &Bench, n: usize, traffic: Traffic) -> Result<Figure> 
     let sealing = floor::seal_cpu_per_byte()? * traffic.bytes as f64;
     let write_loop = floor::write_loop(&bench.executable(Side::Floor)?, n, floor::DELTA_BYTES)?;
     let writes = write_loop.cpu.mul_f64(traffic.messages as f64 / n as f64);
-    Ok(Figure::new(
-        CPU,
-        (handshakes + writes).as_secs_f64() + sealing,
-        "s",
-    ))
+    Ok(Figure::new(CPU, (handshakes + writes).as_secs_f64() + sealing, "s"))
 }

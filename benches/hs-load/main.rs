@@ -19,10 +19,7 @@ use hydrascale_kit::noise::Server;
 use tokio::runtime::Builder;
 
 #[derive(Parser)]
-#[command(
-    name = "hs-load",
-    about = "Load a control server or a DERP relay with simulated nodes"
-)]
+#[command(name = "hs-load", about = "Load a control server or a DERP relay with simulated nodes")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -130,11 +127,7 @@ async fn run(command: Command) -> Result<()> {
             Ok(())
         }
         Command::Drain { sockets, bytes } => floor::drain(sockets, bytes).await,
-        Command::Register {
-            target,
-            clients,
-            count,
-        } => register(target, &clients, count).await,
+        Command::Register { target, clients, count } => register(target, &clients, count).await,
         Command::Streams(arguments) => streams(arguments).await,
         Command::Relay(arguments) => relay::run(arguments).await,
         Command::Proxy { listen } => relay::proxy(listen).await,
@@ -153,10 +146,7 @@ async fn register(target: Target, clients: &[NonZeroUsize], count: NonZeroUsize)
         };
         let rate = load.connect().await?.register().await?;
         let (median, p99) = (millis(rate.median), millis(rate.p99));
-        rows.push(format!(
-            "| {clients} | {:.0} | {median} | {p99} |",
-            rate.per_second
-        ));
+        rows.push(format!("| {clients} | {:.0} | {median} | {p99} |", rate.per_second));
     }
     println!("| clients | registrations/s | median | p99 |\n|---|---|---|---|");
     println!("{}", rows.join("\n"));

@@ -31,11 +31,7 @@ pub async fn closed_loop(
     let mut took: Vec<Duration> = latencies.buffer_unordered(clients).try_collect().await?;
     let per_second = f64::from(u32::try_from(took.len())?) / begin.elapsed().as_secs_f64();
     took.sort();
-    Ok(Rate {
-        per_second,
-        median: quantile(&took, 0.5),
-        p99: quantile(&took, 0.99),
-    })
+    Ok(Rate { per_second, median: quantile(&took, 0.5), p99: quantile(&took, 0.99) })
 }
 
 async fn latency(request: impl Future<Output = Result<()>>) -> Result<Duration> {

@@ -35,11 +35,7 @@ pub fn measure_all(hs_load: &Path, folder: &Path, seconds: Duration) -> Result<V
         ("seal rate", 1e-6 / seal_cpu_per_byte()?, "MB/s"),
         ("zstd rate", 1e-6 / compression::cpu_per_byte()?, "MB/s"),
     ];
-    let figures = figures.map(|(metric, value, unit)| Figure {
-        metric,
-        value,
-        unit,
-    });
+    let figures = figures.map(|(metric, value, unit)| Figure { metric, value, unit });
     Ok(figures.to_vec())
 }
 

@@ -70,10 +70,7 @@ impl Registrations {
         let handshakes = stream::iter(self.nodes()).map(|node| node.connect(&key));
         let nodes = handshakes.buffered(HANDSHAKES).try_collect().await?;
         tokio::time::sleep(SETTLE).await;
-        Ok(Connected {
-            clients: self.clients,
-            nodes,
-        })
+        Ok(Connected { clients: self.clients, nodes })
     }
 
     async fn server_key(&self) -> Result<[u8; 32]> {
@@ -108,11 +105,8 @@ impl Connected {
 
 impl NewNode {
     async fn connect(self, key: &[u8; 32]) -> Result<(Connection, Registration)> {
-        let connection = within(
-            DIAL_LIMIT,
-            Connection::open(self.server, key, &self.identity, CAPVER),
-        )
-        .await?;
+        let connection =
+            within(DIAL_LIMIT, Connection::open(self.server, key, &self.identity, CAPVER)).await?;
         Ok((connection, self.registration))
     }
 }

@@ -91,10 +91,7 @@ impl Throughput {
         ensure!(packets > 0, "no packet arrived");
         let sent = packets as u64 + lost;
         let loss = lost as f64 / sent as f64;
-        ensure!(
-            loss <= LOSS_MAX,
-            "the relay lost {lost} of {sent} packets; use a smaller window"
-        );
+        ensure!(loss <= LOSS_MAX, "the relay lost {lost} of {sent} packets; use a smaller window");
         Ok(Self {
             packets,
             per_second: packets as f64 / elapsed.as_secs_f64(),

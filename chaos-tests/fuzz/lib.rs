@@ -87,10 +87,7 @@ mod tests {
         let [(input, old), (other, new)] = [(); 2].map(|()| {
             let input = corpus.choose(rng).unwrap();
             let start = rng.random_range(0..=input.len());
-            (
-                input,
-                start..input.len().min(start + rng.random_range(0..16)),
-            )
+            (input, start..input.len().min(start + rng.random_range(0..16)))
         });
         [&input[..old.start], &other[new], &input[old.end..]].concat()
     }

@@ -17,13 +17,7 @@ const REQUESTS_MAX: usize = 32;
 pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
     for user in it.after.users() {
         let count = user.access.len();
-        require!(
-            found,
-            Bounded,
-            count <= REQUESTS_MAX,
-            "user {} has {count} requests",
-            user.id
-        );
+        require!(found, Bounded, count <= REQUESTS_MAX, "user {} has {count} requests", user.id);
         for request in user.access.iter().filter(|it| is_active(it)) {
             let problem = problem(it, user, request);
             require!(
@@ -68,9 +62,7 @@ fn problem(it: &Operation<'_>, user: &User, request: &AccessRequest) -> Option<&
         }
         None => matches!(it.op, Op::GrantAccess(op) if op.user_id == user.id.0),
     };
-    let max_ms = old
-        .map_or(u64::MAX, |it| it.duration_ms)
-        .min(group.max_duration_ms);
+    let max_ms = old.map_or(u64::MAX, |it| it.duration_ms).min(group.max_duration_ms);
     if !is_decided {
         Some("has started without a decision")
     } else if it.caller == Some(user.id) {

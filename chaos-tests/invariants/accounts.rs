@@ -37,10 +37,7 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
     }
 }
 
-#[allow(
-    clippy::wildcard_enum_match_arm,
-    reason = "few commands concern an account"
-)]
+#[allow(clippy::wildcard_enum_match_arm, reason = "few commands concern an account")]
 fn is_decided(it: &Operation<'_>, old: &User, new: &User) -> bool {
     let profile = match it.op {
         Op::LinkUsers(op) => {

@@ -22,10 +22,7 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
     }
     if let Op::BackfillAddresses(op) = it.op {
         for node in it.after.nodes() {
-            let groups = op
-                .pools
-                .iter()
-                .filter(|it| it.node_ids.contains(&node.id.0));
+            let groups = op.pools.iter().filter(|it| it.node_ids.contains(&node.id.0));
             if let Some(pools) = groups.filter_map(|it| it.pools.as_ref()).next_back() {
                 check_node(it, node.id, pools, found);
             }
@@ -72,9 +69,7 @@ mod tests {
     #[test]
     fn an_address_outside_the_pool_in_another_pool_or_of_another_policy_is_reported() {
         let with = |own: &[&str], others: &[&str], policy_version| {
-            let Op::RegisterNode(mut op) = op::register(2, "ann") else {
-                unreachable!()
-            };
+            let Op::RegisterNode(mut op) = op::register(2, "ann") else { unreachable!() };
             op.address_pools = Some(AddressPools {
                 own: own.iter().map(ToString::to_string).collect(),
                 others: others.iter().map(ToString::to_string).collect(),
@@ -82,16 +77,11 @@ mod tests {
             });
             Op::RegisterNode(op)
         };
-        for op in [
-            with(&["100.81.0.0/16"], &[], 0),
-            with(&[], &["100.64.0.0/24"], 0),
-            with(&[], &[], 1),
-        ] {
+        for op in
+            [with(&["100.81.0.0/16"], &[], 0), with(&[], &["100.64.0.0/24"], 0), with(&[], &[], 1)]
+        {
             Monitored::new().apply(op.clone());
-            assert_eq!(
-                Monitored::new().pretend(op, op::register(2, "ann")),
-                [Pools]
-            );
+            assert_eq!(Monitored::new().pretend(op, op::register(2, "ann")), [Pools]);
         }
     }
 }

@@ -20,11 +20,7 @@ const GRACE_ACTOR: &str = "grace period";
 pub(crate) const ACCESS_EXPIRY: &str = "access.expire";
 
 pub(crate) fn last_id(state: &State) -> u64 {
-    state
-        .audit_log()
-        .before(u64::MAX)
-        .next()
-        .map_or(0, |record| record.id)
+    state.audit_log().before(u64::MAX).next().map_or(0, |record| record.id)
 }
 
 /// Returns the entries that a proposer has written. Apply can complete the target.
@@ -32,26 +28,16 @@ fn proposed<'a>(entries: impl Iterator<Item = &'a AuditEntry>) -> Vec<AuditEntry
     let entries = entries.filter(|it| {
         it.actor != GRACE_ACTOR && ![AUDIT_TRIM_ACTION, ACCESS_EXPIRY].contains(&it.action.as_str())
     });
-    let without_target = |entry: &AuditEntry| AuditEntry {
-        target: String::new(),
-        ..entry.clone()
-    };
+    let without_target = |entry: &AuditEntry| AuditEntry { target: String::new(), ..entry.clone() };
     entries.map(without_target).collect()
 }
 
 /// Checks the records that an accepted operation has added and deleted.
 pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
     let added = || {
-        it.after
-            .audit_log()
-            .after(last_id(&it.before))
-            .filter_map(|record| record.entry.as_ref())
+        it.after.audit_log().after(last_id(&it.before)).filter_map(|record| record.entry.as_ref())
     };
-    let own = if let Op::RecordAudit(op) = it.op {
-        &op.entries[..]
-    } else {
-        &[]
-    };
+    let own = if let Op::RecordAudit(op) = it.op { &op.entries[..] } else { &[] };
     let expected = proposed(own.iter().chain(it.entries.iter().copied()));
     let is_by_node = matches!(it.op, Op::RegisterNode(_) | Op::UpdateNode(_));
     let own_records = usize::from(is_by_node && check_node_records(it, found));
@@ -63,15 +49,8 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
         recorded == expected,
         "the command has the entries {expected:?}, but recorded {recorded:?}"
     );
-    for user in it
-        .after
-        .users()
-        .filter(|user| user.is_suspended_by_provider())
-    {
-        let had_grace = it
-            .before
-            .user(user.id)
-            .is_some_and(|old| old.must_log_in_by().is_some());
+    for user in it.after.users().filter(|user| user.is_suspended_by_provider()) {
+        let had_grace = it.before.user(user.id).is_some_and(|old| old.must_log_in_by().is_some());
         let target = format!("user {} ", user.id);
         let is_recorded =
             || added().any(|it| it.actor == GRACE_ACTOR && it.target.starts_with(&target));
@@ -97,28 +76,14 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
 
 /// Checks that a join, and a change of a node's owner or name, has a record. Returns true if it has.
 fn check_node_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> bool {
-    let identity = |node: &Node| {
-        (
-            node.node_key,
-            node.user_id,
-            node.tags.clone(),
-            node.given_name.clone(),
-        )
-    };
+    let identity =
+        |node: &Node| (node.node_key, node.user_id, node.tags.clone(), node.given_name.clone());
     let is_new = |node: &&Arc<Node>| {
-        it.before
-            .node(node.id)
-            .is_none_or(|old| identity(old) != identity(node))
+        it.before.node(node.id).is_none_or(|old| identity(old) != identity(node))
     };
-    let changed = it
-        .after
-        .nodes()
-        .find(is_new)
-        .map(|node| format!("node {} ", node.id));
+    let changed = it.after.nodes().find(is_new).map(|node| format!("node {} ", node.id));
     let first = it.after.audit_log().after(last_id(&it.before)).next();
-    let entry = first
-        .filter(|it| it.is_of_joins)
-        .and_then(|it| it.entry.as_ref());
+    let entry = first.filter(|it| it.is_of_joins).and_then(|it| it.entry.as_ref());
     let is_recorded = |node: &String| entry.is_some_and(|it| it.target.starts_with(node));
     require!(
         found,
@@ -162,13 +127,7 @@ fn check_trim(it: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>
         let (id, chain) = (record.id, AuditChain::of(record));
         let size = sizes.entry(chain).or_default();
         *size += record.encoded_len() as u64;
-        if it
-            .after
-            .audit_log()
-            .before(id + 1)
-            .next()
-            .is_some_and(|kept| kept.id == id)
-        {
+        if it.after.audit_log().before(id + 1).next().is_some_and(|kept| kept.id == id) {
             continue;
         }
         let bytes_max = match chain {
@@ -176,12 +135,7 @@ fn check_trim(it: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>
             AuditChain::Refusals | AuditChain::Anonymous => limits.bytes_max / 4,
         };
         let is_due = record.at_ms < limits.before_ms || *size > bytes_max;
-        require!(
-            found,
-            Audit,
-            is_due,
-            "record {id} was deleted within its retention"
-        );
+        require!(found, Audit, is_due, "record {id} was deleted within its retention");
         deleted += 1;
     }
     deleted
@@ -193,9 +147,7 @@ pub(crate) fn check_writes(
     operations: &[Operation<'_>],
     found: &mut Vec<Violation>,
 ) {
-    let may_delete = operations
-        .iter()
-        .any(|it| matches!(it.op, Op::TrimAudit(_)));
+    let may_delete = operations.iter().any(|it| matches!(it.op, Op::TrimAudit(_)));
     for write in &step.applied.writes {
         let (key, is_put) = match write {
             RowWrite::Put(row) => (&row.key, true),
@@ -203,17 +155,8 @@ pub(crate) fn check_writes(
         };
         if table_name(key) == Some("audit") {
             let id = key[1..].try_into().map_or(0, u64::from_be_bytes);
-            let is_allowed = if is_put {
-                id > last_id(step.before)
-            } else {
-                may_delete
-            };
-            require!(
-                found,
-                Audit,
-                is_allowed,
-                "record {id} was replaced or deleted"
-            );
+            let is_allowed = if is_put { id > last_id(step.before) } else { may_delete };
+            require!(found, Audit, is_allowed, "record {id} was replaced or deleted");
         }
     }
 }
@@ -255,22 +198,14 @@ mod tests {
     fn a_missing_and_a_second_record_are_reported() {
         let (tick, once) = (op::tick(), audited(op::tick()));
         assert_eq!(Monitored::new().pretend(once.clone(), tick), [Audit]);
-        assert_eq!(
-            Monitored::new().pretend(once.clone(), audited(once)),
-            [Audit]
-        );
+        assert_eq!(Monitored::new().pretend(once.clone(), audited(once)), [Audit]);
     }
 
     #[test]
     fn records_that_are_deleted_early_or_edited_are_reported() {
         let record = || audited(op::tick());
         let net = Monitored::new().with(record()).with(record());
-        let trim = |bytes_max| {
-            Op::TrimAudit(TrimAudit {
-                bytes_max,
-                ..TrimAudit::default()
-            })
-        };
+        let trim = |bytes_max| Op::TrimAudit(TrimAudit { bytes_max, ..TrimAudit::default() });
         net.clone().apply(trim(0));
         assert_eq!(net.clone().pretend(trim(10_000), trim(0)), [Audit]);
         assert_eq!(net.clone().pretend(op::tick(), trim(0)), [Audit]);

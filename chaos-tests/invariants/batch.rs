@@ -48,11 +48,8 @@ fn equals_single_commands(step: &Step<'_>, commands: &[Command], outcomes: &[&Ou
         if without_number(applied.outcome) != without_number((*expected).clone()) {
             return false;
         }
-        ctx = ApplyContext {
-            index: ctx.index + 1,
-            now: applied.set_time.unwrap_or(ctx.now),
-            ..ctx
-        };
+        ctx =
+            ApplyContext { index: ctx.index + 1, now: applied.set_time.unwrap_or(ctx.now), ..ctx };
     }
     rows_without_numbers(&state).eq(rows_without_numbers(step.after))
 }

@@ -35,9 +35,7 @@ pub struct TableSize {
 pub fn table_sizes(rows: impl IntoIterator<Item = Row>) -> BTreeMap<&'static str, TableSize> {
     let mut sizes = BTreeMap::<_, TableSize>::new();
     for row in rows {
-        let size = sizes
-            .entry(table_name(&row.key).unwrap_or("unknown"))
-            .or_default();
+        let size = sizes.entry(table_name(&row.key).unwrap_or("unknown")).or_default();
         size.rows += 1;
         size.bytes += row.key.len() + row.value.len();
     }
@@ -54,13 +52,7 @@ fn rows_max(state: &State, table: &str) -> usize {
         "service_reports" | "service_regions" => state.node_count(),
         "services" => 1000,
         // A subnet has this row only if it has two routers.
-        "primaries" => {
-            state
-                .nodes()
-                .map(|it| it.approved_routes.len())
-                .sum::<usize>()
-                / 2
-        }
+        "primaries" => state.nodes().map(|it| it.approved_routes.len()).sum::<usize>() / 2,
         "refresh_tokens" => state.users().count(),
         "disabled_locks" => 16,
         "alarms" => 64,
@@ -92,9 +84,7 @@ fn rows_max(state: &State, table: &str) -> usize {
 }
 
 pub(crate) fn check_tables(state: &State, rows: &[Row], found: &mut Vec<Violation>) {
-    let lists = rows
-        .iter()
-        .filter(|row| table_name(&row.key) == Some("refused_clients"));
+    let lists = rows.iter().filter(|row| table_name(&row.key) == Some("refused_clients"));
     for list in lists.filter_map(|row| RefusedClientsRow::decode(row.value.clone()).ok()) {
         let devices: BTreeSet<_> = list.clients.iter().map(|it| &it.machine_key).collect();
         require!(
@@ -148,44 +138,23 @@ pub(crate) fn check_deadlines(state: &State, now: Timestamp, found: &mut Vec<Vio
         );
     };
     for login in state.pending_logins() {
-        check(
-            "a login",
-            login.created_at.saturating_add(settings.login_ttl),
-        );
+        check("a login", login.created_at.saturating_add(settings.login_ttl));
     }
     for login in state.ssh_checks() {
-        check(
-            "an SSH login",
-            login.created_at.saturating_add(settings.login_ttl),
-        );
+        check("an SSH login", login.created_at.saturating_add(settings.login_ttl));
     }
     for approval in state.ssh_approvals() {
-        check(
-            "an SSH approval",
-            approval.approved_at.saturating_add(SSH_APPROVAL_LIFE),
-        );
+        check("an SSH approval", approval.approved_at.saturating_add(SSH_APPROVAL_LIFE));
     }
     for sign_in in state.sign_ins() {
         check("a sign-in", Timestamp::from_unix_ms(sign_in.expires_at_ms));
     }
     for closed_at in state.map_streams().filter_map(|it| it.closed_at) {
-        check(
-            "a map stream",
-            closed_at.saturating_add(settings.stream_grace),
-        );
+        check("a map stream", closed_at.saturating_add(settings.stream_grace));
     }
-    for node in state
-        .nodes()
-        .filter(|it| it.ephemeral && !state.is_online(it.id))
-    {
-        let since = node
-            .last_seen
-            .unwrap_or(node.created_at)
-            .max(node.created_at);
-        check(
-            "an ephemeral node",
-            since.saturating_add(settings.ephemeral_inactivity),
-        );
+    for node in state.nodes().filter(|it| it.ephemeral && !state.is_online(it.id)) {
+        let since = node.last_seen.unwrap_or(node.created_at).max(node.created_at);
+        check("an ephemeral node", since.saturating_add(settings.ephemeral_inactivity));
     }
 }
 
@@ -207,19 +176,13 @@ mod tests {
             rows.extend(net.state.rows().map(|row| (row.key.clone(), row)));
         }
         assert_eq!(check_stored(net.state.rows().collect()), []);
-        assert_eq!(
-            invariants(check_stored(rows.into_values().collect())),
-            [Bounded]
-        );
+        assert_eq!(invariants(check_stored(rows.into_values().collect())), [Bounded]);
     }
 
     #[test]
     fn a_refused_client_that_is_listed_twice_is_reported() {
         use hydrascale_proto::state::v1::{RecordRefusedClient, RefusedClient};
-        let client = Some(RefusedClient {
-            machine_key: vec![1; 32].into(),
-            ..Default::default()
-        });
+        let client = Some(RefusedClient { machine_key: vec![1; 32].into(), ..Default::default() });
         let net = Monitored::new().with(Op::RecordRefusedClient(RecordRefusedClient { client }));
         let twice = |it: &mut RefusedClientsRow| it.clients.extend_from_within(..);
         let state = crate::testing::edited(&net.state, "refused_clients", twice);

@@ -47,47 +47,24 @@ pub(crate) fn check(
             "the access of node {id} is not listed"
         );
         let fields = (!Arc::ptr_eq(old, new)).then(|| unlisted_field(old, new, listed));
-        let unlisted = fields
-            .flatten()
-            .or_else(|| unlisted_status(step, old, new, listed));
-        require!(
-            found,
-            Change,
-            unlisted.is_none(),
-            "{unlisted:?} of node {id} is not listed"
-        );
+        let unlisted = fields.flatten().or_else(|| unlisted_status(step, old, new, listed));
+        require!(found, Change, unlisted.is_none(), "{unlisted:?} of node {id} is not listed");
     }
     for new in after.nodes().filter(|new| before.node(new.id).is_none()) {
         let is_listed = change.nodes.get(&new.id).is_some_and(|it| it.added);
-        require!(
-            found,
-            Change,
-            is_listed,
-            "new node {} is not listed",
-            new.id
-        );
+        require!(found, Change, is_listed, "new node {} is not listed", new.id);
     }
     let unlisted = unlisted_row(step).or_else(|| unlisted_flag(step));
-    require!(
-        found,
-        Change,
-        unlisted.is_none(),
-        "a change of {unlisted:?} is not listed"
-    );
+    require!(found, Change, unlisted.is_none(), "a change of {unlisted:?} is not listed");
 }
 
 fn removed() -> NodeChange {
-    NodeChange {
-        removed: true,
-        ..NodeChange::default()
-    }
+    NodeChange { removed: true, ..NodeChange::default() }
 }
 
 /// Returns the first name whose condition is false.
 fn first_false<const N: usize>(conditions: [(&'static str, bool); N]) -> Option<&'static str> {
-    conditions
-        .into_iter()
-        .find_map(|(name, holds)| (!holds).then_some(name))
+    conditions.into_iter().find_map(|(name, holds)| (!holds).then_some(name))
 }
 
 fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str> {
@@ -97,49 +74,22 @@ fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str
     };
     first_false([
         ("creation time", it.full || old.created_at == new.created_at),
-        (
-            "proxy group",
-            it.full || old.hostinfo.in_proxy_group == new.hostinfo.in_proxy_group,
-        ),
-        (
-            "owner",
-            it.full || (old.user_id, &old.tags) == (new.user_id, &new.tags),
-        ),
+        ("proxy group", it.full || old.hostinfo.in_proxy_group == new.hostinfo.in_proxy_group),
+        ("owner", it.full || (old.user_id, &old.tags) == (new.user_id, &new.tags)),
         ("label", it.full || old.given_name == new.given_name),
-        (
-            "addresses",
-            it.full || (old.ipv4, old.ipv6) == (new.ipv4, new.ipv6),
-        ),
-        (
-            "approved routes",
-            it.routes || old.approved_routes == new.approved_routes,
-        ),
+        ("addresses", it.full || (old.ipv4, old.ipv6) == (new.ipv4, new.ipv6)),
+        ("approved routes", it.routes || old.approved_routes == new.approved_routes),
         ("learned routes", it.details || old.learned == new.learned),
-        (
-            "advertised routes",
-            it.routes || old.hostinfo.routable_ips == new.hostinfo.routable_ips,
-        ),
-        (
-            "Hostinfo",
-            it.hostinfo || it.details || old.hostinfo_json == new.hostinfo_json,
-        ),
+        ("advertised routes", it.routes || old.hostinfo.routable_ips == new.hostinfo.routable_ips),
+        ("Hostinfo", it.hostinfo || it.details || old.hostinfo_json == new.hostinfo_json),
         ("Hostinfo summary", it.hostinfo || summary == *new.hostinfo),
-        (
-            "attributes",
-            it.attributes || old.attributes == new.attributes,
-        ),
+        ("attributes", it.attributes || old.attributes == new.attributes),
         ("node key", it.node_key || old.node_key == new.node_key),
         ("disco key", it.disco_key || old.disco_key == new.disco_key),
         ("endpoints", it.endpoints || old.endpoints == new.endpoints),
-        (
-            "home region",
-            it.home_derp || old.home_derp == new.home_derp,
-        ),
+        ("home region", it.home_derp || old.home_derp == new.home_derp),
         ("capability version", it.capver || old.capver == new.capver),
-        (
-            "last-seen time",
-            it.last_seen || old.last_seen == new.last_seen,
-        ),
+        ("last-seen time", it.last_seen || old.last_seen == new.last_seen),
         ("expiry", it.expiry || old.expires_at == new.expires_at),
         (
             "authorization",
@@ -165,10 +115,7 @@ fn unlisted_status(
         routes.all(|route| is_primary(before, *route) == is_primary(after, *route));
     let lists_signature = it.full || it.node_key || change.signatures;
     first_false([
-        (
-            "presence",
-            it.online || before.is_online(id) == after.is_online(id),
-        ),
+        ("presence", it.online || before.is_online(id) == after.is_online(id)),
         (
             "region for services",
             it.online
@@ -180,20 +127,14 @@ fn unlisted_status(
             "carried prefixes",
             it.routes || before.carried_subnets(old) == after.carried_subnets(new),
         ),
-        (
-            "duplication",
-            change.duplicates || before.is_duplicated(id) == after.is_duplicated(id),
-        ),
+        ("duplication", change.duplicates || before.is_duplicated(id) == after.is_duplicated(id)),
         (
             "signature",
             it.full
                 || change.signatures
                 || before.lock().signature(new) == after.lock().signature(new),
         ),
-        (
-            "lockout",
-            lists_signature || before.lock().locks_out(old) == after.lock().locks_out(new),
-        ),
+        ("lockout", lists_signature || before.lock().locks_out(old) == after.lock().locks_out(new)),
     ])
 }
 
@@ -206,10 +147,7 @@ fn unlisted_row(step: &Step<'_>) -> Option<&'static str> {
     let mut checks = both().flat_map(State::ssh_checks).map(|it| &it.auth_id);
     let mut replicas = both().flat_map(State::replicas).map(|it| it.id);
     first_false([
-        (
-            "a user",
-            users.all(|id| change.users.contains(&id) || before.user(id) == after.user(id)),
-        ),
+        ("a user", users.all(|id| change.users.contains(&id) || before.user(id) == after.user(id))),
         (
             "a login",
             logins.all(|id| {

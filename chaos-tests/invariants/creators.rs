@@ -34,11 +34,7 @@ pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
     let entities = (state.nodes().map(|it| Entity::Node(it.id)))
         .chain(state.api_keys().map(|it| Entity::ApiKey(it.id)))
         .chain(state.pre_auth_keys().map(|it| Entity::AuthKey(it.id)))
-        .chain(
-            state
-                .oauth_clients()
-                .map(|it| Entity::Client(it.id.clone())),
-        )
+        .chain(state.oauth_clients().map(|it| Entity::Client(it.id.clone())))
         .chain(state.webhooks().iter().map(|it| Entity::Webhook(it.id)));
     for entity in entities {
         let has_row = rows.contains(&entity.to_string());
@@ -48,29 +44,16 @@ pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
     for entity in rows.iter().copied() {
         let ancestors = ancestors(state, entity);
         let is_sound = !ancestors.contains(entity) && ancestors.iter().all(|it| rows.contains(it));
-        require!(
-            found,
-            References,
-            is_sound,
-            "the creators of {entity} have no start"
-        );
+        require!(found, References, is_sound, "the creators of {entity} have no start");
         let exists = entity.parse().is_ok_and(|it| state.name_of(&it).is_some());
         let is_needed = exists || parents.contains(entity);
-        require!(
-            found,
-            Bounded,
-            is_needed,
-            "the row of the deleted {entity} stays"
-        );
+        require!(found, Bounded, is_needed, "the row of the deleted {entity} stays");
     }
 }
 
 /// Checks what an accepted revocation or off-boarding leaves.
 pub(crate) fn check_ends(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    let entities = it
-        .after
-        .creations()
-        .filter_map(|row| row.entity.parse().ok());
+    let entities = it.after.creations().filter_map(|row| row.entity.parse().ok());
     for entity in entities.filter(|entity| it.after.is_active(entity, it.now)) {
         let descends_from = |text: &str| {
             let own = entity.to_string();
@@ -84,12 +67,6 @@ pub(crate) fn check_ends(it: &Operation<'_>, found: &mut Vec<Violation>) {
         } else {
             return;
         };
-        require!(
-            found,
-            Revocation,
-            !must_end,
-            "{entity} outlasts {}",
-            it.op.name()
-        );
+        require!(found, Revocation, !must_end, "{entity} outlasts {}", it.op.name());
     }
 }

@@ -84,10 +84,7 @@ impl Credentials {
                 end.unwrap_or_default()
             );
         }
-        let end = |is_requested| End {
-            index,
-            is_requested,
-        };
+        let end = |is_requested| End { index, is_requested };
         let (working, mut ended) = credentials(&it.after);
         for credential in working.difference(&self.working) {
             let end = self.end_despite(it, credential).map(|end| end.index);
@@ -148,18 +145,12 @@ fn credentials(state: &State) -> (BTreeSet<Credential>, Vec<Credential>) {
         add(Credential::OauthToken(token.prefix.clone()), true);
     }
     for node in state.nodes() {
-        add(
-            Credential::NodeKey(node.node_key),
-            !node.is_expired(EARLIEST),
-        );
+        add(Credential::NodeKey(node.node_key), !node.is_expired(EARLIEST));
         add(Credential::DeviceApproval(node.id), !node.awaits_approval);
     }
     for user in state.users() {
         for by in SUSPENDERS {
-            add(
-                Credential::Account(user.id, by),
-                !user.suspended_by.contains(&by),
-            );
+            add(Credential::Account(user.id, by), !user.suspended_by.contains(&by));
         }
     }
     for login in state.pending_logins() {
@@ -167,16 +158,10 @@ fn credentials(state: &State) -> (BTreeSet<Credential>, Vec<Credential>) {
         add(Credential::Login(login.auth_id.clone()), is_open);
     }
     for check in state.ssh_checks() {
-        add(
-            Credential::SshLogin(check.auth_id.clone()),
-            check.approved.is_none(),
-        );
+        add(Credential::SshLogin(check.auth_id.clone()), check.approved.is_none());
     }
     for sign_in in state.sign_ins() {
-        add(
-            Credential::SignIn(sign_in.id.clone()),
-            !sign_in.details.is_empty(),
-        );
+        add(Credential::SignIn(sign_in.id.clone()), !sign_in.details.is_empty());
     }
     for login in state.cli_logins(EARLIEST) {
         add(Credential::CliLogin(login.id.clone()), !login.denied);

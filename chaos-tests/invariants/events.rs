@@ -27,30 +27,16 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
     if it.after.webhooks().iter().next().is_none() {
         return;
     }
-    let occurred = [
-        node_events(it),
-        user_events(it),
-        access_events(it),
-        service_events(it),
-        other_events(it),
-    ]
-    .concat();
+    let occurred =
+        [node_events(it), user_events(it), access_events(it), service_events(it), other_events(it)]
+            .concat();
     for webhook in it.after.webhooks().iter() {
         let id = webhook.id;
         let mut added = added_events(it, id, found);
         let test = matches!(it.op, Op::TestWebhook(op) if op.id == id).then_some((Test, 0));
-        for event in occurred
-            .iter()
-            .chain(&test)
-            .filter(|event| is_subscribed(webhook, event.0))
-        {
+        for event in occurred.iter().chain(&test).filter(|event| is_subscribed(webhook, event.0)) {
             let place = added.iter().position(|other| other == event);
-            require!(
-                found,
-                Events,
-                place.is_some(),
-                "webhook {id} did not get {event:?}"
-            );
+            require!(found, Events, place.is_some(), "webhook {id} did not get {event:?}");
             if let Some(place) = place {
                 added.remove(place);
             }
@@ -62,12 +48,7 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
                 NodeKeyExpiring | NodeKeyExpired | SubnetForwardingOff | ExitForwardingOff
             );
             let is_possible = has_other_causes && is_subscribed(webhook, event.0);
-            require!(
-                found,
-                Events,
-                is_possible,
-                "webhook {id} got {event:?} without a cause"
-            );
+            require!(found, Events, is_possible, "webhook {id} got {event:?} without a cause");
         }
     }
 }
@@ -84,12 +65,7 @@ fn added_events(it: &Operation<'_>, id: u64, found: &mut Vec<Violation>) -> Vec<
     }
     let dropped = new.dropped_events().saturating_sub(old.dropped_events());
     let is_allowed = lost == 0 || new.queue_len(id) == QUEUED_EVENTS_MAX && lost <= dropped;
-    require!(
-        found,
-        Events,
-        is_allowed,
-        "webhook {id} lost {lost} events that were not delivered"
-    );
+    require!(found, Events, is_allowed, "webhook {id} lost {lost} events that were not delivered");
     queue.map(|event| (event.kind(), event.object_id)).collect()
 }
 
@@ -101,16 +77,11 @@ fn is_subscribed(webhook: &WebhookRow, kind: EventKind) -> bool {
         true => "categoryDeviceMisconfigurations",
         false => "categoryTailnetManagement",
     };
-    webhook
-        .subscriptions
-        .iter()
-        .any(|name| name == category || name == event_name(kind))
+    webhook.subscriptions.iter().any(|name| name == category || name == event_name(kind))
 }
 
 fn occurred<const N: usize>(id: u64, kinds: [(EventKind, bool); N]) -> impl Iterator<Item = Event> {
-    kinds
-        .into_iter()
-        .filter_map(move |(kind, has_occurred)| has_occurred.then_some((kind, id)))
+    kinds.into_iter().filter_map(move |(kind, has_occurred)| has_occurred.then_some((kind, id)))
 }
 
 fn node_events(it: &Operation<'_>) -> Vec<Event> {
@@ -131,14 +102,8 @@ fn node_events(it: &Operation<'_>) -> Vec<Event> {
                 (NodeCreated, old.is_none()),
                 (NodeNeedsApproval, !waited && new.awaits_approval),
                 (NodeApproved, waited && !new.awaits_approval),
-                (
-                    NodeNeedsSignature,
-                    !was_locked_out && after.lock().locks_out(new),
-                ),
-                (
-                    NodeSigned,
-                    was_locked_out && after.lock().signature(new).is_some(),
-                ),
+                (NodeNeedsSignature, !was_locked_out && after.lock().locks_out(new)),
+                (NodeSigned, was_locked_out && after.lock().signature(new).is_some()),
                 // An import brings expiries of the past, which are no events.
                 (NodeKeyExpired, was_valid && is_expired && !is_import),
                 (
@@ -160,10 +125,7 @@ fn service_events(it: &Operation<'_>) -> Vec<Event> {
     for new in after.iter() {
         let old = before.get(&new.name);
         let is_put = matches!(it.op, Op::PutService(_)) && old != Some(new);
-        let kinds = [
-            (ServiceCreated, old.is_none()),
-            (ServiceUpdated, old.is_some() && is_put),
-        ];
+        let kinds = [(ServiceCreated, old.is_none()), (ServiceUpdated, old.is_some() && is_put)];
         events.extend(occurred(0, kinds));
         for node in it.after.nodes() {
             let decision = new.decisions.get(&node.id);
@@ -173,10 +135,7 @@ fn service_events(it: &Operation<'_>) -> Vec<Event> {
             let kinds = [
                 (ServiceHostApproved, is_decided && decision == Some(&true)),
                 (ServiceHostRefused, is_decided && decision == Some(&false)),
-                (
-                    ServiceHostAdvertised,
-                    !advertised && advertises && !node.tags.is_empty(),
-                ),
+                (ServiceHostAdvertised, !advertised && advertises && !node.tags.is_empty()),
             ];
             events.extend(occurred(node.id.0, kinds));
         }
@@ -187,16 +146,11 @@ fn service_events(it: &Operation<'_>) -> Vec<Event> {
 fn begins_last_day(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
     let begins = |at: Timestamp| it.earlier < at && at <= it.now;
     old.expires_at == new.expires_at
-        && new
-            .expires_at
-            .is_some_and(|at| begins(at.saturating_sub(DAY)))
+        && new.expires_at.is_some_and(|at| begins(at.saturating_sub(DAY)))
 }
 
 fn user_events(it: &Operation<'_>) -> Vec<Event> {
-    let deleted = it
-        .before
-        .users()
-        .filter(|user| it.after.user(user.id).is_none());
+    let deleted = it.before.users().filter(|user| it.after.user(user.id).is_none());
     let mut events: Vec<Event> = deleted.map(|user| (UserDeleted, user.id.0)).collect();
     for new in it.after.users() {
         let old = it.before.user(new.id);
@@ -244,10 +198,7 @@ fn other_events(it: &Operation<'_>) -> Vec<Event> {
             (&old.subscriptions, &old.encrypted_secret)
                 != (&new.subscriptions, &new.encrypted_secret)
         };
-        let kinds = [
-            (WebhookDeleted, new.is_none()),
-            (WebhookUpdated, new.is_some_and(differs)),
-        ];
+        let kinds = [(WebhookDeleted, new.is_none()), (WebhookUpdated, new.is_some_and(differs))];
         events.extend(occurred(old.id, kinds));
     }
     events
@@ -281,15 +232,9 @@ mod tests {
 
     #[test]
     fn an_event_that_leaves_its_queue_undelivered_is_reported() {
-        let mut net = tailnet()
-            .with(op::create_user("bob"))
-            .with(op::create_user("eve"));
+        let mut net = tailnet().with(op::create_user("bob")).with(op::create_user("eve"));
         let dequeue = |last_number| {
-            Op::DequeueEvents(DequeueEvents {
-                webhook_id: 1,
-                last_number,
-                dropped: false,
-            })
+            Op::DequeueEvents(DequeueEvents { webhook_id: 1, last_number, dropped: false })
         };
         net.clone().apply(dequeue(1));
         assert_eq!(net.pretend(dequeue(1), dequeue(2)), [Events]);

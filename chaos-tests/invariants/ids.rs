@@ -16,16 +16,10 @@ type List = fn(&State) -> Vec<u64>;
 const KINDS: [(&str, List); 6] = [
     ("user", |it| it.users().map(|row| row.id.0).collect()),
     ("node", |it| it.nodes().map(|row| row.id.0).collect()),
-    ("pre-auth key", |it| {
-        it.pre_auth_keys().map(|row| row.id).collect()
-    }),
+    ("pre-auth key", |it| it.pre_auth_keys().map(|row| row.id).collect()),
     ("API key", |it| it.api_keys().map(|row| row.id).collect()),
-    ("webhook", |it| {
-        it.webhooks().iter().map(|row| row.id).collect()
-    }),
-    ("policy version", |it| {
-        it.policy_versions().map(|row| row.version).collect()
-    }),
+    ("webhook", |it| it.webhooks().iter().map(|row| row.id).collect()),
+    ("policy version", |it| it.policy_versions().map(|row| row.version).collect()),
 ];
 
 /// IDs that a log has assigned.
@@ -52,12 +46,7 @@ impl Ids {
         }
         for id in it.after.replicas().map(|replica| replica.id) {
             let is_reused = !self.replicas.insert(id) && it.before.replica(id).is_none();
-            require!(
-                found,
-                Unique,
-                !is_reused,
-                "removed replica {id} has returned"
-            );
+            require!(found, Unique, !is_reused, "removed replica {id} has returned");
         }
     }
 }

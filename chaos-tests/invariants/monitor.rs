@@ -52,23 +52,13 @@ impl Monitor {
             let (reason, applied) = (&refusal.reason, step.applied);
             let is_same = (&applied.writes, &applied.change, applied.set_time)
                 == (&deadlines.writes, &deadlines.change, None);
-            require!(
-                found,
-                Atomic,
-                is_same,
-                "the refusal {reason} has writes or a change"
-            );
+            require!(found, Atomic, is_same, "the refusal {reason} has writes or a change");
         }
         let operations = step.operations(ticked, earlier);
         for (position, it) in operations.iter().enumerate() {
             if it.done.is_none() {
                 let is_same = it.before == it.after;
-                require!(
-                    found,
-                    Atomic,
-                    is_same,
-                    "refused operation {position} changed the state"
-                );
+                require!(found, Atomic, is_same, "refused operation {position} changed the state");
                 continue;
             }
             events::check(it, &mut found);

@@ -33,9 +33,7 @@ impl Step<'_> {
     /// Applies these commands as a batch in place of the step's command. An empty batch only
     /// processes the deadlines.
     pub(crate) fn replay(&self, commands: &[Command]) -> Option<(State, Applied)> {
-        let op = Some(Op::Batch(Batch {
-            commands: commands.to_vec(),
-        }));
+        let op = Some(Op::Batch(Batch { commands: commands.to_vec() }));
         let mut state = self.before.clone();
         let applied = state.apply(self.ctx, &Command { op }).ok()?;
         Some((state, applied))
@@ -48,10 +46,7 @@ impl Step<'_> {
             (Some(Op::Batch(batch)), Some(outcome::Result::Batch(answer))) => {
                 (&batch.commands[..], &answer.outcomes[..])
             }
-            _ => (
-                std::slice::from_ref(self.command),
-                std::slice::from_ref(&self.applied.outcome),
-            ),
+            _ => (std::slice::from_ref(self.command), std::slice::from_ref(&self.applied.outcome)),
         };
         let (mut state, mut now) = (ticked.clone(), self.ctx.now);
         let mut all = vec![Operation {

@@ -124,10 +124,7 @@ pub fn check(revocations: &[Revocation], uses: &[Use]) -> Vec<LateUse> {
             .filter(|one| one.restored.is_none_or(|restored| used.ended < restored))
             .map(|one| used.started.saturating_sub(one.acknowledged))
             .max()?;
-        (after > used.kind.bound(used.stale)).then(|| LateUse {
-            used: used.clone(),
-            after,
-        })
+        (after > used.kind.bound(used.stale)).then(|| LateUse { used: used.clone(), after })
     };
     uses.iter().filter_map(late).collect()
 }

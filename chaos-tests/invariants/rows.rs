@@ -30,13 +30,7 @@ pub fn check_rows(state: &State, rows: impl IntoIterator<Item = Row>) -> Vec<Vio
         if table_name(&row.key).is_some_and(|table| NODE_TABLES.contains(&table)) {
             let id = row.key[1..].try_into().map(u64::from_be_bytes);
             let exists = id.is_ok_and(|id| state.node(NodeId(id)).is_some());
-            require!(
-                found,
-                References,
-                exists,
-                "the node of the row {} is missing",
-                describe(row)
-            );
+            require!(found, References, exists, "the node of the row {} is missing", describe(row));
         }
     }
     bounds::check_tables(state, &stored, &mut found);
@@ -64,10 +58,7 @@ pub fn check_stored(rows: Vec<Row>) -> Vec<Violation> {
 }
 
 fn unloadable(error: &dyn std::error::Error) -> Violation {
-    Violation {
-        invariant: Reload,
-        detail: format!("the rows cannot be loaded: {error}"),
-    }
+    Violation { invariant: Reload, detail: format!("the rows cannot be loaded: {error}") }
 }
 
 /// Leaves out the value, which can be a secret.
@@ -87,15 +78,11 @@ mod tests {
 
     #[test]
     fn rows_of_another_state_and_damaged_rows_are_reported() {
-        let (one, other) = (
-            Monitored::new().state,
-            Monitored::new().with(op::create_user("bob")).state,
-        );
+        let (one, other) =
+            (Monitored::new().state, Monitored::new().with(op::create_user("bob")).state);
         assert_eq!(check_stored(one.rows().collect()), []);
         assert_eq!(invariants(check_rows(&one, other.rows())), [Reload]);
-        let without_users = one
-            .rows()
-            .filter(|row| table_name(&row.key) != Some("users"));
+        let without_users = one.rows().filter(|row| table_name(&row.key) != Some("users"));
         assert_eq!(invariants(check_stored(without_users.collect())), [Reload]);
     }
 

@@ -25,10 +25,7 @@ pub fn check_state(state: &State) -> Vec<Violation> {
     for node in state.nodes() {
         check_node(state, node, &mut found);
     }
-    for key in state
-        .api_keys()
-        .filter(|key| state.is_suspended(key.user_id))
-    {
+    for key in state.api_keys().filter(|key| state.is_suspended(key.user_id)) {
         let has_rights = Rights::of_key(key, state) != Rights::NONE;
         require!(
             found,
@@ -42,23 +39,14 @@ pub fn check_state(state: &State) -> Vec<Violation> {
 }
 
 fn addresses(node: &Node) -> impl Iterator<Item = IpAddr> {
-    node.ipv4
-        .map(IpAddr::V4)
-        .into_iter()
-        .chain(node.ipv6.map(IpAddr::V6))
+    node.ipv4.map(IpAddr::V4).into_iter().chain(node.ipv6.map(IpAddr::V6))
 }
 
 fn unique<T: Debug + Ord>(what: &str, values: impl Iterator<Item = T>, found: &mut Vec<Violation>) {
     let mut values: Vec<T> = values.collect();
     values.sort_unstable();
     for pair in values.windows(2) {
-        require!(
-            found,
-            Unique,
-            pair[0] != pair[1],
-            "{what} {:?} exists twice",
-            pair[0]
-        );
+        require!(found, Unique, pair[0] != pair[1], "{what} {:?} exists twice", pair[0]);
     }
 }
 
@@ -81,53 +69,21 @@ fn check_unique(state: &State, found: &mut Vec<Violation>) {
     unique("name of a local user", local.map(|it| &it.name), found);
     let provided = state.users().filter(|it| !it.provider.is_empty());
     unique("provider ID", provided.map(|it| &it.provider_id), found);
-    unique(
-        "prefix of a pre-auth key",
-        state.pre_auth_keys().map(|it| &it.prefix),
-        found,
-    );
-    unique(
-        "prefix of an API key",
-        state.api_keys().map(|it| &it.prefix),
-        found,
-    );
+    unique("prefix of a pre-auth key", state.pre_auth_keys().map(|it| &it.prefix), found);
+    unique("prefix of an API key", state.api_keys().map(|it| &it.prefix), found);
     let logins = state.pending_logins().map(|it| &it.auth_id);
-    unique(
-        "auth ID",
-        logins.chain(state.ssh_checks().map(|it| &it.auth_id)),
-        found,
-    );
-    unique(
-        "region of a replica",
-        state.replicas().filter_map(|it| it.region_id),
-        found,
-    );
+    unique("auth ID", logins.chain(state.ssh_checks().map(|it| &it.auth_id)), found);
+    unique("region of a replica", state.replicas().filter_map(|it| it.region_id), found);
     for (_, directory) in state.scim().iter() {
-        unique(
-            "name of a SCIM user",
-            directory.users().map(|it| &it.name),
-            found,
-        );
-        unique(
-            "name of a SCIM group",
-            directory.groups().map(|it| &it.name),
-            found,
-        );
+        unique("name of a SCIM user", directory.users().map(|it| &it.name), found);
+        unique("name of a SCIM group", directory.groups().map(|it| &it.name), found);
     }
     let last = state.last_ids();
     for (kind, greatest, last) in [
         ("user", state.users().map(|it| it.id.0).max(), last.user),
         ("node", state.nodes().map(|it| it.id.0).max(), last.node),
-        (
-            "pre-auth key",
-            state.pre_auth_keys().map(|it| it.id).max(),
-            last.pre_auth_key,
-        ),
-        (
-            "API key",
-            state.api_keys().map(|it| it.id).max(),
-            last.api_key,
-        ),
+        ("pre-auth key", state.pre_auth_keys().map(|it| it.id).max(), last.pre_auth_key),
+        ("API key", state.api_keys().map(|it| it.id).max(), last.api_key),
     ] {
         require!(
             found,
@@ -141,12 +97,7 @@ fn check_unique(state: &State, found: &mut Vec<Violation>) {
 fn check_node(state: &State, node: &Node, found: &mut Vec<Violation>) {
     let id = node.id;
     let has_one_owner = node.user_id.is_some() == node.tags.is_empty();
-    require!(
-        found,
-        Unique,
-        has_one_owner,
-        "node {id} has both a user and tags, or neither"
-    );
+    require!(found, Unique, has_one_owner, "node {id} has both a user and tags, or neither");
     let is_label = node.given_name.len() <= LABEL_BYTES_MAX;
     require!(found, Bounded, is_label, "node {id} has a long label");
     require!(
@@ -168,20 +119,11 @@ fn check_node(state: &State, node: &Node, found: &mut Vec<Violation>) {
         is_suspended || !node.owner_suspended,
         "node {id} is cut off, but its user is not suspended"
     );
-    let by_text = [
-        state.node_by_node_key(&node.node_key),
-        state.node_by_given_name(&node.given_name),
-    ];
-    let mut lookups = by_text
-        .into_iter()
-        .chain(addresses(node).map(|ip| state.node_by_ip(ip)));
+    let by_text =
+        [state.node_by_node_key(&node.node_key), state.node_by_given_name(&node.given_name)];
+    let mut lookups = by_text.into_iter().chain(addresses(node).map(|ip| state.node_by_ip(ip)));
     let is_indexed = lookups.all(|it| it.is_some_and(|it| it.id == id));
-    require!(
-        found,
-        Reload,
-        is_indexed,
-        "an index does not return node {id}"
-    );
+    require!(found, Reload, is_indexed, "an index does not return node {id}");
 }
 
 /// Checks that services name only existing nodes, and approve only tagged ones.
@@ -207,12 +149,7 @@ fn check_references(state: &State, found: &mut Vec<Violation>) {
     let api = state.api_keys().map(|it| ("API key", it.user_id));
     for (kind, user) in nodes.chain(pre_auth).chain(api) {
         let exists = user.is_none_or(|id| state.user(id).is_some());
-        require!(
-            found,
-            References,
-            exists,
-            "a {kind} refers to the missing {user:?}"
-        );
+        require!(found, References, exists, "a {kind} refers to the missing {user:?}");
     }
     let streams = state.map_streams().map(|it| ("a map stream", it.node_id));
     let checks = state.ssh_checks().flat_map(|it| [it.src, it.dst]);
@@ -236,19 +173,10 @@ fn check_references(state: &State, found: &mut Vec<Violation>) {
     }
     for token in state.oauth_tokens() {
         let exists = state.oauth_client(&token.client_id).is_some();
-        require!(
-            found,
-            References,
-            exists,
-            "OAuth token {} has no client",
-            token.prefix
-        );
+        require!(found, References, exists, "OAuth token {} has no client", token.prefix);
     }
     for (provider, directory) in state.scim().iter() {
-        for user in directory
-            .groups()
-            .flat_map(|group| directory.members(group.id))
-        {
+        for user in directory.groups().flat_map(|group| directory.members(group.id)) {
             let exists = directory.user(user).is_some();
             require!(
                 found,
@@ -279,16 +207,10 @@ mod tests {
 
     #[test]
     fn equal_names_two_nodes_of_a_device_and_a_low_counter_are_reported() {
-        let net = Monitored::new()
-            .with(op::create_user("bob"))
-            .with(op::register(2, "ann"));
+        let net = Monitored::new().with(op::create_user("bob")).with(op::register(2, "ann"));
+        assert_eq!(after_edit(&net, "users", |it: &mut UserRow| it.name = "ann".into()), [Unique]);
         assert_eq!(
-            after_edit(&net, "users", |it: &mut UserRow| it.name = "ann".into()),
-            [Unique]
-        );
-        assert_eq!(
-            after_edit(&net, "nodes", |it: &mut NodeRow| it.machine_key =
-                vec![1; 32].into()),
+            after_edit(&net, "nodes", |it: &mut NodeRow| it.machine_key = vec![1; 32].into()),
             [Unique]
         );
         assert_eq!(

@@ -25,11 +25,7 @@ impl Monitored {
         let tailnet = Tailnet::builder().user("ann").nodes(1);
         let empty = Self {
             state: State::default(),
-            ctx: ApplyContext {
-                index: 0,
-                now: tailnet.now(),
-                level: FEATURE_LEVELS.max,
-            },
+            ctx: ApplyContext { index: 0, now: tailnet.now(), level: FEATURE_LEVELS.max },
             monitor: Monitor::default(),
         };
         tailnet.commands().fold(empty, Self::with)
@@ -38,10 +34,7 @@ impl Monitored {
     /// Applies a command that must be accepted.
     pub(crate) fn with(mut self, op: Op) -> Self {
         let result = self.apply(op).outcome.result;
-        assert!(
-            matches!(result, Some(v1::outcome::Result::Done(_))),
-            "{result:?}"
-        );
+        assert!(matches!(result, Some(v1::outcome::Result::Done(_))), "{result:?}");
         self
     }
 
@@ -74,10 +67,7 @@ impl Monitored {
     ) -> (Applied, Vec<Violation>) {
         self.ctx.index += 1;
         let before = self.state.clone();
-        let mut applied = self
-            .state
-            .apply(&self.ctx, &Command { op: Some(actual) })
-            .unwrap();
+        let mut applied = self.state.apply(&self.ctx, &Command { op: Some(actual) }).unwrap();
         falsify(&mut self.state, &mut applied);
         let now = applied.set_time.unwrap_or(self.ctx.now);
         let found = self.monitor.observe(&Step {
@@ -113,10 +103,7 @@ pub(crate) fn edited<M: Message + Default>(
     edit: impl FnOnce(&mut M),
 ) -> State {
     let mut rows: Vec<Row> = state.rows().collect();
-    let row = rows
-        .iter_mut()
-        .rfind(|row| table_name(&row.key) == Some(table))
-        .unwrap();
+    let row = rows.iter_mut().rfind(|row| table_name(&row.key) == Some(table)).unwrap();
     let mut message = M::decode(row.value.clone()).unwrap();
     edit(&mut message);
     row.value = message.encode_to_vec().into();
@@ -136,7 +123,5 @@ pub(crate) fn start_login() -> Op {
 }
 
 pub(crate) fn reject_login() -> Op {
-    Op::RejectLogin(v1::RejectLogin {
-        auth_id: AUTH_ID.into(),
-    })
+    Op::RejectLogin(v1::RejectLogin { auth_id: AUTH_ID.into() })
 }

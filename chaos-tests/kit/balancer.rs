@@ -64,10 +64,7 @@ impl Balancer {
             command.env(name, format!("{}:{CLIENT_PORT}", replica_ip(index)));
         }
         if tls != Tls::Off {
-            command.env(
-                "HYDRASCALE_REDIRECT",
-                format!("{BALANCER_IP}:{REDIRECT_PORT}"),
-            );
+            command.env("HYDRASCALE_REDIRECT", format!("{BALANCER_IP}:{REDIRECT_PORT}"));
         }
         match tls {
             Tls::Off => {}
@@ -77,10 +74,7 @@ impl Balancer {
             }
             Tls::Balancer => {
                 let file = certificate::both(context.scratch());
-                command.env(
-                    "HYDRASCALE_FRONT_TLS",
-                    format!("ssl crt {}", file.display()),
-                );
+                command.env("HYDRASCALE_FRONT_TLS", format!("ssl crt {}", file.display()));
             }
         }
         let log = context.scratch().join("haproxy.log");
@@ -93,11 +87,7 @@ impl Balancer {
         wait::until("haproxy is listening", Duration::from_secs(5), listens)
             .await
             .with_context(|| format!("see {}", log.display()))?;
-        Ok(Self {
-            process,
-            socket,
-            replicas,
-        })
+        Ok(Self { process, socket, replicas })
     }
 
     /// Returns the control URL for clients.
@@ -108,19 +98,13 @@ impl Balancer {
     /// Waits until every replica has passed a health check.
     pub async fn wait_checked(&self) -> Result<()> {
         let mut last = String::new();
-        let checked = wait::until(
-            "all replicas have passed a health check",
-            CHECK_LIMIT,
-            async || {
+        let checked =
+            wait::until("all replicas have passed a health check", CHECK_LIMIT, async || {
                 last = self.admin("show servers state ready").await.ok()?;
                 let passed = last.lines().filter(|line| has_passed(line)).count();
                 (passed == self.replicas).then_some(())
-            },
-        );
-        checked
-            .await
-            .with_context(|| format!("last state:\n{last}"))
-            .map(drop)
+            });
+        checked.await.with_context(|| format!("last state:\n{last}")).map(drop)
     }
 
     /// Waits until a health check has shown that a replica is not ready, or does not answer.
@@ -201,11 +185,7 @@ impl Balancer {
     /// Checks that HAProxy is still running.
     pub fn check(&mut self) -> Result<()> {
         let ended = self.process.try_status();
-        ensure!(
-            ended.is_none(),
-            "haproxy exited: see {}",
-            self.process.log().path().display()
-        );
+        ensure!(ended.is_none(), "haproxy exited: see {}", self.process.log().path().display());
         Ok(())
     }
 }
@@ -213,12 +193,7 @@ impl Balancer {
 /// Returns the shipped configuration, with a line in each backend for each further replica.
 fn configuration_for(replicas: usize) -> String {
     let last = "    server c \"${REPLICA_C-192.0.2.13:8080}\" check\n";
-    let line = |index| {
-        format!(
-            "    server r{index} {}:{CLIENT_PORT} check\n",
-            replica_ip(index)
-        )
-    };
+    let line = |index| format!("    server r{index} {}:{CLIENT_PORT} check\n", replica_ip(index));
     let further: String = (REPLICAS.len()..replicas).map(line).collect();
     CONFIGURATION.replace(last, &format!("{last}{further}"))
 }

@@ -21,13 +21,9 @@ pub struct Blocked {
 impl Blocked {
     /// Drops all packets from and to `host` silently, also on open connections.
     pub fn drop_packets(&mut self, host: Ipv4Addr) -> Result<()> {
-        ip(&format!(
-            "neighbour replace {ABSENT_ROUTER} lladdr 02:00:00:00:00:01 dev a0"
-        ))?;
+        ip(&format!("neighbour replace {ABSENT_ROUTER} lladdr 02:00:00:00:00:01 dev a0"))?;
         // Clients would take a default route for a change of their network, and reconnect.
-        ip(&format!(
-            "route replace 10.99.0.0/24 via {ABSENT_ROUTER} dev a0 table {LOSS_TABLE}"
-        ))?;
+        ip(&format!("route replace 10.99.0.0/24 via {ABSENT_ROUTER} dev a0 table {LOSS_TABLE}"))?;
         self.add(&format!("to {host} lookup {LOSS_TABLE}"))?;
         self.add(&format!("from {host} lookup {LOSS_TABLE}"))
     }

@@ -116,9 +116,7 @@ impl Cluster {
 
     async fn join(&mut self, index: usize) -> Result<()> {
         let (asked, replica) = self.running().next().context("no replica runs")?;
-        let made = replica
-            .command(&["cluster", "join-token", "create"])
-            .await?;
+        let made = replica.command(&["cluster", "join-token", "create"]).await?;
         let token = made["joinToken"].as_str();
         let token = token.with_context(|| format!("no join token in {made}"))?;
         self.replica(index)?.write_token(token)?;
@@ -148,9 +146,7 @@ impl Cluster {
 
     /// Returns replica `index`.
     pub fn replica(&self, index: usize) -> Result<&Replica> {
-        self.replicas
-            .get(index)
-            .with_context(|| format!("no replica {index}"))
+        self.replicas.get(index).with_context(|| format!("no replica {index}"))
     }
 
     /// Returns all replicas.
@@ -182,10 +178,7 @@ impl Cluster {
 
     /// Kills a replica with SIGKILL.
     pub async fn kill(&mut self, index: usize) -> Result<()> {
-        self.context.step(&format!(
-            "kill -9 of replica {}",
-            self.replica(index)?.name()
-        ));
+        self.context.step(&format!("kill -9 of replica {}", self.replica(index)?.name()));
         self.replica_mut(index)?.kill().await
     }
 
@@ -205,9 +198,7 @@ impl Cluster {
     }
 
     fn replica_mut(&mut self, index: usize) -> Result<&mut Replica> {
-        self.replicas
-            .get_mut(index)
-            .with_context(|| format!("no replica {index}"))
+        self.replicas.get_mut(index).with_context(|| format!("no replica {index}"))
     }
 
     /// Returns the status of the cluster as a replica reports it, like `cluster status`.
@@ -232,18 +223,13 @@ impl Cluster {
 
     /// Returns the replicas whose process is running.
     pub fn running(&self) -> impl Iterator<Item = (usize, &Replica)> {
-        self.replicas
-            .iter()
-            .enumerate()
-            .filter(|(_, replica)| replica.is_up())
+        self.replicas.iter().enumerate().filter(|(_, replica)| replica.is_up())
     }
 
     /// Returns the current Raft term of the leader.
     pub async fn term(&self) -> Result<u64> {
         let status = self.status(self.leader().await?).await?;
-        status["term"]
-            .as_u64()
-            .context("the cluster status has no term")
+        status["term"].as_u64().context("the cluster status has no term")
     }
 
     /// Compares the term with the last one noted. Reports elections that the test did not cause as
@@ -265,23 +251,10 @@ impl Cluster {
     pub async fn create_auth_key(&self, user: &str) -> Result<String> {
         let (_, replica) = self.running().next().context("no replica runs")?;
         let made = replica.command(&["users", "create", user]).await?;
-        let id = made["id"]
-            .as_str()
-            .with_context(|| format!("no id in {made}"))?;
-        let words = [
-            "preauthkeys",
-            "create",
-            "--user",
-            id,
-            "--reusable",
-            "--expiration",
-            "24h",
-        ];
+        let id = made["id"].as_str().with_context(|| format!("no id in {made}"))?;
+        let words = ["preauthkeys", "create", "--user", id, "--reusable", "--expiration", "24h"];
         let made = replica.command(&words).await?;
-        Ok(made["key"]
-            .as_str()
-            .with_context(|| format!("no key in {made}"))?
-            .to_owned())
+        Ok(made["key"].as_str().with_context(|| format!("no key in {made}"))?.to_owned())
     }
 
     /// Creates an API key and returns it.
@@ -300,8 +273,7 @@ impl Cluster {
         loop {
             match self.replica(index)?.command(words).await {
                 Err(error) if begin.elapsed() < RETRY_LIMIT => {
-                    self.context
-                        .step(&format!("repeating the command: {error:#}"));
+                    self.context.step(&format!("repeating the command: {error:#}"));
                     sleep(RETRY_EVERY).await;
                 }
                 done => return done,
@@ -335,11 +307,7 @@ impl Cluster {
     /// Checks that no replica has exited by itself.
     pub fn check_alive(&mut self) -> Result<()> {
         for replica in self.replicas.iter_mut().filter(|replica| replica.is_up()) {
-            ensure!(
-                !replica.has_exited(),
-                "replica {} exited unexpectedly",
-                replica.name()
-            );
+            ensure!(!replica.has_exited(), "replica {} exited unexpectedly", replica.name());
         }
         Ok(())
     }

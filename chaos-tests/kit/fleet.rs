@@ -138,14 +138,8 @@ impl Fleet {
         let first = plan.servers.first().context("no server address given")?;
         let (needed, given) = (plan.policy.auth_keys(plan.size), plan.auth_keys.len());
         ensure!(!numbers.is_empty(), "a fleet needs at least one node");
-        ensure!(
-            given >= needed,
-            "{needed} pre-auth keys are needed, {given} are given"
-        );
-        ensure!(
-            !plan.auth_keys.iter().any(String::is_empty),
-            "a pre-auth key is empty"
-        );
+        ensure!(given >= needed, "{needed} pre-auth keys are needed, {given} are given");
+        ensure!(!plan.auth_keys.iter().any(String::is_empty), "a pre-auth key is empty");
         let server_key = within(DIAL_LIMIT, fetch_server_key(first))
             .await
             .with_context(|| format!("no control server at {first}"))?;
@@ -156,19 +150,9 @@ impl Fleet {
             let identity = Identity::generate(&mut rand::rng());
             let hostname = format!("n{name:08x}-{number}");
             let node = StandardNode::new(identity, hostname, number.try_into()?);
-            Ok(Arc::new(Client::new(
-                Arc::clone(&plan),
-                server_key,
-                number,
-                node,
-            )))
+            Ok(Arc::new(Client::new(Arc::clone(&plan), server_key, number, node)))
         });
-        Ok(Self {
-            clients: clients.collect::<Result<_>>()?,
-            plan,
-            numbers,
-            tasks: JoinSet::new(),
-        })
+        Ok(Self { clients: clients.collect::<Result<_>>()?, plan, numbers, tasks: JoinSet::new() })
     }
 
     /// Registers all nodes and reports their endpoints. No connection stays open.
@@ -187,11 +171,7 @@ impl Fleet {
     /// Closes all map streams and starts to open new ones. Nodes register first if necessary.
     pub async fn connect(&mut self, start: Start) {
         self.tasks.shutdown().await;
-        let turns = if start.at_once {
-            self.plan.size
-        } else {
-            AT_A_TIME
-        };
+        let turns = if start.at_once { self.plan.size } else { AT_A_TIME };
         let turns = Arc::new(Semaphore::new(turns));
         for (number, client) in self.numbers.clone().zip(&self.clients) {
             client.disconnect();
@@ -232,23 +212,16 @@ impl Fleet {
             Ok(())
         })
         .await?;
-        let nodes = self
-            .clients
-            .iter()
-            .map(|client| client.status().node.clone());
+        let nodes = self.clients.iter().map(|client| client.status().node.clone());
         Ok(Nodes(nodes.zip(addresses).collect()))
     }
 
     /// Like [`Fleet::converge`], with the nodes of all connected parts in the order of their numbers.
     pub async fn converge_with(&mut self, parts: &[Nodes]) -> Result<Instant> {
         let nodes: Vec<_> = parts.iter().flat_map(|part| &part.0).cloned().collect();
-        ensure!(
-            nodes.len() >= self.numbers.end,
-            "the nodes of a part are missing"
-        );
+        ensure!(nodes.len() >= self.numbers.end, "the nodes of a part are missing");
         let (model, first) = (Model::new(self.plan.policy, &nodes)?, self.numbers.start);
-        self.until_all(|index, status| model.check(first + index, &status.netmap))
-            .await?;
+        self.until_all(|index, status| model.check(first + index, &status.netmap)).await?;
         self.latest(|status| status.changed_at)
     }
 

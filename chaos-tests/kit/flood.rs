@@ -53,18 +53,12 @@ impl Flood {
         let refused: Vec<bool> = timeout(limit, all.collect()).await?;
         let count = refused.iter().filter(|refused| **refused).count();
         ensure!(!refused.is_empty(), "the flood has no connections");
-        Ok(Reconnects {
-            refused: count,
-            dropped: refused.len() - count,
-        })
+        Ok(Reconnects { refused: count, dropped: refused.len() - count })
     }
 }
 
 async fn until_lost(connection: &mut TcpStream) {
     let mut byte = [0];
     let read: io::Result<usize> = connection.read(&mut byte).await;
-    debug_assert!(
-        !matches!(read, Ok(1..)),
-        "the server sends no data before the client"
-    );
+    debug_assert!(!matches!(read, Ok(1..)), "the server sends no data before the client");
 }

@@ -40,11 +40,7 @@ fn unreachable_stun(user: u32, replica: usize) -> String {
 /// The official client's own setting for this, `TS_DEBUG_ALWAYS_USE_DERP`, also disables STUN,
 /// which makes the choice of the home region unpredictable.
 pub fn forbid_direct_paths(user: u32) -> Result<()> {
-    let rule = |rest: &str| {
-        ip(&format!(
-            "rule add uidrange {user}-{user} ipproto udp {rest}"
-        ))
-    };
+    let rule = |rest: &str| ip(&format!("rule add uidrange {user}-{user} ipproto udp {rest}"));
     rule(&format!("pref 20 dport {STUN_PORT} lookup local"))?;
     rule("pref 30 unreachable")
 }
@@ -53,9 +49,7 @@ pub fn forbid_direct_paths(user: u32) -> Result<()> {
 /// address of the namespace, and a direct path to such an address would fail with that replica's host.
 pub fn avoid_replica_addresses(user: u32) -> Result<()> {
     (0..REPLICAS_MAX).map(replica_ip).try_for_each(|address| {
-        ip(&format!(
-            "rule add pref 30 uidrange {user}-{user} ipproto udp to {address} unreachable"
-        ))
+        ip(&format!("rule add pref 30 uidrange {user}-{user} ipproto udp to {address} unreachable"))
     })
 }
 

@@ -48,10 +48,9 @@ impl Endpoint {
             .timeout(limit);
         let (client, url) = match self {
             Self::Tcp(server) => (client, format!("http://{server}{path}")),
-            Self::Local(socket) => (
-                client.unix_socket(socket.as_path()),
-                format!("http://local{path}"),
-            ),
+            Self::Local(socket) => {
+                (client.unix_socket(socket.as_path()), format!("http://local{path}"))
+            }
         };
         let request = client.build()?.request(method, url);
         Ok(request.header(CONNECTION, "close"))
@@ -61,10 +60,7 @@ impl Endpoint {
 /// Sends a request and reads the whole response.
 pub async fn send(request: RequestBuilder) -> reqwest::Result<Answer> {
     let response = request.send().await?;
-    Ok(Answer {
-        status: response.status().as_u16(),
-        body: response.text().await?,
-    })
+    Ok(Answer { status: response.status().as_u16(), body: response.text().await? })
 }
 
 /// Sends one GET request.

@@ -29,16 +29,8 @@ impl Load {
     pub fn start(server: SocketAddr, auth_key: String) -> Self {
         let servers = Arc::new(Mutex::new(vec![server]));
         let stop = Arc::new(AtomicBool::new(false));
-        let task = tokio::spawn(register_all(
-            Arc::clone(&servers),
-            auth_key,
-            Arc::clone(&stop),
-        ));
-        Self {
-            servers,
-            stop,
-            task,
-        }
+        let task = tokio::spawn(register_all(Arc::clone(&servers), auth_key, Arc::clone(&stop)));
+        Self { servers, stop, task }
     }
 
     /// Adds a replica.
@@ -82,11 +74,7 @@ async fn register_all(
                 connection.register(&registration).await
             });
             if let Ok(Ok(answer)) = attempt.await {
-                ensure!(
-                    answer.authorized,
-                    "a valid pre-auth key was refused: {}",
-                    answer.error
-                );
+                ensure!(answer.authorized, "a valid pre-auth key was refused: {}", answer.error);
                 acknowledged.push(identity.node_key());
                 break;
             }
@@ -101,10 +89,7 @@ async fn register_all(
 pub fn check_kept(acknowledged: &[String], nodes: &[Node]) -> Result<()> {
     let listed: BTreeSet<&str> = nodes.iter().map(|node| node.node_key.as_str()).collect();
     for key in acknowledged {
-        ensure!(
-            listed.contains(key.as_str()),
-            "{key} was acknowledged but is missing"
-        );
+        ensure!(listed.contains(key.as_str()), "{key} was acknowledged but is missing");
     }
     Ok(())
 }

@@ -4,11 +4,7 @@
 //! The kit depends on no package of the server. Its simulated clients ([`noise`], [`derp`] and
 //! [`fleet`]) implement the wire formats again, so that they check the server's codecs.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "the crate prints test results"
-)]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the crate prints test results")]
 
 pub mod address;
 pub mod balancer;

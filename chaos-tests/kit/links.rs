@@ -41,12 +41,7 @@ pub enum Defect {
 
 impl Defect {
     /// All kinds.
-    pub const ALL: [Self; 4] = [
-        Self::LargePackets,
-        Self::Inbound,
-        Self::Outbound,
-        Self::Loss,
-    ];
+    pub const ALL: [Self; 4] = [Self::LargePackets, Self::Inbound, Self::Outbound, Self::Loss];
 
     /// Returns the modes of the connections that the replica opens, or else of those that it accepts.
     fn modes(self, opens: bool) -> Modes {
@@ -58,11 +53,7 @@ impl Defect {
             (Self::Inbound, false) | (Self::Outbound, true) => (Flow::Block, Flow::Block),
             (Self::Loss, _) => (Flow::Lossy(30), Flow::Lossy(30)),
         };
-        Modes {
-            to_target,
-            from_target,
-            reset: false,
-        }
+        Modes { to_target, from_target, reset: false }
     }
 }
 
@@ -87,10 +78,7 @@ impl Links {
             let target = SocketAddr::from((replica_ip(to), CLIENT_PORT));
             client_links.push(Proxy::start(client_link_address(to)?, target).await?);
         }
-        Ok(Self {
-            proxies,
-            client_links,
-        })
+        Ok(Self { proxies, client_links })
     }
 
     /// Sets the modes of the link between clients and a replica.
@@ -144,17 +132,9 @@ impl Links {
 /// Returns the modes for the proxy of an ordered pair. Responses flow in the opposite direction.
 fn modes_of(blocked: &BlockedPairs, from: usize, to: usize) -> Modes {
     let flow = |pair: (usize, usize)| {
-        if blocked.contains(&pair) {
-            Flow::Block
-        } else {
-            Flow::Pass
-        }
+        if blocked.contains(&pair) { Flow::Block } else { Flow::Pass }
     };
-    Modes {
-        to_target: flow((from, to)),
-        from_target: flow((to, from)),
-        reset: false,
-    }
+    Modes { to_target: flow((from, to)), from_target: flow((to, from)), reset: false }
 }
 
 fn pairs(size: usize) -> impl Iterator<Item = (usize, usize)> {
@@ -174,10 +154,7 @@ fn proxy_address(from: usize, to: usize) -> Result<Ipv4Addr> {
 /// Returns the address of the proxy between clients and a replica.
 pub fn client_link_address(to: usize) -> Result<SocketAddr> {
     let number = u8::try_from(to + 1).context("too many replicas for the proxy addresses")?;
-    Ok(SocketAddr::from((
-        Ipv4Addr::new(127, 2, 0, number),
-        CLIENT_PORT,
-    )))
+    Ok(SocketAddr::from((Ipv4Addr::new(127, 2, 0, number), CLIENT_PORT)))
 }
 
 /// Returns the name that a replica advertises.
@@ -189,11 +166,7 @@ pub fn host_name(name: &str) -> String {
 pub fn hosts(own: usize, names: &[&str]) -> Result<String> {
     let mut text = "127.0.0.1 localhost\n".to_owned();
     for (index, name) in names.iter().enumerate() {
-        let address = if index == own {
-            replica_ip(own)
-        } else {
-            proxy_address(own, index)?
-        };
+        let address = if index == own { replica_ip(own) } else { proxy_address(own, index)? };
         writeln!(text, "{address} {}", host_name(name))?;
     }
     Ok(text)
@@ -216,11 +189,7 @@ mod tests {
     #[test]
     fn a_blocked_direction_stops_requests_one_way_and_responses_the_other() {
         let blocked = BlockedPairs::from([(0, 1)]);
-        let modes = |to_target, from_target| Modes {
-            to_target,
-            from_target,
-            reset: false,
-        };
+        let modes = |to_target, from_target| Modes { to_target, from_target, reset: false };
         assert_eq!(modes_of(&blocked, 0, 1), modes(Flow::Block, Flow::Pass));
         assert_eq!(modes_of(&blocked, 1, 0), modes(Flow::Pass, Flow::Block));
         assert_eq!(modes_of(&blocked, 0, 2), Modes::default());

@@ -51,10 +51,7 @@ pub struct Log {
 impl Log {
     /// Creates a log that is also written to `path`.
     pub fn new(path: &Path) -> Self {
-        Self {
-            path: path.to_owned(),
-            lines: Arc::default(),
-        }
+        Self { path: path.to_owned(), lines: Arc::default() }
     }
 
     /// Returns the path of the complete log.
@@ -64,10 +61,7 @@ impl Log {
 
     /// Reads `stream` to its end in a background task.
     pub fn follow(&self, stream: impl AsyncRead + Unpin + Send + 'static) -> Result<()> {
-        let file = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(&self.path);
+        let file = std::fs::File::options().create(true).append(true).open(&self.path);
         let file = file.with_context(|| format!("open log file {}", self.path.display()))?;
         // Asynchronous, so that a disk that stalls for seconds delays only this stream.
         let mut file = BufWriter::new(tokio::fs::File::from_std(file));
@@ -75,11 +69,7 @@ impl Log {
         READERS.spawn(async move {
             let mut reader = BufReader::new(stream);
             let mut line = Vec::new();
-            while reader
-                .read_until(b'\n', &mut line)
-                .await
-                .is_ok_and(|read| read > 0)
-            {
+            while reader.read_until(b'\n', &mut line).await.is_ok_and(|read| read > 0) {
                 let text = String::from_utf8_lossy(&line);
                 log.push(text.trim_end().into());
                 // An error of the file, such as a full disk, must not fail the test.
@@ -98,10 +88,7 @@ impl Log {
     fn push(&self, text: Arc<str>) {
         let mut lines = self.lock();
         if lines.len() < LINES_MAX {
-            lines.push(Line {
-                at: Instant::now(),
-                text,
-            });
+            lines.push(Line { at: Instant::now(), text });
         }
     }
 
@@ -113,12 +100,7 @@ impl Log {
     /// Returns the lines after `mark` for which `holds` returns true.
     pub fn lines_since(&self, mark: Mark, holds: impl Fn(&str) -> bool) -> Vec<Line> {
         let lines = self.lock();
-        lines
-            .iter()
-            .skip(mark.0)
-            .filter(|line| holds(&line.text))
-            .cloned()
-            .collect()
+        lines.iter().skip(mark.0).filter(|line| holds(&line.text)).cloned().collect()
     }
 
     /// Waits for a line after `mark` for which `holds` returns true.
@@ -131,21 +113,13 @@ impl Log {
     ) -> Result<Line> {
         let looked = wait::until(what, limit, async || {
             let lines = self.lock();
-            lines
-                .iter()
-                .skip(mark.0)
-                .find(|line| holds(&line.text))
-                .cloned()
+            lines.iter().skip(mark.0).find(|line| holds(&line.text)).cloned()
         });
-        let (line, _) = looked
-            .await
-            .with_context(|| format!("see {}", self.path.display()))?;
+        let (line, _) = looked.await.with_context(|| format!("see {}", self.path.display()))?;
         Ok(line)
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Line>> {
-        self.lines
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.lines.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }

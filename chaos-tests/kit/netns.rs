@@ -63,19 +63,14 @@ pub fn check_available() -> Result<()> {
 pub fn run_inside() -> Result<ExitCode> {
     // The process inside the namespace handles Ctrl-C. This one must outlive it, because the kernel
     // kills the namespace together with this process.
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _runtime = runtime.enter();
     let _ctrl_c = signal(SignalKind::interrupt())?;
     let status = command_inside()?
         .args(env::args_os().skip(1))
         .status()
         .context("start the harness inside the namespace")?;
-    let code = status
-        .code()
-        .and_then(|code| u8::try_from(code).ok())
-        .unwrap_or(1);
+    let code = status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1);
     Ok(ExitCode::from(code))
 }
 
@@ -102,14 +97,7 @@ fn unshare() -> Command {
     // On Debian, only root's search path has the programs of servers.
     let path = env::var("PATH").unwrap_or_default();
     command.env("PATH", format!("{path}:/usr/sbin:/sbin"));
-    command.args([
-        "--net",
-        "--mount",
-        "--pid",
-        "--fork",
-        "--kill-child",
-        "--mount-proc",
-    ]);
+    command.args(["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     command
 }
 
@@ -140,9 +128,7 @@ pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
     }
     ip("link set a0 up")?;
     ip("link set b0 up")?;
-    ip(&format!(
-        "rule add pref {LOCAL_TABLE_PREFERENCE} lookup local"
-    ))?;
+    ip(&format!("rule add pref {LOCAL_TABLE_PREFERENCE} lookup local"))?;
     ip("rule del pref 0")?;
 
     if clients.is_dir() {
@@ -193,9 +179,7 @@ fn bind(what: &Path, here: &Path) -> Result<()> {
 /// Mounts an in-memory disk of `mib` MiB. It is removed with the namespace.
 pub fn mount_small(here: &Path, mib: u32) -> Result<()> {
     let size = format!("size={mib}m");
-    run(Command::new("mount")
-        .args(["-t", "tmpfs", "-o", &size, "tmpfs"])
-        .arg(here))
+    run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(here))
 }
 
 /// Runs `ip` with these arguments.
@@ -204,10 +188,7 @@ pub fn ip(words: &str) -> Result<()> {
 }
 
 fn run(command: &mut Command) -> Result<()> {
-    let done = command
-        .stdin(Stdio::null())
-        .output()
-        .with_context(|| format!("run {command:?}"))?;
+    let done = command.stdin(Stdio::null()).output().with_context(|| format!("run {command:?}"))?;
     let complaint = String::from_utf8_lossy(&done.stderr).trim().to_owned();
     ensure!(done.status.success(), "{command:?} failed: {complaint}");
     Ok(())

@@ -74,9 +74,7 @@ impl Observer {
     /// Registers a node through the first of `servers` and opens a map stream there. When the
     /// stream breaks, it opens a new one at the next server, without registering again.
     pub async fn start(hostname: &str, servers: &[SocketAddr], auth_key: &str) -> Result<Self> {
-        let first = *servers
-            .first()
-            .context("the observer has no replica to connect to")?;
+        let first = *servers.first().context("the observer has no replica to connect to")?;
         let identity = Identity::generate(&mut rand::rng());
         let key = fetch_server_key(first).await?;
         let mut connection = Connection::open(first, &key, &identity, CAPVER).await?;
@@ -93,10 +91,7 @@ impl Observer {
         );
         let stream = connection.stream(hostname).await?;
 
-        let seen = Arc::new(Mutex::new(Observations {
-            streams: 1,
-            ..Observations::default()
-        }));
+        let seen = Arc::new(Mutex::new(Observations { streams: 1, ..Observations::default() }));
         let watch = StreamTask {
             hostname: hostname.to_owned(),
             servers: servers.to_vec(),
@@ -105,21 +100,13 @@ impl Observer {
             seen: Arc::clone(&seen),
         };
         let task = tokio::spawn(watch.run(stream));
-        Ok(Self {
-            hostname: hostname.to_owned(),
-            seen,
-            task,
-        })
+        Ok(Self { hostname: hostname.to_owned(), seen, task })
     }
 
     /// Returns the current peers by name.
     pub fn peers(&self) -> BTreeMap<String, Peer> {
         let seen = self.lock();
-        seen.netmap
-            .peers
-            .values()
-            .map(|peer| (peer.name.clone(), peer.clone()))
-            .collect()
+        seen.netmap.peers.values().map(|peer| (peer.name.clone(), peer.clone())).collect()
     }
 
     /// Returns the DERP regions in the netmap.
@@ -139,22 +126,14 @@ impl Observer {
 
     /// Returns the changes since `since`.
     pub fn events_since(&self, since: Instant) -> Vec<Event> {
-        self.lock()
-            .events
-            .iter()
-            .filter(|event| event.at >= since)
-            .cloned()
-            .collect()
+        self.lock().events.iter().filter(|event| event.at >= since).cloned().collect()
     }
 
     /// Checks that no peer was shown as offline or removed since `since`.
     pub fn check_no_flap(&self, since: Instant) -> Result<()> {
         let mut flaps = self.events_since(since);
         flaps.retain(|it| matches!(it.kind, PeerChangeKind::Offline | PeerChangeKind::Left));
-        ensure!(
-            flaps.is_empty(),
-            "peers were shown as offline or removed: {flaps:?}"
-        );
+        ensure!(flaps.is_empty(), "peers were shown as offline or removed: {flaps:?}");
         Ok(())
     }
 
@@ -172,17 +151,15 @@ impl Observer {
     ) -> Result<Duration> {
         let what = format!("{} sees in its netmap that {what}", self.hostname);
         let waited = wait::until(&what, limit, async || holds(&self.peers()).then_some(()));
-        let ((), took) = waited
-            .await
-            .with_context(|| format!("peers in its netmap: {:?}", self.peers()))?;
+        let ((), took) =
+            waited.await.with_context(|| format!("peers in its netmap: {:?}", self.peers()))?;
         Ok(took)
     }
 
     /// Waits until all these peers are online. Returns the time that this took.
     pub async fn wait_online(&self, names: &[&str], limit: Duration) -> Result<Duration> {
         let what = format!("{} are online", names.join(" and "));
-        self.wait_for(&what, limit, |peers| are_online(peers, names))
-            .await
+        self.wait_for(&what, limit, |peers| are_online(peers, names)).await
     }
 
     fn lock(&self) -> MutexGuard<'_, Observations> {
@@ -192,11 +169,7 @@ impl Observer {
 
 fn are_online(peers: &BTreeMap<String, Peer>, names: &[&str]) -> bool {
     let mut names = names.iter();
-    names.all(|name| {
-        peers
-            .get(*name)
-            .is_some_and(|peer| peer.online == Some(true))
-    })
+    names.all(|name| peers.get(*name).is_some_and(|peer| peer.online == Some(true)))
 }
 
 impl Drop for Observer {
@@ -267,12 +240,7 @@ struct Netmap {
 impl Netmap {
     fn apply(&mut self, message: &Value, at: Instant) -> Vec<Event> {
         let before = self.peers.clone();
-        let listed = |name: &str| {
-            message[name]
-                .as_array()
-                .map(Vec::as_slice)
-                .unwrap_or_default()
-        };
+        let listed = |name: &str| message[name].as_array().map(Vec::as_slice).unwrap_or_default();
         // A non-empty `Peers` list is complete; the client then ignores all other peer fields of
         // the message.
         if listed("Peers").is_empty() {
@@ -334,10 +302,7 @@ impl Netmap {
                 name: name.split('.').next().unwrap_or_default().to_owned(),
                 home: node["HomeDERP"].as_u64().unwrap_or_default(),
                 online: node["Online"].as_bool(),
-                addresses: addresses
-                    .filter_map(Value::as_str)
-                    .map(str::to_owned)
-                    .collect(),
+                addresses: addresses.filter_map(Value::as_str).map(str::to_owned).collect(),
             };
             self.peers.insert(id, peer);
         }
@@ -345,10 +310,7 @@ impl Netmap {
 
     fn patch(&mut self, patches: &[Value]) {
         for patch in patches {
-            let Some(peer) = patch["NodeID"]
-                .as_i64()
-                .and_then(|id| self.peers.get_mut(&id))
-            else {
+            let Some(peer) = patch["NodeID"].as_i64().and_then(|id| self.peers.get_mut(&id)) else {
                 continue;
             };
             if let Some(home) = patch["DERPRegion"].as_u64().filter(|home| *home != 0) {
@@ -364,11 +326,7 @@ impl Netmap {
 fn changes(before: &BTreeMap<i64, Peer>, after: &BTreeMap<i64, Peer>, at: Instant) -> Vec<Event> {
     let mut events = Vec::new();
     let mut note = |peer: &Peer, kind| {
-        events.push(Event {
-            at,
-            peer: peer.name.clone(),
-            kind,
-        });
+        events.push(Event { at, peer: peer.name.clone(), kind });
     };
     for (id, old) in before {
         if !after.contains_key(id) {
@@ -406,10 +364,7 @@ mod tests {
 
     #[test]
     fn a_peer_without_a_map_stream_is_present_and_not_online() {
-        let peer = |online| Peer {
-            online,
-            ..Peer::default()
-        };
+        let peer = |online| Peer { online, ..Peer::default() };
         let peers = |online| BTreeMap::from([("a".to_owned(), peer(online))]);
         assert!(are_online(&peers(Some(true)), &["a"]));
         assert!(!are_online(&peers(Some(false)), &["a"]));
@@ -427,15 +382,9 @@ mod tests {
             [PeerChangeKind::Joined, PeerChangeKind::Online]
         );
         let patch = json!({"PeersChangedPatch": [{"NodeID": 1, "DERPRegion": 900}]});
-        assert_eq!(
-            kinds(&netmap.apply(&patch, now)),
-            [PeerChangeKind::Home(900)]
-        );
+        assert_eq!(kinds(&netmap.apply(&patch, now)), [PeerChangeKind::Home(900)]);
         let offline = json!({"OnlineChange": {"1": false}});
-        assert_eq!(
-            kinds(&netmap.apply(&offline, now)),
-            [PeerChangeKind::Offline]
-        );
+        assert_eq!(kinds(&netmap.apply(&offline, now)), [PeerChangeKind::Offline]);
         // An empty list changes nothing.
         assert_eq!(kinds(&netmap.apply(&json!({"Peers": []}), now)), []);
         let removed = json!({"PeersRemoved": [1]});
@@ -473,9 +422,6 @@ mod tests {
         let now = Instant::now();
         netmap.apply(&json!({"Peers": [{"ID": 1, "Name": "a."}]}), now);
         let events = netmap.apply(&json!({"Peers": [{"ID": 2, "Name": "b."}]}), now);
-        assert_eq!(
-            kinds(&events),
-            [PeerChangeKind::Left, PeerChangeKind::Joined]
-        );
+        assert_eq!(kinds(&events), [PeerChangeKind::Left, PeerChangeKind::Joined]);
     }
 }

@@ -32,10 +32,7 @@ pub struct Settings<'a> {
 impl<'a> Settings<'a> {
     /// Returns settings that validate at this name server.
     pub fn at(name_server: &'a str) -> Self {
-        Self {
-            name_server: Some(name_server),
-            ..Self::default()
-        }
+        Self { name_server: Some(name_server), ..Self::default() }
     }
 }
 
@@ -64,19 +61,14 @@ impl Pebble {
 
     /// Returns the times of the log lines that contain `text`.
     pub fn times(&self, text: &str) -> Vec<Instant> {
-        let lines = self
-            .process
-            .log()
-            .lines_since(Mark::START, |line| line.contains(text));
+        let lines = self.process.log().lines_since(Mark::START, |line| line.contains(text));
         lines.iter().map(|line| line.at).collect()
     }
 
     /// Waits until a log line contains `text`.
     pub async fn wait_for(&self, text: &str) -> Result<()> {
         let look = async || self.times(text).pop();
-        wait::until(&format!("Pebble logs {text:?}"), LIMIT, look)
-            .await
-            .map(drop)
+        wait::until(&format!("Pebble logs {text:?}"), LIMIT, look).await.map(drop)
     }
 
     /// Restarts the proxy with this rule of HAProxy.
@@ -84,9 +76,7 @@ impl Pebble {
         self.proxy.kill().await?;
         self.proxy = start_proxy(&self.context, rule)?;
         let look = async || TcpStream::connect(ACME_ADDRESS).await.ok();
-        wait::until("the proxy listens", LIMIT, look)
-            .await
-            .map(drop)
+        wait::until("the proxy listens", LIMIT, look).await.map(drop)
     }
 
     /// Sets the window in the renewal information of a certificate.
@@ -95,10 +85,7 @@ impl Pebble {
         let body = json!({"Certificate": chain, "ARIResponse": response});
         let file = self.context.scratch().join("window.json");
         fs::write(&file, body.to_string())?;
-        let line = format!(
-            "--data @{} https://{MANAGEMENT}/set-renewal-info/",
-            file.display()
-        );
+        let line = format!("--data @{} https://{MANAGEMENT}/set-renewal-info/", file.display());
         curl(&self.context, &line).await.map(drop)
     }
 }
@@ -129,21 +116,13 @@ pub async fn start(context: &Context, settings: Settings<'_>) -> Result<Pebble> 
     let process = Process::start("pebble", command, &scratch.join("pebble.log"))?;
     let proxy = start_proxy(context, "")?;
     let look = async || {
-        curl(context, &format!("https://{ACME_ADDRESS}/dir"))
-            .await
-            .ok()?;
-        curl(context, &format!("https://{MANAGEMENT}/roots/0"))
-            .await
-            .ok()
+        curl(context, &format!("https://{ACME_ADDRESS}/dir")).await.ok()?;
+        curl(context, &format!("https://{MANAGEMENT}/roots/0")).await.ok()
     };
     let (root, _) = wait::until("Pebble answers", LIMIT, look).await?;
     let trusted = scratch.join("tls.crt");
     fs::write(&trusted, fs::read_to_string(&trusted)? + &root)?;
-    Ok(Pebble {
-        context: context.clone(),
-        process,
-        proxy,
-    })
+    Ok(Pebble { context: context.clone(), process, proxy })
 }
 
 /// Starts a proxy that adds the URL of an order to the response that finalizes it. `tailscaled` polls

@@ -49,10 +49,7 @@ pub struct Process {
 impl Process {
     /// Starts `command` and writes its output to `log_file`.
     pub fn start(name: &str, mut command: Command, log_file: &Path) -> Result<Self> {
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command
             .kill_on_drop(true)
             .spawn()
@@ -61,12 +58,7 @@ impl Process {
         let log = Log::new(log_file);
         log.follow(child.stdout.take().context("no stdout")?)?;
         log.follow(child.stderr.take().context("no stderr")?)?;
-        Ok(Self {
-            name: name.to_owned(),
-            child,
-            pid,
-            log,
-        })
+        Ok(Self { name: name.to_owned(), child, pid, log })
     }
 
     /// Returns the name for messages.
@@ -115,10 +107,7 @@ impl Process {
     /// Kills the process with SIGKILL and waits for its exit.
     pub async fn kill(&mut self) -> Result<()> {
         // `Child::kill` also waits for the exit, and succeeds if the child has already exited.
-        self.child
-            .kill()
-            .await
-            .with_context(|| format!("kill {}", self.name))
+        self.child.kill().await.with_context(|| format!("kill {}", self.name))
     }
 
     /// Sends SIGTERM and waits for the exit. Returns the exit status.

@@ -97,11 +97,8 @@ impl Program {
         let Some(name) = self.tool() else {
             return env::var_os(SERVER).map_or_else(built_server, PathBuf::from);
         };
-        let clients = if netns::is_inside() {
-            PathBuf::from(netns::CLIENTS)
-        } else {
-            client_folder()
-        };
+        let clients =
+            if netns::is_inside() { PathBuf::from(netns::CLIENTS) } else { client_folder() };
         let path = tools::path(name, &clients);
         if let Self::ApiClient(command) = self {
             return path.join(command);
@@ -169,11 +166,7 @@ pub fn is_tailscale_at_least(minor: u32) -> bool {
 /// `target/debug/deps`.
 fn built_server() -> PathBuf {
     let own = env::current_exe().unwrap_or_default();
-    let folders = own
-        .ancestors()
-        .skip(1)
-        .take(2)
-        .map(|folder| folder.join("hydrascale"));
+    let folders = own.ancestors().skip(1).take(2).map(|folder| folder.join("hydrascale"));
     let found = folders.clone().find(|path| path.is_file());
     found.or_else(|| folders.last()).unwrap_or_default()
 }

@@ -34,11 +34,7 @@ impl Proxy {
         let (modes, receiver) = watch::channel(Modes::default());
         let mut task = JoinSet::new();
         task.spawn(serve(listener, target, receiver));
-        Ok(Self {
-            address,
-            modes,
-            _task: task,
-        })
+        Ok(Self { address, modes, _task: task })
     }
 
     /// Returns the listening address.
@@ -75,10 +71,7 @@ async fn serve(listener: TcpListener, target: SocketAddr, modes: watch::Receiver
 async fn forward(mut client: TcpStream, target: SocketAddr, mut modes: watch::Receiver<Modes>) {
     let connecting = async {
         // An error means that the proxy was dropped, and this task is about to be cancelled.
-        modes
-            .wait_for(Modes::connects)
-            .await
-            .map_err(|_| ResetConnection)?;
+        modes.wait_for(Modes::connects).await.map_err(|_| ResetConnection)?;
         let server = TcpStream::connect(target).await?;
         server.set_nodelay(true)?;
         client.set_nodelay(true)?;
@@ -91,12 +84,10 @@ async fn forward(mut client: TcpStream, target: SocketAddr, mut modes: watch::Re
     let ended = {
         let (client_read, client_write) = client.split();
         let (server_read, server_write) = server.split();
-        let requests = forward_direction(client_read, server_write, modes.clone(), |modes| {
-            modes.to_target
-        });
-        let responses = forward_direction(server_read, client_write, modes.clone(), |modes| {
-            modes.from_target
-        });
+        let requests =
+            forward_direction(client_read, server_write, modes.clone(), |modes| modes.to_target);
+        let responses =
+            forward_direction(server_read, client_write, modes.clone(), |modes| modes.from_target);
         tokio::select! {
             ended = async { tokio::try_join!(requests, responses) } => ended.map(drop),
             Err(broken) = until_reset(&mut modes) => Err(broken),

@@ -51,10 +51,7 @@ impl Sample {
     }
 
     const fn period(&self) -> Stall {
-        Stall {
-            since: self.at,
-            took: self.took,
-        }
+        Stall { since: self.at, took: self.took }
     }
 }
 
@@ -80,12 +77,7 @@ impl RequestLoop {
     }
 
     fn launch(route: Route, every: Duration, is_lasting: bool) -> Self {
-        let requester = Requester {
-            route,
-            is_lasting,
-            idle: Arc::default(),
-            made: Arc::default(),
-        };
+        let requester = Requester { route, is_lasting, idle: Arc::default(), made: Arc::default() };
         let (stop, made) = (Arc::<AtomicBool>::default(), Arc::clone(&requester.made));
         let mut task = JoinSet::new();
         task.spawn(requester.send_every(every, Arc::clone(&stop)));
@@ -101,19 +93,13 @@ impl RequestLoop {
     pub async fn wait_more(&self, count: usize) -> Result<()> {
         let wanted = self.made() + count;
         let enough = async || (self.made() >= wanted).then_some(());
-        wait::until("enough requests were sent", 2 * REQUEST_LIMIT, enough)
-            .await
-            .map(drop)
+        wait::until("enough requests were sent", 2 * REQUEST_LIMIT, enough).await.map(drop)
     }
 
     /// Stops, waits for open requests and returns all samples in the order in which they were sent.
     pub async fn finish(mut self) -> Result<Samples> {
         self.stop.store(true, Ordering::Relaxed);
-        let ended = self
-            .task
-            .join_next()
-            .await
-            .context("the request loop has no task")?;
+        let ended = self.task.join_next().await.context("the request loop has no task")?;
         ended?.map(Samples)
     }
 }
@@ -161,11 +147,7 @@ impl Requester {
         let kept = asked.ok().filter(|_| self.is_lasting);
         self.idle().extend(kept.map(|wire| (Instant::now(), wire)));
         self.made.fetch_add(1, Ordering::Relaxed);
-        Sample {
-            at,
-            took: at.elapsed(),
-            failure,
-        }
+        Sample { at, took: at.elapsed(), failure }
     }
 
     fn take_idle(&self, now: Instant) -> Option<Wire> {
@@ -247,11 +229,8 @@ impl Samples {
         every: Duration,
         elsewhere: &[Stall],
     ) -> Duration {
-        let excused: Vec<Stall> = elsewhere
-            .iter()
-            .filter(|stall| stall.took >= every)
-            .copied()
-            .collect();
+        let excused: Vec<Stall> =
+            elsewhere.iter().filter(|stall| stall.took >= every).copied().collect();
         let stalls = self.stalls().into_iter();
         let stalls = stalls.filter(|stall| during.contains(&stall.since));
         let longest = stalls.map(|stall| stall.outside(&excused)).max();
@@ -352,10 +331,7 @@ mod tests {
         let since = begin + SECOND;
         let took = 30 * SECOND;
         let elsewhere = [Stall { since, took }];
-        assert_eq!(
-            path.unusable_time(&during, EVERY, &elsewhere).as_millis(),
-            900
-        );
+        assert_eq!(path.unusable_time(&during, EVERY, &elsewhere).as_millis(), 900);
         // Normal answers on the other path do not excuse slow requests.
         let lossy = samples_from(begin, &[10, 1010].repeat(20));
         let fine = samples_from(begin, &[50; 60]).stalls();
@@ -369,11 +345,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("socket");
         let listener = UnixListener::bind(&socket).unwrap();
-        let route = Route {
-            from: LocalApi(socket),
-            peer: "peer".to_owned(),
-            port: web::PORT,
-        };
+        let route = Route { from: LocalApi(socket), peer: "peer".to_owned(), port: web::PORT };
         let release = Arc::new(Notify::new());
         let answering = tokio::spawn(answer(listener, Arc::clone(&release)));
         let requests = RequestLoop::start_lasting(route, Duration::from_millis(5));
@@ -393,8 +365,7 @@ mod tests {
             let release = Arc::clone(&release);
             connections.spawn(async move {
                 web::read_head(&mut wire).await?;
-                wire.write_all(b"HTTP/1.1 101 Switching Protocols\r\n\r\n")
-                    .await?;
+                wire.write_all(b"HTTP/1.1 101 Switching Protocols\r\n\r\n").await?;
                 if number == 0 {
                     release.notified().await;
                 }

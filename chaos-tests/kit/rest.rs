@@ -60,10 +60,7 @@ impl Rest {
     /// Returns a client whose requests apply to a further tailnet.
     #[must_use]
     pub fn in_tailnet(&self, name: &str) -> Self {
-        Self {
-            prefix: format!("/t/{name}"),
-            ..self.clone()
-        }
+        Self { prefix: format!("/t/{name}"), ..self.clone() }
     }
 
     fn next_server(&self) -> SocketAddr {
@@ -78,16 +75,8 @@ impl Rest {
         path: &str,
         body: Option<Value>,
     ) -> Result<(u16, Value)> {
-        let url = format!(
-            "{}://{}{}/api/v1{path}",
-            self.scheme,
-            self.next_server(),
-            self.prefix
-        );
-        let request = self
-            .http
-            .request(method.parse()?, url)
-            .bearer_auth(&self.key);
+        let url = format!("{}://{}{}/api/v1{path}", self.scheme, self.next_server(), self.prefix);
+        let request = self.http.request(method.parse()?, url).bearer_auth(&self.key);
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         let response = request.body(body).send().await?;
         Ok((response.status().as_u16(), response.text().await?.parse()?))
@@ -106,10 +95,7 @@ impl Rest {
         key["user"] = made["user"]["id"].take();
         key["expiration"] = "2999-01-01T00:00:00Z".into();
         let made = self.ok("POST", "/preauthkey", key).await?;
-        Ok(made["preAuthKey"]["key"]
-            .as_str()
-            .context("no key")?
-            .to_owned())
+        Ok(made["preAuthKey"]["key"].as_str().context("no key")?.to_owned())
     }
 
     /// Registers a node as a client does.

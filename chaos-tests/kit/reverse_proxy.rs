@@ -47,9 +47,7 @@ impl ReverseProxy {
 
 /// Replaces the example addresses of the replicas and the folder of the certificate.
 fn adapt(configuration: &str, folder: &str) -> String {
-    configuration
-        .replace("192.0.2.", "10.99.0.")
-        .replace("/etc/ssl/hydrascale", folder)
+    configuration.replace("192.0.2.", "10.99.0.").replace("/etc/ssl/hydrascale", folder)
 }
 
 fn nginx(folder: &str, configuration: &str) -> Result<Command> {

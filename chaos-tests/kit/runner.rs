@@ -53,10 +53,7 @@ impl Context {
     pub fn in_subfolder(&self, name: &str) -> Result<Self> {
         let scratch = self.scratch.join(name);
         fs::create_dir(&scratch).with_context(|| format!("create {}", scratch.display()))?;
-        Ok(Self {
-            scratch,
-            ..self.clone()
-        })
+        Ok(Self { scratch, ..self.clone() })
     }
 
     /// Returns the seed of the random decisions.
@@ -166,11 +163,7 @@ fn alone_inside(
     let scratch = new_scratch()?;
     netns::set_up(scratch.path(), &client_folder()).context("set up the namespace")?;
     println!("{name}: seed {seed}");
-    let context = Context {
-        scratch: scratch.path().to_owned(),
-        seed,
-        alone: true,
-    };
+    let context = Context { scratch: scratch.path().to_owned(), seed, alone: true };
     let done = block_on(async { work(context).await });
     let succeeded = done.as_ref().is_ok_and(|code| *code == ExitCode::SUCCESS);
     keep_unless(succeeded, scratch);
@@ -178,9 +171,7 @@ fn alone_inside(
 }
 
 fn new_scratch() -> Result<TempDir> {
-    let scratch = tempfile::Builder::new()
-        .prefix("hydrascale-chaos-")
-        .tempdir()?;
+    let scratch = tempfile::Builder::new().prefix("hydrascale-chaos-").tempdir()?;
     make_traversable(scratch.path())?;
     Ok(scratch)
 }
@@ -223,9 +214,7 @@ fn has_exited(status: &str) -> bool {
 
 fn seed() -> Result<u64> {
     match env::var(SEED) {
-        Ok(text) => text
-            .parse()
-            .with_context(|| format!("{SEED} must be a number: {text:?}")),
+        Ok(text) => text.parse().with_context(|| format!("{SEED} must be a number: {text:?}")),
         Err(_) => Ok(u64::from(rand::random::<u32>())),
     }
 }
@@ -262,11 +251,7 @@ mod tests {
     fn a_bound_on_time_applies_only_to_a_scenario_that_runs_alone() {
         let check = |alone, seconds| {
             let (scratch, took) = (PathBuf::new(), Duration::from_secs(seconds));
-            let context = Context {
-                scratch,
-                seed: 0,
-                alone,
-            };
+            let context = Context { scratch, seed: 0, alone };
             context.check_time("a step", took, Duration::from_secs(1))
         };
         assert!(check(true, 1).is_ok() && check(false, 2).is_ok());

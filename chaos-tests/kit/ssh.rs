@@ -32,26 +32,18 @@ pub fn run(from: &Tailscaled, line: &str) -> Result<Process> {
             "-oSetEnv=STAGE=test SECRET=1",
             "-oUserKnownHostsFile=known_hosts",
         ])
-        .arg(format!(
-            "-oProxyCommand={} --socket=tailscaled.sock nc %h %p",
-            tailscale.display()
-        ))
+        .arg(format!("-oProxyCommand={} --socket=tailscaled.sock nc %h %p", tailscale.display()))
         .args(["deploy@server", line]);
     Process::start("ssh", command, &from.home().join("ssh.log"))
 }
 
 /// Waits for a line of output that contains `text`.
 pub async fn line_with(login: &Process, text: &str) -> Result<String> {
-    let line = login
-        .log()
-        .wait_for(text, Mark::START, LINE_LIMIT, |line| line.contains(text));
+    let line = login.log().wait_for(text, Mark::START, LINE_LIMIT, |line| line.contains(text));
     Ok(line.await?.text.to_string())
 }
 
 /// Returns true if the login has run its command.
 pub fn has_run(login: &Process) -> bool {
-    !login
-        .log()
-        .lines_since(Mark::START, |line| line.contains(OUTPUT))
-        .is_empty()
+    !login.log().lines_since(Mark::START, |line| line.contains(OUTPUT)).is_empty()
 }

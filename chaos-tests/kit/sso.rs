@@ -38,11 +38,7 @@ impl Sso {
         let browser = Browser::start(context, "browser")?;
         let blocks = (Provider::config(oidc_lines) + options.blocks).leak();
         let tailnet = Tailnet::start_with(context, Options { blocks, ..options }).await?;
-        Ok(Self {
-            tailnet,
-            provider,
-            browser,
-        })
+        Ok(Self { tailnet, provider, browser })
     }
 
     /// Starts a client with these flags of `tailscale up`. Returns it and its login link.
@@ -55,19 +51,14 @@ impl Sso {
     /// Signs in at a login link and confirms the device, each request through another replica.
     /// Returns the last page.
     pub async fn confirm(&mut self, url: &str, account: &str) -> Result<View> {
-        let Self {
-            tailnet, browser, ..
-        } = self;
+        let Self { tailnet, browser, .. } = self;
         browser.forget().await?;
         tailnet.route_to_next().await?;
         browser.open(url).await?.expect(200, "Sign in with")?;
         tailnet.route_to_next().await?;
         browser.click("Sign in with").await?;
         tailnet.route_to_next().await?;
-        browser
-            .submit_login(account)
-            .await?
-            .expect(200, "Connect this device")?;
+        browser.submit_login(account).await?.expect(200, "Connect this device")?;
         tailnet.route_to_next().await?;
         let last = browser.click("Connect this device").await?;
         tailnet.balancer.route_to(|_| true).await?;

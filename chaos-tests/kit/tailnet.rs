@@ -117,10 +117,7 @@ impl Tailnet {
 
     /// Returns the number of map streams at a replica.
     pub async fn streams_at(&self, replica: usize) -> Result<usize> {
-        let metric = self
-            .cluster
-            .replica(replica)?
-            .metric("hydrascale_map_streams");
+        let metric = self.cluster.replica(replica)?.metric("hydrascale_map_streams");
         Ok(metric.await? as usize)
     }
 
@@ -145,8 +142,7 @@ impl Tailnet {
 
     /// Starts a client of the version under test and logs it in with these flags of `tailscale up`.
     pub async fn join(&mut self, hostname: &str, flags: &str) -> Result<Tailscaled> {
-        self.join_with(Program::Tailscale, &self.client(hostname), flags)
-            .await
+        self.join_with(Program::Tailscale, &self.client(hostname), flags).await
     }
 
     /// Starts a client and logs it in through another replica than the previous step used.
@@ -204,16 +200,12 @@ impl Tailnet {
     pub async fn set_policy(&mut self, policy: &Value) -> Result<()> {
         let file = self.context.scratch().join("policy.json");
         std::fs::write(&file, policy.to_string())?;
-        self.administer(&format!("policy set -f {}", file.display()))
-            .await
-            .map(drop)
+        self.administer(&format!("policy set -f {}", file.display())).await.map(drop)
     }
 
     /// Creates a pre-auth key with these flags of `preauthkeys create`.
     pub async fn create_key(&mut self, flags: &str) -> Result<String> {
-        let made = self
-            .administer(&format!("preauthkeys create {flags}"))
-            .await?;
+        let made = self.administer(&format!("preauthkeys create {flags}")).await?;
         Ok(made["key"].as_str().context("there is no key")?.to_owned())
     }
 
@@ -227,8 +219,7 @@ impl Tailnet {
     /// Creates a backup, kills all replicas, and restores the first one from the backup.
     pub async fn restore_from_backup(&mut self) -> Result<()> {
         let file = self.context.scratch().join("tailnet.backup");
-        self.administer(&format!("backup create {}", file.display()))
-            .await?;
+        self.administer(&format!("backup create {}", file.display())).await?;
         let running: Vec<_> = self.cluster.running().map(|(index, _)| index).collect();
         for index in running {
             self.cluster.kill(index).await?;

@@ -86,10 +86,7 @@ async fn write(to: &Endpoint, api: &Api, number: usize) -> Write {
     let sent = Instant::now();
     let answer = http::post(to, api.path, &(api.body)(number), ANSWER_LIMIT).await;
     let acknowledged = answer.is_ok_and(|answer| (200..300).contains(&answer.status));
-    Write {
-        sent,
-        acknowledged: acknowledged.then(Instant::now),
-    }
+    Write { sent, acknowledged: acknowledged.then(Instant::now) }
 }
 
 /// Results of a [`Writer`].
@@ -120,10 +117,7 @@ impl Writes {
 
     /// Returns the number of writes that were not acknowledged.
     pub fn failed(&self) -> usize {
-        self.0
-            .iter()
-            .filter(|write| write.acknowledged.is_none())
-            .count()
+        self.0.iter().filter(|write| write.acknowledged.is_none()).count()
     }
 }
 
@@ -135,15 +129,10 @@ mod tests {
     fn a_write_that_a_fault_caught_counts_for_it_and_an_earlier_one_does_not() {
         let begin = Instant::now();
         let at = |ms| begin + Duration::from_millis(ms);
-        let write = |sent, acknowledged| Write {
-            sent: at(sent),
-            acknowledged: Some(at(acknowledged)),
-        };
+        let write =
+            |sent, acknowledged| Write { sent: at(sent), acknowledged: Some(at(acknowledged)) };
         let writes = Writes(vec![write(0, 90), write(80, 130), write(120, 125)]);
-        assert_eq!(
-            writes.since(at(100)).slowest().unwrap(),
-            Duration::from_millis(50)
-        );
+        assert_eq!(writes.since(at(100)).slowest().unwrap(), Duration::from_millis(50));
     }
 
     #[test]
@@ -160,10 +149,7 @@ mod tests {
             write(20, Some(900)),
             write(30, Some(800)),
         ]);
-        assert_eq!(
-            writes.first_after(at(10)).unwrap(),
-            Duration::from_millis(790)
-        );
+        assert_eq!(writes.first_after(at(10)).unwrap(), Duration::from_millis(790));
         assert_eq!(writes.slowest().unwrap(), Duration::from_millis(880));
         assert_eq!(writes.failed(), 1);
         assert!(writes.first_after(at(31)).is_err());

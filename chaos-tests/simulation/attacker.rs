@@ -98,9 +98,7 @@ fn simulate(seed: u64, planted: Option<Bug>, omitted: &BTreeSet<u64>) -> Run {
     };
     thread::scope(|scope| {
         let thread = thread::Builder::new().name(format!("seed {seed}"));
-        let running = thread
-            .stack_size(STACK_BYTES)
-            .spawn_scoped(scope, simulation);
+        let running = thread.stack_size(STACK_BYTES).spawn_scoped(scope, simulation);
         running.unwrap().join().expect("a seed does not panic")
     })
 }
@@ -111,9 +109,7 @@ async fn play(seed: u64, omitted: &BTreeSet<u64>) -> Run {
     for number in (1..=STEPS + LATE_STEPS).filter(|it| !omitted.contains(it)) {
         if let Err(violation) = Box::pin(world.step(number)).await {
             let (start, last) = (&world.trace[0].1, &world.trace[world.trace.len() - 1].1);
-            violations.push(format!(
-                "{violation}\n    {start}\n    step {number}: {last}"
-            ));
+            violations.push(format!("{violation}\n    {start}\n    step {number}: {last}"));
             break;
         }
     }

@@ -44,11 +44,7 @@ pub(crate) fn run(seed: u64) -> Report {
     let mut rng = StdRng::seed_from_u64(!seed);
     let long_pauses = [0, 2, 10][rng.random_range(0..3)];
     let (mut run, mut coverage, mut log) = (Run::default(), Coverage::default(), Vec::new());
-    let mut ctx = ApplyContext {
-        index: 0,
-        now: START,
-        level: FEATURE_LEVELS.max,
-    };
+    let mut ctx = ApplyContext { index: 0, now: START, level: FEATURE_LEVELS.max };
     let result = (0..COMMANDS).try_for_each(|_| {
         // Raft has entries of its own between the commands.
         ctx.index += rng.random_range(1..=2);
@@ -65,11 +61,7 @@ pub(crate) fn run(seed: u64) -> Report {
         ctx.now = applied.set_time.unwrap_or(ctx.now);
         Ok(())
     });
-    Report {
-        coverage,
-        log,
-        failure: result.and_then(|()| run.reload()).err(),
-    }
+    Report { coverage, log, failure: result.and_then(|()| run.reload()).err() }
 }
 
 /// Returns the time of the next command. `long_pauses` percent of them follow a pause of up to
@@ -87,10 +79,7 @@ pub(crate) fn later(
     }
     let longest = [60_000, 60_000, 3_600_000, DAY_MS, 40 * DAY_MS][rng.random_range(0..5)];
     let latest = after(now, longest);
-    match state
-        .next_deadline()
-        .filter(|at| *at <= latest && rng.random())
-    {
+    match state.next_deadline().filter(|at| *at <= latest && rng.random()) {
         Some(deadline) => after(deadline, rng.random_range(-1..=1)).max(now),
         None => after(now, rng.random_range(0..longest)),
     }
@@ -103,9 +92,8 @@ pub(crate) fn shrink_and_save(name: &str, log: Vec<Entry>) -> String {
         return format!("{name}: the log alone breaks no invariant");
     };
     let length = log.len();
-    let short = shrink::shrink(log, |log| {
-        replay(log).is_err_and(|failure| failure.kind == original.kind)
-    });
+    let short =
+        shrink::shrink(log, |log| replay(log).is_err_and(|failure| failure.kind == original.kind));
     let failure = replay(&short).err().unwrap_or(original);
     let text = file::write(&failure.to_string(), &short);
     let path = std::env::temp_dir().join(format!("hydrascale-{name}.log"));

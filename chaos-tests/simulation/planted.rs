@@ -19,9 +19,7 @@ fn find(bug: Bug, tier: Tier, seeds_max: u64) -> Option<Report> {
         thread::scope(|scope| {
             let running = seeds.iter().map(|seed| scope.spawn(|| finds(*seed)));
             let running: Vec<_> = running.collect();
-            running
-                .into_iter()
-                .find_map(|one| one.join().expect("a seed does not panic"))
+            running.into_iter().find_map(|one| one.join().expect("a seed does not panic"))
         })
     })
 }

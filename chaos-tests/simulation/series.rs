@@ -127,13 +127,7 @@ pub(crate) struct Series {
 
 impl Series {
     pub(crate) const fn new(tier: Tier, seeds: Range<u64>) -> Self {
-        Self {
-            tier,
-            seeds,
-            planted: None,
-            reports: BTreeMap::new(),
-            journal: None,
-        }
+        Self { tier, seeds, planted: None, reports: BTreeMap::new(), journal: None }
     }
 
     /// Reads the reports of earlier runs of this commit, if `.ci/report` names the commit. Failed seeds
@@ -144,9 +138,7 @@ impl Series {
         fs::create_dir_all(&folder).expect("the cache is writable");
         let path = folder.join(name);
         let earlier = fs::read_to_string(&path).unwrap_or_default();
-        let lines = earlier
-            .lines()
-            .filter_map(|it| serde_json::from_str(it).ok());
+        let lines = earlier.lines().filter_map(|it| serde_json::from_str(it).ok());
         let reports = lines.map(|(time, report): (_, Report)| (report.seed, (time, report)));
         let passed = reports.filter(|(_, (_, report))| report.violations.is_empty());
         self.reports = passed.filter(|it| self.seeds.contains(&it.0)).collect();
@@ -157,10 +149,7 @@ impl Series {
     /// Runs the missing seeds, as many at once as there are processors.
     pub(crate) fn run(self) -> Self {
         let (tier, planted) = (self.tier, self.planted);
-        let missing = self
-            .seeds
-            .clone()
-            .filter(|it| !self.reports.contains_key(it));
+        let missing = self.seeds.clone().filter(|it| !self.reports.contains_key(it));
         let missing = Mutex::new(missing.collect::<Vec<_>>().into_iter());
         let shared = Mutex::new((self, Instant::now()));
         let work = || {
@@ -235,9 +224,7 @@ impl Series {
         }
         let (counts, coverage) = self.totals();
         let zero = |required: Vec<String>| {
-            let zero = required
-                .into_iter()
-                .filter(|name| !counts.contains_key(name.as_str()));
+            let zero = required.into_iter().filter(|name| !counts.contains_key(name.as_str()));
             zero.map(|name| format!("no {name}"))
         };
         if self.tier == Tier::Liveness {

@@ -84,21 +84,11 @@ impl Run {
     fn step(&mut self, index: u64) -> Result<(), String> {
         let state = self.any_tailnet();
         self.now = later(&mut self.rng, 2, &state, self.now);
-        let ctx = ApplyContext {
-            index,
-            now: self.now,
-            level: FEATURE_LEVELS.max,
-        };
-        let (tailnet, command) = (
-            state.id(),
-            Command {
-                op: Some(self.next_op(&state)),
-            },
-        );
+        let ctx = ApplyContext { index, now: self.now, level: FEATURE_LEVELS.max };
+        let (tailnet, command) = (state.id(), Command { op: Some(self.next_op(&state)) });
         let mut after = self.tailnets.clone();
-        let applied = after
-            .apply(&ctx, tailnet, &command)
-            .map_err(|error| format!("halt: {error}"))?;
+        let applied =
+            after.apply(&ctx, tailnet, &command).map_err(|error| format!("halt: {error}"))?;
         // The one thing that a tailnet can learn about others; the comparison must not contain it.
         if has_refusal(&applied.outcome, "node_key_foreign") {
             self.count("foreign node keys refused", 1);
@@ -109,41 +99,21 @@ impl Run {
         checked.map_err(|violation| {
             format!("{violation}; after command {index} in tailnet {tailnet}")
         })?;
-        let closed = after
-            .iter()
-            .filter(|it| it.is_closed())
-            .map(|it| it.node_count());
+        let closed = after.iter().filter(|it| it.is_closed()).map(|it| it.node_count());
         self.count("nodes of closed tailnets", closed.sum());
-        self.count(
-            "quotas reached",
-            has_refusal(&applied.outcome, "quota_exceeded").into(),
-        );
+        self.count("quotas reached", has_refusal(&applied.outcome, "quota_exceeded").into());
         self.count(
             "tailnets removed",
-            self.tailnets
-                .iter()
-                .filter(|it| after.get(it.id()).is_none())
-                .count(),
+            self.tailnets.iter().filter(|it| after.get(it.id()).is_none()).count(),
         );
         self.now = applied.set_time.unwrap_or(self.now);
         self.tailnets = after.clone();
-        self.log.push(Entry {
-            ctx,
-            tailnet,
-            command,
-            applied,
-            after,
-        });
+        self.log.push(Entry { ctx, tailnet, command, applied, after });
         Ok(())
     }
 
     fn any_tailnet(&mut self) -> Arc<State> {
-        Arc::clone(
-            self.tailnets
-                .iter()
-                .choose(&mut self.rng)
-                .expect("there is a first tailnet"),
-        )
+        Arc::clone(self.tailnets.iter().choose(&mut self.rng).expect("there is a first tailnet"))
     }
 
     /// Returns any command. A tailnet's owner can cause no other, so this includes an owner who
@@ -152,15 +122,9 @@ impl Run {
         let (other, id, now) = (self.any_tailnet(), state.id(), self.now);
         let is_attack = other.id() != id && self.rng.random_ratio(15, 100);
         let source = if is_attack { &other } else { state };
-        self.count(
-            "commands for the objects of another tailnet",
-            is_attack.into(),
-        );
+        self.count("commands for the objects of another tailnet", is_attack.into());
         let seed = self.seed << 8 | source.id().0;
-        let generator = self
-            .generators
-            .entry(source.id())
-            .or_insert_with(|| Generator::new(seed));
+        let generator = self.generators.entry(source.id()).or_insert_with(|| Generator::new(seed));
         let is_operator = source.is_first() && source.tailnet().is_some();
         let mut op = match self.rng.random_range(0..100) {
             ..50 if is_operator && self.tailnets.iter().count() < TAILNETS => {
@@ -237,10 +201,7 @@ mod tests {
 
     #[test]
     fn no_tailnet_notices_another() {
-        Series::new(Tier::Tailnets, 1..17)
-            .run()
-            .extend_until_covered(60)
-            .judge();
+        Series::new(Tier::Tailnets, 1..17).run().extend_until_covered(60).judge();
     }
 
     #[test]

@@ -71,10 +71,7 @@ fn run(pause: Duration, has_retention: bool) -> Year {
             }
             tailnet.churn(round, pause)?;
             if round.is_multiple_of(rounds_per_sample) {
-                tailnet
-                    .run
-                    .reload()
-                    .map_err(|failure| failure.to_string())?;
+                tailnet.run.reload().map_err(|failure| failure.to_string())?;
                 samples.push(table_sizes(tailnet.run.rows()));
             }
             Ok(())
@@ -106,10 +103,7 @@ fn delete_old_rows(tailnet: &mut Churn) -> Done<()> {
         tailnet.apply(Op::DeletePreAuthKey(DeletePreAuthKey { key_id }))?;
     }
     while let Some(op) =
-        tailnet
-            .state()
-            .audit_log()
-            .trim_command(AUDIT_AGE_MAX, AUDIT_BYTES_MAX, ReplicaId(1), now)
+        tailnet.state().audit_log().trim_command(AUDIT_AGE_MAX, AUDIT_BYTES_MAX, ReplicaId(1), now)
     {
         tailnet.apply(Op::TrimAudit(op))?;
     }
@@ -127,9 +121,9 @@ fn check_retention(tailnet: &Churn) -> Done<()> {
     let recorded_at = oldest.map(|record| Timestamp::from_unix_ms(record.at_ms));
     match old_key {
         Some(key) => Err(format!("pre-auth key {} still exists at {now}", key.id)),
-        None if exceeds(recorded_at, AUDIT_AGE_MAX + DAY) => Err(format!(
-            "an audit record of {recorded_at:?} still exists at {now}"
-        )),
+        None if exceeds(recorded_at, AUDIT_AGE_MAX + DAY) => {
+            Err(format!("an audit record of {recorded_at:?} still exists at {now}"))
+        }
         None => Ok(()),
     }
 }
@@ -140,25 +134,16 @@ fn growth(samples: &[Sample]) -> Vec<String> {
     let (third, last) = samples[samples.len() / 2..].split_at(samples.len() / 4);
     let peak = |samples: &[Sample], table: &str| {
         let sizes = samples.iter().filter_map(|sample| sample.get(table));
-        sizes.fold([0; 2], |[rows, bytes], it| {
-            [it.rows.max(rows), it.bytes.max(bytes)]
-        })
+        sizes.fold([0; 2], |[rows, bytes], it| [it.rows.max(rows), it.bytes.max(bytes)])
     };
-    let empty = CHURNED
-        .into_iter()
-        .filter(|table| peak(last, table) == [0; 2]);
-    let mut failures: Vec<_> = empty
-        .map(|table| format!("void run: table {table} is empty"))
-        .collect();
+    let empty = CHURNED.into_iter().filter(|table| peak(last, table) == [0; 2]);
+    let mut failures: Vec<_> =
+        empty.map(|table| format!("void run: table {table} is empty")).collect();
     // The names of deleted users stay until that table reaches its limit, which takes many years.
     let tables = samples.last().into_iter().flat_map(Sample::keys);
     for table in tables.filter(|table| **table != "reservations") {
         let (before, after) = (peak(third, table), peak(last, table));
-        if before
-            .into_iter()
-            .zip(after)
-            .any(|(before, after)| after > before + before / 10)
-        {
+        if before.into_iter().zip(after).any(|(before, after)| after > before + before / 10) {
             failures.push(format!(
                 "table {table} grows: rows and bytes went from {before:?} to {after:?}"
             ));
@@ -171,16 +156,10 @@ impl Year {
     /// Returns the figures for `REPORT.md`.
     fn figures(&self) -> serde_json::Value {
         let total = |of: fn(&TableSize) -> usize| -> Vec<usize> {
-            self.samples
-                .iter()
-                .map(|sample| sample.values().map(of).sum())
-                .collect()
+            self.samples.iter().map(|sample| sample.values().map(of).sum()).collect()
         };
         let rows = |table| -> Vec<usize> {
-            self.samples
-                .iter()
-                .map(|sample| sample.get(table).map_or(0, |it| it.rows))
-                .collect()
+            self.samples.iter().map(|sample| sample.get(table).map_or(0, |it| it.rows)).collect()
         };
         json!({
             "days": DAYS,
@@ -205,11 +184,7 @@ impl Year {
 fn a_year_of_churn_levels_off() {
     let year = run(DAY / 6, true);
     write_results("year", &year.figures());
-    println!(
-        "{} commands; at the end: {:?}",
-        year.commands,
-        year.samples.last()
-    );
+    println!("{} commands; at the end: {:?}", year.commands, year.samples.last());
     assert_eq!(year.failures, [""; 0]);
 }
 
@@ -222,9 +197,6 @@ fn a_year_with_churn_on_every_fifth_day_levels_off() {
 fn a_year_without_retention_does_not_level_off() {
     let failures = run(DAY * 15, false).failures.join("\n");
     for table in ["pre_auth_keys", "audit"] {
-        assert!(
-            failures.contains(&format!("table {table} grows")),
-            "{failures}"
-        );
+        assert!(failures.contains(&format!("table {table} grows")), "{failures}");
     }
 }

@@ -54,11 +54,7 @@ impl Figures {
     /// Returns the row of the report.
     pub fn row(&self, attack: &Attack) -> String {
         let [p99, floor] = [self.p99, self.floor_p99].map(|time| time.as_secs_f64() * 1e3);
-        let Resources {
-            anonymous,
-            memory,
-            files,
-        } = self.growth;
+        let Resources { anonymous, memory, files } = self.growth;
         format!(
             "| {} | {} | {} | {anonymous} | +{} | +{files} | {p99:.1} | {floor:.1} | {:.1} |\n",
             attack.name,
@@ -110,11 +106,7 @@ pub async fn run(
     options: Options,
     duration: Duration,
 ) -> Result<Figures> {
-    let options = Options {
-        tls: Tls::Replicas,
-        log_level: "info",
-        ..options
-    };
+    let options = Options { tls: Tls::Replicas, log_level: "info", ..options };
     let mut cluster = Cluster::start_with(context, 3, options).await?;
     let leader = cluster.replica(cluster.leader().await?)?;
     let balancer = Server::resolve(&Tls::Replicas.url(), Some(&cluster.certificate())).await?;
@@ -139,17 +131,11 @@ pub async fn run(
     let figures = Figures {
         attempts: generator.stop()?,
         growth: growth?,
-        p99: quantile(
-            &latencies.context("a registered client was not served")?,
-            0.99,
-        ),
+        p99: quantile(&latencies.context("a registered client was not served")?, 0.99),
         floor_p99: quantile(&floor, 0.99),
     };
     check_bounds(leader, figures.growth).await?;
-    ensure!(
-        cluster.term().await? == term,
-        "the attack caused an election"
-    );
+    ensure!(cluster.term().await? == term, "the attack caused an election");
     cluster.check_alive()?;
     Ok(figures)
 }
@@ -167,20 +153,11 @@ async fn check_bounds(replica: &Replica, growth: Resources) -> Result<()> {
     // Client port and relay have equal limits, and each attack goes to one port.
     let anonymous_max = anonymous_metric(replica, "connections_max").await? / 2;
     let memory_max = SHARED_BYTES + growth.anonymous.max(128) * ANONYMOUS_BYTES;
-    ensure!(
-        growth.memory <= memory_max,
-        "memory grew beyond {memory_max}: {growth:?}"
-    );
+    ensure!(growth.memory <= memory_max, "memory grew beyond {memory_max}: {growth:?}");
     let files_max = anonymous_max + SPARE_FILES;
-    ensure!(
-        growth.files <= files_max,
-        "more than {files_max} new files: {growth:?}"
-    );
+    ensure!(growth.files <= files_max, "more than {files_max} new files: {growth:?}");
     let lines = replica.count_lines(Mark::START, |_| true);
-    ensure!(
-        lines <= LOG_LINES_MAX,
-        "the replica has logged {lines} lines"
-    );
+    ensure!(lines <= LOG_LINES_MAX, "the replica has logged {lines} lines");
     Ok(())
 }
 

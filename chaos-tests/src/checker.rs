@@ -49,15 +49,9 @@ const CHECKERS: &[Checker] = &[
     ("caught-up", caught_up::check),
     ("connections", connections::check),
     ("api-keys", |it| credentials::check(it, Kind::ApiKey)),
-    ("oauth-clients", |it| {
-        credentials::check(it, Kind::OauthClient)
-    }),
-    ("oauth-tokens", |it| {
-        credentials::check(it, Kind::OauthToken)
-    }),
-    ("pre-auth-keys", |it| {
-        credentials::check(it, Kind::PreAuthKey)
-    }),
+    ("oauth-clients", |it| credentials::check(it, Kind::OauthClient)),
+    ("oauth-tokens", |it| credentials::check(it, Kind::OauthToken)),
+    ("pre-auth-keys", |it| credentials::check(it, Kind::PreAuthKey)),
     ("node-keys", |it| credentials::check(it, Kind::NodeKey)),
     ("login-links", |it| credentials::check(it, Kind::LoginLink)),
     ("suspensions", |it| credentials::check(it, Kind::User)),
@@ -76,9 +70,7 @@ const CHECKERS: &[Checker] = &[
 /// Runs every checker on a history.
 pub fn check_all(history: &History) -> Vec<(&'static str, Verdict)> {
     let checkers = CHECKERS.iter();
-    checkers
-        .map(|(name, check)| (*name, check(history)))
-        .collect()
+    checkers.map(|(name, check)| (*name, check(history))).collect()
 }
 
 /// Checks that leadership of a term only passes to greater replica ids. Votes are ordered by term
@@ -102,11 +94,7 @@ fn cluster_time(history: &History) -> Verdict {
     let is_off =
         |one: &&TimeReading| Duration::from_millis(one.ahead_ms.unsigned_abs()) > TIME_TOLERANCE;
     match history.times.iter().find(is_off) {
-        Some(TimeReading {
-            at,
-            replica,
-            ahead_ms,
-        }) => Verdict::Violated(format!(
+        Some(TimeReading { at, replica, ahead_ms }) => Verdict::Violated(format!(
             "after {:.1?}, the time on replica {replica} is off by {ahead_ms:+} ms",
             Duration::from_nanos(*at)
         )),
@@ -133,11 +121,7 @@ mod tests {
     fn a_time_beyond_the_tolerance_is_found() {
         let read = |ahead_ms| {
             cluster_time(&History {
-                times: vec![TimeReading {
-                    at: 0,
-                    replica: 1,
-                    ahead_ms,
-                }],
+                times: vec![TimeReading { at: 0, replica: 1, ahead_ms }],
                 ..History::default()
             })
         };
@@ -154,16 +138,10 @@ mod tests {
                 term: *term,
                 replica: *replica,
             });
-            one_leader(&History {
-                leaders: seen.collect(),
-                ..History::default()
-            })
+            one_leader(&History { leaders: seen.collect(), ..History::default() })
         };
         assert_eq!(led(&[(1, 0), (2, 1), (3, 0)]), Verdict::Holds(3));
         assert_eq!(led(&[(2, 1), (2, 4), (3, 0)]), Verdict::Holds(2));
-        assert!(matches!(
-            led(&[(1, 0), (2, 1), (2, 0)]),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(led(&[(1, 0), (2, 1), (2, 0)]), Verdict::Violated(_)));
     }
 }

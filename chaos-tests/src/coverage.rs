@@ -58,19 +58,11 @@ mod tests {
         };
         let queries = [(11, "applied"), (15, "unknown"), (21, "refused")];
         let history = History {
-            faults: vec![FaultPeriod {
-                from: 10,
-                until: Some(20),
-                ..FaultPeriod::default()
-            }],
+            faults: vec![FaultPeriod { from: 10, until: Some(20), ..FaultPeriod::default() }],
             commands: queries.map(query).into(),
             ..History::default()
         };
-        let expected = Exercised {
-            applied: 11,
-            refused: 21,
-            in_flight: 15,
-        };
+        let expected = Exercised { applied: 11, refused: 21, in_flight: 15 };
         assert_eq!(of(&history)["Tick"], expected);
     }
 }

@@ -2,11 +2,7 @@
 //!
 //! `DESIGN.md` defines how outcomes are interpreted.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "the crate prints test results"
-)]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the crate prints test results")]
 
 pub mod attack;
 pub mod checker;

@@ -100,43 +100,26 @@ mod tests {
         assert_eq!(of(RequestResult::Refused), Outcome::Failed);
         assert_eq!(of(RequestResult::NotSent), Outcome::Failed);
         // For a registration, status 200 alone does not show the outcome; the body does.
-        for result in [
-            RequestResult::NoAnswer,
-            RequestResult::Status(200),
-            RequestResult::Status(503),
-        ] {
+        for result in
+            [RequestResult::NoAnswer, RequestResult::Status(200), RequestResult::Status(503)]
+        {
             assert_eq!(of(result), Outcome::Unknown, "{result:?}");
         }
     }
 
     #[test]
     fn what_was_never_sent_did_not_happen_and_what_was_cut_may_have() {
-        assert_eq!(
-            classify(Request::Write, RequestResult::NotSent),
-            Outcome::Failed
-        );
-        assert_eq!(
-            classify(Request::Write, RequestResult::NoAnswer),
-            Outcome::Unknown
-        );
+        assert_eq!(classify(Request::Write, RequestResult::NotSent), Outcome::Failed);
+        assert_eq!(classify(Request::Write, RequestResult::NoAnswer), Outcome::Unknown);
     }
 
     #[test]
     fn a_read_is_answered_or_did_not_happen() {
-        assert_eq!(
-            classify(Request::Read, RequestResult::Status(200)),
-            Outcome::Ok
-        );
-        for result in [
-            RequestResult::NoAnswer,
-            RequestResult::Status(504),
-            RequestResult::Status(500),
-        ] {
-            assert_eq!(
-                classify(Request::Read, result),
-                Outcome::Failed,
-                "{result:?}"
-            );
+        assert_eq!(classify(Request::Read, RequestResult::Status(200)), Outcome::Ok);
+        for result in
+            [RequestResult::NoAnswer, RequestResult::Status(504), RequestResult::Status(500)]
+        {
+            assert_eq!(classify(Request::Read, result), Outcome::Failed, "{result:?}");
         }
     }
 }

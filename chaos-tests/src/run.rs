@@ -129,15 +129,9 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let leaders = Leaders::watch(&targets, &recorder);
     let counters = Counters::watch(&cluster, &recorder);
     let mut times = times::spawn_watchers(&targets, &recorder);
-    let mut clients = Clients::start(
-        context,
-        &plan.workloads,
-        &targets,
-        &api_key,
-        &recorder,
-        &mut random,
-    )
-    .await?;
+    let mut clients =
+        Clients::start(context, &plan.workloads, &targets, &api_key, &recorder, &mut random)
+            .await?;
     context.step("clients are running");
     sleep(CALM).await;
     let phase = FaultPhase {
@@ -229,15 +223,11 @@ impl FaultPhase<'_> {
         let fault = nemesis.draw(random, self.plan.voters, leader, serving);
         let duration = random.random_range(length(nemesis));
         let what = fault.to_string();
-        self.context
-            .step(&format!("{}: {what}, {duration:.1?}", nemesis.name()));
+        self.context.step(&format!("{}: {what}, {duration:.1?}", nemesis.name()));
         // Recorded before the injection, because effects may be visible before it is complete.
-        let (ahead_ms, takes_majority) = (
-            fault.clock_ahead_ms(),
-            fault.takes_majority(self.plan.voters),
-        );
-        self.recorder
-            .fault(nemesis.name(), what.clone(), ahead_ms, takes_majority);
+        let (ahead_ms, takes_majority) =
+            (fault.clock_ahead_ms(), fault.takes_majority(self.plan.voters));
+        self.recorder.fault(nemesis.name(), what.clone(), ahead_ms, takes_majority);
         self.executor.inject(&fault).await?;
         let sustained = self.executor.sustain(&fault, duration).await;
         let healed = self.executor.heal(&fault).await;
@@ -283,9 +273,7 @@ fn check_planted(context: &Context, cluster: &Cluster) -> Result<()> {
     let bug = bug.to_string_lossy();
     let said = format!("PLANTED BUG: {bug} ");
     for replica in cluster.replicas() {
-        let lines = replica
-            .log()?
-            .lines_since(Mark::START, |line| line.contains(&said));
+        let lines = replica.log()?.lines_since(Mark::START, |line| line.contains(&said));
         ensure!(
             !lines.is_empty(),
             "replica {} does not log that bug {bug} is planted in it: use the server that \

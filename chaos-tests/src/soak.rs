@@ -63,10 +63,7 @@ pub async fn run(context: &Context, time: Duration) -> Result<Conclusion> {
     ensure!(missing.is_empty(), "missing: {}", missing.join(", "));
     // Without a balancer, whose health checks would cost as much CPU time as a replica.
     netns::add_host(CONTROL_NAME, &replica_ip(0).to_string())?;
-    let settings = Settings {
-        lifetime: CERTIFICATE_LIFETIME,
-        ..Settings::default()
-    };
+    let settings = Settings { lifetime: CERTIFICATE_LIFETIME, ..Settings::default() };
     let pebble = pebble::start(context, settings).await?;
     let cluster = Cluster::start_with(context, REPLICAS, OPTIONS).await?;
     let mut soak = Soak {

@@ -109,11 +109,7 @@ impl Summary {
         if self.run.nemeses.is_empty() {
             return Some("the run has no nemesis".to_owned());
         }
-        let idle = self
-            .run
-            .nemeses
-            .iter()
-            .find(|one| !self.faults.contains_key(*one));
+        let idle = self.run.nemeses.iter().find(|one| !self.faults.contains_key(*one));
         if let Some(nemesis) = idle {
             return Some(format!("no fault of nemesis {nemesis} was injected"));
         }
@@ -132,24 +128,15 @@ impl Summary {
 
     /// Returns what the checkers should have seen in the workloads of the run, and did not.
     fn missing_observation(&self) -> Option<String> {
-        let asked: Vec<Workload> = self
-            .run
-            .workload
-            .split('+')
-            .filter_map(Workload::named)
-            .collect();
+        let asked: Vec<Workload> =
+            self.run.workload.split('+').filter_map(Workload::named).collect();
         if asked.contains(&Workload::UsersStale) {
             return Some("no stale read was found, which users-stale must cause".to_owned());
         }
-        let unseen = self
-            .verdicts
-            .iter()
-            .filter(|(_, verdict)| *verdict == Verdict::NothingSeen);
+        let unseen = self.verdicts.iter().filter(|(_, verdict)| *verdict == Verdict::NothingSeen);
         let mut checkers = Workload::checkers(&asked);
         checkers.extend(ALWAYS);
-        let blind = unseen
-            .map(|(name, _)| *name)
-            .find(|name| checkers.contains(name));
+        let blind = unseen.map(|(name, _)| *name).find(|name| checkers.contains(name));
         blind.map(|name| format!("checker {name} had nothing to check"))
     }
 
@@ -197,9 +184,7 @@ impl Summary {
 /// Returns an effect that a nemesis of the run should have had through at least one of its faults,
 /// and did not.
 fn missing_effect(history: &History) -> Option<String> {
-    let Run {
-        nemeses, voters, ..
-    } = &history.run;
+    let Run { nemeses, voters, .. } = &history.run;
     for nemesis in nemeses.iter().filter_map(|name| Nemesis::named(name)) {
         let name = nemesis.name();
         let mut faults = history.faults.iter().filter(|one| one.nemesis == name);
@@ -221,10 +206,7 @@ fn changed_leader(history: &History, fault: &FaultPeriod) -> bool {
     let Some(known) = before.max_by_key(|one| one.term) else {
         return false;
     };
-    let mut after = history
-        .leaders
-        .iter()
-        .filter(|one| is_during(fault, one.at, LEADER_LATE));
+    let mut after = history.leaders.iter().filter(|one| is_during(fault, one.at, LEADER_LATE));
     after.any(|one| one.term > known.term && one.replica != known.replica)
 }
 
@@ -242,17 +224,8 @@ fn is_during(fault: &FaultPeriod, at: u64, late: Duration) -> bool {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Run {
-            seed,
-            workload,
-            voters,
-            seconds,
-            ..
-        } = &self.run;
-        write!(
-            f,
-            "workload={workload} voters={voters} seconds={seconds} seed={seed}"
-        )?;
+        let Run { seed, workload, voters, seconds, .. } = &self.run;
+        write!(f, "workload={workload} voters={voters} seconds={seconds} seed={seed}")?;
         let [ok, failed, unknown] =
             [Outcome::Ok, Outcome::Failed, Outcome::Unknown].map(|one| self.count(one));
         write!(f, " | ok={ok} failed={failed} unknown={unknown} | faults:")?;
@@ -265,10 +238,7 @@ impl fmt::Display for Summary {
             write!(f, ", longest time without a change={gap:.1?}")?;
         }
         write!(f, " |")?;
-        let seen = self
-            .verdicts
-            .iter()
-            .filter(|(_, one)| *one != Verdict::NothingSeen);
+        let seen = self.verdicts.iter().filter(|(_, one)| *one != Verdict::NothingSeen);
         for (index, (checker, verdict)) in seen.enumerate() {
             let comma = if index == 0 { "" } else { "," };
             write!(f, "{comma} {checker} {verdict}")?;
@@ -304,11 +274,7 @@ mod tests {
 
     /// Returns a leader observed at this second.
     fn led(second: u64, term: u64, replica: usize) -> Leadership {
-        Leadership {
-            at: second * SECOND,
-            term,
-            replica,
-        }
+        Leadership { at: second * SECOND, term, replica }
     }
 
     /// Returns the history of a green run of ten seconds with one nemesis.
@@ -316,9 +282,7 @@ mod tests {
         let read = |id: u64| Operation {
             id,
             process: 1,
-            op: Op::Read {
-                key: "k".to_owned(),
-            },
+            op: Op::Read { key: "k".to_owned() },
             call: id * 10,
             end: Some(id * 10 + 5),
             outcome: Outcome::Ok,
@@ -335,11 +299,7 @@ mod tests {
             operations: (0..30).map(read).collect(),
             faults: vec![fault("kill-leader", (2, 6))],
             leaders: vec![led(0, 1, 0), led(4, 2, 1)],
-            times: vec![TimeReading {
-                at: 0,
-                replica: 0,
-                ahead_ms: 0,
-            }],
+            times: vec![TimeReading { at: 0, replica: 0, ahead_ms: 0 }],
             facts: vec![Fact::Backup { problem: None }],
             compared: Some(None),
             ended: true,
@@ -371,41 +331,23 @@ mod tests {
 
     #[test]
     fn a_run_in_which_too_little_happened_is_void() {
-        let faultless = History {
-            faults: Vec::new(),
-            ..good()
-        };
+        let faultless = History { faults: Vec::new(), ..good() };
         assert!(void(&faultless).contains("no fault of nemesis"));
-        let idle = History {
-            operations: good().operations[..10].to_vec(),
-            ..good()
-        };
+        let idle = History { operations: good().operations[..10].to_vec(), ..good() };
         assert!(void(&idle).contains("too little progress"));
-        let calm = History {
-            leaders: vec![led(0, 1, 0)],
-            ..good()
-        };
+        let calm = History { leaders: vec![led(0, 1, 0)], ..good() };
         assert!(void(&calm).contains("leader never changed"));
         let mut without_snapshots = good();
         without_snapshots.run.nemeses = ["snapshot".to_owned()].into();
         without_snapshots.faults = vec![fault("snapshot", (2, 6))];
         assert!(void(&without_snapshots).contains("no replica installed"));
-        let interrupted = History {
-            ended: false,
-            ..good()
-        };
+        let interrupted = History { ended: false, ..good() };
         assert!(void(&interrupted).contains("did not finish"));
-        let alone = History {
-            compared: None,
-            ..good()
-        };
+        let alone = History { compared: None, ..good() };
         assert!(void(&alone).contains("did not finish"));
         let blind = History {
             leaders: Vec::new(),
-            run: Run {
-                nemeses: ["kill".to_owned()].into(),
-                ..good().run
-            },
+            run: Run { nemeses: ["kill".to_owned()].into(), ..good().run },
             faults: vec![fault("kill", (2, 6))],
             ..good()
         };
@@ -447,15 +389,9 @@ mod tests {
         two.run.nemeses.insert("snapshot".to_owned());
         two.faults.push(fault("snapshot", (17, 20)));
         let mut before = two.clone();
-        before.snapshots = vec![SnapshotInstallation {
-            at: 5 * SECOND,
-            count: 1,
-        }];
+        before.snapshots = vec![SnapshotInstallation { at: 5 * SECOND, count: 1 }];
         assert!(void(&before).contains("after snapshot"));
-        two.snapshots = vec![SnapshotInstallation {
-            at: 22 * SECOND,
-            count: 1,
-        }];
+        two.snapshots = vec![SnapshotInstallation { at: 22 * SECOND, count: 1 }];
         assert_eq!(Summary::of(&two).conclusion(), Conclusion::Green);
     }
 
@@ -471,16 +407,10 @@ mod tests {
 
     #[test]
     fn what_must_never_be_is_red_even_when_too_little_happened() {
-        let mut wrong = History {
-            faults: Vec::new(),
-            ..good()
-        };
+        let mut wrong = History { faults: Vec::new(), ..good() };
         wrong.operations[3].answer = Answer::Value { value: 9 };
         assert_eq!(Summary::of(&wrong).conclusion(), Conclusion::Red);
-        let apart = History {
-            compared: Some(Some("a and b differ".to_owned())),
-            ..good()
-        };
+        let apart = History { compared: Some(Some("a and b differ".to_owned())), ..good() };
         assert_eq!(Summary::of(&apart).conclusion(), Conclusion::Red);
     }
 }

@@ -212,41 +212,28 @@ impl Clients {
         };
         let mut tasks = JoinSet::new();
         let connections = spawn_with_policy(context, workloads, &mut client, &mut tasks).await?;
-        for (workload, consistency) in [
-            (Workload::Users, "linearizable"),
-            (Workload::UsersStale, "stale"),
-        ] {
+        for (workload, consistency) in
+            [(Workload::Users, "linearizable"), (Workload::UsersStale, "stale")]
+        {
             if workload.is_in(workloads) {
                 let spawned = users::spawn(consistency, &mut client, &mut tasks).await;
                 spawned.context("prepare users")?;
             }
         }
         if Workload::Nodes.is_in(workloads) {
-            nodes::spawn(&mut client, &mut tasks)
-                .await
-                .context("prepare nodes")?;
+            nodes::spawn(&mut client, &mut tasks).await.context("prepare nodes")?;
         }
         if Workload::Netmap.is_in(workloads) {
-            netmap::spawn(&mut client, &mut tasks)
-                .await
-                .context("prepare map streams")?;
+            netmap::spawn(&mut client, &mut tasks).await.context("prepare map streams")?;
         }
         if Workload::Presence.is_in(workloads) {
-            presence::spawn(&mut client, &mut tasks)
-                .await
-                .context("prepare presence")?;
+            presence::spawn(&mut client, &mut tasks).await.context("prepare presence")?;
         }
         if Workload::Routes.is_in(workloads) {
-            presence::spawn_routers(&mut client, &mut tasks)
-                .await
-                .context("prepare routes")?;
+            presence::spawn_routers(&mut client, &mut tasks).await.context("prepare routes")?;
         }
         spawn_administrators(workloads, &mut client, &mut tasks).await?;
-        Ok(Self {
-            stop,
-            tasks,
-            connections,
-        })
+        Ok(Self { stop, tasks, connections })
     }
 
     /// Returns the official clients, if the run has them.

@@ -40,10 +40,7 @@ async fn tls_at_balancer(context: Context) -> Result<()> {
 }
 
 async fn join(context: &Context, tls: Tls) -> Result<()> {
-    let options = Options {
-        tls,
-        ..Options::default()
-    };
+    let options = Options { tls, ..Options::default() };
     let mut tailnet = Tailnet::start_with(context, options).await?;
     if tls != Tls::Off {
         // A loaded machine may delay an attempt, but a wrong configuration delays all of them.

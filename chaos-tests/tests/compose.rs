@@ -123,8 +123,7 @@ async fn down_and_up(context: Context) -> Result<()> {
         let what = format!("there is a warning with {expected:?}");
         let is_warning = |line: &str| line.contains("WARN") && line.contains(expected);
         let log = first.process.log();
-        log.wait_for(&what, Mark::START, STEP_LIMIT, is_warning)
-            .await?;
+        log.wait_for(&what, Mark::START, STEP_LIMIT, is_warning).await?;
     }
     first.exec("headscale users create alice").await?;
     let auth_key = first.exec("headscale preauthkeys create -u 1").await?;
@@ -220,9 +219,7 @@ impl Container {
         let nodes = self.exec("headscale nodes list -o json").await?;
         let nodes: Value = serde_json::from_str(&nodes)?;
         let node = nodes.get(0).context("there is no node")?;
-        let address = node
-            .get("ip_addresses")
-            .context("the node has no address")?;
+        let address = node.get("ip_addresses").context("the node has no address")?;
         Ok([key, users, address.to_string()])
     }
 

@@ -48,10 +48,9 @@ pub(crate) fn group() -> Group {
         Box::pin(run(it, "first-run", Tls::Off))
     })];
     let ci = [
-        scenario(
-            "a member removes a laptop, and gets access for ten seconds",
-            |it| Box::pin(run(it, "member", Tls::Off)),
-        ),
+        scenario("a member removes a laptop, and gets access for ten seconds", |it| {
+            Box::pin(run(it, "member", Tls::Off))
+        }),
         scenario("an operator switches between tailnets", |it| {
             Box::pin(run(it, "tailnets", Tls::Off))
         }),
@@ -66,13 +65,9 @@ pub(crate) fn group() -> Group {
         }),
     ];
     let on_request = [
-        scenario("take the pictures of the guides", |it| {
-            Box::pin(run(it, "pictures", Tls::Off))
-        }),
-        scenario("measure 1,000 and 10,000 machines", |it| {
-            Box::pin(run(it, "scale", Tls::Off))
-        })
-        .alone("measures times"),
+        scenario("take the pictures of the guides", |it| Box::pin(run(it, "pictures", Tls::Off))),
+        scenario("measure 1,000 and 10,000 machines", |it| Box::pin(run(it, "scale", Tls::Off)))
+            .alone("measures times"),
         Scenario::new("measure with Lighthouse", LIMIT, WITH_LIGHTHOUSE, |it| {
             Box::pin(run(it, "lighthouse", Tls::Balancer))
         })
@@ -147,9 +142,7 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
     let main = Path::new(env!("CARGO_MANIFEST_DIR")).join("node/console/main.js");
     let folder = context.scratch().join("browser");
     let mut command = node_command(&format!("require({main:?});"), &folder)?;
-    command
-        .args([script, &tls.url()])
-        .arg(Program::Chromium.path());
+    command.args([script, &tls.url()]).arg(Program::Chromium.path());
     let mut process = Process::start(script, command, &folder.with_extension("log"))?;
     let log = process.log().clone();
     // The script waits for a line before each request.
@@ -161,10 +154,7 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
         let is_request = |line: &str| line.starts_with("request ");
         let line = log.wait_for("the script's next request", mark, STEP_LIMIT, is_request);
         let line = line.await?.text;
-        match fixture
-            .execute(serde_json::from_str(&line["request ".len()..])?)
-            .await?
-        {
+        match fixture.execute(serde_json::from_str(&line["request ".len()..])?).await? {
             Some(next) => answer = next,
             None => return Ok(()),
         }
@@ -195,12 +185,7 @@ impl Fixture {
                 self.flow = Some(Flow::open(client, &peer).await?);
             }
             Request::Silence => {
-                let last = self
-                    .flow
-                    .take()
-                    .context("no connection")?
-                    .last_byte()
-                    .await?;
+                let last = self.flow.take().context("no connection")?.last_byte().await?;
                 return Ok(Some(json!(last.elapsed().as_millis())));
             }
             Request::Administer(line) => return tailnet.administer(&line).await.map(Some),

@@ -37,10 +37,7 @@ pub(crate) fn group() -> Group {
 }
 
 async fn replicas(context: Context) -> Result<()> {
-    let options = Options {
-        tls: Tls::Replicas,
-        ..Options::PRODUCTION
-    };
+    let options = Options { tls: Tls::Replicas, ..Options::PRODUCTION };
     let cluster = Cluster::start_with(&context, 3, options).await?;
     let mut tailnet = SmallTailnet::start(&cluster, NODES, EVENTS).await?;
     let (mut wake_ups, mut entries) = ([0.0; EVENTS], [0.0; EVENTS]);
@@ -53,11 +50,7 @@ async fn replicas(context: Context) -> Result<()> {
     }
     for (what, mut counts, limit) in [
         ("log entries per join", entries, LOG_ENTRIES_PER_JOIN_MAX),
-        (
-            "wake-ups per idle second",
-            wake_ups,
-            WAKE_UPS_PER_IDLE_SECOND_MAX,
-        ),
+        ("wake-ups per idle second", wake_ups, WAKE_UPS_PER_IDLE_SECOND_MAX),
     ] {
         counts.sort_by(f64::total_cmp);
         let median = counts[EVENTS / 2];

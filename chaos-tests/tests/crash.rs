@@ -51,9 +51,7 @@ pub(crate) fn group() -> Group {
 
 fn rounds() -> Result<usize> {
     match env::var(ROUNDS) {
-        Ok(text) => text
-            .parse()
-            .with_context(|| format!("{ROUNDS} must be a number: {text:?}")),
+        Ok(text) => text.parse().with_context(|| format!("{ROUNDS} must be a number: {text:?}")),
         Err(_) => Ok(ROUNDS_DEFAULT),
     }
 }
@@ -76,11 +74,8 @@ async fn crashes(context: Context) -> Result<()> {
     let mut random = StdRng::seed_from_u64(context.seed());
     let mut cluster = Cluster::start(&context, 3).await?;
     let auth_key = cluster.create_auth_key("people").await?;
-    let servers: Vec<SocketAddr> = cluster
-        .replicas()
-        .iter()
-        .map(|replica| replica.client_address())
-        .collect();
+    let servers: Vec<SocketAddr> =
+        cluster.replicas().iter().map(|replica| replica.client_address()).collect();
     let known = Shared::default();
     let stop = Arc::new(AtomicBool::new(false));
     let traffic = Arc::new(RwLock::new(()));
@@ -100,18 +95,13 @@ async fn crashes(context: Context) -> Result<()> {
     for round in 1..=rounds {
         let acknowledged = count(&known);
         let during = || format!("round {round}");
-        crash_round(&mut cluster, &mut random)
-            .await
-            .with_context(during)?;
+        crash_round(&mut cluster, &mut random).await.with_context(during)?;
         // No node registers while the replicas are compared.
         let quiet = traffic.write().await;
         let nodes = cluster.wait_equal(EQUAL_LIMIT).await.with_context(during)?;
         drop(quiet);
         let more = count(&known) - acknowledged;
-        context.step(&format!(
-            "round {round}: {more} more acknowledged, {} nodes",
-            nodes.len()
-        ));
+        context.step(&format!("round {round}: {more} more acknowledged, {} nodes", nodes.len()));
     }
     stop.store(true, Ordering::Relaxed);
     while let Some(ended) = registrars.join_next().await {
@@ -133,11 +123,7 @@ async fn crashes(context: Context) -> Result<()> {
 }
 
 fn count(known: &Shared) -> usize {
-    known
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .acknowledged
-        .len()
+    known.lock().unwrap_or_else(PoisonError::into_inner).acknowledged.len()
 }
 
 /// Kills one, two or all replicas at a random time and starts them again.
@@ -178,9 +164,7 @@ struct Registrar {
 impl Registrar {
     async fn run(mut self) -> Result<()> {
         let server = *self.servers.first().context("there are no replicas")?;
-        let key = fetch_server_key(server)
-            .await
-            .context("fetch the server's Noise key")?;
+        let key = fetch_server_key(server).await.context("fetch the server's Noise key")?;
         for serial in 0.. {
             if self.stop.load(Ordering::Relaxed) {
                 break;
@@ -222,11 +206,7 @@ impl Registrar {
             return false;
         };
         if answer.authorized && answer.error.is_empty() {
-            self.note(|known| {
-                known
-                    .acknowledged
-                    .insert(identity.node_key(), hostname.to_owned())
-            });
+            self.note(|known| known.acknowledged.insert(identity.node_key(), hostname.to_owned()));
         } else {
             self.note(|known| known.wrong.push(format!("{hostname}: {answer:?}")));
         }

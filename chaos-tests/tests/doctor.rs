@@ -61,11 +61,7 @@ async fn faults(context: Context) -> Result<()> {
     fill(&own.data().join("filler"), LITTLE_MIB).await?;
     cluster.replica(2)?.set_clock(Skew::step(6000))?;
     links.set_all(Modes::both(Flow::Delay(TOO_FAR)));
-    let texts = [
-        "the disk of replica 1",
-        "the clock of replica 3",
-        "the round trip to",
-    ];
+    let texts = ["the disk of replica 1", "the clock of replica 3", "the round trip to"];
     expect(own, &[], 2, &texts).await?;
     links.heal();
     context.step("disk, clock and round trip are named");
@@ -81,10 +77,7 @@ async fn idle_policy(replica: &Replica) -> Result<()> {
     let file = replica.folder().join("policy.json");
     let set = async |attribute: &str| {
         let entry = format!(r#"{{"target": ["*"], "attr": ["{attribute}"]}}"#);
-        fs::write(
-            &file,
-            format!(r#"{{"grants": [], "nodeAttrs": [{entry}]}}"#),
-        )?;
+        fs::write(&file, format!(r#"{{"grants": [], "nodeAttrs": [{entry}]}}"#))?;
         let words = ["policy", "set", "--file", &file.to_string_lossy()];
         replica.command(&words).await
     };
@@ -114,12 +107,7 @@ fn check(findings: &str, texts: &[&str]) -> Result<()> {
 /// warns that the small disks are in main memory.
 pub(crate) async fn doctor(replica: &Replica, args: &[&str]) -> Result<(i32, String)> {
     let mut command = Command::new(Program::Server.path());
-    command.args([
-        "doctor",
-        "--skip=configuration",
-        "--output=json",
-        "--config",
-    ]);
+    command.args(["doctor", "--skip=configuration", "--output=json", "--config"]);
     command.arg(replica.folder().join("config.yaml")).args(args);
     let done = command.kill_on_drop(true).output().await?;
     let report: Value = serde_json::from_slice(&done.stdout)

@@ -23,18 +23,9 @@ use tokio::time::sleep;
 
 const LIMIT: Duration = Duration::from_secs(420);
 const STEP_LIMIT: Duration = Duration::from_secs(60);
-const NEEDS: &[Program] = &[
-    Program::Server,
-    Program::Haproxy,
-    Program::Tailscale,
-    Program::Tsnet,
-];
-const NEEDS_RUST: &[Program] = &[
-    Program::Server,
-    Program::Haproxy,
-    Program::Tailscale,
-    Program::RustClient,
-];
+const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Tsnet];
+const NEEDS_RUST: &[Program] =
+    &[Program::Server, Program::Haproxy, Program::Tailscale, Program::RustClient];
 /// Longest allowed time until a client has a netmap from another replica.
 const MOVE_MAX: Duration = Duration::from_secs(5);
 /// Time limit for a relayed path to work again.
@@ -77,10 +68,8 @@ async fn killed_leader(context: Context) -> Result<()> {
     let leader = tailnet.cluster.leader().await?;
     tailnet.balancer.route_to(|it| it == leader).await?;
     let options = ["laptop", "server"].map(|name| tailnet.client(name));
-    let (laptop, server) = tokio::try_join!(
-        Tailscaled::join(&options[0]),
-        Tailscaled::join_tsnet(&options[1])
-    )?;
+    let (laptop, server) =
+        tokio::try_join!(Tailscaled::join(&options[0]), Tailscaled::join_tsnet(&options[1]))?;
     tailnet.balancer.route_to(|_| true).await?;
     laptop.reach_directly("server").await?;
     server.reach_directly("laptop").await?;
@@ -112,10 +101,7 @@ async fn kills(context: Context) -> Result<()> {
     let all = [&one, &two, &three, &four, &five];
     let streams = all.len() + observers.len();
     let before = identities(&tailnet).await?;
-    ensure!(
-        tailnet.streams_at(holder).await? >= all.len(),
-        "a client is at another replica"
-    );
+    ensure!(tailnet.streams_at(holder).await? >= all.len(), "a client is at another replica");
 
     let begin = Instant::now();
     let direct = start_direct(&one, &five);
@@ -148,14 +134,9 @@ async fn kills(context: Context) -> Result<()> {
         clients::check_no_stream_loop(client.log(), mark)?;
         client.check_registered_once()?;
     }
-    observers
-        .iter()
-        .try_for_each(|it| it.check_no_flap(begin))?;
+    observers.iter().try_for_each(|it| it.check_no_flap(begin))?;
     let after = identities(&tailnet).await?;
-    ensure!(
-        after == before,
-        "node ids or addresses changed:\n{before:?}\n{after:?}"
-    );
+    ensure!(after == before, "node ids or addresses changed:\n{before:?}\n{after:?}");
     tailnet.check_alive()
 }
 
@@ -229,10 +210,7 @@ async fn join_direct(tailnet: &Tailnet) -> Result<[Tailscaled; 3]> {
 fn start_direct(one: &Tailscaled, five: &Tailscaled) -> [(&'static str, RequestLoop); 2] {
     let new = RequestLoop::start(one.route("two"), EVERY);
     let lasting = RequestLoop::start_lasting(five.route("one"), EVERY);
-    [
-        ("direct path, new connections", new),
-        ("direct path, one connection", lasting),
-    ]
+    [("direct path, new connections", new), ("direct path, one connection", lasting)]
 }
 
 /// Kills a replica, and waits until the others have a leader and all `streams`. Returns the number
@@ -260,10 +238,7 @@ async fn kill(
             continue;
         };
         let served = async || {
-            let mut netmaps = client
-                .log()
-                .lines_since(mark, clients::netmap_received)
-                .into_iter();
+            let mut netmaps = client.log().lines_since(mark, clients::netmap_received).into_iter();
             netmaps.find(|line| line.at > opened.at)
         };
         let what = format!("{} has a netmap from its new stream", client.hostname());
@@ -287,9 +262,7 @@ async fn restart(tailnet: &mut Tailnet, index: usize) -> Result<()> {
 /// Returns id and addresses of every node by host name.
 async fn identities(tailnet: &Tailnet) -> Result<BTreeMap<String, (String, Vec<IpAddr>)>> {
     let nodes = tailnet.cluster.wait_equal(STEP_LIMIT).await?.into_iter();
-    Ok(nodes
-        .map(|node| (node.hostname, (node.id, node.addresses)))
-        .collect())
+    Ok(nodes.map(|node| (node.hostname, (node.id, node.addresses))).collect())
 }
 
 /// Reports the longest gap of a relayed path in the period after each kill.
@@ -315,10 +288,7 @@ async fn snapshot(context: Context) -> Result<()> {
     const SNAPSHOT_EVERY: u64 = 20;
     const JOINS: usize = 400;
     const AT_ONCE: usize = 3;
-    let options = Options {
-        snapshot_every: Some(SNAPSHOT_EVERY),
-        ..Options::default()
-    };
+    let options = Options { snapshot_every: Some(SNAPSHOT_EVERY), ..Options::default() };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let auth_key = cluster.create_auth_key("people").await?;
     cluster.kill(2).await?;
@@ -343,20 +313,10 @@ async fn snapshot(context: Context) -> Result<()> {
         );
         Ok(())
     };
-    stream::iter((0..JOINS).map(join))
-        .buffer_unordered(AT_ONCE)
-        .try_collect::<Vec<()>>()
-        .await?;
+    stream::iter((0..JOINS).map(join)).buffer_unordered(AT_ONCE).try_collect::<Vec<()>>().await?;
     // A leader retains the log entries that it is currently sending.
     let purged = async || {
-        let index = async |replica| {
-            cluster
-                .replica(replica)
-                .ok()?
-                .metric(PURGED_INDEX)
-                .await
-                .ok()
-        };
+        let index = async |replica| cluster.replica(replica).ok()?.metric(PURGED_INDEX).await.ok();
         (index(0).await? > held && index(1).await? > held).then_some(())
     };
     wait::until(
@@ -367,20 +327,10 @@ async fn snapshot(context: Context) -> Result<()> {
     .await?;
     let ready = cluster.up(2).await?;
     let nodes = cluster.wait_equal(Duration::from_secs(30)).await?;
-    ensure!(
-        nodes.len() == JOINS,
-        "{} nodes are listed, expected {JOINS}",
-        nodes.len()
-    );
-    let received = cluster
-        .replica(2)?
-        .metric("hydrascale_raft_snapshots_received_total")
-        .await?;
+    ensure!(nodes.len() == JOINS, "{} nodes are listed, expected {JOINS}", nodes.len());
+    let received = cluster.replica(2)?.metric("hydrascale_raft_snapshots_received_total").await?;
     ensure!(received >= 1.0, "the replica caught up without a snapshot");
-    context.measured(
-        "time until a replica that needs a snapshot is ready",
-        format!("{ready:.1?}"),
-    );
+    context.measured("time until a replica that needs a snapshot is ready", format!("{ready:.1?}"));
     cluster.check_alive()
 }
 
@@ -400,27 +350,16 @@ async fn refuse(context: Context) -> Result<()> {
 }
 
 async fn simulated_clients(context: Context) -> Result<()> {
-    let options = Options {
-        tls: Tls::Replicas,
-        ..Options::default()
-    };
+    let options = Options { tls: Tls::Replicas, ..Options::default() };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let plan = fleet::prepare(&cluster, Policy::Isolated, 32).await?;
     let mut fleet = Fleet::new(plan.clone()).await?;
-    fleet
-        .connect(Start {
-            reconnects: true,
-            ..Start::default()
-        })
-        .await;
+    fleet.connect(Start { reconnects: true, ..Start::default() }).await;
     fleet.converge().await?;
     fleet.fan_out(3).await?;
 
     let wrong_key = "hskey-auth-000000000000-wrong";
-    let refused = Plan {
-        auth_keys: vec![wrong_key.to_owned(); 4],
-        ..plan.clone()
-    };
+    let refused = Plan { auth_keys: vec![wrong_key.to_owned(); 4], ..plan.clone() };
     let error = load_error(refused, "the server refused the registration").await?;
     ensure!(!error.contains(wrong_key), "the key is printed: {error}");
 
@@ -446,18 +385,8 @@ async fn simulated_clients(context: Context) -> Result<()> {
 
 /// Runs the load of `hs-load streams`, which must fail with the given reason. Returns its error.
 async fn load_error(plan: Plan, reason: &str) -> Result<String> {
-    let load = Streams {
-        plan,
-        at_once: false,
-        idle: STEP_LIMIT,
-        changes: 0,
-        pids: Vec::new(),
-    };
-    let error = load
-        .run()
-        .await
-        .err()
-        .context("the load reported figures")?;
+    let load = Streams { plan, at_once: false, idle: STEP_LIMIT, changes: 0, pids: Vec::new() };
+    let error = load.run().await.err().context("the load reported figures")?;
     let error = format!("{error:#}");
     ensure!(error.contains(reason), "expected {reason:?}: {error}");
     Ok(error)

@@ -38,9 +38,7 @@ macro_rules! table {
 }
 
 pub(crate) fn group() -> Group {
-    Group::new("frozen")
-        .ci(short_scenarios())
-        .release(release_scenarios())
+    Group::new("frozen").ci(short_scenarios()).release(release_scenarios())
 }
 
 fn short_scenarios() -> Vec<Scenario> {

@@ -156,10 +156,7 @@ async fn from_headscale(context: Context) -> Result<()> {
     let kill = "kill -9 $(cat /run/hydrascale.main-pid)";
     reader.hosts.run("r1", kill).await?;
     expect_relayed(&context, &reader.hosts, "r1 is killed").await?;
-    reader
-        .hosts
-        .run("r1", "systemctl restart hydrascale")
-        .await?;
+    reader.hosts.run("r1", "systemctl restart hydrascale").await?;
     expect_online(&reader.hosts, "r1").await?;
     reader.finish().await?;
     let is_back = "systemctl is-active headscale && ! systemctl is-active hydrascale";

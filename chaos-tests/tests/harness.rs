@@ -16,18 +16,12 @@ const USER: u32 = 2001;
 
 pub(crate) fn group() -> Group {
     Group::new("harness").test([
-        Scenario::new(
-            "the namespace has no route to the internet",
-            LIMIT,
-            &[],
-            |_| no_way_out().boxed_local(),
-        ),
-        Scenario::new(
-            "a pinned client can measure only one relay",
-            LIMIT,
-            &[],
-            |_| pinned().boxed_local(),
-        ),
+        Scenario::new("the namespace has no route to the internet", LIMIT, &[], |_| {
+            no_way_out().boxed_local()
+        }),
+        Scenario::new("a pinned client can measure only one relay", LIMIT, &[], |_| {
+            pinned().boxed_local()
+        }),
     ])
 }
 
@@ -39,10 +33,7 @@ async fn no_way_out() -> Result<()> {
     let Ok(Err(refused)) = dialled else {
         bail!("the namespace has a route to the internet: {dialled:?}")
     };
-    ensure!(
-        refused.kind() == std::io::ErrorKind::NetworkUnreachable,
-        "{refused}"
-    );
+    ensure!(refused.kind() == std::io::ErrorKind::NetworkUnreachable, "{refused}");
     Ok(())
 }
 
@@ -61,11 +52,6 @@ async fn pinned() -> Result<()> {
 /// Returns true if `user` can send a UDP datagram to this address.
 async fn can_send(user: u32, to: Ipv4Addr, port: u16) -> Result<bool> {
     let send = format!("echo x > /dev/udp/{to}/{port}");
-    let done = Command::new("bash")
-        .args(["-c", &send])
-        .uid(user)
-        .gid(user)
-        .output()
-        .await?;
+    let done = Command::new("bash").args(["-c", &send]).uid(user).gid(user).output().await?;
     Ok(done.status.success())
 }

@@ -70,13 +70,8 @@ async fn form(context: Context) -> Result<()> {
     wait::until("the replica without data exits", SETTLE_LIMIT, ended).await?;
     let told = |line: &str| line.contains("cluster replace");
     let log = cluster.replica(2)?.log()?;
-    log.wait_for(
-        "the replica logs the command that replaces it",
-        Mark::START,
-        SETTLE_LIMIT,
-        told,
-    )
-    .await?;
+    log.wait_for("the replica logs the command that replaces it", Mark::START, SETTLE_LIMIT, told)
+        .await?;
     cluster.mark_stopped(2)
 }
 
@@ -102,10 +97,7 @@ async fn drill(context: Context) -> Result<()> {
         observers.push(Observer::start(name, &addresses(&cluster, number), &auth_key).await?);
     }
     for (observer, name) in observers.iter().zip(OBSERVERS) {
-        let others: Vec<&str> = OBSERVERS
-            .into_iter()
-            .filter(|other| *other != name)
-            .collect();
+        let others: Vec<&str> = OBSERVERS.into_iter().filter(|other| *other != name).collect();
         observer.wait_online(&others, SETTLE_LIMIT).await?;
     }
     let begin = Instant::now();
@@ -146,10 +138,7 @@ fn check_no_flap(observers: &[Observer], begin: Instant) -> Result<()> {
         offline.retain(|event| {
             event.kind == PeerChangeKind::Offline && OBSERVERS.contains(&event.peer.as_str())
         });
-        ensure!(
-            offline.is_empty(),
-            "nodes were shown as offline: {offline:?}"
-        );
+        ensure!(offline.is_empty(), "nodes were shown as offline: {offline:?}");
     }
     Ok(())
 }
@@ -241,22 +230,14 @@ async fn replace(context: &Context, cluster: &mut Cluster) -> Result<()> {
     let dead = 4;
     let id = cluster.id_of(dead).await?;
     cluster.kill(dead).await?;
-    let made = cluster
-        .retry_command(0, &["cluster", "replace", &id])
-        .await?;
-    let token = made["joinToken"]
-        .as_str()
-        .context("no join token in the output")?
-        .to_owned();
+    let made = cluster.retry_command(0, &["cluster", "replace", &id]).await?;
+    let token = made["joinToken"].as_str().context("no join token in the output")?.to_owned();
     let begin = Instant::now();
     cluster.start_new(dead, &token).await?;
     cluster.wait_voters(0, 5, SETTLE_LIMIT).await?;
     let new = cluster.id_of(dead).await?;
     ensure!(new != id, "replica id {id} was reused");
-    context.measured(
-        "time to replace a dead replica",
-        format!("{:.1?}", begin.elapsed()),
-    );
+    context.measured("time to replace a dead replica", format!("{:.1?}", begin.elapsed()));
     Ok(())
 }
 
@@ -309,10 +290,8 @@ async fn shrink_to_one(context: &Context, cluster: &mut Cluster) -> Result<()> {
     cluster.retry_command(0, &words).await?;
     cluster.wait_removed(2).await?;
     cluster.wait_voters(0, 1, SETTLE_LIMIT).await?;
-    context.measured(
-        "time to shrink from three replicas to one",
-        format!("{:.1?}", begin.elapsed()),
-    );
+    context
+        .measured("time to shrink from three replicas to one", format!("{:.1?}", begin.elapsed()));
 
     let last = cluster.id_of(0).await?;
     let words = ["cluster", "remove", &last, "--wait", "0s"];
@@ -327,10 +306,7 @@ async fn shrink_to_one(context: &Context, cluster: &mut Cluster) -> Result<()> {
 
 async fn count_nodes(cluster: &Cluster) -> Result<usize> {
     let listed = cluster.replica(0)?.command(&["nodes", "list"]).await?;
-    Ok(listed
-        .as_array()
-        .context("the output is not a list of nodes")?
-        .len())
+    Ok(listed.as_array().context("the output is not a list of nodes")?.len())
 }
 
 /// The replica stays non-voting while one that joins later becomes a voter. Its failure does not
@@ -344,10 +320,7 @@ async fn serve_without_vote(context: Context) -> Result<()> {
     cluster.wait_equal(EQUAL_LIMIT).await?;
     check_place(&cluster, &id, false).await?;
     let own = cluster.status(far).await?;
-    ensure!(
-        own["role"] == "learner",
-        "the non-voting replica is not a learner: {own}"
-    );
+    ensure!(own["role"] == "learner", "the non-voting replica is not a learner: {own}");
     context.step("a replica that joined later votes, and the non-voting replica has caught up");
 
     let guest = serve(&cluster, far, &id, &auth_key).await?;
@@ -355,12 +328,8 @@ async fn serve_without_vote(context: Context) -> Result<()> {
     cluster.kill(far).await?;
     wait_spare(&cluster, &id, false).await?;
     let moved = async || (guest.streams() > 1).then_some(());
-    wait::until(
-        "the client of the killed replica has a new map stream",
-        SETTLE_LIMIT,
-        moved,
-    )
-    .await?;
+    wait::until("the client of the killed replica has a new map stream", SETTLE_LIMIT, moved)
+        .await?;
     // If the non-voting replica counted, two of four would be no majority.
     cluster.kill(voter).await?;
     let changes = async || cluster.create_api_key().await.ok();
@@ -399,10 +368,7 @@ async fn check_place(cluster: &Cluster, id: &str, votes: bool) -> Result<()> {
 /// is in the DERP map of all nodes. Returns that node, which may move to another replica.
 async fn serve(cluster: &Cluster, through: usize, id: &str, auth_key: &str) -> Result<Observer> {
     let replica = cluster.replica(through)?;
-    let (here, elsewhere) = (
-        replica.client_address(),
-        cluster.replica(0)?.client_address(),
-    );
+    let (here, elsewhere) = (replica.client_address(), cluster.replica(0)?.client_address());
     for path in ["/health", "/health/ready"] {
         let answer = http::get(here, path, PROBE_LIMIT).await?;
         ensure!(answer.status == 200, "{path}: {answer:?}");
@@ -419,12 +385,7 @@ async fn serve(cluster: &Cluster, through: usize, id: &str, auth_key: &str) -> R
         let known = |observer: &Observer| observer.relays().contains(&region);
         (known(&guest) && known(&host)).then_some(())
     };
-    wait::until(
-        "the replica's relay is in the DERP map",
-        SETTLE_LIMIT,
-        mapped,
-    )
-    .await?;
+    wait::until("the replica's relay is in the DERP map", SETTLE_LIMIT, mapped).await?;
     Ok(guest)
 }
 
@@ -437,13 +398,7 @@ async fn wait_spare(cluster: &Cluster, id: &str, answers: bool) -> Result<()> {
         let spare = last["quorum"] == true && last["toleratedFailures"] == 1;
         (spare && member(&last, id)?["reachable"] == answers).then_some(())
     };
-    let waited = wait::until(
-        "the cluster tolerates the failure of one voter",
-        SETTLE_LIMIT,
-        seen,
-    )
-    .await;
-    waited
-        .map(drop)
-        .with_context(|| format!("last cluster status: {last}"))
+    let waited =
+        wait::until("the cluster tolerates the failure of one voter", SETTLE_LIMIT, seen).await;
+    waited.map(drop).with_context(|| format!("last cluster status: {last}"))
 }

@@ -33,49 +33,32 @@ pub(crate) fn group() -> Group {
 }
 
 async fn cross(context: Context) -> Result<()> {
-    let options = Options {
-        snapshot_every: Some(SNAPSHOT_EVERY),
-        log_level: "info",
-        ..Options::default()
-    };
+    let options =
+        Options { snapshot_every: Some(SNAPSHOT_EVERY), log_level: "info", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     tailnet.administer("tailnets create further").await?;
-    tailnet
-        .administer("users create bob --tailnet further")
-        .await?;
+    tailnet.administer("users create bob --tailnet further").await?;
     let policy = json!({"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]});
     tailnet.set_policy(&policy).await?;
 
     lead(&tailnet.cluster, OTHER).await?;
     tailnet.balancer.route_to(|index| index == OTHER).await?;
     web::serve().await?;
-    let clients = tailnet
-        .join_pair([("one", OTHER), ("two", USUAL)], Paths::Relayed)
-        .await?;
-    ensure!(
-        tailnet.cluster.leader().await? == OTHER,
-        "the leader has changed"
-    );
-    ensure!(
-        tailnet.streams_at(OTHER).await? >= clients.len(),
-        "a client is at another replica"
-    );
+    let clients = tailnet.join_pair([("one", OTHER), ("two", USUAL)], Paths::Relayed).await?;
+    ensure!(tailnet.cluster.leader().await? == OTHER, "the leader has changed");
+    ensure!(tailnet.streams_at(OTHER).await? >= clients.len(), "a client is at another replica");
     context.step("official clients work through the other executable as leader");
     drop(clients);
 
     let mut cluster = tailnet.without_balancer();
     for (from, to) in [(OTHER, USUAL), (USUAL, OTHER)] {
         send_snapshot(&mut cluster, from, to).await?;
-        context.step(&format!(
-            "replica {to} has installed a snapshot of replica {from}"
-        ));
+        context.step(&format!("replica {to} has installed a snapshot of replica {from}"));
     }
     // After the first restore, only the replica that has restored runs.
     for (from, to) in [(OTHER, USUAL), (USUAL, OTHER)] {
         restore_backup(&context, &mut cluster, from, to).await?;
-        context.step(&format!(
-            "replica {to} has restored a backup of replica {from}"
-        ));
+        context.step(&format!("replica {to} has restored a backup of replica {from}"));
     }
     cluster.check_alive()
 }
@@ -97,23 +80,15 @@ async fn send_snapshot(cluster: &mut Cluster, from: usize, to: usize) -> Result<
     let behind = cluster.status(from).await?["lastLogIndex"].as_u64();
     wait::until_ok("the leader has purged its log", EQUAL_LIMIT, async || {
         rest.ok("POST", "/apikey", json!({})).await?;
-        ensure!(
-            cluster.status(from).await?["purgedIndex"].as_u64() > behind,
-            "not yet"
-        );
+        ensure!(cluster.status(from).await?["purgedIndex"].as_u64() > behind, "not yet");
         Ok(())
     })
     .await?;
     cluster.up(to).await?;
     cluster.wait_equal(EQUAL_LIMIT).await?;
-    let installed = cluster
-        .replica(to)?
-        .metric("hydrascale_raft_snapshots_installed_total")
-        .await?;
-    ensure!(
-        installed > 0.0,
-        "replica {to} has caught up without a snapshot"
-    );
+    let installed =
+        cluster.replica(to)?.metric("hydrascale_raft_snapshots_installed_total").await?;
+    ensure!(installed > 0.0, "replica {to} has caught up without a snapshot");
     ensure!(cluster.leader().await? == from, "the leader has changed");
     Ok(())
 }
@@ -140,17 +115,9 @@ async fn restore_backup(
 /// Returns the records of both tailnets that do not change by themselves.
 async fn contents(cluster: &Cluster, index: usize) -> Result<Vec<Value>> {
     let mut contents = Vec::new();
-    for line in [
-        "users list",
-        "users list --tailnet further",
-        "preauthkeys list",
-        "policy history",
-    ] {
-        contents.push(
-            cluster
-                .retry_command(index, &Vec::from_iter(line.split(' ')))
-                .await?,
-        );
+    for line in ["users list", "users list --tailnet further", "preauthkeys list", "policy history"]
+    {
+        contents.push(cluster.retry_command(index, &Vec::from_iter(line.split(' '))).await?);
     }
     let nodes = cluster.retry_command(index, &["nodes", "list"]).await?;
     let nodes = nodes.as_array().into_iter().flatten();

@@ -26,11 +26,9 @@ pub(crate) fn group() -> Group {
             TAILNET,
             |context| beside(context).boxed_local(),
         ),
-        scenario(
-            "a restart with an old file does not change the settings",
-            SERVER,
-            |context| old_file(context).boxed_local(),
-        ),
+        scenario("a restart with an old file does not change the settings", SERVER, |context| {
+            old_file(context).boxed_local()
+        }),
     ];
     Group::new("one_cluster").ci(ci).release([
         scenario(
@@ -71,11 +69,7 @@ async fn start_yielding(cluster: &mut Cluster, index: usize) -> Result<()> {
     let replica = cluster.replica(index)?;
     wait::until_ok("the replica yields", SETTLE_LIMIT, async || {
         let answer = replica.readiness().await?;
-        ensure!(
-            answer.status == 200 || answer.body.contains("another cluster"),
-            "{}",
-            answer.body
-        );
+        ensure!(answer.status == 200 || answer.body.contains("another cluster"), "{}", answer.body);
         Ok(answer.status != 200)
     })
     .await?
@@ -92,25 +86,19 @@ fn edit_config(replica: &Replica, from: &str, to: &str) -> Result<()> {
 
 async fn create_backup(context: &Context, cluster: &Cluster) -> Result<String> {
     let file = context.scratch().join("b.backup").display().to_string();
-    cluster
-        .retry_command(0, &["backup", "create", &file])
-        .await?;
+    cluster.retry_command(0, &["backup", "create", &file]).await?;
     Ok(file)
 }
 
 async fn beside(context: Context) -> Result<()> {
-    let options = Options {
-        tls: Tls::Replicas,
-        ..Options::default()
-    };
+    let options = Options { tls: Tls::Replicas, ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let _first = tailnet.join("first", "").await?;
     let rest = Rest::with_tls(&tailnet.cluster).await?;
     let file = create_backup(&context, &tailnet.cluster).await?;
-    for (name, command) in [
-        ("init", &["cluster", "init"][..]),
-        ("restore", &["backup", "restore", &file]),
-    ] {
+    for (name, command) in
+        [("init", &["cluster", "init"][..]), ("restore", &["backup", "restore", &file])]
+    {
         let cluster = &mut tailnet.cluster;
         cluster.kill(2).await?;
         wait_warning(cluster, 0, "another cluster", false).await?;
@@ -135,24 +123,14 @@ async fn beside(context: Context) -> Result<()> {
     }
     let _second = tailnet.join("second", "").await?;
     let cluster = &mut tailnet.cluster;
-    ensure!(
-        cluster
-            .replica(0)?
-            .get("/node")
-            .await?
-            .to_string()
-            .contains("second")
-    );
+    ensure!(cluster.replica(0)?.get("/node").await?.to_string().contains("second"));
 
     // The copy takes over once its origin is lost.
     for index in 0..2 {
         cluster.kill(index).await?;
     }
     let took = cluster.wait_ready(2).await?;
-    context.measured(
-        "the copy is ready after its origin's end",
-        format!("{took:.1?}"),
-    );
+    context.measured("the copy is ready after its origin's end", format!("{took:.1?}"));
     cluster.check_alive()
 }
 
@@ -191,13 +169,9 @@ async fn on_each(context: Context) -> Result<()> {
 async fn wrong_address(context: Context) -> Result<()> {
     let mut cluster = Cluster::start(&context, 3).await?;
     let id = cluster.id_of(2).await?;
-    cluster
-        .retry_command(0, &["cluster", "remove", &id])
-        .await?;
+    cluster.retry_command(0, &["cluster", "remove", &id]).await?;
     cluster.wait_removed(2).await?;
-    let made = cluster
-        .retry_command(0, &["cluster", "join-token", "create"])
-        .await?;
+    let made = cluster.retry_command(0, &["cluster", "join-token", "create"]).await?;
     let token = made["joinToken"].as_str().context("no join token")?;
     let (member, joiner) = (cluster.replica(1)?, cluster.replica(2)?);
     let line = |replica: &Replica| format!("peer_advertise_addr: {}", replica.ip());
@@ -220,10 +194,7 @@ async fn old_file(context: Context) -> Result<()> {
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
-    let odd = format!(
-        "replica {}: node.expiry: not in force",
-        cluster.id_of(2).await?
-    );
+    let odd = format!("replica {}: node.expiry: not in force", cluster.id_of(2).await?);
     cluster.terminate(2).await?;
     edit_config(cluster.replica(2)?, CURRENT, OLD)?;
     cluster.up(2).await?;
@@ -238,14 +209,10 @@ async fn old_file(context: Context) -> Result<()> {
 
     let (name, id) = (cluster.replica(2)?.name(), cluster.id_of(2).await?);
     let prefix = format!("hydrascale-{name}-id{id}-");
-    wait::until(
-        "a backup has the replica's name",
-        SETTLE_LIMIT,
-        async || {
-            let mut files = fs::read_dir(&backups).ok()?.flatten();
-            files.find(|it| it.file_name().to_string_lossy().starts_with(&prefix))
-        },
-    )
+    wait::until("a backup has the replica's name", SETTLE_LIMIT, async || {
+        let mut files = fs::read_dir(&backups).ok()?.flatten();
+        files.find(|it| it.file_name().to_string_lossy().starts_with(&prefix))
+    })
     .await?;
     cluster.check_alive()
 }

@@ -64,9 +64,7 @@ async fn range_of_sources(context: Context) -> Result<()> {
     for _ in 0..NODES_BEFORE {
         tailnet.observer(0).await?;
     }
-    let [server, client] = tailnet
-        .join_pair([("one", 1), ("two", 2)], Paths::Direct)
-        .await?;
+    let [server, client] = tailnet.join_pair([("one", 1), ("two", 2)], Paths::Direct).await?;
     for range in ["100.64.0.1-100.64.0.", "::1-fd7a:"] {
         server.expect("debug netmap", range).await?;
     }
@@ -79,17 +77,10 @@ async fn range_of_sources(context: Context) -> Result<()> {
 async fn alternate(context: &Context, shut: &str) -> Result<()> {
     let tailnet = Tailnet::start(context).await?;
     web::serve().await?;
-    let _server = tailnet
-        .join_through(1, &tailnet.client("one").home_at(1)?)
-        .await?;
-    let client = tailnet
-        .join_through(2, &tailnet.client("two").home_at(2)?)
-        .await?;
+    let _server = tailnet.join_through(1, &tailnet.client("one").home_at(1)?).await?;
+    let client = tailnet.join_through(2, &tailnet.client("two").home_at(2)?).await?;
     let first = client.route("one");
-    let second = Route {
-        port: web::SECOND_PORT,
-        ..first.clone()
-    };
+    let second = Route { port: web::SECOND_PORT, ..first.clone() };
     second.reach().await?;
 
     // Silence alone could come from a loaded machine.
@@ -111,20 +102,10 @@ async fn alternate(context: &Context, shut: &str) -> Result<()> {
     check_refusal(replica).await?;
     second.reach().await?;
     first.reach().await?;
-    context.measured(
-        "time from the command to the closed port",
-        summary(&mut closed),
-    );
-    context.measured(
-        "time from the command to the open port",
-        summary(&mut opened),
-    );
+    context.measured("time from the command to the closed port", summary(&mut closed));
+    context.measured("time from the command to the open port", summary(&mut opened));
     let longest = closed.into_iter().chain(opened).max().unwrap_or_default();
-    context.check_time(
-        "longest time until a policy has an effect",
-        longest,
-        EFFECT_MAX,
-    )
+    context.check_time("longest time until a policy has an effect", longest, EFFECT_MAX)
 }
 
 /// Sets a policy with the command line.
@@ -157,10 +138,7 @@ async fn effect(
 async fn check_refusal(replica: &Replica) -> Result<()> {
     let before = replica.command(&["policy", "history"]).await?;
     let refused = set(replica, FAILS_ITS_TEST).await;
-    ensure!(
-        refused.is_err(),
-        "a policy that fails its own test was accepted"
-    );
+    ensure!(refused.is_err(), "a policy that fails its own test was accepted");
     let after = replica.command(&["policy", "history"]).await?;
     ensure!(before == after, "a refused policy created a version");
     Ok(())

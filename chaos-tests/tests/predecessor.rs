@@ -46,12 +46,8 @@ const NO_AUTO_UPGRADE: &str = "\n  auto_upgrade: false";
 const OBSERVERS: [&str; REPLICAS] = ["watcher0", "watcher1", "watcher2"];
 const POLICY: &str = r#"{"acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}]}"#;
 /// Commands that list records, except nodes.
-const LISTS: [[&str; 2]; 4] = [
-    ["users", "list"],
-    ["preauthkeys", "list"],
-    ["apikeys", "list"],
-    ["policy", "history"],
-];
+const LISTS: [[&str; 2]; 4] =
+    [["users", "list"], ["preauthkeys", "list"], ["apikeys", "list"], ["policy", "history"]];
 
 pub(crate) fn group() -> Group {
     let scenario = Scenario::new(
@@ -65,10 +61,7 @@ pub(crate) fn group() -> Group {
 
 async fn drill(context: Context) -> Result<()> {
     let executable = PathBuf::from(env::var_os(PREDECESSOR).context(PREDECESSOR)?);
-    let options = Options {
-        cluster_lines: NO_AUTO_UPGRADE,
-        ..Options::default()
-    };
+    let options = Options { cluster_lines: NO_AUTO_UPGRADE, ..Options::default() };
     let mut cluster = Cluster::start_executable(&context, &executable, REPLICAS, options).await?;
     let old_level = cluster.finalize_upgrade(0).await?;
     let auth_key = cluster.create_auth_key("people").await?;
@@ -94,11 +87,7 @@ async fn drill(context: Context) -> Result<()> {
     check_records(&cluster, &before, &registered, &created).await?;
     context.measured(
         "writes acknowledged and kept during the upgrade from the previous version",
-        format!(
-            "{} registrations, {} users",
-            registered.len(),
-            created.len()
-        ),
+        format!("{} registrations, {} users", registered.len(), created.len()),
     );
     cluster.check_alive()
 }
@@ -138,11 +127,8 @@ async fn set_policy(context: &Context, cluster: &Cluster) -> Result<()> {
 
 /// Starts one observer per replica and waits until all are online.
 async fn observe(cluster: &Cluster, auth_key: &str) -> Result<Vec<Observer>> {
-    let mut servers: Vec<SocketAddr> = cluster
-        .replicas()
-        .iter()
-        .map(|replica| replica.client_address())
-        .collect();
+    let mut servers: Vec<SocketAddr> =
+        cluster.replicas().iter().map(|replica| replica.client_address()).collect();
     let mut observers = Vec::new();
     for name in OBSERVERS {
         observers.push(Observer::start(name, &servers, auth_key).await?);
@@ -155,10 +141,7 @@ async fn observe(cluster: &Cluster, auth_key: &str) -> Result<Vec<Observer>> {
 /// Waits until every observer sees that the others are online.
 async fn wait_streams(observers: &[Observer]) -> Result<()> {
     for (observer, name) in observers.iter().zip(OBSERVERS) {
-        let others: Vec<&str> = OBSERVERS
-            .into_iter()
-            .filter(|other| *other != name)
-            .collect();
+        let others: Vec<&str> = OBSERVERS.into_iter().filter(|other| *other != name).collect();
         observer.wait_online(&others, SETTLE_LIMIT).await?;
     }
     Ok(())
@@ -189,12 +172,7 @@ async fn raise(context: &Context, cluster: &Cluster, old_level: u64) -> Result<(
         let status = cluster.status(0).await.ok()?;
         (status["upgrade"]["supportedLevel"] == level).then_some(())
     };
-    wait::until(
-        "the feature level is the newest one",
-        SETTLE_LIMIT,
-        is_newest,
-    )
-    .await?;
+    wait::until("the feature level is the newest one", SETTLE_LIMIT, is_newest).await?;
     context.step(&format!("feature level {old_level} was raised to {level}"));
     Ok(())
 }
@@ -232,19 +210,12 @@ impl Records {
             }
         }
         for node in &before.nodes {
-            ensure!(
-                self.nodes.contains(node),
-                "node {} has changed or is missing",
-                node.hostname
-            );
+            ensure!(self.nodes.contains(node), "node {} has changed or is missing", node.hostname);
         }
         let rows = self.lists.iter().flatten();
         let names: BTreeSet<&str> = rows.filter_map(|row| row["name"].as_str()).collect();
         for name in users {
-            ensure!(
-                names.contains(name.as_str()),
-                "user {name} was acknowledged but is missing"
-            );
+            ensure!(names.contains(name.as_str()), "user {name} was acknowledged but is missing");
         }
         Ok(())
     }
@@ -285,10 +256,7 @@ async fn create_users(endpoints: Vec<Endpoint>, stop: Arc<AtomicBool>) -> Result
         if let Ok(answer) = answer
             && answer.status < 500
         {
-            ensure!(
-                answer.status == 200,
-                "the valid user {name} was refused: {answer:?}"
-            );
+            ensure!(answer.status == 200, "the valid user {name} was refused: {answer:?}");
             acknowledged.push(name);
         }
         sleep(PAUSE).await;

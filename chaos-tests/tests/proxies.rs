@@ -18,19 +18,10 @@ const LIMIT: Duration = Duration::from_secs(180);
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 /// nginx's default timeout of 60 s, after the traffic of a client's start has ended.
 const IDLE_TIME: Duration = Duration::from_secs(100);
-const NEEDS: &[Program] = &[
-    Program::Server,
-    Program::Tailscale,
-    Program::Curl,
-    Program::Nginx,
-    Program::CaddyProxy,
-];
-const NEEDS_TRAEFIK: &[Program] = &[
-    Program::Server,
-    Program::Tailscale,
-    Program::Curl,
-    Program::Traefik,
-];
+const NEEDS: &[Program] =
+    &[Program::Server, Program::Tailscale, Program::Curl, Program::Nginx, Program::CaddyProxy];
+const NEEDS_TRAEFIK: &[Program] =
+    &[Program::Server, Program::Tailscale, Program::Curl, Program::Traefik];
 
 pub(crate) fn group() -> Group {
     let short = scenarios! {
@@ -46,10 +37,7 @@ pub(crate) fn group() -> Group {
         LIMIT, NEEDS;
         "idle connections outlast the default timeout of nginx" => idle_through_nginx,
     };
-    Group::new("proxies")
-        .ci(short)
-        .release(ignored)
-        .release(slow)
+    Group::new("proxies").ci(short).release(ignored).release(slow)
 }
 
 async fn idle_through_nginx(context: Context) -> Result<()> {
@@ -123,25 +111,14 @@ async fn check(context: &Context, proxy: ReverseProxy) -> Result<()> {
     let last = cluster.replica((leader + 2) % 3)?;
     let has_no_quorum = async || last.command(&["users", "list"]).await.err();
     wait::until("the quorum is lost", STEP_LIMIT, has_no_quorum).await?;
-    first
-        .restart(Program::Tailscale)
-        .await?
-        .expect_state("Running")
-        .await
+    first.restart(Program::Tailscale).await?.expect_state("Running").await
 }
 
 /// Repeats a request from 127.0.0.1 until it succeeds, and returns the body.
 async fn request(path: &str, arguments: &[&str]) -> Result<String> {
     let send = async || {
         let mut curl = Command::new(Program::Curl.path());
-        curl.args([
-            "--fail",
-            "--insecure",
-            "--noproxy",
-            "*",
-            "--interface",
-            "127.0.0.1",
-        ]);
+        curl.args(["--fail", "--insecure", "--noproxy", "*", "--interface", "127.0.0.1"]);
         curl.args(arguments).arg(Tls::Balancer.url() + path);
         curl.output().await.ok().filter(|it| it.status.success())
     };

@@ -52,9 +52,7 @@ async fn last_replica(context: Context) -> Result<()> {
     let (mut tried, begin) = (0, Instant::now());
     wait::until_ok("a change succeeds again", STEP_LIMIT, async || {
         tried += 1;
-        survivor
-            .command(&["users", "create", &format!("user{tried}")])
-            .await
+        survivor.command(&["users", "create", &format!("user{tried}")]).await
     })
     .await?;
     context.check_time("time until a change succeeds", begin.elapsed(), STEP_MAX)?;
@@ -81,14 +79,9 @@ async fn join_at_survivor(tailnet: &Tailnet) -> Result<([Tailscaled; 2], Observe
     let pair = [("one", SURVIVOR), ("two", SURVIVOR)];
     let pair = tailnet.join_pair(pair, Paths::Relayed).await?;
     let observer = tailnet.observer(SURVIVOR).await?;
-    observer
-        .wait_for("both clients are present", STEP_LIMIT, |it| it.len() == 2)
-        .await?;
+    observer.wait_for("both clients are present", STEP_LIMIT, |it| it.len() == 2).await?;
     let early = observer.warnings();
-    ensure!(
-        early.is_empty(),
-        "there is a warning although all replicas are running: {early:?}"
-    );
+    ensure!(early.is_empty(), "there is a warning although all replicas are running: {early:?}");
     Ok((pair, observer))
 }
 
@@ -130,7 +123,5 @@ async fn stun_goes_on(replica: &Replica, client: &Tailscaled) -> Result<()> {
     // By itself, the client measures the relays only about every 25 s.
     client.run("debug restun").await?;
     let answered = async || (replica.metric(STUN_ANSWERS).await.ok()? > before).then_some(());
-    wait::until("the replica answers a STUN request", STEP_LIMIT, answered)
-        .await
-        .map(drop)
+    wait::until("the replica answers a STUN request", STEP_LIMIT, answered).await.map(drop)
 }

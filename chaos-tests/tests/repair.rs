@@ -70,10 +70,8 @@ async fn single(context: Context) -> Result<()> {
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(&context, 1, options).await?;
-    let (backups, data) = (
-        cluster.replica(0)?.folder().join("backups"),
-        cluster.replica(0)?.data(),
-    );
+    let (backups, data) =
+        (cluster.replica(0)?.folder().join("backups"), cluster.replica(0)?.data());
     let written = "hydrascale_backups_written_total";
     wait_metric(&cluster, 0, written, |count| count == 1.0).await?;
     flip(&file_in(&backups, ".backup")?, 200)?;
@@ -91,10 +89,7 @@ async fn single(context: Context) -> Result<()> {
     cluster.kill(0).await?;
     let damaged = fs::read(&log)?;
     expect_refusal(&mut cluster, 0, &["is damaged", "no other replica"]).await?;
-    ensure!(
-        fs::read(&log)? == damaged,
-        "the refused start changed the log"
-    );
+    ensure!(fs::read(&log)? == damaged, "the refused start changed the log");
     expect_refusal(&mut cluster, 0, &["an earlier start"]).await?;
     cluster.restore(0, &backup).await?;
     let users = run(&cluster, 0, "users list").await?.to_string();
@@ -128,10 +123,7 @@ async fn bootstrapped(context: Context) -> Result<()> {
         cluster.kill(index).await?;
         cluster.start_empty(index)?;
         cluster.wait_ready(index).await?;
-        ensure!(
-            cluster.id_of(index).await? != old,
-            "the replica kept its id"
-        );
+        ensure!(cluster.id_of(index).await? != old, "the replica kept its id");
         cluster.wait_voters(index, 3, EFFECT_LIMIT).await?;
     }
     wait_warning(&cluster, 1, "uses within a day: 3").await?;

@@ -48,11 +48,7 @@ async fn register(cluster: &Cluster, index: usize, auth_key: &str, name: &str) -
         ..Registration::default()
     };
     let answer = connection.register(&registration).await?;
-    ensure!(
-        answer.authorized,
-        "registration of {name} was refused: {}",
-        answer.error
-    );
+    ensure!(answer.authorized, "registration of {name} was refused: {}", answer.error);
     Ok(identity)
 }
 
@@ -79,15 +75,9 @@ async fn restored(context: Context) -> Result<()> {
     let create = ["backup", "create", name];
     let (made, late) = tokio::join!(cluster.replica(1)?.command(&create), late);
     let (made, ()) = (made?, late?);
-    context.measured(
-        "time to create a backup during writes",
-        format!("{:.1?}", begin.elapsed()),
-    );
+    context.measured("time to create a backup during writes", format!("{:.1?}", begin.elapsed()));
     let api_key = cluster.replica(0)?.command(&["apikeys", "list"]).await?;
-    let verified = cluster
-        .replica(2)?
-        .command(&["backup", "verify", name])
-        .await?;
+    let verified = cluster.replica(2)?.command(&["backup", "verify", name]).await?;
     ensure!(
         verified == made,
         "the output of `backup verify`, {verified}, differs from the output of `backup create`, {made}"
@@ -102,20 +92,14 @@ async fn restored(context: Context) -> Result<()> {
         cluster.rejoin(index).await?;
     }
     cluster.wait_voters(0, 3, SETTLE_LIMIT).await?;
-    context.measured(
-        "time from the backup to three replicas",
-        format!("{:.1?}", begin.elapsed()),
-    );
+    context.measured("time from the backup to three replicas", format!("{:.1?}", begin.elapsed()));
 
     let status = cluster.status(0).await?;
     ensure!(
         status["clusterId"] != made["clusterId"],
         "the restored cluster has the cluster id of the old one"
     );
-    ensure!(
-        fetch_server_key(server).await? == server_key,
-        "the Noise key has changed"
-    );
+    ensure!(fetch_server_key(server).await? == server_key, "the Noise key has changed");
     let listed = cluster.wait_equal(EQUAL_LIMIT).await?;
     check_addresses(&listed)?;
     for node in &nodes {
@@ -126,10 +110,7 @@ async fn restored(context: Context) -> Result<()> {
         );
     }
     let kept = cluster.replica(2)?.command(&["apikeys", "list"]).await?;
-    ensure!(
-        kept == api_key,
-        "the API keys are {kept}, expected {api_key}"
-    );
+    ensure!(kept == api_key, "the API keys are {kept}, expected {api_key}");
     // Nodes that registered before the backup can stream again with the same keys.
     for (turn, node) in nodes.iter().enumerate() {
         let server = cluster.replica(turn % 3)?.client_address();
@@ -138,22 +119,12 @@ async fn restored(context: Context) -> Result<()> {
         let first = tokio::time::timeout(SETTLE_LIMIT, stream.next()).await??;
         let first =
             first.with_context(|| format!("the map stream of n{turn} ended without a message"))?;
-        ensure!(
-            first["Node"]["MachineAuthorized"] == true,
-            "n{turn} is not authorized: {first}"
-        );
+        ensure!(first["Node"]["MachineAuthorized"] == true, "n{turn} is not authorized: {first}");
     }
     register(&cluster, 1, &auth_key, "after").await?;
-    let again = cluster
-        .replica(0)?
-        .command(&["backup", "restore", name])
-        .await;
-    let refused = format!(
-        "{:#}",
-        again
-            .err()
-            .context("a backup was restored over a running replica")?
-    );
+    let again = cluster.replica(0)?.command(&["backup", "restore", name]).await;
+    let refused =
+        format!("{:#}", again.err().context("a backup was restored over a running replica")?);
     ensure!(refused.contains("choose an empty folder"), "{refused}");
     cluster.check_alive()
 }
@@ -177,9 +148,7 @@ async fn recovered(context: Context) -> Result<()> {
         cluster.kill(index).await?;
     }
     let made = cluster.replica(0)?.command(&recover).await?;
-    let kept = made["kept"]
-        .as_str()
-        .context("the output names no folder with the old data")?;
+    let kept = made["kept"].as_str().context("the output names no folder with the old data")?;
     ensure!(
         std::path::Path::new(kept).join("identity.json").exists(),
         "{kept} does not contain the old data"
@@ -197,12 +166,8 @@ async fn recovered(context: Context) -> Result<()> {
             replica.count_lines(mark, |line| line.contains("only that cluster has a quorum"));
         (said > 0).then_some(())
     };
-    wait::until(
-        "the old replica logs that another cluster has taken over",
-        SETTLE_LIMIT,
-        told,
-    )
-    .await?;
+    wait::until("the old replica logs that another cluster has taken over", SETTLE_LIMIT, told)
+        .await?;
     cluster.kill(2).await?;
     for index in [1, 2] {
         cluster.rejoin(index).await?;
@@ -212,10 +177,7 @@ async fn recovered(context: Context) -> Result<()> {
     check_addresses(&listed)?;
     for node in &nodes {
         let key = node.node_key();
-        ensure!(
-            listed.iter().any(|listed| listed.node_key == key),
-            "{key} is missing"
-        );
+        ensure!(listed.iter().any(|listed| listed.node_key == key), "{key} is missing");
     }
     register(&cluster, 1, &auth_key, "after").await?;
     cluster.check_alive()
@@ -224,9 +186,7 @@ async fn recovered(context: Context) -> Result<()> {
 /// Returns the error of a command on the first replica that must be refused.
 async fn refusal(cluster: &Cluster, words: &[&str]) -> Result<String> {
     let done = cluster.replica(0)?.command(words).await;
-    let refused = done
-        .err()
-        .with_context(|| format!("{words:?} was not refused"))?;
+    let refused = done.err().with_context(|| format!("{words:?} was not refused"))?;
     Ok(format!("{refused:#}"))
 }
 
@@ -257,11 +217,7 @@ async fn scheduled(context: Context) -> Result<()> {
 }
 
 async fn wait_for_backup_alarm(cluster: &Cluster, is_raised: bool) -> Result<()> {
-    let what = if is_raised {
-        "the status has the alarm"
-    } else {
-        "the alarm is cleared"
-    };
+    let what = if is_raised { "the status has the alarm" } else { "the alarm is cleared" };
     wait::until(what, SETTLE_LIMIT, async || {
         let status = cluster.status(0).await.ok()?.to_string();
         (status.contains("scheduled backup of replica") == is_raised).then_some(())

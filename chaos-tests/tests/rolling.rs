@@ -38,16 +38,8 @@ const DIRECT: [(&str, usize); 2] = [("one", 0), ("two", 1)];
 const RELAYED: [(&str, usize); 2] = [("three", 0), ("four", 2)];
 const CLIENTS: usize = DIRECT.len() + RELAYED.len();
 const PATHS: [&str; 3] = ["direct path", "path three to four", "path four to three"];
-const ALL_STEPS: &[Step] = &[
-    Drain(0),
-    Drain(1),
-    Drain(2),
-    Upgrade(0),
-    Upgrade(1),
-    Upgrade(2),
-    Raise,
-    FlapWindow,
-];
+const ALL_STEPS: &[Step] =
+    &[Drain(0), Drain(1), Drain(2), Upgrade(0), Upgrade(1), Upgrade(2), Raise, FlapWindow];
 
 pub(crate) fn group() -> Group {
     Group::new("rolling").ci(scenarios! {
@@ -77,10 +69,7 @@ async fn two_steps(context: Context) -> Result<()> {
 }
 
 async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
-    let options = Options {
-        cluster_lines: OLD,
-        ..Options::default()
-    };
+    let options = Options { cluster_lines: OLD, ..Options::default() };
     let mut tailnet = Tailnet::start_with(context, options).await?;
     web::serve().await?;
     let (observer, [one, two], [three, four]) = tokio::try_join!(
@@ -107,15 +96,8 @@ async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
             Raise => raise(&tailnet.cluster).await?,
             FlapWindow => sleep(FLAP_WINDOW.saturating_sub(upgraded.elapsed())).await,
         }
-        tokio::try_join!(
-            settle(context, &tailnet),
-            traffic[0].wait_more(REQUESTS_AFTER)
-        )?;
-        observer
-            .wait_for("all clients are present", STEP_LIMIT, |it| {
-                it.len() == CLIENTS
-            })
-            .await?;
+        tokio::try_join!(settle(context, &tailnet), traffic[0].wait_more(REQUESTS_AFTER))?;
+        observer.wait_for("all clients are present", STEP_LIMIT, |it| it.len() == CLIENTS).await?;
         context.step(&format!("{step:?} took {:.1?}", step_begin.elapsed()));
     }
     for (path, requests) in PATHS.into_iter().zip(traffic) {
@@ -124,9 +106,7 @@ async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
         paths.push(samples);
     }
     observer.check_no_flap(begin)?;
-    clients
-        .iter()
-        .try_for_each(|it| it.check_registered_once())?;
+    clients.iter().try_for_each(|it| it.check_registered_once())?;
     tailnet.check_alive()?;
     check_delays(context, &begun, &paths)
 }
@@ -142,27 +122,19 @@ async fn drain(context: &Context, tailnet: &mut Tailnet, index: usize) -> Result
     let words = ["cluster", "drain", &id, "--wait", "0s"];
     tailnet.cluster.retry_command(asked, &words).await?;
     let begin = Instant::now();
-    wait::until_ok(
-        "clients leave the drained replica",
-        STEP_LIMIT,
-        async || {
-            let status = tailnet.cluster.status(asked).await?;
-            let mut members = status["members"].as_array().into_iter().flatten();
-            let member = members.find(|it| it["id"].as_u64() == id.parse().ok());
-            let announced =
-                &member.context("the replica is not in the cluster status")?["announced"];
-            ensure!(announced["homes"] == 0, "{announced}");
-            let streams = tailnet.streams_at(index).await?;
-            ensure!(streams < before.max(1), "{streams} map streams remain");
-            Ok(())
-        },
-    )
+    wait::until_ok("clients leave the drained replica", STEP_LIMIT, async || {
+        let status = tailnet.cluster.status(asked).await?;
+        let mut members = status["members"].as_array().into_iter().flatten();
+        let member = members.find(|it| it["id"].as_u64() == id.parse().ok());
+        let announced = &member.context("the replica is not in the cluster status")?["announced"];
+        ensure!(announced["homes"] == 0, "{announced}");
+        let streams = tailnet.streams_at(index).await?;
+        ensure!(streams < before.max(1), "{streams} map streams remain");
+        Ok(())
+    })
     .await?;
     context.check_time("time to drain", begin.elapsed(), DRAIN_MAX)?;
-    tailnet
-        .cluster
-        .retry_command(asked, &["cluster", "undrain", &id])
-        .await?;
+    tailnet.cluster.retry_command(asked, &["cluster", "undrain", &id]).await?;
     // A drained leader hands over leadership, which causes an election.
     tailnet.cluster.note_term(led).await
 }
@@ -183,10 +155,7 @@ async fn upgrade(cluster: &mut Cluster, index: usize) -> Result<Instant> {
 /// Raises the cluster to the new feature level.
 async fn raise(cluster: &Cluster) -> Result<()> {
     let before = cluster.status(0).await?;
-    ensure!(
-        before["featureLevel"] == 3,
-        "the cluster was already raised: {before}"
-    );
+    ensure!(before["featureLevel"] == 3, "the cluster was already raised: {before}");
     let level = cluster.finalize_upgrade(0).await?;
     ensure!(level == 4, "the feature level is {level}, expected 4");
     Ok(())
@@ -204,10 +173,7 @@ async fn settle(context: &Context, tailnet: &Tailnet) -> Result<()> {
             let links = sum_of(&metrics, "derp_mesh_links");
             let known =
                 sum_of(&metrics, "derp_clients_local") + sum_of(&metrics, "derp_clients_remote");
-            ensure!(
-                links >= 2.0 && known >= CLIENTS as f64,
-                "{links} links, {known} clients"
-            );
+            ensure!(links >= 2.0 && known >= CLIENTS as f64, "{links} links, {known} clients");
         }
         Ok(())
     })

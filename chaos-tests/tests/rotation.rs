@@ -54,15 +54,9 @@ async fn drill(context: Context) -> Result<()> {
     let (written, rotated) = tokio::join!(writes, rotate);
     rotated?;
     let written = written?;
-    ensure!(
-        written >= WRITES_MIN,
-        "too few writes to prove anything: {written}"
-    );
+    ensure!(written >= WRITES_MIN, "too few writes to prove anything: {written}");
     let now = cluster.status(0).await?["term"].clone();
-    ensure!(
-        now == term,
-        "an election happened: the term is {now}, expected {term}"
-    );
+    ensure!(now == term, "an election happened: the term is {now}, expected {term}");
     context.measured(
         "writes without a failure while all keys rotated",
         format!("{written} in {:.1} s", begin.elapsed().as_secs_f64()),
@@ -84,10 +78,7 @@ async fn seal(context: &Context, cluster: &mut Cluster) -> Result<()> {
         cluster.terminate(index).await?;
         let refused = cluster.replica((index + 1) % 3)?;
         let refused = refused.command(&["cluster", "rotate-sealing-key"]).await;
-        ensure!(
-            refused.is_err(),
-            "the sealing key was rotated while replica {index} was down"
-        );
+        ensure!(refused.is_err(), "the sealing key was rotated while replica {index} was down");
         cluster.up(index).await?;
     }
     wait_installed(cluster, &key).await?;
@@ -120,24 +111,16 @@ async fn rotate(context: &Context, cluster: &Cluster) -> Result<()> {
     let second = cluster.replica(1)?;
     second.command(&["cluster", "rotate-certificates"]).await?;
     let status = cluster.status(1).await?;
-    let members = status["members"]
-        .as_array()
-        .context("the cluster status has no members")?;
+    let members = status["members"].as_array().context("the cluster status has no members")?;
     let is_there = |member: &Value| member["certificate"]["renewing"] == false;
-    ensure!(
-        members.iter().all(is_there),
-        "certificates are still being renewed: {status}"
-    );
+    ensure!(members.iter().all(is_there), "certificates are still being renewed: {status}");
     context.step("every replica has a new certificate");
 
     let before = status["authority"]["id"].clone();
     let third = cluster.replica(2)?;
     third.command(&["cluster", "rotate-ca"]).await?;
     let authority = cluster.status(2).await?["authority"].clone();
-    ensure!(
-        authority["id"] != before,
-        "the certificate authority has not changed: {authority}"
-    );
+    ensure!(authority["id"] != before, "the certificate authority has not changed: {authority}");
     ensure!(
         authority["oldIsTrusted"] == false,
         "the old certificate authority is still trusted: {authority}"
@@ -168,17 +151,12 @@ async fn restart_on_new_keys(context: &Context, cluster: &mut Cluster) -> Result
     for index in 0..cluster.size() {
         let file = key_file(cluster.replica(index)?);
         let both = std::fs::read_to_string(&file)?;
-        let (new, old) = both
-            .split_once('\n')
-            .context("the key file has only one key")?;
+        let (new, old) = both.split_once('\n').context("the key file has only one key")?;
         cluster.terminate(index).await?;
         std::fs::write(&file, old)?;
         cluster.start_replica(index)?;
         let ended = cluster.wait_ready(index).await;
-        ensure!(
-            ended.is_err(),
-            "replica {index} started without the current sealing key"
-        );
+        ensure!(ended.is_err(), "replica {index} started without the current sealing key");
         cluster.kill(index).await.ok();
         std::fs::write(&file, format!("{new}\n"))?;
         cluster.up(index).await?;
@@ -193,16 +171,12 @@ async fn new_key(cluster: &Cluster) -> Result<String> {
     let first = cluster.replica(0)?;
     let file = key_file(first);
     let path = file.display().to_string();
-    let made = first
-        .command(&["generate", "sealing-key", "--file", &path])
-        .await?;
+    let made = first.command(&["generate", "sealing-key", "--file", &path]).await?;
     for replica in cluster.replicas().iter().skip(1) {
         std::fs::copy(&file, key_file(replica))?;
     }
     let id = made["sealing_key_id"].as_str();
-    Ok(id
-        .with_context(|| format!("no key id in {made}"))?
-        .to_owned())
+    Ok(id.with_context(|| format!("no key id in {made}"))?.to_owned())
 }
 
 fn key_file(replica: &Replica) -> std::path::PathBuf {

@@ -71,10 +71,7 @@ async fn real_source(context: Context) -> Result<()> {
     balancer.wait_checked().await?;
     let http = reqwest::Client::builder().local_address(CLIENT.parse::<IpAddr>()?);
     let http = http.no_proxy().build()?;
-    for (key, status) in [
-        (cluster.create_api_key().await?, 200),
-        ("wrong".to_owned(), 401),
-    ] {
+    for (key, status) in [(cluster.create_api_key().await?, 200), ("wrong".to_owned(), 401)] {
         let request = http.post(Balancer::url() + "/api/v1/user").bearer_auth(key);
         let request = request.header("x-forwarded-for", "192.0.2.66");
         let response = request.body(r#"{"name": "ann"}"#).send().await?;
@@ -82,22 +79,15 @@ async fn real_source(context: Context) -> Result<()> {
     }
     let replica = cluster.replica(0)?;
     let both_recorded = async || {
-        let records = replica
-            .command(&["audit", "list", "--source", CLIENT])
-            .await
-            .ok()?;
+        let records = replica.command(&["audit", "list", "--source", CLIENT]).await.ok()?;
         (records.as_array()?.len() == 2).then_some(())
     };
     wait::until("both requests are recorded", WAIT_LIMIT, both_recorded).await?;
     let is_refusal = |line: &str| line.contains("client refused") && line.contains(CLIENT);
     let replicas = cluster.replicas().iter();
-    let lines: usize = replicas
-        .map(|it| it.count_lines(Mark::START, is_refusal))
-        .sum();
+    let lines: usize = replicas.map(|it| it.count_lines(Mark::START, is_refusal)).sum();
     ensure!(lines == 1, "{lines} lines name the refused client");
-    let local = replica
-        .command(&["audit", "list", "--action", "apikey"])
-        .await?;
+    let local = replica.command(&["audit", "list", "--action", "apikey"]).await?;
     ensure!(local[0]["actor"] == "local socket, uid 0", "{local}");
     Ok(())
 }
@@ -123,32 +113,21 @@ async fn audit_under_kills(context: Context) -> Result<()> {
     let acknowledged = acknowledged.concat();
     cluster.wait_equal(WAIT_LIMIT).await?;
 
-    let (records, users) = (
-        all_records(&rest).await?,
-        rest.ok("GET", "/user", json!({})).await?,
-    );
+    let (records, users) = (all_records(&rest).await?, rest.ok("GET", "/user", json!({})).await?);
     let users = users["users"].as_array().context("no users")?.iter();
     let users: BTreeSet<&str> = users.filter_map(|user| user["name"].as_str()).collect();
     let mut recorded: Vec<&str> = records.iter().filter_map(created_user).collect();
     recorded.sort_unstable();
-    ensure!(
-        recorded.iter().eq(&users),
-        "the records differ from the users"
-    );
+    ensure!(recorded.iter().eq(&users), "the records differ from the users");
     let is_kept = |name: &String| users.contains(name.as_str());
-    ensure!(
-        acknowledged.len() > kills && acknowledged.iter().all(is_kept),
-        "a change was lost"
-    );
+    ensure!(acknowledged.len() > kills && acknowledged.iter().all(is_kept), "a change was lost");
     for replica in cluster.replicas() {
         replica.command(&["audit", "verify"]).await?;
     }
     wait_for_syslog(&context, &records).await?;
     let (changes, acknowledged) = (users.len(), acknowledged.len());
-    context.measured(
-        "changes",
-        format!("{changes}, {acknowledged} acknowledged, over {kills} kills"),
-    );
+    context
+        .measured("changes", format!("{changes}, {acknowledged} acknowledged, over {kills} kills"));
     Ok(())
 }
 
@@ -167,11 +146,7 @@ async fn create_users(rest: &Rest, writer: usize, is_done: &Cell<bool>) -> Vec<S
     let mut acknowledged = Vec::new();
     for number in (0_u64..).take_while(|_| !is_done.get()) {
         let name = format!("user-{writer}-{number}");
-        if rest
-            .ok("POST", "/user", json!({ "name": name }))
-            .await
-            .is_ok()
-        {
+        if rest.ok("POST", "/user", json!({ "name": name })).await.is_ok() {
             acknowledged.push(name);
         }
         sleep(WRITE_PAUSE.mul_f64(rand::random())).await;
@@ -207,9 +182,7 @@ if $msgid == "audit" then action(type="omfile" file="{}" template="text")
     );
     fs::write(file("rsyslog.conf"), configuration)?;
     let mut command = Command::new(Program::Rsyslog.path());
-    command
-        .args(["-n", "-iNONE", "-f"])
-        .arg(file("rsyslog.conf"));
+    command.args(["-n", "-iNONE", "-f"]).arg(file("rsyslog.conf"));
     Process::start("rsyslogd", command, &file("rsyslog.log"))
 }
 
@@ -218,12 +191,7 @@ async fn wait_for_syslog(context: &Context, records: &[Value]) -> Result<()> {
         let text = fs::read_to_string(context.scratch().join("syslog")).ok()?;
         let sent = text.lines().filter_map(|line| line.parse::<Value>().ok());
         let sent: BTreeSet<String> = sent.map(|record| record.to_string()).collect();
-        records
-            .iter()
-            .all(|record| sent.contains(&record.to_string()))
-            .then_some(())
+        records.iter().all(|record| sent.contains(&record.to_string())).then_some(())
     };
-    wait::until("syslog has all records", WAIT_LIMIT, has_all)
-        .await
-        .map(drop)
+    wait::until("syslog has all records", WAIT_LIMIT, has_all).await.map(drop)
 }

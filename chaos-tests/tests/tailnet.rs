@@ -77,9 +77,7 @@ async fn pairs(context: &Context, paths: Paths) -> Result<()> {
     }
     for client in &all {
         let (name, log) = (client.hostname(), client.log());
-        let is_direct = !log
-            .lines_since(Mark::START, clients::direct_path_found)
-            .is_empty();
+        let is_direct = !log.lines_since(Mark::START, clients::direct_path_found).is_empty();
         ensure!(
             is_direct == (paths == Paths::Direct),
             "the log of {name} does not show {paths:?} paths"
@@ -111,10 +109,7 @@ async fn join_everywhere(tailnet: &Tailnet, paths: Paths) -> Result<[Tailscaled;
     )?;
     tailnet.balancer.route_to(|_| true).await?;
     for index in 0..tailnet.cluster.size() {
-        ensure!(
-            tailnet.streams_at(index).await? > 0,
-            "no client joined through replica {index}"
-        );
+        ensure!(tailnet.streams_at(index).await? > 0, "no client joined through replica {index}");
     }
     Ok([laptop, embedded, oldest, server])
 }
@@ -122,19 +117,10 @@ async fn join_everywhere(tailnet: &Tailnet, paths: Paths) -> Result<[Tailscaled;
 /// Waits until a peer sees each client at the home that it is pinned to.
 async fn check_homes(tailnet: &Tailnet, viewer: &Tailscaled, other: &Tailscaled) -> Result<()> {
     for (name, home) in HOMES {
-        let viewer = if name == viewer.hostname() {
-            other
-        } else {
-            viewer
-        };
+        let viewer = if name == viewer.hostname() { other } else { viewer };
         let relay = tailnet.cluster.replica(home)?.name();
         let is_home = async || (viewer.peer(name).await.ok()?["Relay"] == relay).then_some(());
-        wait::until(
-            &format!("the home of {name} is {relay}"),
-            STEP_LIMIT,
-            is_home,
-        )
-        .await?;
+        wait::until(&format!("the home of {name} is {relay}"), STEP_LIMIT, is_home).await?;
     }
     Ok(())
 }
@@ -147,10 +133,7 @@ async fn check_relays_used(cluster: &Cluster) -> Result<()> {
         let sent = replica.metric("derp_packets_sent_kind_total{kind=\"other\"}");
         used += usize::from(sent.await? > 0.0);
     }
-    ensure!(
-        used > 1,
-        "{used} relays forwarded traffic, expected several"
-    );
+    ensure!(used > 1, "{used} relays forwarded traffic, expected several");
     Ok(())
 }
 
@@ -189,27 +172,20 @@ async fn seen_soon(context: Context) -> Result<()> {
         delays.extend(seen.into_iter().max());
     }
     delays.sort();
-    let median = delays
-        .get(delays.len() / 2)
-        .context("no delay was measured")?;
+    let median = delays.get(delays.len() / 2).context("no delay was measured")?;
     let worst = delays.last().context("no delay was measured")?;
     context.measured(
         "time until a node that joined through a is visible at b and c",
         format!("median {median:.0?}, worst {worst:.0?} of {} joins", JOINS),
     );
-    ensure!(
-        *median < SEEN_MEDIAN,
-        "new nodes became visible too late, median {median:?}"
-    );
+    ensure!(*median < SEEN_MEDIAN, "new nodes became visible too late, median {median:?}");
     cluster.wait_equal(Duration::from_secs(30)).await?;
     cluster.note_term(false).await
 }
 
 async fn extra_records(context: Context) -> Result<()> {
-    let options = Options {
-        dns_lines: "\n  extra_records_path: records.json",
-        ..Options::default()
-    };
+    let options =
+        Options { dns_lines: "\n  extra_records_path: records.json", ..Options::default() };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let auth_key = cluster.create_auth_key("people").await?;
     let mut observers = Vec::new();
@@ -243,49 +219,28 @@ async fn login(context: Context) -> Result<()> {
     };
     let key = fetch_server_key(first.client_address()).await?;
     let identity = Identity::generate(&mut rand::rng());
-    let asking = Registration {
-        hostname: HOSTNAME.to_owned(),
-        ..Registration::default()
-    };
+    let asking = Registration { hostname: HOSTNAME.to_owned(), ..Registration::default() };
     let mut connection = Connection::open(first.client_address(), &key, &identity, CAPVER).await?;
     let asked = connection.register(&asking).await?;
-    ensure!(
-        !asked.authorized,
-        "a node was admitted without a pre-auth key"
-    );
-    let id = asked
-        .auth_url
-        .rsplit('/')
-        .next()
-        .context("the response has no login page")?;
+    ensure!(!asked.authorized, "a node was admitted without a pre-auth key");
+    let id = asked.auth_url.rsplit('/').next().context("the response has no login page")?;
 
-    let waiting = Registration {
-        followup: asked.auth_url.clone(),
-        ..asking
-    };
+    let waiting = Registration { followup: asked.auth_url.clone(), ..asking };
     let mut connection = Connection::open(third.client_address(), &key, &identity, CAPVER).await?;
     let answer = connection.register(&waiting);
     let approve = async {
         // The replica keeps the request open until the node is approved.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        second
-            .command(&["auth", "register", "--auth-id", id, "--user", "people"])
-            .await
+        second.command(&["auth", "register", "--auth-id", id, "--user", "people"]).await
     };
     let begin = Instant::now();
     let (answer, approved) = tokio::try_join!(answer, approve)?;
-    ensure!(
-        answer.authorized,
-        "the node was approved but is not authorized: {answer:?}"
-    );
+    ensure!(answer.authorized, "the node was approved but is not authorized: {answer:?}");
     ensure!(
         begin.elapsed() >= Duration::from_secs(1),
         "the request was answered before the approval"
     );
-    context.step(&format!(
-        "the node was approved as {}",
-        approved["givenName"]
-    ));
+    context.step(&format!("the node was approved as {}", approved["givenName"]));
     let nodes = cluster.wait_equal(Duration::from_secs(30)).await?;
     ensure!(nodes.len() == 1, "expected one node: {nodes:?}");
     cluster.note_term(false).await
@@ -298,18 +253,12 @@ async fn too_old(context: Context) -> Result<()> {
     let server = cluster.replica(0)?.client_address();
     let key = fetch_server_key(server).await?;
     let identity = Identity::generate(&mut rand::rng());
-    let registration = Registration {
-        auth_key,
-        hostname: "old".to_owned(),
-        ..Registration::default()
-    };
+    let registration =
+        Registration { auth_key, hostname: "old".to_owned(), ..Registration::default() };
     let mut connection = Connection::open(server, &key, &identity, CAPVER_1_56).await?;
     let answer = format!("{:?}", connection.register(&registration).await);
     ensure!(answer.contains("unsupported client version"), "{answer}");
     let listed = cluster.replica(0)?.command(&["nodes", "list"]).await?;
-    ensure!(
-        listed.as_array().is_some_and(Vec::is_empty),
-        "the refused client is listed: {listed}"
-    );
+    ensure!(listed.as_array().is_some_and(Vec::is_empty), "the refused client is listed: {listed}");
     Ok(())
 }

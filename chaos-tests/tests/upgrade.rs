@@ -32,10 +32,7 @@ pub(crate) fn group() -> Group {
 }
 
 async fn drill(context: Context) -> Result<()> {
-    let options = Options {
-        cluster_lines: OLD,
-        ..Options::default()
-    };
+    let options = Options { cluster_lines: OLD, ..Options::default() };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let auth_key = cluster.create_auth_key("people").await?;
     let load = Load::start(cluster.replica(0)?.client_address(), auth_key);
@@ -66,10 +63,7 @@ async fn drill(context: Context) -> Result<()> {
     context.step("one replica was downgraded and upgraded again");
 
     let raised = cluster.finalize_upgrade(2).await?;
-    ensure!(
-        raised == 4,
-        "the cluster was raised to feature level {raised}, expected 4"
-    );
+    ensure!(raised == 4, "the cluster was raised to feature level {raised}, expected 4");
     wait_phase(&cluster, "finished").await?;
     context.measured(
         "time of the rolling upgrade of three replicas with one downgrade",

@@ -173,10 +173,7 @@ pub struct MemberStatus {
 impl MemberStatus {
     /// Returns the space on the disk of its data folder.
     pub fn disk(&self) -> Option<FreeSpace> {
-        Some(FreeSpace {
-            available: self.disk_free_bytes?,
-            total: self.disk_size_bytes?,
-        })
+        Some(FreeSpace { available: self.disk_free_bytes?, total: self.disk_size_bytes? })
     }
 }
 
@@ -195,11 +192,7 @@ pub struct CertificateStatus {
 #[serde(default, rename_all = "camelCase")]
 pub struct AuthorityStatus {
     /// SHA-256 of the certificate of the authority that signs; hex digits in JSON.
-    #[serde(
-        rename = "id",
-        serialize_with = "serialize_hex",
-        deserialize_with = "deserialize_hex"
-    )]
+    #[serde(rename = "id", serialize_with = "serialize_hex", deserialize_with = "deserialize_hex")]
     pub sha256: Vec<u8>,
     /// True while members begin to trust the next authority; it signs once all of them trust it.
     pub next_is_trusted: bool,
@@ -293,9 +286,7 @@ fn serialize_hex<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S:
 
 fn deserialize_hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
     let text = String::deserialize(deserializer)?;
-    HEXLOWER_PERMISSIVE
-        .decode(text.as_bytes())
-        .map_err(D::Error::custom)
+    HEXLOWER_PERMISSIVE.decode(text.as_bytes()).map_err(D::Error::custom)
 }
 
 #[cfg(test)]

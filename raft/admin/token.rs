@@ -92,12 +92,9 @@ impl FromStr for JoinToken {
             return Err(JoinTokenError::TooLong { bytes: text.len() });
         }
         let encoded = text.strip_prefix(PREFIX).ok_or(JoinTokenError::Prefix)?;
-        let bytes = BASE64URL_NOPAD
-            .decode(encoded.as_bytes())
-            .map_err(|_| JoinTokenError::Damaged)?;
-        let (body, sum) = bytes
-            .split_last_chunk::<4>()
-            .ok_or(JoinTokenError::Damaged)?;
+        let bytes =
+            BASE64URL_NOPAD.decode(encoded.as_bytes()).map_err(|_| JoinTokenError::Damaged)?;
+        let (body, sum) = bytes.split_last_chunk::<4>().ok_or(JoinTokenError::Damaged)?;
         if crc32c::crc32c(body) != u32::from_be_bytes(*sum) {
             return Err(JoinTokenError::Damaged);
         }
@@ -148,10 +145,7 @@ mod tests {
         let text = example().to_string();
         let cut = &text[..text.len() - 4];
         assert_eq!(cut.parse::<JoinToken>(), Err(JoinTokenError::Damaged));
-        assert_eq!(
-            "tskey-auth-x".parse::<JoinToken>(),
-            Err(JoinTokenError::Prefix)
-        );
+        assert_eq!("tskey-auth-x".parse::<JoinToken>(), Err(JoinTokenError::Prefix));
     }
 
     proptest! {

@@ -72,12 +72,7 @@ impl BackupInfo {
     }
 
     fn of<R: io::Read>(reader: &SnapshotReader<R>) -> Self {
-        let SnapshotHeader {
-            cluster_id,
-            position,
-            taken_at_ms,
-            level,
-        } = reader.header().clone();
+        let SnapshotHeader { cluster_id, position, taken_at_ms, level } = reader.header().clone();
         let members = position.membership.membership().nodes();
         Self {
             cluster_id,
@@ -87,12 +82,8 @@ impl BackupInfo {
             taken_at_ms: Some(taken_at_ms).filter(|at| *at != 0),
             now_ms: position.now_ms,
             index: position.index(),
-            term: position
-                .applied
-                .map_or(0, |id| id.committed_leader_id().term),
-            replicas: members
-                .map(|(id, member)| (ReplicaId(*id), member.name.clone()))
-                .collect(),
+            term: position.applied.map_or(0, |id| id.committed_leader_id().term),
+            replicas: members.map(|(id, member)| (ReplicaId(*id), member.name.clone())).collect(),
             addrs: member_addrs(&position),
         }
     }

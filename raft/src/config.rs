@@ -164,11 +164,7 @@ impl DialOverrides {
 
     /// Returns the address to connect to for `addr`.
     pub(crate) fn resolve(&self, addr: &str) -> String {
-        self.0
-            .read()
-            .get(addr)
-            .cloned()
-            .unwrap_or_else(|| addr.to_owned())
+        self.0.read().get(addr).cloned().unwrap_or_else(|| addr.to_owned())
     }
 }
 

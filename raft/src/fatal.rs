@@ -25,19 +25,14 @@ pub(crate) struct IoErrorHandler {
 
 impl fmt::Debug for IoErrorHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("IoErrorHandler")
-            .field("failed", &self.has_failed())
-            .finish_non_exhaustive()
+        f.debug_struct("IoErrorHandler").field("failed", &self.has_failed()).finish_non_exhaustive()
     }
 }
 
 impl IoErrorHandler {
     /// Creates a handler that ends the process through `hook`.
     pub(crate) fn new(hook: IoErrorHook) -> Self {
-        Self {
-            failed: Arc::new(AtomicBool::new(false)),
-            hook,
-        }
+        Self { failed: Arc::new(AtomicBool::new(false)), hook }
     }
 
     /// Returns the hook that ends the process with [`EXIT_IO_ERROR`].

@@ -21,9 +21,7 @@ pub fn fuzz(input: &[u8]) {
         5 => decode(input, message::transfer_reply_from_proto),
         6 => decode(input, message::offer_from_proto),
         7 => decode(input, |request: pb::JoinRequest| request),
-        8 => decode(input, |sealed| {
-            open_greeting(&SealingKeys::default(), &sealed)
-        }),
+        8 => decode(input, |sealed| open_greeting(&SealingKeys::default(), &sealed)),
         _ => drop(String::from_utf8_lossy(input).parse::<JoinToken>()),
     }
 }

@@ -52,9 +52,7 @@ pub struct Replica {
 
 impl fmt::Debug for Replica {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Replica")
-            .field("id", &self.id())
-            .finish_non_exhaustive()
+        f.debug_struct("Replica").field("id", &self.id()).finish_non_exhaustive()
     }
 }
 
@@ -122,13 +120,7 @@ impl Replica {
 
     /// Returns the newest repairs, the oldest first.
     pub fn repairs(&self) -> Vec<Repair> {
-        self.inner
-            .core
-            .records
-            .load()
-            .repairs()
-            .map(Repair::of)
-            .collect()
+        self.inner.core.records.load().repairs().map(Repair::of).collect()
     }
 
     /// Forms a cluster with other replicas that have empty data folders, as configured in
@@ -165,9 +157,7 @@ impl Replica {
         machine: Arc<dyn StateMachine>,
     ) -> Result<Self, StartError> {
         let inner = start::start(config, listener, machine).await?;
-        Ok(Self {
-            inner: Arc::new(inner),
-        })
+        Ok(Self { inner: Arc::new(inner) })
     }
 
     /// Starts a replica like [`Self::start`], on a simulated disk and network.
@@ -180,9 +170,7 @@ impl Replica {
         machine: Arc<dyn StateMachine>,
     ) -> Result<Self, StartError> {
         let inner = start::start_simulated(config, disk, transport, serve, machine).await?;
-        Ok(Self {
-            inner: Arc::new(inner),
-        })
+        Ok(Self { inner: Arc::new(inner) })
     }
 
     /// Proposes a command, through the leader if this replica does not lead, and waits until this
@@ -209,10 +197,7 @@ impl Replica {
         level: u32,
         traceparent: &str,
     ) -> Result<Proposed, ProposeError> {
-        self.inner
-            .core
-            .propose(Body::Command(command), level, traceparent)
-            .await
+        self.inner.core.propose(Body::Command(command), level, traceparent).await
     }
 
     /// Returns a log index that covers everything acknowledged by any replica before this call.
@@ -426,11 +411,7 @@ impl Replica {
         voting: bool,
         expected: Option<u64>,
     ) -> Result<(), AdminError> {
-        let op = Op::ChangeVote(ChangeVote {
-            replica_id: id.0,
-            voting,
-            spare: false,
-        });
+        let op = Op::ChangeVote(ChangeVote { replica_id: id.0, voting, spare: false });
         self.inner.core.manage(op, expected).await.map(drop)
     }
 
@@ -439,11 +420,7 @@ impl Replica {
     /// # Errors
     /// See [`Self::remove_member`].
     pub async fn set_spare(&self, id: ReplicaId, expected: Option<u64>) -> Result<(), AdminError> {
-        let op = Op::ChangeVote(ChangeVote {
-            replica_id: id.0,
-            voting: false,
-            spare: true,
-        });
+        let op = Op::ChangeVote(ChangeVote { replica_id: id.0, voting: false, spare: true });
         self.inner.core.manage(op, expected).await.map(drop)
     }
 
@@ -459,10 +436,7 @@ impl Replica {
         with: ReplicaId,
         expected: Option<u64>,
     ) -> Result<(), AdminError> {
-        let op = Op::ReplaceMember(ReplaceMember {
-            replica_id: id.0,
-            with: with.0,
-        });
+        let op = Op::ReplaceMember(ReplaceMember { replica_id: id.0, with: with.0 });
         self.inner.core.manage(op, expected).await.map(drop)
     }
 
@@ -474,9 +448,7 @@ impl Replica {
     /// The replica has stopped, or too many backups are in progress.
     pub fn backup(&self) -> Result<BackupStream, BackupError> {
         let core = &self.inner.core;
-        let stopped = || BackupError::Failed {
-            reason: "the replica has stopped".to_owned(),
-        };
+        let stopped = || BackupError::Failed { reason: "the replica has stopped".to_owned() };
         let store = core.snapshots.load_full().ok_or_else(stopped)?;
         let taken_at_ms = core.config.clock.now_ms();
         let (stream, work) = BackupStream::prepare(store, taken_at_ms, core.stopping.clone())?;
@@ -493,12 +465,9 @@ impl Replica {
     /// A member does not respond or is too old, or the cluster cannot be reached.
     pub async fn raise_level(&self) -> Result<u32, AdminError> {
         let core = &self.inner.core;
-        core.manage(Op::RaiseToHighest(RaiseToHighest {}), None)
-            .await?;
+        core.manage(Op::RaiseToHighest(RaiseToHighest {}), None).await?;
         let read = core.read_index().await;
-        read.map_err(|error| AdminError::Unknown {
-            reason: error.to_string(),
-        })?;
+        read.map_err(|error| AdminError::Unknown { reason: error.to_string() })?;
         Ok(core.records.load().level())
     }
 

@@ -33,10 +33,7 @@ pub async fn start(
     network: Arc<dyn Network>,
     machine: Arc<dyn StateMachine>,
 ) -> Result<Replica, StartError> {
-    let host = Host {
-        network,
-        connect_timeout: Timing::new(config.timing_multiplier).connect(),
-    };
+    let host = Host { network, connect_timeout: Timing::new(config.timing_multiplier).connect() };
     let transport = Arc::new(host.clone());
     let serve = |connections| host.serve(connections);
     Replica::start_simulated(config, Arc::new(disk), transport, serve, machine).await
@@ -47,10 +44,7 @@ pub async fn start(
 /// # Panics
 /// The cluster exists already, or a majority is not running.
 pub async fn form(first: &Replica, ids: &[u64], secrets: &Secrets, level: u32) {
-    let member = |id: &u64| Member {
-        name: name(*id),
-        addr: address(*id),
-    };
+    let member = |id: &u64| Member { name: name(*id), addr: address(*id) };
     let members: BTreeMap<_, _> = ids.iter().map(|id| (*id, member(id))).collect();
     let initialized = first.core().raft.initialize(members).await;
     initialized.expect("a new cluster can be initialized");

@@ -67,12 +67,7 @@ impl Counter {
     }
 
     pub(crate) fn count(&self, key: &str) -> u64 {
-        self.seen
-            .lock()
-            .counts
-            .get(key.as_bytes())
-            .copied()
-            .unwrap_or(0)
+        self.seen.lock().counts.get(key.as_bytes()).copied().unwrap_or(0)
     }
 }
 
@@ -93,11 +88,7 @@ impl StateMachine for Counter {
             counts.insert(row.key, count);
         }
         *self.working.lock() = counts.clone();
-        *self.seen.lock() = Seen {
-            applied,
-            counts,
-            times: Vec::new(),
-        };
+        *self.seen.lock() = Seen { applied, counts, times: Vec::new() };
         Ok(())
     }
 
@@ -114,15 +105,8 @@ impl StateMachine for Counter {
         let count = counts.entry(key.clone()).or_default();
         *count += 1;
         let value = Bytes::copy_from_slice(&count.to_le_bytes());
-        let writes = vec![RowWrite::Put(Row {
-            key,
-            value: value.clone(),
-        })];
-        Ok(Effects {
-            set_time_ms: None,
-            writes,
-            outcome: value,
-        })
+        let writes = vec![RowWrite::Put(Row { key, value: value.clone() })];
+        Ok(Effects { set_time_ms: None, writes, outcome: value })
     }
 
     fn publish(&self, applied: u64) {
@@ -161,14 +145,7 @@ pub(crate) fn open_with(
     let counter = Arc::new(Counter::default());
     let mut storage = Storage::open_on(Arc::clone(&engine), &config, counter.clone()).unwrap();
     let machine = storage.machine_store().unwrap();
-    Opened {
-        engine,
-        log: storage.log_store(),
-        machine,
-        storage,
-        counter,
-        fatal,
-    }
+    Opened { engine, log: storage.log_store(), machine, storage, counter, fatal }
 }
 
 impl Opened {
@@ -193,19 +170,12 @@ impl Opened {
     /// Applies entries that are in the log.
     pub(crate) async fn apply(&mut self, entries: Vec<Entry>) -> std::io::Result<()> {
         self.log_rows(&entries);
-        self.machine
-            .apply(stream::iter(
-                entries.into_iter().map(|entry| Ok((entry, None))),
-            ))
-            .await
+        self.machine.apply(stream::iter(entries.into_iter().map(|entry| Ok((entry, None))))).await
     }
 }
 
 /// Returns a callback for an append and the receiver of its result.
-pub(crate) fn signal() -> (
-    IOFlushed<TypeConfig>,
-    oneshot::Receiver<std::io::Result<()>>,
-) {
+pub(crate) fn signal() -> (IOFlushed<TypeConfig>, oneshot::Receiver<std::io::Result<()>>) {
     let (done, answer) = TypeConfig::oneshot();
     (IOFlushed::signal(done), answer)
 }
@@ -217,10 +187,7 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 
 pub(crate) fn vote(term: u64, committed: bool) -> Vote {
     let leader_id = openraft::impls::leader_id_adv::LeaderId { term, node_id: 1 };
-    Vote {
-        leader_id,
-        committed,
-    }
+    Vote { leader_id, committed }
 }
 
 /// Builds the append request of a leader: `entries` blank entries after entry `behind`, with
@@ -234,18 +201,12 @@ pub(crate) fn append_request(
         vote: Vote::new_committed(1, 1),
         prev_log_id: Some(log_id(1, behind)),
         leader_commit: Some(log_id(1, commit)),
-        entries: (behind + 1..)
-            .take(entries)
-            .map(|index| blank(1, index))
-            .collect(),
+        entries: (behind + 1..).take(entries).map(|index| blank(1, index)).collect(),
     }
 }
 
 pub(crate) fn blank(term: u64, index: u64) -> Entry {
-    Entry {
-        log_id: log_id(term, index),
-        payload: EntryPayload::Blank,
-    }
+    Entry { log_id: log_id(term, index), payload: EntryPayload::Blank }
 }
 
 /// Builds an entry that counts `key`, without exactly-once data.
@@ -264,32 +225,16 @@ pub(crate) fn proposal(
 ) -> Entry {
     let body = Some(proposal::Body::Command(Bytes::copy_from_slice(command)));
     let client_id = Bytes::copy_from_slice(client);
-    let proposal = Proposal {
-        level: 0,
-        stamped_ms,
-        time_epoch: 0,
-        client_id,
-        seq,
-        lowest_unacked,
-        body,
-    };
-    Entry {
-        log_id: log_id(1, index),
-        payload: EntryPayload::Normal(Command(proposal)),
-    }
+    let proposal =
+        Proposal { level: 0, stamped_ms, time_epoch: 0, client_id, seq, lowest_unacked, body };
+    Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(Command(proposal)) }
 }
 
 /// Builds an entry of term 1 that makes `ids` the voters.
 pub(crate) fn membership(index: u64, ids: &[u64]) -> Entry {
     let voters = ids.iter().copied().collect();
-    let member = |id: &u64| Member {
-        name: format!("r{id}"),
-        addr: format!("r{id}:7443"),
-    };
+    let member = |id: &u64| Member { name: format!("r{id}"), addr: format!("r{id}:7443") };
     let members: BTreeMap<u64, Member> = ids.iter().map(|id| (*id, member(id))).collect();
     let membership = openraft::Membership::new(vec![voters], members).unwrap();
-    Entry {
-        log_id: log_id(1, index),
-        payload: EntryPayload::Membership(membership),
-    }
+    Entry { log_id: log_id(1, index), payload: EntryPayload::Membership(membership) }
 }

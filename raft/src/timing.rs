@@ -37,9 +37,7 @@ pub(crate) struct Timing {
 impl Timing {
     /// Creates the durations for `multiplier`, clamped to [`MULTIPLIERS`].
     pub(crate) fn new(multiplier: u32) -> Self {
-        Self {
-            multiplier: multiplier.clamp(*MULTIPLIERS.start(), *MULTIPLIERS.end()),
-        }
+        Self { multiplier: multiplier.clamp(*MULTIPLIERS.start(), *MULTIPLIERS.end()) }
     }
 
     fn ms(self, base: u64) -> Duration {

@@ -58,9 +58,8 @@ impl Authority<'_> {
     }
 
     pub(super) async fn create_order(&self, progress: &mut AcmeProgress) -> Result<(), Failure> {
-        let encrypted_key = self
-            .keys
-            .encrypt(CERTIFICATE_KEY, KeyPair::generate()?.serialized_der())?;
+        let encrypted_key =
+            self.keys.encrypt(CERTIFICATE_KEY, KeyPair::generate()?.serialized_der())?;
         let account = self.account(progress).await?;
         self.update_contact(&account, progress).await?;
         let names = [Identifier::Dns(self.settings.hostname.clone())];
@@ -86,32 +85,24 @@ impl Authority<'_> {
 
     /// Does the next thing that the status of the order requires.
     pub(super) async fn continue_order(&self, progress: &mut AcmeProgress) -> Result<(), Failure> {
-        let AcmeOrder {
-            url, encrypted_key, ..
-        } = progress.order.clone().unwrap_or_default();
+        let AcmeOrder { url, encrypted_key, .. } = progress.order.clone().unwrap_or_default();
         let mut order = self.account(progress).await?.order(url).await?;
         let is_old = plan::order_age(progress, (self.clock)()) >= plan::ORDER_LIFETIME;
         match order.state().status {
             OrderStatus::Invalid => Err(Failure::of_order(invalid_because(&mut order).await)),
             OrderStatus::Valid => {
                 let chain = order.certificate().await?.unwrap_or_default();
-                let checked = self
-                    .keys
-                    .check(self.settings, chain, encrypted_key, (self.clock)());
+                let checked = self.keys.check(self.settings, chain, encrypted_key, (self.clock)());
                 let unusable = |it: Failure| {
                     Failure::new(format!("cannot use the issued certificate: {}", it.text))
                 };
                 plan::complete(progress, checked.map_err(unusable)?);
                 Ok(())
             }
-            _ if is_old => Err(Failure::of_order(
-                "the authority has not completed the order",
-            )),
+            _ if is_old => Err(Failure::of_order("the authority has not completed the order")),
             OrderStatus::Pending => self.answer_challenge(&mut order, progress).await,
             OrderStatus::Ready => {
-                let request = self
-                    .keys
-                    .signing_request(&self.settings.hostname, &encrypted_key)?;
+                let request = self.keys.signing_request(&self.settings.hostname, &encrypted_key)?;
                 Ok(order.finalize_csr(&request).await?)
             }
             OrderStatus::Processing => Ok(()),
@@ -190,9 +181,7 @@ impl Authority<'_> {
         let key = self.keys.decrypt(ACCOUNT_KEY, &stored.encrypted_key)?;
         let builder = Account::builder_with_http(Box::new(self.transport.clone()));
         let directory = self.settings.directory_url.clone();
-        Ok(builder
-            .from_parts(stored.url, key.as_slice().into(), directory)
-            .await?)
+        Ok(builder.from_parts(stored.url, key.as_slice().into(), directory).await?)
     }
 
     /// Sends a changed address. One that the authority refuses does not prevent the renewal.
@@ -203,10 +192,7 @@ impl Authority<'_> {
     ) -> Result<(), Failure> {
         let email = &self.settings.email;
         if let Some(stored) = progress.account.as_mut().filter(|it| it.email != *email) {
-            match account
-                .update_contacts(self.contact().as_deref().as_slice())
-                .await
-            {
+            match account.update_contacts(self.contact().as_deref().as_slice()).await {
                 Ok(()) => stored.email.clone_from(email),
                 Err(error) if !self.transport.is_available() => return Err(error.into()),
                 Err(error) => tracing::warn!(?error, "certificate authority refused acme_email"),

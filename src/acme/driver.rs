@@ -119,17 +119,14 @@ impl Driver {
         if progress != stored(state) {
             self.commit(state, progress).await;
         } else if step == Some(Step::ContinueOrder) {
-            let pause = self
-                .retry_after_delay()
-                .max(plan::order_age(&progress, (self.clock)()) / 60);
+            let pause =
+                self.retry_after_delay().max(plan::order_age(&progress, (self.clock)()) / 60);
             sleep(pause.clamp(POLL_MIN, POLL_MAX)).await;
         }
     }
 
     async fn execute(&mut self, step: Step, progress: &mut AcmeProgress) -> Result<(), Failure> {
-        let withdrawn = progress
-            .challenge
-            .take_if(|_| step == Step::WithdrawChallenge);
+        let withdrawn = progress.challenge.take_if(|_| step == Step::WithdrawChallenge);
         let transport = match self.transport.take() {
             Some(transport) => transport,
             None => Transport::new(self.clock).await?,
@@ -146,13 +143,12 @@ impl Driver {
             Step::CreateOrder => authority.create_order(progress).await,
             Step::ContinueOrder => authority.continue_order(progress).await,
             Step::AskRenewalWindow => authority.fetch_renewal_window(progress).await,
-            Step::WithdrawChallenge => match authority
-                .provider
-                .zip(withdrawn.as_ref().and_then(txt_record))
-            {
-                Some((provider, record)) => Ok(provider.delete(record).await?),
-                None => Ok(()),
-            },
+            Step::WithdrawChallenge => {
+                match authority.provider.zip(withdrawn.as_ref().and_then(txt_record)) {
+                    Some((provider, record)) => Ok(provider.delete(record).await?),
+                    None => Ok(()),
+                }
+            }
         }
     }
 
@@ -176,10 +172,7 @@ impl Driver {
                 self.cluster.raise_alarm(WINDOW_ALARM, &text).await;
             }
             (Step::WithdrawChallenge, Err(Failure { text, .. })) => {
-                tracing::warn!(
-                    error = text,
-                    "TXT record of a challenge left at the DNS provider"
-                );
+                tracing::warn!(error = text, "TXT record of a challenge left at the DNS provider");
             }
             (_, Err(failure)) => {
                 tracing::warn!(?step, error = failure.text, "cannot get certificate");
@@ -198,10 +191,8 @@ impl Driver {
     /// by another one. Repeating the step instead would create another order.
     async fn commit(&self, state: &State, progress: AcmeProgress) {
         let replaces = state.acme().progress_version;
-        let op = Op::SetAcmeProgress(SetAcmeProgress {
-            replaces,
-            progress: Some(Box::new(progress)),
-        });
+        let op =
+            Op::SetAcmeProgress(SetAcmeProgress { replaces, progress: Some(Box::new(progress)) });
         while let Err(error) = self.cluster.propose(op.clone()).await
             && self.cluster.state().acme().progress_version == replaces
         {
@@ -214,9 +205,7 @@ impl Driver {
     }
 
     fn retry_after_delay(&self) -> Duration {
-        self.transport
-            .as_ref()
-            .map_or(Duration::ZERO, Transport::retry_after_delay)
+        self.transport.as_ref().map_or(Duration::ZERO, Transport::retry_after_delay)
     }
 }
 

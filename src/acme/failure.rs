@@ -23,18 +23,12 @@ pub(super) enum Invalidated {
 impl Failure {
     /// Creates a failure after which the same step is repeated.
     pub(super) fn new(text: impl Into<String>) -> Self {
-        Self {
-            text: text.into(),
-            invalidated: Invalidated::Nothing,
-        }
+        Self { text: text.into(), invalidated: Invalidated::Nothing }
     }
 
     /// Creates a failure that ends the order.
     pub(super) fn of_order(text: impl Into<String>) -> Self {
-        Self {
-            text: text.into(),
-            invalidated: Invalidated::Order,
-        }
+        Self { text: text.into(), invalidated: Invalidated::Order }
     }
 }
 
@@ -49,9 +43,6 @@ impl<E: Error + 'static> From<E> for Failure {
             (_, Some(404)) => Invalidated::Order,
             _ => Invalidated::Nothing,
         };
-        Self {
-            text: format!("the authority answers with {problem}"),
-            invalidated,
-        }
+        Self { text: format!("the authority answers with {problem}"), invalidated }
     }
 }

@@ -73,11 +73,7 @@ impl Keys {
     ) -> Result<CertifiedKey, Failure> {
         let chain = parse_chain(Path::new("the issued chain"), chain_pem.as_bytes())?;
         let key = PrivatePkcs8KeyDer::from(self.decrypt(CERTIFICATE_KEY, encrypted_key)?.to_vec());
-        Ok(CertifiedKey::from_der(
-            chain,
-            key.into(),
-            &default_provider(),
-        )?)
+        Ok(CertifiedKey::from_der(chain, key.into(), &default_provider())?)
     }
 
     /// Checks that an issued chain is complete, has the ordered key and name, and is valid now.

@@ -44,10 +44,7 @@ pub(super) fn adopt(
         return;
     };
     progress.failure.take_if(|it| is_from_the_future(it, now));
-    let old = progress
-        .settings
-        .replace(settings.clone())
-        .unwrap_or_default();
+    let old = progress.settings.replace(settings.clone()).unwrap_or_default();
     let is_requested = progress.renewal_requests != requests;
     progress.renewal_requests = requests;
     if old != *settings {
@@ -67,9 +64,7 @@ pub(super) fn adopt(
     }
     // The settings may have been changed back to the settings of the certificate.
     if progress.account.is_some() && progress.order.is_none() && !needs_certificate(progress, now) {
-        progress
-            .failure
-            .take_if(|it| it.retry_at_ms <= now.unix_ms());
+        progress.failure.take_if(|it| it.retry_at_ms <= now.unix_ms());
     }
 }
 
@@ -77,11 +72,7 @@ pub(super) fn adopt(
 /// that was ahead has then recorded it. One more [`RETRY_MAX`] allows for the clock of another leader.
 fn is_from_the_future(failure: &AcmeFailure, now: Timestamp) -> bool {
     let is_own_delay = failure.retry_at_ms > failure.limited_until_ms;
-    let longest = if is_own_delay {
-        RETRY_MAX
-    } else {
-        RETRY_AFTER_MAX
-    };
+    let longest = if is_own_delay { RETRY_MAX } else { RETRY_AFTER_MAX };
     failure.retry_at_ms > now.saturating_add(longest + RETRY_MAX).unix_ms()
 }
 
@@ -170,9 +161,7 @@ pub(super) fn fail(
     let ends_order =
         failure.invalidated != Invalidated::Nothing || order_age(progress, now) >= ORDER_LIFETIME;
     let ended = progress.order.take_if(|_| ends_order);
-    progress
-        .account
-        .take_if(|_| failure.invalidated == Invalidated::Account);
+    progress.account.take_if(|_| failure.invalidated == Invalidated::Account);
     let earlier = progress.failure.as_ref().map_or(0, |it| it.count);
     let first = if ended.is_some() { RETRY_ORDER } else { RETRY };
     let delay = first.saturating_mul(2_u32.saturating_pow(earlier));
@@ -180,9 +169,7 @@ pub(super) fn fail(
     progress.failure = Some(AcmeFailure {
         text: text.chars().take(TEXT_CHARS_MAX).collect(),
         count: earlier.saturating_add(1),
-        retry_at_ms: now
-            .saturating_add(delay.min(RETRY_MAX).max(demanded))
-            .unix_ms(),
+        retry_at_ms: now.saturating_add(delay.min(RETRY_MAX).max(demanded)).unix_ms(),
         limited_until_ms: now.saturating_add(demanded).unix_ms(),
     });
 }

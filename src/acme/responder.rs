@@ -69,10 +69,7 @@ impl Responder {
         let mut presented = self.presented.lock();
         if state.acme().mode() == AcmeMode::Off {
             *presented = None;
-        } else if presented
-            .as_ref()
-            .is_none_or(|it| it.chain_pem.as_ref() != chain_pem)
-        {
+        } else if presented.as_ref().is_none_or(|it| it.chain_pem.as_ref() != chain_pem) {
             match self.load(stored) {
                 Ok(loaded) => *presented = Some(loaded),
                 Err(Failure { text, .. }) => {
@@ -80,12 +77,8 @@ impl Responder {
                 }
             }
         }
-        self.metrics
-            .expiry
-            .set(stored.map_or(0, |it| it.not_after_ms / 1000));
-        self.metrics
-            .renewal
-            .set(stored.map_or(0, |it| it.renew_at_ms / 1000));
+        self.metrics.expiry.set(stored.map_or(0, |it| it.not_after_ms / 1000));
+        self.metrics.renewal.set(stored.map_or(0, |it| it.renew_at_ms / 1000));
         let stored = stored.filter(|it| now.unix_ms() < it.not_after_ms)?;
         let presented = presented.as_ref().filter(|it| it.chain_pem.is_some())?;
         Some(IssuedCertificate {
@@ -119,19 +112,15 @@ impl Responder {
         T: AsyncRead + AsyncWrite + Unpin,
     {
         let start = LazyConfigAcceptor::new(Acceptor::default(), io).await?;
-        let is_challenge = start
-            .client_hello()
-            .alpn()
-            .is_some_and(|it| it.eq([CHALLENGE_PROTOCOL]));
+        let is_challenge =
+            start.client_hello().alpn().is_some_and(|it| it.eq([CHALLENGE_PROTOCOL]));
         if !is_challenge {
             return start.into_stream(self.tls_config()?).await.map(Some);
         }
         // The request has no token that would reveal an outdated challenge.
         let state = self.confirmed_state().await.unwrap_or_else(|| self.state());
         let config = challenge_config(&state, start.client_hello().server_name());
-        let mut stream = start
-            .into_stream(config.map_err(|it| io::Error::other(it.text))?)
-            .await?;
+        let mut stream = start.into_stream(config.map_err(|it| io::Error::other(it.text))?).await?;
         self.metrics.challenges.inc();
         stream.shutdown().await.map(|()| None)
     }

@@ -36,9 +36,7 @@ pub fn test_challenge(nonce: u64, key: &MachineKey) -> (String, String) {
 
 /// Returns the route of HTTP-01.
 pub fn challenge_routes(responder: Arc<Responder>) -> Router {
-    Router::new()
-        .route(&format!("{CHALLENGE_PATH}{{token}}"), get(answer))
-        .with_state(responder)
+    Router::new().route(&format!("{CHALLENGE_PATH}{{token}}"), get(answer)).with_state(responder)
 }
 
 /// Returns the routes of `tls_letsencrypt_listen`: as in headscale, all but challenges is redirected.
@@ -71,11 +69,7 @@ pub fn plain_client_routes(
 fn redirect(server_url: &ServerUrl, uri: &Uri) -> Response {
     let path = uri.path_and_query().map(|it| it.as_str());
     let path = path.filter(|it| it.starts_with('/')).unwrap_or("/");
-    (
-        StatusCode::FOUND,
-        [(LOCATION, format!("{server_url}{path}"))],
-    )
-        .into_response()
+    (StatusCode::FOUND, [(LOCATION, format!("{server_url}{path}"))]).into_response()
 }
 
 async fn answer(
@@ -96,14 +90,9 @@ async fn answer(
         return text.into_response();
     }
     let Some(state) = responder.confirmed_state().await else {
-        let wait = [(
-            RETRY_AFTER,
-            retry_after(Duration::from_secs(1), rand::random()),
-        )];
+        let wait = [(RETRY_AFTER, retry_after(Duration::from_secs(1), rand::random()))];
         let text = "this replica cannot look up the challenge; try again\n";
         return (StatusCode::SERVICE_UNAVAILABLE, wait, text).into_response();
     };
-    find(&state)
-        .ok_or((StatusCode::NOT_FOUND, NO_CHALLENGE))
-        .into_response()
+    find(&state).ok_or((StatusCode::NOT_FOUND, NO_CHALLENGE)).into_response()
 }

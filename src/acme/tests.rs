@@ -20,10 +20,7 @@ const NAME: &str = "hs.example.org";
 const NOW: Timestamp = Timestamp::from_unix_ms(1_790_000_000_000);
 
 fn keys(cluster: &Cluster) -> Keys {
-    Keys {
-        cluster: cluster.clone(),
-        keyring: Keyring::new(SealingKeys::default()),
-    }
+    Keys { cluster: cluster.clone(), keyring: Keyring::new(SealingKeys::default()) }
 }
 
 fn server_url() -> ServerUrl {
@@ -31,10 +28,7 @@ fn server_url() -> ServerUrl {
 }
 
 async fn set_mode(cluster: &Cluster, mode: pb::AcmeMode) {
-    let op = pb::SetAcmeMode {
-        mode: mode.into(),
-        only_before_tailnet: false,
-    };
+    let op = pb::SetAcmeMode { mode: mode.into(), only_before_tailnet: false };
     cluster.ok(op).await;
 }
 
@@ -49,10 +43,7 @@ async fn get(router: &Router, path: &str) -> String {
     let request = Request::get(path).body(Body::empty()).unwrap();
     let (parts, body) = router.clone().oneshot(request).await.unwrap().into_parts();
     let body = to_bytes(body, 1024).await.unwrap();
-    let text = parts
-        .headers
-        .get("location")
-        .map_or(&*body, |it| it.as_bytes());
+    let text = parts.headers.get("location").map_or(&*body, |it| it.as_bytes());
     format!("{} {}", parts.status.as_u16(), text.escape_ascii())
 }
 
@@ -67,37 +58,22 @@ async fn a_lagging_replica_answers_the_challenge_and_then_needs_no_leader() {
     };
     store(&leader, |it| it.challenge = Some(challenge)).await;
     assert_eq!(lagging.state().acme_challenge(), None);
-    let router = redirect_routes(
-        Responder::new(keys(&lagging), AcmeMetrics::default()),
-        server_url(),
-    );
+    let router =
+        redirect_routes(Responder::new(keys(&lagging), AcmeMetrics::default()), server_url());
     for (has_leader, unknown) in [(true, "404"), (false, "503")] {
         control.set_available(has_leader);
-        assert_eq!(
-            get(&router, "/.well-known/acme-challenge/abc").await,
-            "200 abc.key"
-        );
-        assert!(
-            get(&router, "/.well-known/acme-challenge/x")
-                .await
-                .starts_with(unknown)
-        );
+        assert_eq!(get(&router, "/.well-known/acme-challenge/abc").await, "200 abc.key");
+        assert!(get(&router, "/.well-known/acme-challenge/x").await.starts_with(unknown));
     }
-    assert_eq!(
-        get(&router, "/key?v=1").await,
-        "302 https://hs.example.org/key?v=1"
-    );
+    assert_eq!(get(&router, "/key?v=1").await, "302 https://hs.example.org/key?v=1");
 }
 
 #[tokio::test]
 async fn plain_http_ends_only_in_the_mode_tls_only() {
     let (cluster, _control) = Tailnet::builder().at(NOW).start().await;
     let responder = Responder::new(keys(&cluster), AcmeMetrics::default());
-    let router = plain_client_routes(
-        responder,
-        server_url(),
-        Router::new().fallback(async || "ok"),
-    );
+    let router =
+        plain_client_routes(responder, server_url(), Router::new().fallback(async || "ok"));
     for (mode, expected) in [
         (pb::AcmeMode::Off, "200 ok"),
         (pb::AcmeMode::TlsAndPlain, "200 ok"),
@@ -114,10 +90,7 @@ async fn only_a_complete_and_valid_chain_with_the_ordered_key_and_name_is_used()
     let (cluster, _control) = Tailnet::builder().at(NOW).start().await;
     let (keys, key) = (keys(&cluster), KeyPair::generate().unwrap());
     let encrypted = keys.encrypt(CERTIFICATE_KEY, key.serialized_der()).unwrap();
-    let settings = pb::AcmeSettings {
-        hostname: NAME.into(),
-        ..Default::default()
-    };
+    let settings = pb::AcmeSettings { hostname: NAME.into(), ..Default::default() };
     let check = |chain| keys.check(&settings, chain, encrypted.clone(), NOW);
     let issue = |name: &str, key: &KeyPair, year| {
         let mut params = CertificateParams::new([name.to_owned()]).unwrap();

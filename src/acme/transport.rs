@@ -48,11 +48,7 @@ impl Transport {
             .https_only(true)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT);
-        Ok(Self {
-            client: http_client::build(builder).await?,
-            clock,
-            demanded: Arc::default(),
-        })
+        Ok(Self { client: http_client::build(builder).await?, clock, demanded: Arc::default() })
     }
 
     /// Returns the delay that the last response demands.
@@ -76,37 +72,23 @@ impl Transport {
         let request = reqwest::Request::try_from(request)?;
         let response = self.client.execute(request).await?;
         let (mut parts, body) = Response::<Body>::from(response).into_parts();
-        let header = parts
-            .headers
-            .get(RETRY_AFTER)
-            .and_then(|it| it.to_str().ok());
+        let header = parts.headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok());
         let delay = retry_after_delay(parts.status, header.unwrap_or_default(), (self.clock)());
         *self.demanded.lock() = Some(delay);
         // The library refuses renewal information without this header.
         parts.headers.insert(RETRY_AFTER, delay.as_secs().into());
-        let body = Limited::new(body, BODY_BYTES_MAX)
-            .collect()
-            .await?
-            .to_bytes();
+        let body = Limited::new(body, BODY_BYTES_MAX).collect().await?.to_bytes();
         let json = fields(&body)
             .ok_or_else(|| format!("{uri} answers {} with invalid JSON", parts.status))?;
         if !parts.status.is_success() && !json["type"].is_string() {
             return Err(format!("{uri} answers {}", parts.status).into());
         }
-        if json["newNonce"]
-            .as_str()
-            .is_some_and(|url| url.parse::<Uri>().is_err())
-            || parts
-                .headers
-                .get(LOCATION)
-                .is_some_and(|url| url.len() > FIELD_BYTES_MAX)
+        if json["newNonce"].as_str().is_some_and(|url| url.parse::<Uri>().is_err())
+            || parts.headers.get(LOCATION).is_some_and(|url| url.len() > FIELD_BYTES_MAX)
         {
             return Err(format!("{uri} answers with an invalid URL").into());
         }
-        Ok(BytesResponse {
-            parts,
-            body: Box::new(body),
-        })
+        Ok(BytesResponse { parts, body: Box::new(body) })
     }
 }
 

@@ -15,99 +15,57 @@ use crate::{Empty, Endpoint, IdText, NoBody};
 const GROUP: Parameter = path("name", Text, "Such as group:prod.");
 const REQUEST_ID: Parameter = path("requestId", Id, "");
 
-pub const LIST_REQUESTABLE_GROUPS: Endpoint<NoBody, RequestableGroups> = Endpoint::v1(
-    Get,
-    "/access/group",
-    ReadOwn(Some(Policy)),
-    "access_group.list",
-)
-.openapi(
-    "listRequestableGroups",
-    "List the groups for which users can ask",
-);
+pub const LIST_REQUESTABLE_GROUPS: Endpoint<NoBody, RequestableGroups> =
+    Endpoint::v1(Get, "/access/group", ReadOwn(Some(Policy)), "access_group.list")
+        .openapi("listRequestableGroups", "List the groups for which users can ask");
 
-pub const PUT_REQUESTABLE_GROUP: Endpoint<GroupDeclaration, Empty, 1> = Endpoint::v1(
-    Put,
-    "/access/group/{name}",
-    Write(Policy),
-    "access_group.set",
-)
-.openapi(
-    "putRequestableGroup",
-    "Let users ask for a group of the policy",
-)
-.parameters(&[GROUP])
-.validated_field("body");
+pub const PUT_REQUESTABLE_GROUP: Endpoint<GroupDeclaration, Empty, 1> =
+    Endpoint::v1(Put, "/access/group/{name}", Write(Policy), "access_group.set")
+        .openapi("putRequestableGroup", "Let users ask for a group of the policy")
+        .parameters(&[GROUP])
+        .validated_field("body");
 
-pub const DELETE_REQUESTABLE_GROUP: Endpoint<NoBody, Empty, 1> = Endpoint::v1(
-    Delete,
-    "/access/group/{name}",
-    Write(Policy),
-    "access_group.delete",
-)
-.openapi(
-    "deleteRequestableGroup",
-    "End all requests for a group, and accept no further ones",
-)
-.parameters(&[GROUP]);
+pub const DELETE_REQUESTABLE_GROUP: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Delete, "/access/group/{name}", Write(Policy), "access_group.delete")
+        .openapi(
+            "deleteRequestableGroup",
+            "End all requests for a group, and accept no further ones",
+        )
+        .parameters(&[GROUP]);
 
 pub const LIST_ACCESS_REQUESTS: Endpoint<NoBody, AccessRequests> =
-    Endpoint::v1(Get, "/access/request", ReadOwn(Some(Policy)), "access.list").openapi(
-        "listAccessRequests",
-        "List open requests, and those of the last day",
-    );
+    Endpoint::v1(Get, "/access/request", ReadOwn(Some(Policy)), "access.list")
+        .openapi("listAccessRequests", "List open requests, and those of the last day");
 
 pub const REQUEST_ACCESS: Endpoint<NewRequest, AccessRequestJson> =
     Endpoint::v1(Post, "/access/request", WriteOwn(None), "access.request")
         .openapi("requestAccess", "Ask for a group")
         .validated_field("body");
 
-pub const GET_ACCESS_REQUEST: Endpoint<NoBody, AccessRequestJson, 1> = Endpoint::v1(
-    Get,
-    "/access/request/{id}",
-    ReadOwn(Some(Policy)),
-    "access.get",
-)
-.openapi(
-    "getAccessRequest",
-    "Show a request, and if connections can outlast it",
-)
-.parameters(&[REQUEST_ID])
-.expensive();
+pub const GET_ACCESS_REQUEST: Endpoint<NoBody, AccessRequestJson, 1> =
+    Endpoint::v1(Get, "/access/request/{id}", ReadOwn(Some(Policy)), "access.get")
+        .openapi("getAccessRequest", "Show a request, and if connections can outlast it")
+        .parameters(&[REQUEST_ID])
+        .expensive();
 
-pub const APPROVE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> = Endpoint::v1(
-    Post,
-    "/access/request/{id}/approve",
-    WriteOwn(Some(Policy)),
-    "access.approve",
-)
-.openapi("approveAccess", "Approve the request of another user")
-.parameters(&[REQUEST_ID]);
+pub const APPROVE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
+    Endpoint::v1(Post, "/access/request/{id}/approve", WriteOwn(Some(Policy)), "access.approve")
+        .openapi("approveAccess", "Approve the request of another user")
+        .parameters(&[REQUEST_ID]);
 
-pub const DENY_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> = Endpoint::v1(
-    Post,
-    "/access/request/{id}/deny",
-    WriteOwn(Some(Policy)),
-    "access.deny",
-)
-.openapi("denyAccess", "Deny a request")
-.parameters(&[REQUEST_ID]);
+pub const DENY_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
+    Endpoint::v1(Post, "/access/request/{id}/deny", WriteOwn(Some(Policy)), "access.deny")
+        .openapi("denyAccess", "Deny a request")
+        .parameters(&[REQUEST_ID]);
 
-pub const END_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> = Endpoint::v1(
-    Post,
-    "/access/request/{id}/end",
-    WriteOwn(Some(Policy)),
-    "access.end",
-)
-.openapi("endAccess", "Withdraw a request, or end its access now")
-.parameters(&[REQUEST_ID]);
+pub const END_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
+    Endpoint::v1(Post, "/access/request/{id}/end", WriteOwn(Some(Policy)), "access.end")
+        .openapi("endAccess", "Withdraw a request, or end its access now")
+        .parameters(&[REQUEST_ID]);
 
 pub const GRANT_ACCESS: Endpoint<NewGrant, AccessRequestJson> =
     Endpoint::v1(Post, "/access/grant", Write(Policy), "access.grant")
-        .openapi(
-            "grantAccess",
-            "Add another user to a requestable group for a time",
-        )
+        .openapi("grantAccess", "Add another user to a requestable group for a time")
         .validated_field("body");
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

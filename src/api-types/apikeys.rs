@@ -30,10 +30,8 @@ pub const CREATE_SCOPED_API_KEY: Endpoint<CreateRequest, KeyResponse> =
         .openapi("createScopedApiKey", "Create an API key; needs scopes");
 
 pub const CREATE_SIGN_IN_LINK: Endpoint<CreateRequest, LinkResponse> =
-    Endpoint::v1(Post, "/apikey/link", Write(ApiKeys), "apikey.create_link").openapi(
-        "createSignInLink",
-        "Create a link that signs in to the console once",
-    );
+    Endpoint::v1(Post, "/apikey/link", Write(ApiKeys), "apikey.create_link")
+        .openapi("createSignInLink", "Create a link that signs in to the console once");
 
 pub const EXPIRE_API_KEY: Endpoint<ExpireRequest, Warnings> =
     Endpoint::v1(Post, "/apikey/expire", Write(ApiKeys), "apikey.expire")

@@ -17,34 +17,22 @@ pub const GET_NODE_POSTURE: Endpoint<NoBody, ListResponse, 1> =
         .openapi("getNodePosture", "List posture attributes")
         .parameters(&[NODE_ID]);
 
-pub const SET_NODE_POSTURE: Endpoint<SetRequest, Warnings, 1> = Endpoint::v1(
-    Post,
-    "/node/{id}/posture",
-    Write(Posture),
-    "node.set_posture",
-)
-.openapi("setNodePosture", "Set attributes; null deletes")
-.parameters(&[NODE_ID])
-.validated_field("body.attributes");
+pub const SET_NODE_POSTURE: Endpoint<SetRequest, Warnings, 1> =
+    Endpoint::v1(Post, "/node/{id}/posture", Write(Posture), "node.set_posture")
+        .openapi("setNodePosture", "Set attributes; null deletes")
+        .parameters(&[NODE_ID])
+        .validated_field("body.attributes");
 
-pub const GET_NODE_ATTRIBUTES: Endpoint<NoBody, ListResponse, 1> = Endpoint::v1(
-    Get,
-    "/node/{id}/attributes",
-    Read(Policy),
-    "node.get_attributes",
-)
-.openapi("getNodeAttributes", "List capabilities")
-.parameters(&[NODE_ID]);
+pub const GET_NODE_ATTRIBUTES: Endpoint<NoBody, ListResponse, 1> =
+    Endpoint::v1(Get, "/node/{id}/attributes", Read(Policy), "node.get_attributes")
+        .openapi("getNodeAttributes", "List capabilities")
+        .parameters(&[NODE_ID]);
 
-pub const SET_NODE_ATTRIBUTES: Endpoint<SetRequest, Warnings, 1> = Endpoint::v1(
-    Post,
-    "/node/{id}/attributes",
-    Write(Policy),
-    "node.set_attributes",
-)
-.openapi("setNodeAttributes", "Set capabilities")
-.parameters(&[NODE_ID])
-.validated_field("body.attributes");
+pub const SET_NODE_ATTRIBUTES: Endpoint<SetRequest, Warnings, 1> =
+    Endpoint::v1(Post, "/node/{id}/attributes", Write(Policy), "node.set_attributes")
+        .openapi("setNodeAttributes", "Set capabilities")
+        .parameters(&[NODE_ID])
+        .validated_field("body.attributes");
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct SetRequest {

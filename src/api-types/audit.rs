@@ -28,16 +28,8 @@ pub const LIST_AUDIT_RECORDS: Endpoint<NoBody, RecordsResponse> =
             query("until", DateTime, "Time of the newest record."),
             query("source", Text, "IP address of the caller."),
             query("before", Id, "Value of next in the previous page."),
-            query(
-                "after",
-                Id,
-                "Lists the records after this id instead, oldest first.",
-            ),
-            query(
-                "limit",
-                Count,
-                "Size of the page: 100 by default, at most 1000.",
-            ),
+            query("after", Id, "Lists the records after this id instead, oldest first."),
+            query("limit", Count, "Size of the page: 100 by default, at most 1000."),
         ])
         .expensive();
 

@@ -17,32 +17,20 @@ pub const PING_NODE: Endpoint<NoBody, ClientAnswer, 1> =
         .openapi("pingNode", "Check that the client answers")
         .parameters(&[NODE]);
 
-pub const GET_NODE_PREFS: Endpoint<NoBody, ClientAnswer, 1> = Endpoint::v1(
-    Get,
-    "/node/{id}/debug/prefs",
-    Read(Devices),
-    "node.get_prefs",
-)
-.openapi("getNodePrefs", "Show the client's preferences")
-.parameters(&[NODE]);
+pub const GET_NODE_PREFS: Endpoint<NoBody, ClientAnswer, 1> =
+    Endpoint::v1(Get, "/node/{id}/debug/prefs", Read(Devices), "node.get_prefs")
+        .openapi("getNodePrefs", "Show the client's preferences")
+        .parameters(&[NODE]);
 
-pub const NODE_SOCKSTATS: Endpoint<NoBody, ClientAnswer, 1> = Endpoint::v1(
-    Post,
-    "/node/{id}/debug/sockstats",
-    Operate(Devices),
-    "node.sockstats",
-)
-.openapi("nodeSockstats", "Get socket statistics")
-.parameters(&[NODE]);
+pub const NODE_SOCKSTATS: Endpoint<NoBody, ClientAnswer, 1> =
+    Endpoint::v1(Post, "/node/{id}/debug/sockstats", Operate(Devices), "node.sockstats")
+        .openapi("nodeSockstats", "Get socket statistics")
+        .parameters(&[NODE]);
 
-pub const SET_NODE_LOG: Endpoint<LogRequest, ClientAnswer, 1> = Endpoint::v1(
-    Post,
-    "/node/{id}/debug/log",
-    Operate(Devices),
-    "node.set_log",
-)
-.openapi("setNodeLog", "Make the client's log verbose")
-.parameters(&[NODE]);
+pub const SET_NODE_LOG: Endpoint<LogRequest, ClientAnswer, 1> =
+    Endpoint::v1(Post, "/node/{id}/debug/log", Operate(Devices), "node.set_log")
+        .openapi("setNodeLog", "Make the client's log verbose")
+        .parameters(&[NODE]);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

@@ -16,19 +16,13 @@ pub struct Call<Request, Response> {
 
 impl<Request, Response> Call<Request, Response> {
     pub(crate) fn new(route: &Route, values: &[&dyn Display]) -> Self {
-        Self {
-            route: *route,
-            uri: route.fill(values.iter().map(escape)),
-            bodies: PhantomData,
-        }
+        Self { route: *route, uri: route.fill(values.iter().map(escape)), bodies: PhantomData }
     }
 
     /// Adds a parameter that the endpoint declares to the query.
     pub fn query(self, name: &str, value: impl Display) -> Self {
         debug_assert!(
-            self.route
-                .parameter_names(Place::Query)
-                .any(|it| it == name),
+            self.route.parameter_names(Place::Query).any(|it| it == name),
             "{} has no parameter {name}",
             self.route.path
         );

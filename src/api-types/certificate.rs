@@ -14,29 +14,17 @@ pub const GET_CERTIFICATE: Endpoint<NoBody, StatusJson> =
     Endpoint::v1(Get, "/certificate", Read(Cluster), "certificate.status")
         .openapi("getCertificate", "Show the ACME certificate");
 
-pub const ENABLE_CERTIFICATE: Endpoint<EnableRequest, StatusJson> = Endpoint::v1(
-    Post,
-    "/certificate/enable",
-    Write(Cluster),
-    "certificate.enable",
-)
-.openapi("enableCertificate", "Serve the ACME certificate");
+pub const ENABLE_CERTIFICATE: Endpoint<EnableRequest, StatusJson> =
+    Endpoint::v1(Post, "/certificate/enable", Write(Cluster), "certificate.enable")
+        .openapi("enableCertificate", "Serve the ACME certificate");
 
-pub const DISABLE_CERTIFICATE: Endpoint<NoBody, StatusJson> = Endpoint::v1(
-    Post,
-    "/certificate/disable",
-    Write(Cluster),
-    "certificate.disable",
-)
-.openapi("disableCertificate", "Stop serving the certificate");
+pub const DISABLE_CERTIFICATE: Endpoint<NoBody, StatusJson> =
+    Endpoint::v1(Post, "/certificate/disable", Write(Cluster), "certificate.disable")
+        .openapi("disableCertificate", "Stop serving the certificate");
 
-pub const RENEW_CERTIFICATE: Endpoint<NoBody, StatusJson> = Endpoint::v1(
-    Post,
-    "/certificate/renew",
-    Write(Cluster),
-    "certificate.renew",
-)
-.openapi("renewCertificate", "Order a new certificate");
+pub const RENEW_CERTIFICATE: Endpoint<NoBody, StatusJson> =
+    Endpoint::v1(Post, "/certificate/renew", Write(Cluster), "certificate.renew")
+        .openapi("renewCertificate", "Order a new certificate");
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]

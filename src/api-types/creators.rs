@@ -15,58 +15,30 @@ const ENTITY: &str =
 
 pub const GET_LINEAGE: Endpoint<NoBody, LineageResponse, 1> =
     Endpoint::v1(Get, "/lineage/{entity}", Read(Audit), "lineage.get")
-        .openapi(
-            "getLineage",
-            "Show who created a credential or node, and what descends from it",
-        )
+        .openapi("getLineage", "Show who created a credential or node, and what descends from it")
         .parameters(&[path("entity", Text, ENTITY)])
         .expensive();
 
-pub const REVOKE_STOLEN: Endpoint<RevokeRequest, EndedResponse, 1> = Endpoint::v1(
-    Post,
-    "/credential/{entity}/revoke",
-    Write(AuthKeys),
-    "credential.revoke_stolen",
-)
-.openapi(
-    "revokeStolenCredential",
-    "End a credential and all that descends from it",
-)
-.parameters(&[path("entity", Text, ENTITY)]);
+pub const REVOKE_STOLEN: Endpoint<RevokeRequest, EndedResponse, 1> =
+    Endpoint::v1(Post, "/credential/{entity}/revoke", Write(AuthKeys), "credential.revoke_stolen")
+        .openapi("revokeStolenCredential", "End a credential and all that descends from it")
+        .parameters(&[path("entity", Text, ENTITY)]);
 
-pub const CONFIRM_SECRET: Endpoint<NoBody, Empty, 1> = Endpoint::v1(
-    Post,
-    "/credential/{entity}/confirm",
-    Write(AuthKeys),
-    "credential.confirm",
-)
-.openapi(
-    "confirmSecret",
-    "Accept that a user who has left knows a secret",
-)
-.parameters(&[path("entity", Text, ENTITY)]);
+pub const CONFIRM_SECRET: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Post, "/credential/{entity}/confirm", Write(AuthKeys), "credential.confirm")
+        .openapi("confirmSecret", "Accept that a user who has left knows a secret")
+        .parameters(&[path("entity", Text, ENTITY)]);
 
-pub const ROTATE_CLIENT_SECRET: Endpoint<NoBody, SecretResponse, 1> = Endpoint::v1(
-    Post,
-    "/oauth-client/{id}/rotate",
-    Write(OauthKeys),
-    "client.rotate",
-)
-.openapi(
-    "rotateClientSecret",
-    "Replace the secret of an OAuth client, and end its tokens",
-)
-.parameters(&[path("id", Text, "")]);
+pub const ROTATE_CLIENT_SECRET: Endpoint<NoBody, SecretResponse, 1> =
+    Endpoint::v1(Post, "/oauth-client/{id}/rotate", Write(OauthKeys), "client.rotate")
+        .openapi("rotateClientSecret", "Replace the secret of an OAuth client, and end its tokens")
+        .parameters(&[path("id", Text, "")]);
 
-pub const LIST_LEFTOVERS: Endpoint<NoBody, LeftoversResponse, 1> = Endpoint::v1(
-    Get,
-    "/user/{id}/offboard",
-    Read(Audit),
-    "user.list_leftovers",
-)
-.openapi("listLeftovers", "List all that a user would leave behind")
-.parameters(&[path("id", Id, "")])
-.expensive();
+pub const LIST_LEFTOVERS: Endpoint<NoBody, LeftoversResponse, 1> =
+    Endpoint::v1(Get, "/user/{id}/offboard", Read(Audit), "user.list_leftovers")
+        .openapi("listLeftovers", "List all that a user would leave behind")
+        .parameters(&[path("id", Id, "")])
+        .expensive();
 
 pub const OFFBOARD_USER: Endpoint<OffboardRequest, OffboardResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/offboard", Write(Users), "user.offboard")

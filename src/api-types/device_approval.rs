@@ -8,21 +8,13 @@ use crate::Method::{Get, Put};
 use crate::Permission::{Read, Write};
 use crate::{Endpoint, NoBody};
 
-pub const GET_DEVICE_APPROVAL: Endpoint<NoBody, Setting> = Endpoint::v1(
-    Get,
-    "/device-approval",
-    Read(Settings),
-    "device_approval.get",
-)
-.openapi("getDeviceApproval", "Show if new nodes need approval");
+pub const GET_DEVICE_APPROVAL: Endpoint<NoBody, Setting> =
+    Endpoint::v1(Get, "/device-approval", Read(Settings), "device_approval.get")
+        .openapi("getDeviceApproval", "Show if new nodes need approval");
 
-pub const SET_DEVICE_APPROVAL: Endpoint<Setting, Setting> = Endpoint::v1(
-    Put,
-    "/device-approval",
-    Write(Settings),
-    "device_approval.set",
-)
-.openapi("setDeviceApproval", "Set if new nodes need approval");
+pub const SET_DEVICE_APPROVAL: Endpoint<Setting, Setting> =
+    Endpoint::v1(Put, "/device-approval", Write(Settings), "device_approval.set")
+        .openapi("setDeviceApproval", "Set if new nodes need approval");
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct Setting {

@@ -23,11 +23,7 @@ pub const DELETE_DNS_RECORDS: Endpoint<NoBody, Empty, 1> =
         .openapi("deleteDnsRecords", "Delete the records of a name")
         .parameters(&[
             path("name", Text, ""),
-            query(
-                "value",
-                Text,
-                "Address or target of the only record to delete.",
-            ),
+            query("value", Text, "Address or target of the only record to delete."),
         ]);
 
 /// Place in which a record is defined and can be changed.

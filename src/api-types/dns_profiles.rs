@@ -19,37 +19,22 @@ pub const DEFAULT_PRIORITY: u32 = 100;
 const TARGET: Parameter = path("target", Text, "group:NAME or tag:NAME.");
 
 pub const LIST_DNS_PROFILES: Endpoint<NoBody, ProfilesResponse> =
-    Endpoint::v1(Get, "/dns/profile", Read(Dns), "dns.list_profiles").openapi(
-        "listDnsProfiles",
-        "List the DNS settings of groups and tags",
-    );
+    Endpoint::v1(Get, "/dns/profile", Read(Dns), "dns.list_profiles")
+        .openapi("listDnsProfiles", "List the DNS settings of groups and tags");
 
 pub const SET_DNS_PROFILE: Endpoint<ProfileRequest, ProfileResponse, 1> =
     Endpoint::v1(Put, "/dns/profile/{target}", Write(Dns), "dns.set_profile")
-        .openapi(
-            "setDnsProfile",
-            "Replace the DNS settings of a group or tag",
-        )
+        .openapi("setDnsProfile", "Replace the DNS settings of a group or tag")
         .parameters(&[TARGET]);
 
-pub const DELETE_DNS_PROFILE: Endpoint<NoBody, Empty, 1> = Endpoint::v1(
-    Delete,
-    "/dns/profile/{target}",
-    Write(Dns),
-    "dns.delete_profile",
-)
-.openapi(
-    "deleteDnsProfile",
-    "Delete the DNS settings of a group or tag",
-)
-.parameters(&[TARGET]);
+pub const DELETE_DNS_PROFILE: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Delete, "/dns/profile/{target}", Write(Dns), "dns.delete_profile")
+        .openapi("deleteDnsProfile", "Delete the DNS settings of a group or tag")
+        .parameters(&[TARGET]);
 
 pub const GET_NODE_DNS: Endpoint<NoBody, NodeDns, 1> =
     Endpoint::v1(Get, "/dns/node/{id}", Read(Dns), "dns.get_node")
-        .openapi(
-            "getNodeDns",
-            "Show what a node gets; also needs devices:core:read",
-        )
+        .openapi("getNodeDns", "Show what a node gets; also needs devices:core:read")
         .parameters(&[path("nodeId", Text, "Id, name or address.")]);
 
 /// All settings of a profile. An absent list is empty, so a misspelt field must be refused.

@@ -84,9 +84,7 @@ pub fn role_name(role: UserRole) -> &'static str {
 /// Returns the name of a role; `None` for members.
 fn shown_role(role: UserRole) -> Option<&'static str> {
     let found = ROLES.iter().find(|(_, known)| *known == role);
-    found
-        .map(|(name, _)| *name)
-        .filter(|_| role != UserRole::Member)
+    found.map(|(name, _)| *name).filter(|_| role != UserRole::Member)
 }
 
 const fn source_name(source: SuspendedBy) -> &'static str {
@@ -111,11 +109,7 @@ impl UserJson {
             profile_pic_url: user.picture_url.clone(),
             role: shown_role(user.role).map(str::to_owned),
             groups: Vec::new(),
-            suspended_by: user
-                .suspended_by
-                .iter()
-                .map(|it| source_name(*it).to_owned())
-                .collect(),
+            suspended_by: user.suspended_by.iter().map(|it| source_name(*it).to_owned()).collect(),
             suspension_reason: user.suspension_reason().map(str::to_owned),
             must_log_in_by: user.must_log_in_by(),
             awaited_issuer: user.awaited_issuer.clone(),
@@ -204,10 +198,7 @@ impl PreAuthKeyJson {
     /// Creates the object of a key inside a node: an unset expiration is null.
     fn of_node(state: &State, key: &PreAuthKey) -> Self {
         Self {
-            user: key
-                .user_id
-                .and_then(|id| state.user(id))
-                .map(|user| UserJson::new(user)),
+            user: key.user_id.and_then(|id| state.user(id)).map(|user| UserJson::new(user)),
             id: key.id,
             key: masked(SecretKind::PreAuthKey, &key.prefix),
             reusable: key.reusable,
@@ -327,11 +318,7 @@ impl NodeJson {
     /// [`State::differing_nodes`] must compare all that this function reads from the state.
     pub fn new(state: &State, node: &Node, view: NodeView<'_>, now: Timestamp) -> Self {
         let online = state.is_connected(node);
-        let last_seen = if online {
-            now
-        } else {
-            state.last_connected(node)
-        };
+        let last_seen = if online { now } else { state.last_connected(node) };
         let ipv4 = node.ipv4.map(|ip| ip.to_string());
         let ipv6 = node.ipv6.map(|ip| ip.to_string());
         let key = node.pre_auth_key_id.and_then(|id| state.pre_auth_key(id));
@@ -352,11 +339,7 @@ impl NodeJson {
             online,
             approved_routes: to_strings(&node.approved_routes),
             available_routes: to_strings(&node.hostinfo.routable_ips),
-            subnet_routes: if online {
-                served_routes(node, view)
-            } else {
-                Vec::new()
-            },
+            subnet_routes: if online { served_routes(node, view) } else { Vec::new() },
             multiple_connections: state.is_duplicated(node.id),
             tags: node.tags.clone(),
             awaits_approval: node.awaits_approval,
@@ -368,9 +351,7 @@ fn owner(state: &State, node: &Node, view: NodeView<'_>) -> Option<UserJson> {
     if !node.tags.is_empty() && matches!(view, NodeView::List(_)) {
         return Some(UserJson::tagged_devices(node));
     }
-    node.user_id
-        .and_then(|id| state.user(id))
-        .map(|user| UserJson::new(user))
+    node.user_id.and_then(|id| state.user(id)).map(|user| UserJson::new(user))
 }
 
 /// Returns the routes that netmaps assign to this node, as far as `view` includes them.
@@ -378,13 +359,7 @@ fn served_routes(node: &Node, view: NodeView<'_>) -> Vec<String> {
     match view {
         NodeView::List(table) => {
             let exits = exit_routes(node);
-            table
-                .primary(node.id)
-                .iter()
-                .copied()
-                .chain(exits)
-                .map(|net| net.to_string())
-                .collect()
+            table.primary(node.id).iter().copied().chain(exits).map(|net| net.to_string()).collect()
         }
         NodeView::Single => Vec::new(),
         NodeView::ApprovedRoutes(table) => to_strings(table.primary(node.id)),

@@ -16,15 +16,11 @@ pub const LIST_OWN_NODES: Endpoint<NoBody, OwnNodes> =
     Endpoint::v1(Get, "/me/node", ReadOwn(None), "node.list")
         .openapi("listOwnNodes", "List your own nodes with their problems");
 
-pub const RENAME_OWN_NODE: Endpoint<NoBody, Empty, 2> = Endpoint::v1(
-    Post,
-    "/me/node/{id}/rename/{name}",
-    WriteOwn(None),
-    "node.rename",
-)
-.openapi("renameOwnNode", "Rename one of your nodes")
-.parameters(&[NODE_ID, path("newName", Text, "")])
-.validated_field("path.newName");
+pub const RENAME_OWN_NODE: Endpoint<NoBody, Empty, 2> =
+    Endpoint::v1(Post, "/me/node/{id}/rename/{name}", WriteOwn(None), "node.rename")
+        .openapi("renameOwnNode", "Rename one of your nodes")
+        .parameters(&[NODE_ID, path("newName", Text, "")])
+        .validated_field("path.newName");
 
 pub const EXPIRE_OWN_NODE: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Post, "/me/node/{id}/expire", WriteOwn(None), "node.expire")
@@ -38,10 +34,7 @@ pub const DELETE_OWN_NODE: Endpoint<NoBody, Empty, 1> =
 
 pub const LIST_REACHABLE: Endpoint<NoBody, Reachable> =
     Endpoint::v1(Get, "/me/reachable", ReadOwn(None), "node.list")
-        .openapi(
-            "listReachable",
-            "List the nodes and services that your nodes can reach",
-        )
+        .openapi("listReachable", "List the nodes and services that your nodes can reach")
         .parameters(&[query("name", Text, "Filter by a part of the name.")])
         .expensive();
 

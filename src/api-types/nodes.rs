@@ -20,17 +20,9 @@ pub const LIST_NODES: Endpoint<NoBody, NodesResponse> =
         .grpc("ListNodes")
         .parameters(&[
             query("user", Text, "Filter by the name of the owner."),
-            query(
-                "name",
-                Text,
-                "Filter by the name, the MagicDNS name or an address.",
-            ),
+            query("name", Text, "Filter by the name, the MagicDNS name or an address."),
             query("waiting", Flag, "Filter by awaitsApproval."),
-            query(
-                "unapprovedRoutes",
-                Flag,
-                "Only nodes that offer a route without approval.",
-            ),
+            query("unapprovedRoutes", Flag, "Only nodes that offer a route without approval."),
         ])
         .for_limited_keys();
 
@@ -83,17 +75,13 @@ pub const EXPIRE_NODE: Endpoint<ExpireRequest, NodeResponse, 1> =
         .validated_field("body.expiry")
         .for_limited_keys();
 
-pub const RENAME_NODE: Endpoint<NoBody, NodeResponse, 2> = Endpoint::v1(
-    Post,
-    "/node/{id}/rename/{name}",
-    Write(Devices),
-    "node.rename",
-)
-.openapi("renameNode", "Rename a node")
-.grpc("RenameNode")
-.parameters(&[NODE_ID, path("newName", Text, "")])
-.validated_field("path.newName")
-.for_limited_keys();
+pub const RENAME_NODE: Endpoint<NoBody, NodeResponse, 2> =
+    Endpoint::v1(Post, "/node/{id}/rename/{name}", Write(Devices), "node.rename")
+        .openapi("renameNode", "Rename a node")
+        .grpc("RenameNode")
+        .parameters(&[NODE_ID, path("newName", Text, "")])
+        .validated_field("path.newName")
+        .for_limited_keys();
 
 pub const MOVE_NODE: Endpoint<MoveRequest, NodeResponse, 1> =
     Endpoint::v1(Post, "/node/{id}/user", Write(Devices), "node.move")
@@ -108,26 +96,18 @@ pub const SET_TAGS: Endpoint<TagsRequest, NodeResponse, 1> =
         .validated_field("body.tags")
         .for_limited_keys();
 
-pub const SET_APPROVED_ROUTES: Endpoint<RoutesRequest, NodeResponse, 1> = Endpoint::v1(
-    Post,
-    "/node/{id}/approve_routes",
-    Write(Routes),
-    "node.set_routes",
-)
-.openapi("setApprovedRoutes", "Set approved routes")
-.grpc("SetApprovedRoutes")
-.parameters(&[NODE_ID])
-.validated_field("body.routes");
+pub const SET_APPROVED_ROUTES: Endpoint<RoutesRequest, NodeResponse, 1> =
+    Endpoint::v1(Post, "/node/{id}/approve_routes", Write(Routes), "node.set_routes")
+        .openapi("setApprovedRoutes", "Set approved routes")
+        .grpc("SetApprovedRoutes")
+        .parameters(&[NODE_ID])
+        .validated_field("body.routes");
 
-pub const BACKFILL_NODE_IPS: Endpoint<NoBody, BackfillResponse> = Endpoint::v1(
-    Post,
-    "/node/backfillips",
-    Write(Devices),
-    "addresses.backfill",
-)
-.openapi("backfillNodeIPs", "Adapt addresses to the prefixes")
-.grpc("BackfillNodeIPs")
-.parameters(&[query("confirmed", Flag, "Must be true.").required()]);
+pub const BACKFILL_NODE_IPS: Endpoint<NoBody, BackfillResponse> =
+    Endpoint::v1(Post, "/node/backfillips", Write(Devices), "addresses.backfill")
+        .openapi("backfillNodeIPs", "Adapt addresses to the prefixes")
+        .grpc("BackfillNodeIPs")
+        .parameters(&[query("confirmed", Flag, "Must be true.").required()]);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct NodeResponse {

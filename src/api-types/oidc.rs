@@ -15,10 +15,8 @@ use crate::schema::Time;
 use crate::{Endpoint, NoBody, UserJson};
 
 pub const GET_OIDC: Endpoint<NoBody, OidcStatus> =
-    Endpoint::v1(Get, "/oidc", Read(Users), "oidc.get").openapi(
-        "getOidc",
-        "Show the settings and the state of single sign-on",
-    );
+    Endpoint::v1(Get, "/oidc", Read(Users), "oidc.get")
+        .openapi("getOidc", "Show the settings and the state of single sign-on");
 
 pub const GET_GRACE_PERIOD: Endpoint<NoBody, GraceUsers> =
     Endpoint::v1(Get, "/oidc/grace", Read(Users), "grace.get")

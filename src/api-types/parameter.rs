@@ -33,27 +33,15 @@ pub enum Kind {
 /// Describes the next placeholder of the path. `name` is its name in OpenAPI and gRPC, which is
 /// headscale's and may differ from the placeholder.
 pub(crate) const fn path(name: &'static str, kind: Kind, description: &'static str) -> Parameter {
-    Parameter {
-        place: Place::Path,
-        ..query(name, kind, description).required()
-    }
+    Parameter { place: Place::Path, ..query(name, kind, description).required() }
 }
 
 pub(crate) const fn query(name: &'static str, kind: Kind, description: &'static str) -> Parameter {
-    Parameter {
-        place: Place::Query,
-        name,
-        kind,
-        description,
-        is_required: false,
-    }
+    Parameter { place: Place::Query, name, kind, description, is_required: false }
 }
 
 pub(crate) const fn header(name: &'static str, kind: Kind, description: &'static str) -> Parameter {
-    Parameter {
-        place: Place::Header,
-        ..query(name, kind, description)
-    }
+    Parameter { place: Place::Header, ..query(name, kind, description) }
 }
 
 impl Parameter {

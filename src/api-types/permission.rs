@@ -58,9 +58,6 @@ impl Permission {
 
     /// Returns true if the route changes something or reveals secrets.
     pub const fn has_effect(self) -> bool {
-        matches!(
-            self,
-            Write(_) | Operate(_) | WriteOwn(_) | Self::WriteKeys | Self::WriteClients
-        )
+        matches!(self, Write(_) | Operate(_) | WriteOwn(_) | Self::WriteKeys | Self::WriteClients)
     }
 }

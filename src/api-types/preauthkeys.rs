@@ -34,15 +34,11 @@ pub const DELETE_PRE_AUTH_KEY: Endpoint<NoBody, Warnings> =
         .validated_field("query.id")
         .for_limited_keys();
 
-pub const EXPIRE_PRE_AUTH_KEY: Endpoint<ExpireRequest, Warnings> = Endpoint::v1(
-    Post,
-    "/preauthkey/expire",
-    Write(AuthKeys),
-    "preauthkey.expire",
-)
-.openapi("expirePreAuthKey", "Expire a pre-auth key")
-.grpc("ExpirePreAuthKey")
-.for_limited_keys();
+pub const EXPIRE_PRE_AUTH_KEY: Endpoint<ExpireRequest, Warnings> =
+    Endpoint::v1(Post, "/preauthkey/expire", Write(AuthKeys), "preauthkey.expire")
+        .openapi("expirePreAuthKey", "Expire a pre-auth key")
+        .grpc("ExpirePreAuthKey")
+        .for_limited_keys();
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

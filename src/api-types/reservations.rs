@@ -16,14 +16,10 @@ pub const LIST_RESERVATIONS: Endpoint<NoBody, ReservationsResponse> =
         "List the names and addresses that are kept for a former holder",
     );
 
-pub const RELEASE_NAME: Endpoint<ReleaseRequest, Empty> = Endpoint::v1(
-    Post,
-    "/reservation/release",
-    Write(Policy),
-    "reservation.release",
-)
-.openapi("releaseName", "Let others take a reserved name or address")
-.validated_field("body.name");
+pub const RELEASE_NAME: Endpoint<ReleaseRequest, Empty> =
+    Endpoint::v1(Post, "/reservation/release", Write(Policy), "reservation.release")
+        .openapi("releaseName", "Let others take a reserved name or address")
+        .validated_field("body.name");
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct ReservationsResponse {

@@ -16,10 +16,8 @@ pub const GET_SESSION: Endpoint<NoBody, SessionResponse> =
         .for_limited_keys();
 
 pub const CREATE_SESSION: Endpoint<NoBody, KeyResponse> =
-    Endpoint::v1(Post, "/session", Any, "session.create").openapi(
-        "createSession",
-        "Replace the key of a sign-in link with the key of a session",
-    );
+    Endpoint::v1(Post, "/session", Any, "session.create")
+        .openapi("createSession", "Replace the key of a sign-in link with the key of a session");
 
 pub const DELETE_SESSION: Endpoint<NoBody, Empty> =
     Endpoint::v1(Delete, "/session", Any, "session.delete")

@@ -14,11 +14,8 @@ use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
 
 const NAME: Parameter = path("name", Kind::Text, "Name or id of the tailnet.");
-const PROVIDER: Parameter = path(
-    "provider",
-    Kind::Text,
-    "Name of a provider in the configuration.",
-);
+const PROVIDER: Parameter =
+    path("provider", Kind::Text, "Name of a provider in the configuration.");
 
 pub const LIST_TAILNETS: Endpoint<NoBody, TailnetList> =
     Endpoint::v1(Get, "/tailnet", Read(Tailnets), "tailnet.list")
@@ -35,22 +32,13 @@ pub const GET_TAILNET: Endpoint<NoBody, TailnetJson, 1> =
 
 pub const UPDATE_TAILNET: Endpoint<TailnetChange, TailnetJson, 1> =
     Endpoint::v1(Patch, "/tailnet/{name}", Write(Tailnets), "tailnet.update")
-        .openapi(
-            "updateTailnet",
-            "Change the fields of a tailnet that the request has",
-        )
+        .openapi("updateTailnet", "Change the fields of a tailnet that the request has")
         .parameters(&[NAME]);
 
 pub const DELETE_TAILNET: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/tailnet/{name}", Write(Tailnets), "tailnet.delete")
-        .openapi(
-            "deleteTailnet",
-            "Delete a tailnet; that can be undone for seven days",
-        )
-        .parameters(&[
-            NAME,
-            query("now", Kind::Flag, "True to remove its data now, for good."),
-        ]);
+        .openapi("deleteTailnet", "Delete a tailnet; that can be undone for seven days")
+        .parameters(&[NAME, query("now", Kind::Flag, "True to remove its data now, for good.")]);
 
 pub const SET_TAILNET_PROVIDER: Endpoint<ProviderRules, ProviderResponse, 2> = Endpoint::v1(
     Put,
@@ -58,10 +46,7 @@ pub const SET_TAILNET_PROVIDER: Endpoint<ProviderRules, ProviderResponse, 2> = E
     Write(Tailnets),
     "tailnet.set_provider",
 )
-.openapi(
-    "setTailnetProvider",
-    "Set who can sign in to a tailnet at an identity provider",
-)
+.openapi("setTailnetProvider", "Set who can sign in to a tailnet at an identity provider")
 .parameters(&[NAME, PROVIDER]);
 
 pub const DELETE_TAILNET_PROVIDER: Endpoint<NoBody, Empty, 2> = Endpoint::v1(
@@ -70,10 +55,7 @@ pub const DELETE_TAILNET_PROVIDER: Endpoint<NoBody, Empty, 2> = Endpoint::v1(
     Write(Tailnets),
     "tailnet.delete_provider",
 )
-.openapi(
-    "deleteTailnetProvider",
-    "End the sign-ins to a tailnet at an identity provider",
-)
+.openapi("deleteTailnetProvider", "End the sign-ins to a tailnet at an identity provider")
 .parameters(&[NAME, PROVIDER]);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -10,15 +10,8 @@ use crate::parameter::Kind::{Id, OneOf, Text};
 use crate::parameter::{path, query};
 use crate::{Endpoint, IdText, NoBody, UserJson, Warnings};
 
-const ROLE_NAMES: &[&str] = &[
-    "member",
-    "owner",
-    "admin",
-    "network-admin",
-    "it-admin",
-    "billing-admin",
-    "auditor",
-];
+const ROLE_NAMES: &[&str] =
+    &["member", "owner", "admin", "network-admin", "it-admin", "billing-admin", "auditor"];
 
 pub const LIST_USERS: Endpoint<NoBody, UsersResponse> =
     Endpoint::v1(Get, "/user", Read(Users), "user.list")
@@ -42,25 +35,17 @@ pub const DELETE_USER: Endpoint<NoBody, Warnings, 1> =
         .grpc("DeleteUser")
         .parameters(&[path("id", Id, "")]);
 
-pub const RENAME_USER: Endpoint<NoBody, UserResponse, 2> = Endpoint::v1(
-    Post,
-    "/user/{id}/rename/{name}",
-    Write(Users),
-    "user.rename",
-)
-.openapi("renameUser", "Rename a user")
-.grpc("RenameUser")
-.parameters(&[path("oldId", Id, ""), path("newName", Text, "")])
-.validated_field("path.newName");
+pub const RENAME_USER: Endpoint<NoBody, UserResponse, 2> =
+    Endpoint::v1(Post, "/user/{id}/rename/{name}", Write(Users), "user.rename")
+        .openapi("renameUser", "Rename a user")
+        .grpc("RenameUser")
+        .parameters(&[path("oldId", Id, ""), path("newName", Text, "")])
+        .validated_field("path.newName");
 
-pub const SET_USER_ROLE: Endpoint<NoBody, UserResponse, 2> = Endpoint::v1(
-    Post,
-    "/user/{id}/role/{role}",
-    Write(Users),
-    "user.set_role",
-)
-.openapi("setUserRole", "Set the role of a user")
-.parameters(&[path("id", Id, ""), path("role", OneOf(ROLE_NAMES), "")]);
+pub const SET_USER_ROLE: Endpoint<NoBody, UserResponse, 2> =
+    Endpoint::v1(Post, "/user/{id}/role/{role}", Write(Users), "user.set_role")
+        .openapi("setUserRole", "Set the role of a user")
+        .parameters(&[path("id", Id, ""), path("role", OneOf(ROLE_NAMES), "")]);
 
 pub const SUSPEND_USER: Endpoint<NoBody, UserResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/suspend", Write(Users), "user.suspend")

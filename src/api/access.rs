@@ -40,18 +40,9 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::LIST_ACCESS_REQUESTS, list)
         .serve(endpoints::REQUEST_ACCESS, request)
         .serve(endpoints::GET_ACCESS_REQUEST, get)
-        .serve(
-            endpoints::APPROVE_ACCESS,
-            decide::<{ AccessState::Active as i32 }>,
-        )
-        .serve(
-            endpoints::DENY_ACCESS,
-            decide::<{ AccessState::Denied as i32 }>,
-        )
-        .serve(
-            endpoints::END_ACCESS,
-            decide::<{ AccessState::Ended as i32 }>,
-        )
+        .serve(endpoints::APPROVE_ACCESS, decide::<{ AccessState::Active as i32 }>)
+        .serve(endpoints::DENY_ACCESS, decide::<{ AccessState::Denied as i32 }>)
+        .serve(endpoints::END_ACCESS, decide::<{ AccessState::Ended as i32 }>)
         .serve(endpoints::GRANT_ACCESS, grant)
 }
 
@@ -65,19 +56,13 @@ struct View<'a> {
 impl<'a> View<'a> {
     async fn new(api: &ApiState, state: &'a State, caller: &'a Caller) -> Result<Self, ApiError> {
         let permissions = permissions(api, state).await?;
-        Ok(Self {
-            state,
-            permissions,
-            caller,
-        })
+        Ok(Self { state, permissions, caller })
     }
 
     /// Returns the requesters and approvers of a group that match a user.
     fn matched(&self, group: &str, user: Option<&User>) -> Vec<String> {
         let found = self.state.requestable_group(group).zip(user);
-        found.map_or_else(Vec::new, |(group, user)| {
-            self.permissions.matched_parties(group, user)
-        })
+        found.map_or_else(Vec::new, |(group, user)| self.permissions.matched_parties(group, user))
     }
 
     fn selectors(&self, group: &str, requester: Option<&User>) -> Option<MatchedSelectors> {
@@ -130,9 +115,7 @@ impl<'a> View<'a> {
 
 /// Returns a state without the access whose time has passed, which a stale read may still have.
 fn at_present(api: &ApiState, state: Arc<State>) -> Arc<State> {
-    state
-        .without_ended_access(api.clock.now())
-        .map_or(state, Arc::new)
+    state.without_ended_access(api.clock.now()).map_or(state, Arc::new)
 }
 
 async fn list(
@@ -164,11 +147,8 @@ async fn respond(
     let basis = api.basis().await?;
     let view = View::new(api, &basis.state, caller).await?;
     let found = basis.state.access_request(id).and_then(|it| view.show(it));
-    let missing = || {
-        ApiError::not_found(format!(
-            "there is no access request {id}: see `access list`"
-        ))
-    };
+    let missing =
+        || ApiError::not_found(format!("there is no access request {id}: see `access list`"));
     let mut json = found.ok_or_else(missing)?;
     let basis = Arc::clone(&basis);
     if json.can_decide
@@ -182,10 +162,7 @@ async fn respond(
 
 fn audit_target(user: &User, group: &str, duration_ms: u64, reason: &str) {
     let time = lifetime_text(Duration::from_millis(duration_ms));
-    AuditEvent::set_target(format!(
-        "{}, {group:.80} for {time}: {reason}",
-        user.audit_name()
-    ));
+    AuditEvent::set_target(format!("{}, {group:.80} for {time}: {reason}", user.audit_name()));
 }
 
 async fn request(
@@ -194,21 +171,10 @@ async fn request(
     Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<NewRequest>,
 ) -> Result<Json<AccessRequestJson>, ApiError> {
-    let NewRequest {
-        group,
-        reason,
-        duration_ms,
-    } = body;
+    let NewRequest { group, reason, duration_ms } = body;
     audit_target(caller.person()?, &group, duration_ms, &reason);
-    let matched = View::new(&api, &state, &caller)
-        .await?
-        .selectors(&group, None);
-    let op = RequestAccess {
-        group,
-        reason,
-        duration_ms,
-        matched,
-    };
+    let matched = View::new(&api, &state, &caller).await?.selectors(&group, None);
+    let op = RequestAccess { group, reason, duration_ms, matched };
     let done = api.cluster.propose(op.into()).await?;
     respond(&api, &caller, done.id).await
 }
@@ -227,11 +193,7 @@ async fn decide<const NEXT: i32>(
     let group = found.map_or("", |(_, request)| &request.group);
     let view = View::new(&api, &state, &caller).await?;
     let matched = view.selectors(group, found.map(|(user, _)| user));
-    let op = DecideAccess {
-        id,
-        state: NEXT,
-        matched,
-    };
+    let op = DecideAccess { id, state: NEXT, matched };
     api.cluster.propose(op.into()).await?;
     respond(&api, &caller, id).await
 }
@@ -242,22 +204,12 @@ async fn grant(
     Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<NewGrant>,
 ) -> Result<Json<AccessRequestJson>, ApiError> {
-    let NewGrant {
-        user,
-        group,
-        reason,
-        duration_ms,
-    } = body;
+    let NewGrant { user, group, reason, duration_ms } = body;
     let user_id = parse_id(user.as_str(), "body.user")?;
     if let Some(user) = state.user(UserId(user_id)) {
         audit_target(user, &group, duration_ms, &reason);
     }
-    let op = GrantAccess {
-        user_id,
-        group,
-        reason,
-        duration_ms,
-    };
+    let op = GrantAccess { user_id, group, reason, duration_ms };
     let done = api.cluster.propose(op.into()).await?;
     respond(&api, &caller, done.id).await
 }

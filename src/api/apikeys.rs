@@ -47,9 +47,7 @@ async fn list(ReadState(state): ReadState, params: Params) -> Result<Json<KeysRe
         creator: has_details.then(|| key.creator.clone()),
         ..ApiKeyJson::new(key)
     });
-    Ok(Json(KeysResponse {
-        api_keys: keys.collect(),
-    }))
+    Ok(Json(KeysResponse { api_keys: keys.collect() }))
 }
 
 /// Creates an API key. Only this response contains the secret. Without `expiration` the key is
@@ -136,9 +134,7 @@ async fn expire(
         (None, None) => return Err(ambiguous("neither is given")),
     };
     name_target(&state, key_id);
-    api.cluster
-        .propose(Op::ExpireApiKey(ExpireApiKey { key_id }))
-        .await?;
+    api.cluster.propose(Op::ExpireApiKey(ExpireApiKey { key_id })).await?;
     Ok(deletion_warnings(&api, &Entity::ApiKey(key_id)))
 }
 
@@ -154,9 +150,7 @@ async fn delete(
     }
     let key_id = id_of_prefix(&state, &prefix)?;
     name_target(&state, key_id);
-    api.cluster
-        .propose(Op::DeleteApiKey(DeleteApiKey { key_id }))
-        .await?;
+    api.cluster.propose(Op::DeleteApiKey(DeleteApiKey { key_id })).await?;
     Ok(deletion_warnings(&api, &Entity::ApiKey(key_id)))
 }
 
@@ -167,10 +161,8 @@ fn new_scopes(
     wanted: BTreeSet<String>,
 ) -> Result<Vec<String>, ApiError> {
     let invalid = |detail: String| ApiError::bad_request(detail).at("body.scopes");
-    let (owners, permissions): (Vec<String>, Vec<String>) = wanted
-        .iter()
-        .cloned()
-        .partition(|name| is_owner_scope(name));
+    let (owners, permissions): (Vec<String>, Vec<String>) =
+        wanted.iter().cloned().partition(|name| is_owner_scope(name));
     for name in &permissions {
         Rights::of_scope(name).map_err(|error| invalid(error.to_string()))?;
     }
@@ -209,17 +201,13 @@ fn name_target(state: &State, key_id: u64) {
 }
 
 fn ambiguous(what: &str) -> ApiError {
-    ApiError::bad_request(format!(
-        "specify the API key by either its prefix or its id: {what}"
-    ))
+    ApiError::bad_request(format!("specify the API key by either its prefix or its id: {what}"))
 }
 
 /// Finds an API key by its bare prefix, or by the forms in which keys are displayed.
 fn id_of_prefix(state: &State, text: &str) -> Result<u64, ApiError> {
     // The rest may be the secret, which the error must not repeat.
-    let bare = text
-        .strip_prefix(SecretKind::ApiKey.prefix())
-        .unwrap_or(text);
+    let bare = text.strip_prefix(SecretKind::ApiKey.prefix()).unwrap_or(text);
     let bare = bare.split(['.', '*']).next().unwrap_or(bare);
     let bare = match bare.split_at_checked(PREFIX_DIGITS) {
         Some((prefix, rest)) if rest.starts_with('-') => prefix,
@@ -229,8 +217,5 @@ fn id_of_prefix(state: &State, text: &str) -> Result<u64, ApiError> {
         let shown: String = bare.chars().take(PREFIX_DIGITS).collect();
         ApiError::not_found(format!("there is no API key with prefix {shown:?}"))
     };
-    state
-        .api_key_by_prefix(bare)
-        .map(|key| key.id)
-        .ok_or_else(unknown)
+    state.api_key_by_prefix(bare).map(|key| key.id).ok_or_else(unknown)
 }

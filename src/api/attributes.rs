@@ -49,19 +49,12 @@ async fn list(
     Path(id): Path<String>,
 ) -> Result<Json<ListResponse>, ApiError> {
     let (index, _) = api.cluster.changed();
-    let stops = || {
-        ApiError::new(
-            ErrorKind::Unavailable,
-            "this replica is stopping; use another",
-        )
-    };
+    let stops = || ApiError::new(ErrorKind::Unavailable, "this replica is stopping; use another");
     let basis = api.streams.basis_at(index).await.ok_or_else(stops)?;
     let node = find(&basis.state, &id)?;
     let mut by_policy = basis.engine.attributes(node.id);
     by_policy.retain(|name, _| !node.attributes.has_capability(name));
-    let values = by_policy
-        .iter()
-        .map(|(name, values)| (name.as_str(), values.clone().into()));
+    let values = by_policy.iter().map(|(name, values)| (name.as_str(), values.clone().into()));
     let mut response = ListResponse::default();
     response.add("policy", values);
     response.add("administrator", node.attributes.of_kind(Capability));
@@ -111,7 +104,5 @@ async fn set(
         let risk = || Some(format!("{name:?}: {}", attribute_risk(name)?));
         attribute_warning(name, values.get(0).is_some()).or_else(risk)
     });
-    Ok(Json(Warnings {
-        warnings: warnings.collect(),
-    }))
+    Ok(Json(Warnings { warnings: warnings.collect() }))
 }

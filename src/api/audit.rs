@@ -26,9 +26,7 @@ async fn list(
     ReadState(state): ReadState,
     params: Params,
 ) -> Result<Json<RecordsResponse>, ApiError> {
-    run_blocking(move || build_page(&state, &params))
-        .await?
-        .map(Json)
+    run_blocking(move || build_page(&state, &params)).await?.map(Json)
 }
 
 fn build_page(state: &State, params: &Params) -> Result<RecordsResponse, ApiError> {

@@ -66,10 +66,8 @@ pub(super) async fn run(
             && status == StatusCode::NOT_FOUND
             && caller.is_limited_key() =>
         {
-            cluster.audit_refusal(
-                event,
-                "not among the nodes and keys to which the key is limited",
-            );
+            cluster
+                .audit_refusal(event, "not among the nodes and keys to which the key is limited");
         }
         // The text of another error repeats the input, which may be a secret.
         _ if permission.has_effect() && status.is_client_error() => {
@@ -118,10 +116,7 @@ fn check_owner(
         let detail = format!("{action} is not possible with an API key that is limited to {limit}");
         return Err(ApiError::new(ErrorKind::Forbidden, detail));
     }
-    let id = parameters
-        .into_iter()
-        .flatten()
-        .find(|(name, _)| *name == "id");
+    let id = parameters.into_iter().flatten().find(|(name, _)| *name == "id");
     let Some((_, id)) = id.filter(|_| caller.is_limited_key()) else {
         return Ok(());
     };

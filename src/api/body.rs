@@ -77,9 +77,7 @@ pub(super) async fn read_slow_body(request: Request) -> Result<Bytes, ApiError> 
 /// Reads a body of at most `limit` bytes, within a time limit.
 pub(super) async fn read_bytes(body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let read = timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
-    read.ok()
-        .and_then(Result::ok)
-        .ok_or_else(|| too_large(limit))
+    read.ok().and_then(Result::ok).ok_or_else(|| too_large(limit))
 }
 
 fn size_limit(request: &Request) -> Result<usize, ApiError> {
@@ -93,11 +91,7 @@ fn too_large(limit: usize) -> ApiError {
 }
 
 fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
-    let bytes: &[u8] = if bytes.trim_ascii().is_empty() {
-        b"{}"
-    } else {
-        bytes
-    };
+    let bytes: &[u8] = if bytes.trim_ascii().is_empty() { b"{}" } else { bytes };
     // serde would also take an array for a struct.
     if !bytes.trim_ascii_start().starts_with(b"{") {
         return Err(ApiError::bad_request("invalid body: must be a JSON object").at("body"));
@@ -112,14 +106,9 @@ fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
 /// Creates the error for the value at `path`, which is a dot for the whole body.
 fn invalid_body(error: &serde_json::Error, path: &str) -> ApiError {
     let text = error.to_string();
-    let missing = text
-        .strip_prefix("missing field `")
-        .and_then(|rest| rest.split('`').next());
+    let missing = text.strip_prefix("missing field `").and_then(|rest| rest.split('`').next());
     let path = Some(path).filter(|path| *path != "." && error.is_data());
-    let parts: Vec<&str> = [Some("body"), path, missing]
-        .into_iter()
-        .flatten()
-        .collect();
+    let parts: Vec<&str> = [Some("body"), path, missing].into_iter().flatten().collect();
     // Both can contain text of the caller, and the location is logged.
     let location = format!("{:.128}", parts.join("."));
     ApiError::bad_request(format!("invalid body: {text:.512}")).at(location)
@@ -141,10 +130,7 @@ impl Params {
 
     /// Returns the value of a parameter; an empty one counts as absent.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
-        self.0
-            .get(name)
-            .map(String::as_str)
-            .filter(|value| !value.is_empty())
+        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     /// Returns an id; `0` counts as absent.

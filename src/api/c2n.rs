@@ -79,10 +79,7 @@ async fn ask(api: &ApiState, node: &Node, line: &str) -> Result<ClientAnswer, Ap
             AskError::Replica(_) => ErrorKind::BadGateway,
             AskError::Silent(_) => ErrorKind::OutcomeUnknown,
         };
-        ApiError::new(
-            kind,
-            format!("no answer from node {}: {error}", node.given_name),
-        )
+        ApiError::new(kind, format!("no answer from node {}: {error}", node.given_name))
     })?;
     Ok(ClientAnswer {
         node_id: node.id.to_string(),
@@ -105,19 +102,12 @@ enum AnswerError {
 fn body(http: &[u8]) -> Result<String, AnswerError> {
     let (status, body) = split_answer(http).ok_or(AnswerError::NotHttp)?;
     let text = printable(&String::from_utf8_lossy(body));
-    if status == 200 {
-        Ok(text)
-    } else {
-        Err(AnswerError::Failed(text))
-    }
+    if status == 200 { Ok(text) } else { Err(AnswerError::Failed(text)) }
 }
 
 fn refused(node: &Node, text: &str) -> ApiError {
     let text: String = text.trim().chars().take(QUOTED_CHARS_MAX).collect();
-    let detail = format!(
-        "node {} did not execute the request: {text:?}",
-        node.given_name
-    );
+    let detail = format!("node {} did not execute the request: {text:?}", node.given_name);
     ApiError::new(ErrorKind::BadGateway, detail)
 }
 
@@ -140,10 +130,7 @@ mod tests {
         let answer = "HTTP/1.1 200 OK\r\n\r\n\"é\" \u{1b}[2J\r\u{9b}\u{202e}\n";
         let text = body(answer.as_bytes()).unwrap();
         assert_eq!(text.replace('\u{fffd}', "?"), "\"é\" ?[2J???\n");
-        assert_eq!(
-            body(b"HTTP/1.1 500 X\r\n\r\nno"),
-            Err(AnswerError::Failed("no".to_owned()))
-        );
+        assert_eq!(body(b"HTTP/1.1 500 X\r\n\r\nno"), Err(AnswerError::Failed("no".to_owned())));
         assert!(body(b"\xff").is_err() && body(b"").is_err());
     }
 
@@ -156,12 +143,6 @@ mod tests {
             assert_eq!(tailnet.call("POST", &path, None).await.0, status, "{node}");
         }
         let body = json!({"component": "a HTTP/1.1\r\n", "seconds": 1});
-        assert_eq!(
-            tailnet
-                .call("POST", "/node/1/debug/log", Some(body))
-                .await
-                .0,
-            400
-        );
+        assert_eq!(tailnet.call("POST", "/node/1/debug/log", Some(body)).await.0, 400);
     }
 }

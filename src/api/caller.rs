@@ -38,21 +38,13 @@ pub(super) struct Caller {
 
 impl Caller {
     pub(super) fn local(user: Option<&ConnectInfo<LocalUser>>) -> Self {
-        let uid = user
-            .and_then(|user| user.0.0)
-            .map(|uid| format!(", uid {uid}"));
+        let uid = user.and_then(|user| user.0.0).map(|uid| format!(", uid {uid}"));
         Self::unlimited(format!("local socket{}", uid.unwrap_or_default()))
     }
 
     /// Returns a caller who has no credential in this tailnet, and all rights.
     pub(super) const fn unlimited(name: String) -> Self {
-        Self {
-            name,
-            authority: Authority::UNLIMITED,
-            key: None,
-            user: None,
-            credential: None,
-        }
+        Self { name, authority: Authority::UNLIMITED, key: None, user: None, credential: None }
     }
 
     pub(super) fn with_key(key: &Arc<ApiKey>, state: &State) -> Option<Self> {
@@ -97,11 +89,7 @@ impl Caller {
         } else {
             Interface::V1
         };
-        pb::Caller {
-            credential: self.credential.clone(),
-            tags: None,
-            interface: interface.into(),
-        }
+        pb::Caller { credential: self.credential.clone(), tags: None, interface: interface.into() }
     }
 
     pub(super) const fn rights(&self) -> Rights {
@@ -146,10 +134,7 @@ impl Caller {
 
     /// Returns true for the session of a user without a role.
     pub(super) fn is_member_session(&self) -> bool {
-        let is_member = self
-            .user
-            .as_ref()
-            .is_some_and(|it| it.role == UserRole::Member);
+        let is_member = self.user.as_ref().is_some_and(|it| it.role == UserRole::Member);
         is_member && self.key.as_ref().is_some_and(|key| key.is_session)
     }
 

@@ -34,11 +34,7 @@ async fn enable(
     AxumState(api): AxumState<ApiState>,
     JsonBody(request): JsonBody<EnableRequest>,
 ) -> Answer {
-    let mode = if request.tls_only {
-        AcmeMode::TlsOnly
-    } else {
-        AcmeMode::TlsAndPlain
-    };
+    let mode = if request.tls_only { AcmeMode::TlsOnly } else { AcmeMode::TlsAndPlain };
     change(&api, set_mode(mode)).await
 }
 
@@ -51,10 +47,7 @@ async fn renew(AxumState(api): AxumState<ApiState>) -> Answer {
 }
 
 fn set_mode(mode: AcmeMode) -> Op {
-    Op::SetAcmeMode(SetAcmeMode {
-        mode: mode.into(),
-        only_before_tailnet: false,
-    })
+    Op::SetAcmeMode(SetAcmeMode { mode: mode.into(), only_before_tailnet: false })
 }
 
 async fn change(api: &ApiState, op: Op) -> Answer {
@@ -64,10 +57,8 @@ async fn change(api: &ApiState, op: Op) -> Answer {
 
 fn status_json(api: &ApiState, state: &State) -> StatusJson {
     let settings = state.acme_settings();
-    let progress = settings
-        .and_then(|_| state.acme().progress.as_ref())
-        .cloned()
-        .unwrap_or_default();
+    let progress =
+        settings.and_then(|_| state.acme().progress.as_ref()).cloned().unwrap_or_default();
     let certificate = progress.certificate.as_ref();
     let mut warnings = api.cluster.acme_warnings(state);
     if warnings.is_empty() && settings.is_none() {
@@ -94,9 +85,7 @@ fn status_json(api: &ApiState, state: &State) -> StatusJson {
         order_url: progress.order.map(|it| it.url),
         not_after: certificate.map(|it| Timestamp::from_unix_ms(it.not_after_ms)),
         renew_at: certificate.map(|it| Timestamp::from_unix_ms(it.renew_at_ms)),
-        next_attempt: progress
-            .failure
-            .map(|it| Timestamp::from_unix_ms(it.retry_at_ms)),
+        next_attempt: progress.failure.map(|it| Timestamp::from_unix_ms(it.retry_at_ms)),
         chain: certificate.map(|it| it.chain_pem.clone()),
         warnings,
     }

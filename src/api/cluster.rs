@@ -110,10 +110,7 @@ async fn create_join_token(
         let op = RecordJoinToken { id, lifetime_ms };
         api.cluster.propose_audited(op.into(), event).await?;
     }
-    Ok(Json(CreatedJoinToken {
-        join_token,
-        expiration,
-    }))
+    Ok(Json(CreatedJoinToken { join_token, expiration }))
 }
 
 /// Lists the stored tokens, without their secrets.

@@ -44,20 +44,12 @@ async fn seed_tailnet(tailnet: &mut TestTailnet, seed: Seed) {
         ZeroApiKey => drop(tailnet.api_key(1, Some(Timestamp::GO_ZERO)).await),
         TwoKeys => {
             tailnet.user("alice").await;
-            tailnet
-                .ok(
-                    "POST",
-                    "/preauthkey",
-                    json!({"user": "1", "reusable": true}),
-                )
-                .await;
+            tailnet.ok("POST", "/preauthkey", json!({"user": "1", "reusable": true})).await;
             let tagged = json!({"ephemeral": true, "aclTags": ["tag:test"]});
             tailnet.ok("POST", "/preauthkey", tagged).await;
         }
         Policy => {
-            tailnet
-                .ok("PUT", "/policy", json!({ "policy": POLICY }))
-                .await;
+            tailnet.ok("PUT", "/policy", json!({ "policy": POLICY })).await;
         }
         Login(user, hostname) => {
             tailnet.user(user).await;

@@ -45,19 +45,13 @@ async fn lineage(
     if rows.len() > CREATORS_MAX + 1 {
         rows.drain(CREATORS_MAX..rows.len() - 1);
     }
-    let creators = rows
-        .iter()
-        .skip(1)
-        .filter_map(|row| row.entity.parse().ok());
+    let creators = rows.iter().skip(1).filter_map(|row| row.entity.parse().ok());
     Ok(Json(LineageResponse {
         entity: render(&entity),
         creators: creators.map(|it| render(&it)).collect(),
         first_caller,
         responsible: state.person_of(&entity).map(|id| render(&Entity::User(id))),
-        descendants: active_descendants(&state, &entity, now)
-            .iter()
-            .map(render)
-            .collect(),
+        descendants: active_descendants(&state, &entity, now).iter().map(render).collect(),
     }))
 }
 
@@ -70,10 +64,7 @@ async fn revoke_stolen(
     let entity = find(&before, &entity)?;
     AuditEvent::set_target(render(&before, &entity, now).name);
     let credential = entity.to_string();
-    let op = RevokeStolen {
-        credential,
-        with_nodes,
-    };
+    let op = RevokeStolen { credential, with_nodes };
     api.cluster.propose(op.into()).await?;
     let mut all = Vec::from_iter(Some(entity.clone()).filter(|it| before.is_active(it, now)));
     all.extend(active_descendants(&before, &entity, now));
@@ -99,9 +90,7 @@ async fn confirm(
     let entity = find(&state, &entity)?;
     AuditEvent::set_target(render(&state, &entity, api.clock.now()).name);
     let credential = entity.to_string();
-    api.cluster
-        .propose(ConfirmSecret { credential }.into())
-        .await?;
+    api.cluster.propose(ConfirmSecret { credential }.into()).await?;
     Ok(Json(Empty {}))
 }
 
@@ -112,15 +101,11 @@ async fn rotate(
 ) -> Result<Json<SecretResponse>, ApiError> {
     let unknown =
         || ApiError::not_found("there is no OAuth client with this id: see `oauth-clients list`");
-    let pepper = state
-        .secret_pepper()
-        .filter(|_| state.oauth_client(&id).is_some())
-        .ok_or_else(unknown)?;
+    let pepper =
+        state.secret_pepper().filter(|_| state.oauth_client(&id).is_some()).ok_or_else(unknown)?;
     let secret = SecretText::with_prefix(SecretKind::OauthClient, &id, &rand::random());
     let secret_hash = secret.hash(pepper).to_vec().into();
-    api.cluster
-        .propose(RotateClientSecret { id, secret_hash }.into())
-        .await?;
+    api.cluster.propose(RotateClientSecret { id, secret_hash }.into()).await?;
     let key = secret.expose().to_string();
     Ok(Json(SecretResponse { key }))
 }
@@ -153,9 +138,7 @@ async fn offboard(
 ) -> Result<Json<OffboardResponse>, ApiError> {
     let (before, now) = (api.cluster.state(), api.clock.now());
     let user = find_user(&before, &id)?;
-    let successor = body
-        .successor
-        .map(|it| parse_id(it.as_str(), "body.successor"));
+    let successor = body.successor.map(|it| parse_id(it.as_str(), "body.successor"));
     let own = caller.authority.user().filter(|own| *own != user.id);
     let op = OffboardUser {
         user_id: user.id.0,
@@ -173,15 +156,10 @@ async fn offboard(
     let after = api.cluster.state();
     let seen = after.exposed_secrets(now).filter(|it| it.1 == user.id);
     let seen = seen.map(|(entity, user)| after.exposure_warning(&entity, user));
-    let mentions = mentions
-        .iter()
-        .map(|it| format!("the policy names the user at {it}: remove the name"));
+    let mentions =
+        mentions.iter().map(|it| format!("the policy names the user at {it}: remove the name"));
     let warnings = seen.chain(mentions).collect();
-    Ok(Json(OffboardResponse {
-        ended,
-        kept,
-        warnings,
-    }))
+    Ok(Json(OffboardResponse { ended, kept, warnings }))
 }
 
 /// Returns a warning if the plain deletion of a credential leaves what it has created.
@@ -208,9 +186,7 @@ fn active_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Ent
 /// Finds an entity, also a deleted one that has descendants. An API key can be named by its prefix,
 /// as in the audit log.
 fn find(state: &State, text: &str) -> Result<Entity, ApiError> {
-    let name = text
-        .strip_prefix("api-key:")
-        .map(|it| format!("API key {it}"));
+    let name = text.strip_prefix("api-key:").map(|it| format!("API key {it}"));
     let named = name.and_then(|name| state.creations().find(|row| row.name == name));
     let parsed = named.map_or(text, |row| &row.entity).parse::<Entity>();
     let entity =
@@ -251,11 +227,7 @@ fn details(state: &State, entity: &Entity) -> Option<String> {
         }
         Entity::AuthKey(id) => {
             let key = state.pre_auth_key(*id)?;
-            (
-                &key.description,
-                key.user_id.filter(|_| !key.is_tagged()),
-                [&key.tags, &[]],
-            )
+            (&key.description, key.user_id.filter(|_| !key.is_tagged()), [&key.tags, &[]])
         }
         Entity::Client(id) => {
             let client = state.oauth_client(id)?;
@@ -270,11 +242,7 @@ fn details(state: &State, entity: &Entity) -> Option<String> {
         }
     };
     let user = user.and_then(|id| state.name_of(&Entity::User(id)));
-    let parts = [
-        description.to_owned(),
-        user.unwrap_or_default(),
-        lists.concat().join(" "),
-    ];
+    let parts = [description.to_owned(), user.unwrap_or_default(), lists.concat().join(" ")];
     Some(Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join(", "))
 }
 

@@ -24,18 +24,13 @@ impl Credential {
         let basic = read_basic(headers).filter(|_| is_v2);
         let text = match &basic {
             Some((user, _)) => Some(user.as_str()),
-            None => header
-                .to_str()
-                .ok()
-                .and_then(|text| text.strip_prefix("Bearer ")),
+            None => header.to_str().ok().and_then(|text| text.strip_prefix("Bearer ")),
         };
         let text =
             text.ok_or_else(|| unauthorized("the Authorization header must be \"Bearer <key>\""))?;
         match SecretText::parse(SecretKind::OauthToken, text) {
             Ok(token) if is_v2 => Ok(Self(token)),
-            Ok(_) => Err(unauthorized(
-                "an OAuth token is only valid for /api/v2: use an API key",
-            )),
+            Ok(_) => Err(unauthorized("an OAuth token is only valid for /api/v2: use an API key")),
             Err(_) => SecretText::parse(SecretKind::ApiKey, text)
                 .map(Self)
                 .map_err(|_| unauthorized("the token does not have the format of an API key")),
@@ -77,10 +72,7 @@ pub(super) struct AcceptsOauth;
 
 /// Returns the user name and the password of Basic authentication.
 pub(super) fn read_basic(headers: &HeaderMap) -> Option<(String, String)> {
-    let encoded = headers
-        .get(AUTHORIZATION)?
-        .as_bytes()
-        .strip_prefix(b"Basic ")?;
+    let encoded = headers.get(AUTHORIZATION)?.as_bytes().strip_prefix(b"Basic ")?;
     let text = String::from_utf8(BASE64.decode(encoded).ok()?).ok()?;
     let (user, password) = text.split_once(':')?;
     Some((user.to_owned(), password.to_owned()))

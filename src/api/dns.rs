@@ -44,35 +44,20 @@ async fn list(
     ReadState(state): ReadState,
 ) -> Json<RecordsResponse> {
     let dns = &api.streams.config().dns;
-    let source = if dns.extra_records_in_state {
-        Source::File
-    } else {
-        Source::Config
-    };
+    let source = if dns.extra_records_in_state { Source::File } else { Source::Config };
     let configured = configured_records(dns, &state).into_iter();
     let configured = configured.map(|record| show(&state, record, source));
     let added = state.added_dns_records().iter();
     let added = added.map(|record| show(&state, record.clone(), Source::Api));
-    Json(RecordsResponse {
-        records: configured.chain(added).collect(),
-    })
+    Json(RecordsResponse { records: configured.chain(added).collect() })
 }
 
 fn show(state: &State, record: DnsRecord, source: Source) -> RecordJson {
     let addresses = (record.r#type == ALIAS).then(|| {
         let target = state.alias_target(&record.value).into_iter();
-        target
-            .flat_map(alias_addresses)
-            .map(|it| it.to_string())
-            .collect()
+        target.flat_map(alias_addresses).map(|it| it.to_string()).collect()
     });
-    RecordJson {
-        name: record.name,
-        r#type: record.r#type,
-        value: record.value,
-        source,
-        addresses,
-    }
+    RecordJson { name: record.name, r#type: record.r#type, value: record.value, source, addresses }
 }
 
 async fn create(
@@ -89,10 +74,7 @@ async fn create(
         return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
     }
     if let Some(service) = service_by_name(&state, &record.name, base_domain) {
-        let detail = format!(
-            "{} is the name of {}: choose another",
-            record.name, service.name
-        );
+        let detail = format!("{} is the name of {}: choose another", record.name, service.name);
         return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
     }
     AuditEvent::set_target(format!("name {}, value {}", record.name, record.value));
@@ -141,11 +123,7 @@ fn parse_record(body: CreateRequest, base_domain: &str) -> Result<DnsRecord, Api
     let parsed = parse_value(&body.value, base_domain);
     let parsed = parsed.filter(|(kind, _)| wanted.is_empty() || wanted == *kind);
     let (kind, value) = parsed.ok_or_else(|| ApiError::bad_request(VALUES).at("body.value"))?;
-    Ok(DnsRecord {
-        name: parse_name(&body.name, "body.name")?,
-        r#type: kind.to_owned(),
-        value,
-    })
+    Ok(DnsRecord { name: parse_name(&body.name, "body.name")?, r#type: kind.to_owned(), value })
 }
 
 /// Returns the type that a value has, and its stored form.
@@ -181,16 +159,11 @@ mod tests {
         let added = tailnet.ok("POST", "/dns/record", alias("svc:git")).await;
         assert!(added["warnings"].to_string().contains("svc:git"), "{added}");
 
-        tailnet
-            .call("DELETE", "/dns/record/git.example?value=svc:git", None)
-            .await;
+        tailnet.call("DELETE", "/dns/record/git.example?value=svc:git", None).await;
         tailnet.call("DELETE", "/node/1", None).await;
         let (_, status) = tailnet.call("GET", "/cluster/status", None).await;
         let warnings = status["warnings"].to_string();
-        assert!(
-            warnings.contains("`dns delete git.example web`"),
-            "{status}"
-        );
+        assert!(warnings.contains("`dns delete git.example web`"), "{status}");
         assert!(!warnings.contains("svc:git"), "{warnings}");
     }
 

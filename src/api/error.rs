@@ -246,10 +246,7 @@ impl IntoResponse for ApiError {
         let for_the_log = Extension(self.clone());
         let errors = self
             .location
-            .map(|location| ErrorDetail {
-                message: self.detail.clone(),
-                location,
-            })
+            .map(|location| ErrorDetail { message: self.detail.clone(), location })
             .into_iter()
             .collect();
         let problem = Problem {
@@ -263,14 +260,8 @@ impl IntoResponse for ApiError {
         };
         let mut response = (status, for_the_log, Json(problem)).into_response();
         let headers = response.headers_mut();
-        headers.insert(
-            CONTENT_TYPE,
-            HeaderValue::from_static("application/problem+json"),
-        );
-        if matches!(
-            self.kind,
-            ErrorKind::Unavailable | ErrorKind::TooManyRequests
-        ) {
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+        if matches!(self.kind, ErrorKind::Unavailable | ErrorKind::TooManyRequests) {
             let seconds = retry_after(ELECTION, rand::random());
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }
@@ -287,10 +278,7 @@ pub(super) fn no_such_route() -> ApiError {
 }
 
 pub(super) fn method_not_allowed() -> ApiError {
-    ApiError::new(
-        ErrorKind::MethodNotAllowed,
-        "this API route does not support the method",
-    )
+    ApiError::new(ErrorKind::MethodNotAllowed, "this API route does not support the method")
 }
 
 #[cfg(test)]
@@ -300,10 +288,7 @@ mod tests {
     async fn body(error: ApiError) -> (Response<()>, Value) {
         let (parts, body) = error.into_response().into_parts();
         let bytes = axum::body::to_bytes(body, 4096).await.unwrap();
-        (
-            Response::from_parts(parts, ()),
-            serde_json::from_slice(&bytes).unwrap(),
-        )
+        (Response::from_parts(parts, ()), serde_json::from_slice(&bytes).unwrap())
     }
 
     #[tokio::test]
@@ -327,9 +312,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_missing_leader_asks_to_try_again() {
-        let error = ProposeError::Unavailable {
-            reason: "there is no leader".into(),
-        };
+        let error = ProposeError::Unavailable { reason: "there is no leader".into() };
         let (response, body) = body(error.into()).await;
         assert_eq!(response.status(), 503);
         let seconds = response.headers()[RETRY_AFTER].to_str().unwrap();

@@ -34,14 +34,8 @@ use super::v2::oauth_token::{self, EXCHANGE_PATH, FORM_BYTES_MAX, FORM_WAIT_MAX,
 use super::{REQUEST_TIMEOUT, identify, recheck, record_use, tailnets, v2};
 
 /// Paths that clients use below the URL of any tailnet, and that are the same for all.
-const SHARED_PATHS: [&str; 6] = [
-    "/key",
-    "/ts2021",
-    "/health",
-    "/health/ready",
-    "/version",
-    "/bootstrap-dns",
-];
+const SHARED_PATHS: [&str; 6] =
+    ["/key", "/ts2021", "/health", "/health/ready", "/version", "/bootstrap-dns"];
 
 /// Function that returns the routes of a further tailnet; `None` if it does not exist.
 pub type OpenRoutes = Arc<dyn Fn(TailnetId) -> BoxFuture<'static, Option<Router>> + Send + Sync>;
@@ -57,12 +51,7 @@ struct Front {
 
 /// Returns routes that pass each request to `first` or to a further tailnet.
 pub fn with_further_tailnets(first: Router, api: ApiState, open: OpenRoutes) -> Router {
-    let front = Front {
-        api,
-        first,
-        open,
-        unknown: ApiLimits::default(),
-    };
+    let front = Front { api, first, open, unknown: ApiLimits::default() };
     Router::new().fallback(route).with_state(Arc::new(front))
 }
 
@@ -93,26 +82,16 @@ impl Front {
             parts.extensions.insert(AcceptsOauth);
         }
         let credential = Credential::read(&parts.headers, &parts.extensions).ok();
-        let secret = credential
-            .map(|it| it.0)
-            .filter(|_| self.api.access == Access::ApiKey);
+        let secret = credential.map(|it| it.0).filter(|_| self.api.access == Access::ApiKey);
         let home = match &secret {
-            Some(secret) => {
-                self.locate(&parts, |all| all.of_secret(secret).cloned())
-                    .await
-            }
+            Some(secret) => self.locate(&parts, |all| all.of_secret(secret).cloned()).await,
             None => None,
         };
-        let token = home
-            .as_ref()
-            .zip(secret.filter(|it| it.kind() == SecretKind::OauthToken));
+        let token = home.as_ref().zip(secret.filter(|it| it.kind() == SecretKind::OauthToken));
         let of_token =
             token.and_then(|(home, secret)| Some(home.oauth_token(secret.prefix())?.tailnet_id));
         let of_token = of_token.filter(|id| *id != 0).map(|id| id.to_string());
-        let (all, request) = (
-            self.api.cluster.tailnets(),
-            Request::from_parts(parts, body),
-        );
+        let (all, request) = (self.api.cluster.tailnets(), Request::from_parts(parts, body));
         let is_named = |id| name.is_none_or(|name| all.find(name).is_some_and(|it| it.id() == id));
         let home = home
             .map(|it| it.id())
@@ -145,16 +124,13 @@ impl Front {
                     })
                 };
                 self.locate(&parts, |all| {
-                    all.holders(&locator)
-                        .find(|it| it.is_first() || is_named(all, it))
-                        .cloned()
+                    all.holders(&locator).find(|it| it.is_first() || is_named(all, it)).cloned()
                 })
                 .await
             }
             None => None,
         };
-        self.pass(home.map_or(TailnetId::FIRST, |it| it.id()), request())
-            .await
+        self.pass(home.map_or(TailnetId::FIRST, |it| it.id()), request()).await
     }
 
     async fn route_page(
@@ -170,10 +146,7 @@ impl Front {
                 .status(StatusCode::FORBIDDEN)
                 .text(format!("Reason: {TAILNET_CLOSED}."))
                 .into_response(),
-            Some(state) => {
-                self.pass(state.id(), Request::from_parts(parts, body))
-                    .await
-            }
+            Some(state) => self.pass(state.id(), Request::from_parts(parts, body)).await,
             None => no_tailnet(),
         }
     }
@@ -222,31 +195,17 @@ impl Front {
                 false => Err(ApiError::not_found("the token is for another tailnet")),
             }
         };
-        let late = |_| {
-            ApiError::new(
-                super::error::ErrorKind::Unavailable,
-                "the request timed out",
-            )
-        };
-        let response = match timeout(REQUEST_TIMEOUT, admitted)
-            .await
-            .map_err(late)
-            .and_then(|it| it)
-        {
-            Ok((caller, id)) => {
-                parts
-                    .extensions
-                    .insert(Operator(format!("operator: {}", caller.name)));
-                let request = Request::from_parts(parts, body);
-                recheck::run(api, &caller, request, |request| self.pass(id, request)).await
-            }
-            Err(error) => error.into_response(),
-        };
-        if is_v2 {
-            v2::render_error(response).await
-        } else {
-            response
-        }
+        let late = |_| ApiError::new(super::error::ErrorKind::Unavailable, "the request timed out");
+        let response =
+            match timeout(REQUEST_TIMEOUT, admitted).await.map_err(late).and_then(|it| it) {
+                Ok((caller, id)) => {
+                    parts.extensions.insert(Operator(format!("operator: {}", caller.name)));
+                    let request = Request::from_parts(parts, body);
+                    recheck::run(api, &caller, request, |request| self.pass(id, request)).await
+                }
+                Err(error) => error.into_response(),
+            };
+        if is_v2 { v2::render_error(response).await } else { response }
     }
 
     async fn admit_operator(
@@ -275,8 +234,7 @@ impl Front {
 
 fn no_tailnet() -> Response {
     let page = Page::new("No such tailnet").status(StatusCode::NOT_FOUND);
-    page.text("This server has no tailnet with this name. Check the URL.")
-        .into_response()
+    page.text("This server has no tailnet with this name. Check the URL.").into_response()
 }
 
 #[cfg(test)]

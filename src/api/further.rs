@@ -63,13 +63,7 @@ impl ApiState {
                 action: "tailnet.delete".to_owned(),
                 target: format!("tailnet {id}"),
             };
-            let (first, op) = (
-                first.clone(),
-                pb::DeleteTailnet {
-                    id: id.0,
-                    force: false,
-                },
-            );
+            let (first, op) = (first.clone(), pb::DeleteTailnet { id: id.0, force: false });
             // The caller's credential has no meaning in the first tailnet.
             Box::pin(with_caller(pb::Caller::default(), async move {
                 first.propose_audited(op.into(), event).await
@@ -160,9 +154,7 @@ impl Further {
         let mut visits = self.visits.lock();
         visits.retain(|_, at| at.elapsed() < VISIT_DURATION);
         let count = visits.len();
-        visits
-            .entry((operator.to_owned(), action))
-            .or_insert_with(Instant::now);
+        visits.entry((operator.to_owned(), action)).or_insert_with(Instant::now);
         visits.len() > count
     }
 }

@@ -112,19 +112,13 @@ async fn handle(
             let (head, body) = refusal.into_parts();
             let mut status = wire::status(&to_bytes(body, usize::MAX).await.unwrap_or_default());
             if let Some(wait) = head.headers.get(RETRY_AFTER) {
-                status
-                    .metadata_mut()
-                    .as_mut()
-                    .insert(RETRY_AFTER, wait.clone());
+                status.metadata_mut().as_mut().insert(RETRY_AFTER, wait.clone());
             }
             (status.code(), status.into_http())
         }
     };
     let known = find_route(&name).and_then(|route| route.grpc);
-    service
-        .metrics
-        .calls(known.unwrap_or("unknown"), code)
-        .inc();
+    service.metrics.calls(known.unwrap_or("unknown"), code).inc();
     response
 }
 
@@ -157,9 +151,7 @@ impl Service {
         let (head, body) = self.start(&call, route, fields).await?.into_parts();
         // Not earlier: a call that waits for a limit of its caller must not delay other callers.
         let _slot = self.calls.acquire().await;
-        let mut message = self
-            .convert(method.output(), read_json(body).await?)
-            .await?;
+        let mut message = self.convert(method.output(), read_json(body).await?).await?;
         if let Some(admission) = head.extensions.get::<Arc<Admission>>() {
             message = admission.attach(message);
         }
@@ -194,9 +186,7 @@ impl Service {
 
     /// Returns the prefix of an API key: REST cannot delete a key by its id.
     async fn key_prefix(&self, call: &Parts, id: &Value) -> Result<Value, Refused> {
-        let list = self
-            .start(call, &LIST_API_KEYS.route, Fields::new())
-            .await?;
+        let list = self.start(call, &LIST_API_KEYS.route, Fields::new()).await?;
         let list = read_json(list.into_body()).await?;
         let list: KeysResponse = serde_json::from_slice(&list).map_err(wire::internal)?;
         let wanted = id.as_str().and_then(|id| id.parse::<u64>().ok());
@@ -245,7 +235,6 @@ impl CallLabels {
 
 impl GrpcMetrics {
     fn calls(&self, method: &'static str, code: Code) -> Counter {
-        self.calls
-            .get_or_create_owned(&CallLabels::new(method, code))
+        self.calls.get_or_create_owned(&CallLabels::new(method, code))
     }
 }

@@ -17,7 +17,5 @@ async fn get(ReadState(state): ReadState) -> Result<Json<HealthResponse>, ApiErr
         let detail = "the tailnet does not exist yet: run `hydrascale cluster init`";
         return Err(ApiError::new(ErrorKind::Unavailable, detail));
     }
-    Ok(Json(HealthResponse {
-        database_connectivity: true,
-    }))
+    Ok(Json(HealthResponse { database_connectivity: true }))
 }

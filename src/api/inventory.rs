@@ -43,17 +43,10 @@ async fn changes(
     let encode = move || {
         chunks.update(api.cluster.state(), &api.streams.config().dns.base_domain)?;
         let json = chunks.changes(body.known.unwrap_or_default())?;
-        if compress {
-            zstd::bulk::compress(&json, ZSTD_LEVEL)
-        } else {
-            Ok(json)
-        }
+        if compress { zstd::bulk::compress(&json, ZSTD_LEVEL) } else { Ok(json) }
     };
     let body = run_blocking(encode).await?.map_err(|error| {
-        ApiError::new(
-            ErrorKind::Internal,
-            format!("cannot encode a node: {error}"),
-        )
+        ApiError::new(ErrorKind::Internal, format!("cannot encode a node: {error}"))
     })?;
     let encoding = compress.then_some([(CONTENT_ENCODING, "zstd")]);
     Ok(([(CONTENT_TYPE, "application/json")], encoding, body).into_response())
@@ -68,11 +61,7 @@ async fn connection(
         let replica = state.replica(stream.replica)?;
         let is_running = replica.incarnation == stream.incarnation && replica.down_since.is_none();
         (is_running && stream.closed_at.is_none()).then(|| NodeConnection {
-            replica: if state.is_first() {
-                replica.name.clone()
-            } else {
-                "server".to_owned()
-            },
+            replica: if state.is_first() { replica.name.clone() } else { "server".to_owned() },
             since: stream.opened_at,
         })
     });

@@ -172,10 +172,7 @@ async fn authenticate(
         let detail = "the request timed out; a change may have been made, check before you retry";
         ApiError::new(ErrorKind::OutcomeUnknown, detail).into_response()
     });
-    response.headers_mut().insert(
-        APPLIED_INDEX,
-        HeaderValue::from(api.cluster.applied_index()),
-    );
+    response.headers_mut().insert(APPLIED_INDEX, HeaderValue::from(api.cluster.applied_index()));
     response
 }
 
@@ -275,8 +272,7 @@ async fn identify(
     };
     if let Some(Credential(secret)) = &key {
         api.cluster.check_serving()?;
-        api.limits
-            .count_unknown(&api.cluster.state(), secret, request.extensions.get())?;
+        api.limits.count_unknown(&api.cluster.state(), secret, request.extensions.get())?;
     }
     if let Some(index) = min_index(request)? {
         wait_applied(&api.cluster, index).await?;

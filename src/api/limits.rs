@@ -74,10 +74,7 @@ impl Admission {
     /// Returns `bytes`, which now keep this admission. hyper drops a body as soon as it has queued
     /// the last frame, so only the bytes live until they are sent.
     pub(super) fn attach(self: &Arc<Self>, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(AdmittedBytes {
-            bytes,
-            _admission: Arc::clone(self),
-        })
+        Bytes::from_owner(AdmittedBytes { bytes, _admission: Arc::clone(self) })
     }
 }
 
@@ -157,15 +154,9 @@ impl ApiLimits {
         let mut expensive = None;
         if is_expensive {
             let turn = timeout(EXPENSIVE_WAIT, Arc::clone(&slots.expensive).acquire_owned()).await;
-            expensive = turn
-                .map_err(|_| self.refuse(Limit::ExpensiveRequests))?
-                .ok();
+            expensive = turn.map_err(|_| self.refuse(Limit::ExpensiveRequests))?.ok();
         }
-        Ok(Admission {
-            _slots: slots,
-            _request: request,
-            _expensive: expensive,
-        })
+        Ok(Admission { _slots: slots, _request: request, _expensive: expensive })
     }
 
     fn slots(&self, caller: &str) -> Arc<Slots> {
@@ -199,9 +190,7 @@ impl ApiLimits {
     /// Counts a request whose credential the local state does not accept.
     pub(super) fn count_invalid(&self, source: Option<&ClientAddress>) -> Result<(), ApiError> {
         let has_room = self.sources.len() < SOURCES_MAX;
-        let network = source
-            .and_then(|address| address.network())
-            .filter(|_| has_room);
+        let network = source.and_then(|address| address.network()).filter(|_| has_room);
         let counted = self.sources.check_key(&network);
         counted.map_err(|_| self.refuse(Limit::UnknownCredentials))?;
         if !has_room {

@@ -47,14 +47,8 @@ pub(super) async fn link(
 /// Returns the issuer of the new accounts; empty for a cancellation.
 fn issuer(oidc: &OidcConfig, body: &LinkRequest) -> Result<String, ApiError> {
     let is_named = |name: &String| body.provider.as_ref().is_none_or(|it| it == name);
-    let old = body
-        .from_issuer
-        .as_deref()
-        .map(|it| it.trim_end_matches('/'));
-    let found = oidc
-        .providers
-        .iter()
-        .filter(|it| is_named(&it.name) && Some(&*it.issuer) != old);
+    let old = body.from_issuer.as_deref().map(|it| it.trim_end_matches('/'));
+    let found = oidc.providers.iter().filter(|it| is_named(&it.name) && Some(&*it.issuer) != old);
     match Vec::from_iter(found).as_slice() {
         _ if body.cancel => Ok(String::new()),
         [provider] => Ok(provider.issuer.clone()),
@@ -71,9 +65,9 @@ fn selected<'a>(state: &'a State, body: &LinkRequest) -> Result<Vec<&'a User>, A
             let id = UserId(parse_id(id.as_str(), "body.user")?);
             all.filter(|it| it.id == id).collect()
         }
-        (None, Some(issuer), false, None) => all
-            .filter(|it| it.issuer() == Some(issuer.trim_end_matches('/')))
-            .collect(),
+        (None, Some(issuer), false, None) => {
+            all.filter(|it| it.issuer() == Some(issuer.trim_end_matches('/'))).collect()
+        }
         (None, None, true, None) => all.filter(|it| it.provider.is_empty()).collect(),
         _ => {
             let detail = "set one of user, fromIssuer and local; a subject needs a user";
@@ -94,14 +88,9 @@ type ByEmail<'a> = BTreeMap<String, Vec<&'a User>>;
 fn by_email<'a>(users: impl Iterator<Item = &'a User>) -> ByEmail<'a> {
     let mut found = ByEmail::new();
     for user in users {
-        let email = [&user.email, &user.claimed_email]
-            .into_iter()
-            .find(|it| !it.is_empty());
+        let email = [&user.email, &user.claimed_email].into_iter().find(|it| !it.is_empty());
         if let Some(email) = email {
-            found
-                .entry(email.to_ascii_lowercase())
-                .or_default()
-                .push(user);
+            found.entry(email.to_ascii_lowercase()).or_default().push(user);
         }
     }
     found
@@ -134,9 +123,7 @@ fn plan(
             user: UserJson::new(user),
             nodes: state.nodes_by_user(user.id).count() as u64,
             skipped: planned.is_err(),
-            effect: planned
-                .as_ref()
-                .map_or_else(String::clone, |it| planner.effect(user, it)),
+            effect: planned.as_ref().map_or_else(String::clone, |it| planner.effect(user, it)),
         };
         (planned.ok(), json)
     };
@@ -155,23 +142,16 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn link(&self, user: &User) -> Result<UserLink, String> {
-        let mut link = UserLink {
-            user_id: user.id.0,
-            ..UserLink::default()
-        };
+        let mut link = UserLink { user_id: user.id.0, ..UserLink::default() };
         if self.body.cancel {
             let waits = !user.awaited_issuer.is_empty();
-            return waits
-                .then_some(link)
-                .ok_or_else(|| "the user waits for no login".to_owned());
+            return waits.then_some(link).ok_or_else(|| "the user waits for no login".to_owned());
         }
         match self.account(user)? {
             Some(account) => link.provider_id = account,
             None => self.issuer.clone_into(&mut link.issuer),
         }
-        self.state
-            .check_link(user, &link)
-            .map_err(|refusal| refusal.message)?;
+        self.state.check_link(user, &link).map_err(|refusal| refusal.message)?;
         Ok(link)
     }
 
@@ -202,10 +182,8 @@ impl Planner<'_> {
                 ))
             }
             [] if !is_shared => Ok(None),
-            _ => Err(
-                "several users have this e-mail address: name the account with --subject"
-                    .to_owned(),
-            ),
+            _ => Err("several users have this e-mail address: name the account with --subject"
+                .to_owned()),
         }
     }
 

@@ -27,10 +27,7 @@ impl ListEdit {
             let detail = "send either the whole list, or `add` and `remove`";
             return Err(ApiError::bad_request(detail).at("body"));
         }
-        Ok(Self {
-            items: add,
-            keep: Some(KeepOthers { except: remove }),
-        })
+        Ok(Self { items: add, keep: Some(KeepOthers { except: remove }) })
     }
 
     /// Returns the text for the audit log.
@@ -38,10 +35,7 @@ impl ListEdit {
         let items = self.items.join(" ");
         match &self.keep {
             None => format!("{list} [{items}]"),
-            Some(keep) => format!(
-                "{list} added [{items}], removed [{}]",
-                keep.except.join(" ")
-            ),
+            Some(keep) => format!("{list} added [{items}], removed [{}]", keep.except.join(" ")),
         }
     }
 }

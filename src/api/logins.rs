@@ -126,9 +126,7 @@ async fn reject(
         return decide_ssh_check(&api, check, false).await;
     }
     let auth_id = auth_id.to_string();
-    api.cluster
-        .propose(Op::RejectLogin(RejectLogin { auth_id }))
-        .await?;
+    api.cluster.propose(Op::RejectLogin(RejectLogin { auth_id })).await?;
     Ok(Json(Empty {}))
 }
 
@@ -140,9 +138,7 @@ async fn decide_ssh_check(
     let (src, dst) = (check.src.0, check.dst.0);
     AuditEvent::set_target(format!("login from node {src} to node {dst}"));
     let auth_id = check.auth_id.clone();
-    api.cluster
-        .propose(Op::DecideSshCheck(DecideSshCheck { auth_id, approved }))
-        .await?;
+    api.cluster.propose(Op::DecideSshCheck(DecideSshCheck { auth_id, approved })).await?;
     tracing::info!(src, dst, approved, "ssh check decided");
     Ok(Json(Empty {}))
 }
@@ -193,10 +189,7 @@ fn find_user(state: &State, name: Option<&str>) -> Result<UserId, ApiError> {
     let name = name.filter(|name| !name.is_empty()).ok_or_else(missing)?;
     let unknown =
         || ApiError::not_found(format!("there is no user {name:?}; create it first")).at("user");
-    state
-        .user_by_name(name)
-        .map(|user| user.id)
-        .ok_or_else(unknown)
+    state.user_by_name(name).map(|user| user.id).ok_or_else(unknown)
 }
 
 fn find_login<'a>(state: &'a State, auth_id: &AuthId) -> Result<&'a Arc<PendingLogin>, ApiError> {

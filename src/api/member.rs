@@ -47,29 +47,22 @@ async fn list(
 ) -> Result<Json<OwnNodes>, ApiError> {
     let (basis, config, now) = (api.basis().await?, api.streams.config(), api.clock.now());
     let state = &basis.state;
-    let nodes = state
-        .nodes_by_user(caller.person()?.id)
-        .map(|node| OwnNode {
-            id: node.id.to_string(),
-            name: node.given_name.clone(),
-            dns_name: dns_name(node, &config.dns.base_domain),
-            addresses: super::nodes::addresses(node),
-            os: node.hostinfo.os.clone(),
-            online: state.is_connected(node),
-            last_seen: state.last_connected(node),
-            expiry: node.expires_at,
-            problems: problems(&basis, node, now),
-        });
-    Ok(Json(OwnNodes {
-        nodes: nodes.collect(),
-        login_server: api.server_url.to_string(),
-    }))
+    let nodes = state.nodes_by_user(caller.person()?.id).map(|node| OwnNode {
+        id: node.id.to_string(),
+        name: node.given_name.clone(),
+        dns_name: dns_name(node, &config.dns.base_domain),
+        addresses: super::nodes::addresses(node),
+        os: node.hostinfo.os.clone(),
+        online: state.is_connected(node),
+        last_seen: state.last_connected(node),
+        expiry: node.expires_at,
+        problems: problems(&basis, node, now),
+    });
+    Ok(Json(OwnNodes { nodes: nodes.collect(), login_server: api.server_url.to_string() }))
 }
 
 fn dns_name(node: &Node, base_domain: &str) -> String {
-    node_name(node, base_domain)
-        .trim_end_matches('.')
-        .to_owned()
+    node_name(node, base_domain).trim_end_matches('.').to_owned()
 }
 
 fn problems(basis: &Basis, node: &Node, now: Timestamp) -> Vec<String> {
@@ -77,23 +70,14 @@ fn problems(basis: &Basis, node: &Node, now: Timestamp) -> Vec<String> {
     let is_expiring = !is_expired && node.is_expired(now.saturating_add(EXPIRY_NOTICE));
     let known = [
         (is_expired, "Its key has expired. Log in again on the node."),
-        (
-            is_expiring,
-            "Its key expires within a week. Log in again on the node to renew it.",
-        ),
-        (
-            node.awaits_approval,
-            "It waits for approval. Ask an administrator.",
-        ),
+        (is_expiring, "Its key expires within a week. Log in again on the node to renew it."),
+        (node.awaits_approval, "It waits for approval. Ask an administrator."),
         (
             basis.state.lock().locks_out(node),
             "Tailnet Lock keeps it out. Ask an administrator to sign it.",
         ),
     ];
-    let known = known
-        .into_iter()
-        .filter(|it| it.0)
-        .map(|it| it.1.to_owned());
+    let known = known.into_iter().filter(|it| it.0).map(|it| it.1.to_owned());
     let postures = basis.engine.failed_postures(node.id);
     known.chain(postures.iter().map(posture_problem)).collect()
 }
@@ -104,10 +88,7 @@ fn posture_problem(posture: &FailedPosture) -> String {
         format!("{} (it is {actual})", it.condition)
     });
     let conditions = Vec::from_iter(conditions).join(", and ");
-    format!(
-        "Some rules need {}, which requires {conditions}.",
-        posture.name
-    )
+    format!("Some rules need {}, which requires {conditions}.", posture.name)
 }
 
 async fn reachable(
@@ -208,9 +189,6 @@ fn for_owner(error: ProposeError) -> ApiError {
     {
         error.into()
     } else {
-        ApiError::new(
-            ErrorKind::Conflict,
-            "this name is not available: choose another",
-        )
+        ApiError::new(ErrorKind::Conflict, "this name is not available: choose another")
     }
 }

@@ -50,10 +50,7 @@ impl NodeList {
             // The lock moves along, so the update also completes if this reader disconnects.
             let update = move || encoded.update(state, second).map(|()| encoded.parts());
             run_blocking(update).await?.map_err(|error| {
-                ApiError::new(
-                    ErrorKind::Internal,
-                    format!("cannot encode a node: {error}"),
-                )
+                ApiError::new(ErrorKind::Internal, format!("cannot encode a node: {error}"))
             })?
         };
         let length: usize = parts.iter().map(Bytes::len).sum();
@@ -79,12 +76,7 @@ impl Encoded {
         let routes = RouteTable::of(&state);
         let mut changed = state.differing_nodes(&old.state);
         changed.extend(routes.differing_nodes(&old.routes));
-        let mut new = Self {
-            state,
-            routes,
-            second: Some(second),
-            chunks: old.chunks,
-        };
+        let mut new = Self { state, routes, second: Some(second), chunks: old.chunks };
         let starts: BTreeSet<u64> = changed.iter().map(|id| id.0 - id.0 % CHUNK_IDS).collect();
         for start in starts {
             new.replace_chunk(start, &changed, second)?;
@@ -118,9 +110,7 @@ impl Encoded {
                     let json = NodeJson::new(&self.state, node, NodeView::List(&self.routes), now);
                     let text = format!(",{}", serde_json::to_string(&json)?);
                     bytes.extend_from_slice(text.as_bytes());
-                    let name = text
-                        .find(LAST_SEEN)
-                        .filter(|_| self.state.is_connected(node));
+                    let name = text.find(LAST_SEEN).filter(|_| self.state.is_connected(node));
                     name.map(|at| at + LAST_SEEN.len())
                 } else {
                     continue;

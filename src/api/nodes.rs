@@ -52,17 +52,10 @@ pub(super) fn node_after(
     id: NodeId,
     view: NodeView<'_>,
 ) -> Result<Json<NodeResponse>, ApiError> {
-    let gone = || {
-        ApiError::new(
-            ErrorKind::Conflict,
-            format!("node {id} has just been deleted"),
-        )
-    };
+    let gone = || ApiError::new(ErrorKind::Conflict, format!("node {id} has just been deleted"));
     let state = api.cluster.state();
     let node = state.node(id).ok_or_else(gone)?;
-    Ok(Json(NodeResponse {
-        node: NodeJson::new(&state, node, view, api.clock.now()),
-    }))
+    Ok(Json(NodeResponse { node: NodeJson::new(&state, node, view, api.clock.now()) }))
 }
 
 async fn list(
@@ -73,9 +66,7 @@ async fn list(
 ) -> Result<Response, ApiError> {
     let user = user_filter(&state, &params)?;
     let waiting = params.optional_flag("waiting")?;
-    let named = params
-        .text("name")
-        .map(|text| named_node(&api, &state, text));
+    let named = params.text("name").map(|text| named_node(&api, &state, text));
     let needs_routes = params.flag("unapprovedRoutes")?;
     let is_filtered = user.is_some() || waiting.is_some() || named.is_some() || needs_routes;
     if !is_filtered && !caller.is_limited_key() {
@@ -131,9 +122,7 @@ async fn get(
     Path(id): Path<String>,
 ) -> Result<Json<NodeResponse>, ApiError> {
     let node = find(&state, &id)?;
-    Ok(Json(NodeResponse {
-        node: NodeJson::new(&state, node, NodeView::Single, api.clock.now()),
-    }))
+    Ok(Json(NodeResponse { node: NodeJson::new(&state, node, NodeView::Single, api.clock.now()) }))
 }
 
 async fn delete(
@@ -141,9 +130,7 @@ async fn delete(
     Path(id): Path<String>,
 ) -> Result<Json<Empty>, ApiError> {
     let node_id = parse_id(&id, "path.nodeId")?;
-    api.cluster
-        .propose(Op::DeleteNode(DeleteNode { node_id }))
-        .await?;
+    api.cluster.propose(Op::DeleteNode(DeleteNode { node_id })).await?;
     Ok(Json(Empty {}))
 }
 
@@ -191,11 +178,7 @@ pub(super) async fn propose_expiry(
     AuditEvent::extend_target(&format!("expiry {until}"));
     let expires_at_ms = expires_at.map(Timestamp::unix_ms);
     api.cluster
-        .propose(Op::SetNodeExpiry(SetNodeExpiry {
-            node_id,
-            expires_at_ms,
-            renewable,
-        }))
+        .propose(Op::SetNodeExpiry(SetNodeExpiry { node_id, expires_at_ms, renewable }))
         .await?;
     Ok(())
 }
@@ -207,11 +190,7 @@ async fn rename(
 ) -> Result<Json<NodeResponse>, ApiError> {
     let node_id = parse_id(&id, "path.nodeId")?;
     api.cluster
-        .propose(Op::RenameNode(RenameNode {
-            node_id,
-            given_name,
-            follows_hostname: false,
-        }))
+        .propose(Op::RenameNode(RenameNode { node_id, given_name, follows_hostname: false }))
         .await
         .map_err(|error| {
             ApiError::from(error).with_kind(ErrorKind::Conflict, ErrorKind::BadRequest)
@@ -228,9 +207,7 @@ async fn move_to_user(
     let node_id = parse_id(&id, "path.nodeId")?;
     let user_id = parse_id(body.user.unwrap_or_default().as_str(), "body.user")?;
     AuditEvent::extend_target(&format!("to user {user_id}"));
-    api.cluster
-        .propose(Op::MoveNode(MoveNode { node_id, user_id }))
-        .await?;
+    api.cluster.propose(Op::MoveNode(MoveNode { node_id, user_id })).await?;
     node_after(&api, NodeId(node_id), NodeView::Single)
 }
 
@@ -261,11 +238,7 @@ pub(super) async fn propose_tags(
     check_tags_defined(api, state, &edit.items).await?;
     AuditEvent::extend_target(&edit.describe("tags"));
     let ListEdit { items: tags, keep } = edit;
-    let op = Op::SetNodeTags(SetNodeTags {
-        node_id: node_id.0,
-        tags,
-        keep,
-    });
+    let op = Op::SetNodeTags(SetNodeTags { node_id: node_id.0, tags, keep });
     api.cluster.propose(op).await?;
     Ok(())
 }
@@ -277,11 +250,8 @@ pub(super) async fn check_tags_defined(
     tags: &[String],
 ) -> Result<(), ApiError> {
     let permissions = permissions(api, state).await?;
-    let unknown: Vec<&str> = tags
-        .iter()
-        .filter(|tag| !permissions.defines(tag))
-        .map(String::as_str)
-        .collect();
+    let unknown: Vec<&str> =
+        tags.iter().filter(|tag| !permissions.defines(tag)).map(String::as_str).collect();
     if !unknown.is_empty() {
         let refused = tags_not_permitted(&unknown);
         let detail = format!("{refused}: add them to tagOwners in the policy");
@@ -321,17 +291,8 @@ pub(super) async fn propose_routes(
     edit: ListEdit,
 ) -> Result<(), ApiError> {
     AuditEvent::extend_target(&edit.describe("routes"));
-    let ListEdit {
-        items: routes,
-        keep,
-    } = edit;
-    api.cluster
-        .propose(Op::SetApprovedRoutes(SetApprovedRoutes {
-            node_id,
-            routes,
-            keep,
-        }))
-        .await?;
+    let ListEdit { items: routes, keep } = edit;
+    api.cluster.propose(Op::SetApprovedRoutes(SetApprovedRoutes { node_id, routes, keep })).await?;
     Ok(())
 }
 
@@ -354,29 +315,18 @@ async fn backfill_addresses(
     let changes = before.nodes().filter_map(|old| {
         let new = after.node(old.id)?;
         (addresses(old) != addresses(new)).then(|| {
-            format!(
-                "node {}: {:?} changed to {:?}",
-                old.id,
-                addresses(old),
-                addresses(new)
-            )
+            format!("node {}: {:?} changed to {:?}", old.id, addresses(old), addresses(new))
         })
     });
-    Ok(Json(BackfillResponse {
-        changes: changes.collect(),
-    }))
+    Ok(Json(BackfillResponse { changes: changes.collect() }))
 }
 
 pub(super) fn addresses(node: &Node) -> Vec<String> {
     let ipv4 = node.ipv4.map(|ip| ip.to_string());
-    ipv4.into_iter()
-        .chain(node.ipv6.map(|ip| ip.to_string()))
-        .collect()
+    ipv4.into_iter().chain(node.ipv6.map(|ip| ip.to_string())).collect()
 }
 
 pub(super) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<Node>, ApiError> {
     let id = NodeId(parse_id(id, "path.nodeId")?);
-    state
-        .node(id)
-        .ok_or_else(|| ApiError::not_found(format!("there is no node {id}")))
+    state.node(id).ok_or_else(|| ApiError::not_found(format!("there is no node {id}")))
 }

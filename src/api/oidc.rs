@@ -65,10 +65,7 @@ async fn start_test(AxumState(api): AxumState<ApiState>) -> Result<Json<TestLink
     }
     let id = TestId::random();
     api.cluster.propose(id.start()).await?;
-    Ok(Json(TestLink {
-        id: id.to_string(),
-        url: format!("{}{}", api.server_url, id.link()),
-    }))
+    Ok(Json(TestLink { id: id.to_string(), url: format!("{}{}", api.server_url, id.link()) }))
 }
 
 async fn test_result(
@@ -104,18 +101,12 @@ mod tests {
         let config = Config::from_text(&Environment::default(), Path::new("c"), text);
         tailnet.oidc = config.unwrap().oidc;
         for (id, issuer, expected) in [(1, "https://id", 403), (2, "https://other", 200)] {
-            let user = SyncUser {
-                provider_id: format!("{issuer}/1"),
-                ..SyncUser::default()
-            };
+            let user = SyncUser { provider_id: format!("{issuer}/1"), ..SyncUser::default() };
             tailnet.propose(user).await;
             let path = format!("/user/{id}/role/admin");
             let (status, body) = tailnet.call("POST", &path, Some(json!({}))).await;
             assert_eq!(status, expected);
-            assert_eq!(
-                body.to_string().contains("follows oidc.roles"),
-                status == 403
-            );
+            assert_eq!(body.to_string().contains("follows oidc.roles"), status == 403);
         }
     }
 }

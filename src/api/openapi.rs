@@ -60,11 +60,7 @@ static DOCUMENT_V2: LazyLock<Document> = LazyLock::new(|| Document::new(&API_V2)
 impl Document {
     fn new(api: &Api) -> Self {
         let value = document(api);
-        Self {
-            json: value.to_string(),
-            yaml: serde_saphyr::to_string(&value).ok(),
-            value,
-        }
+        Self { json: value.to_string(), yaml: serde_saphyr::to_string(&value).ok(), value }
     }
 }
 
@@ -73,10 +69,7 @@ pub(super) fn routes() -> Router {
     routes_of(V1, &DOCUMENT_V1)
         .merge(routes_of(V2, &DOCUMENT_V2))
         .route("/swagger", get(Redirect::temporary("/api/v1/docs")))
-        .route(
-            "/swagger/v1/openapiv2.json",
-            get(ApiError::not_found(moved)),
-        )
+        .route("/swagger/v1/openapiv2.json", get(ApiError::not_found(moved)))
 }
 
 fn routes_of(prefix: &str, document: &'static LazyLock<Document>) -> Router {

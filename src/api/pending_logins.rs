@@ -44,10 +44,7 @@ pub(super) async fn list(
             local_user: check.local_user.clone(),
             created_at: check.created_at,
         });
-        PendingLogins {
-            registrations: registrations.collect(),
-            ssh_logins: ssh_logins.collect(),
-        }
+        PendingLogins { registrations: registrations.collect(), ssh_logins: ssh_logins.collect() }
     };
     Ok(Json(run_blocking(read).await?))
 }

@@ -60,15 +60,9 @@ pub(super) fn routes() -> Routes {
 type PolicyWithEtag = ([(HeaderName, String); 1], Json<PolicyResponse>);
 
 fn with_etag(policy: &PolicyVersion, warnings: Vec<String>) -> PolicyWithEtag {
-    let response = PolicyResponse {
-        policy: policy.text.clone(),
-        updated_at: policy.created_at,
-        warnings,
-    };
-    (
-        [(ETAG, format!("\"{}\"", etag(&policy.text)))],
-        Json(response),
-    )
+    let response =
+        PolicyResponse { policy: policy.text.clone(), updated_at: policy.created_at, warnings };
+    ([(ETAG, format!("\"{}\"", etag(&policy.text)))], Json(response))
 }
 
 /// Returns the SHA-256 of the text as 64 hex digits.
@@ -104,20 +98,15 @@ async fn current(
 
 /// Lists the stored versions, newest first.
 async fn history(ReadState(state): ReadState) -> Json<HistoryResponse> {
-    let versions = state
-        .policy_versions()
-        .rev()
-        .map(|policy| PolicyVersionJson {
-            version: policy.version,
-            author: policy.author.clone(),
-            updated_at: policy.created_at,
-            bytes: policy.text.len(),
-            etag: etag(&policy.text),
-            comment: policy.comment.clone(),
-        });
-    Json(HistoryResponse {
-        versions: versions.collect(),
-    })
+    let versions = state.policy_versions().rev().map(|policy| PolicyVersionJson {
+        version: policy.version,
+        author: policy.author.clone(),
+        updated_at: policy.created_at,
+        bytes: policy.text.len(),
+        etag: etag(&policy.text),
+        comment: policy.comment.clone(),
+    });
+    Json(HistoryResponse { versions: versions.collect() })
 }
 
 async fn version(
@@ -220,21 +209,11 @@ pub(super) async fn set_policy(
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
     let known = dependent_warnings(api, &state).await;
     let (text, mut warnings) = validate(state, text).await?;
-    let op = SetPolicy {
-        text,
-        comment,
-        author,
-        replaces,
-        references: None,
-    };
+    let op = SetPolicy { text, comment, author, replaces, references: None };
     let done = api.cluster.set_policy(op).await.map_err(if_match_error)?;
     let state = api.cluster.state();
-    let gone = || {
-        ApiError::new(
-            ErrorKind::Conflict,
-            "the policy was changed again in the meantime",
-        )
-    };
+    let gone =
+        || ApiError::new(ErrorKind::Conflict, "the policy was changed again in the meantime");
     let policy = state.policy_version(done.id).ok_or_else(gone)?;
     let current = dependent_warnings(api, &state).await.into_iter();
     warnings.extend(current.filter(|it| !known.contains(it)));
@@ -275,10 +254,7 @@ fn expected_version(if_match: Option<HeaderValue>, state: &State) -> Result<Opti
         "*" => state.policy().is_some(),
         tag => current.iter().any(|it| it == tag),
     };
-    if wanted
-        .to_str()
-        .is_ok_and(|tags| tags.split(',').any(matches))
-    {
+    if wanted.to_str().is_ok_and(|tags| tags.split(',').any(matches)) {
         return Ok(Some(version));
     }
     let detail = format!(
@@ -299,11 +275,7 @@ pub(super) fn author(given: Option<&str>, caller: &Caller) -> String {
         .take(AUTHOR_CHARS_MAX)
         .collect();
     let verified = &caller.name[..caller.name.floor_char_boundary(CALLER_BYTES_MAX)];
-    if given.is_empty() {
-        verified.to_owned()
-    } else {
-        format!("{given} ({verified})")
-    }
+    if given.is_empty() { verified.to_owned() } else { format!("{given} ({verified})") }
 }
 
 /// Returns the parts of the current policy that lost their effect through a change of users. They
@@ -325,10 +297,7 @@ pub(super) async fn new_policy_warnings(
     }
     if !warnings.is_empty() {
         let entries = warnings.len();
-        tracing::warn!(
-            entries,
-            "policy refers to missing users; run `policy check`"
-        );
+        tracing::warn!(entries, "policy refers to missing users; run `policy check`");
     }
     Ok(warnings)
 }

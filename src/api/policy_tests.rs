@@ -16,9 +16,7 @@ const CLOSED: &str = r#"{"acls": []}"#;
 async fn put(tailnet: &TestTailnet, text: &str, if_match: Option<&str>) -> (Response<()>, Value) {
     let headers: Vec<(&str, &str)> = if_match.map(|tag| ("if-match", tag)).into_iter().collect();
     let body = json!({ "policy": text, "author": "dora" });
-    tailnet
-        .send(Access::LocalTrust, "PUT", "/policy", &headers, Some(body))
-        .await
+    tailnet.send(Access::LocalTrust, "PUT", "/policy", &headers, Some(body)).await
 }
 
 fn etag(response: &Response<()>) -> String {
@@ -30,19 +28,11 @@ async fn a_policy_is_kept_word_for_word_with_author_time_and_history() {
     let tailnet = TestTailnet::new().await;
     let (status, body) = tailnet.call("GET", "/policy", None).await;
     assert_eq!(status, 404);
-    assert!(
-        body["detail"]
-            .as_str()
-            .unwrap()
-            .contains("acl policy not found")
-    );
+    assert!(body["detail"].as_str().unwrap().contains("acl policy not found"));
 
     let text = "// who\n{\"acls\": [],}\n";
     let (first, body) = put(&tailnet, text, None).await;
-    assert_eq!(
-        (first.status().as_u16(), &body["policy"]),
-        (200, &json!(text))
-    );
+    assert_eq!((first.status().as_u16(), &body["policy"]), (200, &json!(text)));
     assert_eq!(body["updatedAt"], json!(tailnet.control.now()));
     put(&tailnet, OPEN, None).await;
     let (_, body) = tailnet.call("GET", "/policy", None).await;
@@ -50,15 +40,9 @@ async fn a_policy_is_kept_word_for_word_with_author_time_and_history() {
 
     let (_, history) = tailnet.call("GET", "/policy/history", None).await;
     let oldest = &history["versions"][1];
-    assert_eq!(
-        (&oldest["version"], &oldest["bytes"]),
-        (&json!(1), &json!(text.len()))
-    );
+    assert_eq!((&oldest["version"], &oldest["bytes"]), (&json!(1), &json!(text.len())));
     assert_eq!(oldest["author"], json!("dora (local socket)"));
-    assert_eq!(
-        format!("\"{}\"", oldest["etag"].as_str().unwrap()),
-        etag(&first)
-    );
+    assert_eq!(format!("\"{}\"", oldest["etag"].as_str().unwrap()), etag(&first));
     let (_, old) = tailnet.call("GET", "/policy/history/1", None).await;
     assert_eq!(old["policy"], json!(text));
     assert_eq!(tailnet.call("GET", "/policy/history/9", None).await.0, 404);
@@ -75,10 +59,7 @@ async fn the_author_is_the_key_whatever_the_caller_says() {
     let answer = tailnet.send(Access::ApiKey, "PUT", "/policy", &headers, Some(body));
     assert_eq!(answer.await.0.status(), 200);
     let author = tailnet.cluster.state().policy().unwrap().author.clone();
-    assert!(
-        author.starts_with("xxx") && author.ends_with("x (API key 010101010101)"),
-        "{author}"
-    );
+    assert!(author.starts_with("xxx") && author.ends_with("x (API key 010101010101)"), "{author}");
 }
 
 #[tokio::test]
@@ -90,13 +71,7 @@ async fn a_policy_is_replaced_only_while_the_named_one_is_in_force() {
     assert_eq!(second.status(), 200);
     let (late, body) = put(&tailnet, OPEN, Some(&etag(&first))).await;
     assert_eq!(late.status(), 412);
-    assert!(
-        body["detail"]
-            .as_str()
-            .unwrap()
-            .contains("version 2 is current"),
-        "{body}"
-    );
+    assert!(body["detail"].as_str().unwrap().contains("version 2 is current"), "{body}");
     let either = format!("{}, {}", etag(&first), etag(&second));
     assert_eq!(put(&tailnet, OPEN, Some(&either)).await.0.status(), 200);
     assert_eq!(put(&tailnet, CLOSED, Some("*")).await.0.status(), 200);
@@ -117,10 +92,7 @@ async fn a_wrong_policy_changes_nothing_and_all_errors_are_told() {
         let (status, answer) = tailnet.call(method, path, Some(body)).await;
         assert_eq!(status, 400);
         let detail = answer["detail"].as_str().unwrap();
-        assert!(
-            detail.contains("tag:none") && detail.contains("group:none"),
-            "{detail}"
-        );
+        assert!(detail.contains("tag:none") && detail.contains("group:none"), "{detail}");
         assert!(detail.starts_with("line 3, column"), "{detail}");
     }
     let failing = r#"{"acls": [], "tests": [{"src": "100.64.0.1", "accept": ["100.64.0.2:22"]}]}"#;
@@ -154,9 +126,7 @@ async fn users_who_are_missing_are_told_when_they_go_as_well() {
     assert!(renamed["warnings"][0].as_str().unwrap().contains("bob@"));
     let (_, body) = tailnet.call("GET", "/policy", None).await;
     assert_eq!(body["warnings"].as_array().unwrap().len(), 2, "{body}");
-    let (_, body) = tailnet
-        .call("POST", "/policy/check", Some(json!({"policy": text})))
-        .await;
+    let (_, body) = tailnet.call("POST", "/policy/check", Some(json!({"policy": text}))).await;
     assert_eq!(body["warnings"].as_array().unwrap().len(), 2, "{body}");
 }
 
@@ -168,30 +138,14 @@ async fn an_older_policy_is_put_into_force_again_as_a_new_version() {
     let body = json!({ "version": "1" });
     let stale = [("if-match", "\"00\"")];
     let (late, _) = tailnet
-        .send(
-            Access::LocalTrust,
-            "POST",
-            "/policy/rollback",
-            &stale,
-            Some(body.clone()),
-        )
+        .send(Access::LocalTrust, "POST", "/policy/rollback", &stale, Some(body.clone()))
         .await;
     assert_eq!(late.status(), 412);
     let tag = etag(&second);
     let fresh = [("if-match", tag.as_str())];
-    let (done, answer) = tailnet
-        .send(
-            Access::LocalTrust,
-            "POST",
-            "/policy/rollback",
-            &fresh,
-            Some(body),
-        )
-        .await;
-    assert_eq!(
-        (done.status().as_u16(), &answer["policy"]),
-        (200, &json!(OPEN))
-    );
+    let (done, answer) =
+        tailnet.send(Access::LocalTrust, "POST", "/policy/rollback", &fresh, Some(body)).await;
+    assert_eq!((done.status().as_u16(), &answer["policy"]), (200, &json!(OPEN)));
     assert_eq!(tailnet.cluster.state().policy().unwrap().version, 3);
     let missing = tailnet.call("POST", "/policy/rollback", Some(json!({ "version": 7 })));
     assert_eq!(missing.await.0, 404);
@@ -205,10 +159,7 @@ async fn in_file_mode_only_the_file_sets_the_policy() {
     let (response, body) = put(&tailnet, CLOSED, None).await;
     assert_eq!(response.status(), 400);
     let detail = body["detail"].as_str().unwrap();
-    assert!(
-        detail.contains("update is disabled for modes other than 'database'"),
-        "{detail}"
-    );
+    assert!(detail.contains("update is disabled for modes other than 'database'"), "{detail}");
     let back = tailnet.call("POST", "/policy/rollback", Some(json!({ "version": 1 })));
     assert_eq!(back.await.0, 400);
     let check = tailnet.call("POST", "/policy/check", Some(json!({ "policy": CLOSED })));
@@ -220,9 +171,7 @@ async fn in_file_mode_only_the_file_sets_the_policy() {
 async fn a_role_is_set_and_shown_only_where_it_is_more_than_a_members() {
     let tailnet = TestTailnet::new().await;
     tailnet.user("alice").await;
-    let user = tailnet
-        .ok("POST", "/user/1/role/network-admin", json!({}))
-        .await;
+    let user = tailnet.ok("POST", "/user/1/role/network-admin", json!({})).await;
     assert_eq!(user["user"]["role"], json!("network-admin"));
     let (_, list) = tailnet.call("GET", "/user", None).await;
     assert_eq!(list["users"][0]["role"], json!("network-admin"));
@@ -230,14 +179,8 @@ async fn a_role_is_set_and_shown_only_where_it_is_more_than_a_members() {
     assert_eq!(user["user"].get("role"), None);
     let (status, body) = tailnet.call("POST", "/user/1/role/king", None).await;
     assert_eq!(status, 400);
-    assert!(
-        body["detail"].as_str().unwrap().contains("network-admin"),
-        "{body}"
-    );
-    assert_eq!(
-        tailnet.call("POST", "/user/7/role/admin", None).await.0,
-        404
-    );
+    assert!(body["detail"].as_str().unwrap().contains("network-admin"), "{body}");
+    assert_eq!(tailnet.call("POST", "/user/7/role/admin", None).await.0, 404);
 }
 
 #[tokio::test]
@@ -252,10 +195,7 @@ async fn a_connection_is_explained_by_the_policy_in_force() {
         tailnet.call("GET", &path, None).await
     };
     let (_, open) = explain("src=alice%40&dst=desk:80&proto=tcp").await;
-    assert_eq!(
-        (&open["verdict"], &open["policyVersion"]),
-        (&json!("blocked"), &json!(1))
-    );
+    assert_eq!((&open["verdict"], &open["policyVersion"]), (&json!("blocked"), &json!(1)));
     assert_eq!(obstacle(&open)["text"], json!("laptop is offline"));
     assert_eq!(open["answers"][0]["rules"][0]["kind"], json!("acl"));
     let (_, closed) = explain("src=laptop&dst=2:22").await;
@@ -268,10 +208,7 @@ async fn a_connection_is_explained_by_the_policy_in_force() {
     assert_eq!(status, 400);
     assert_eq!(problem["errors"][0]["location"], json!("query.src"));
     let (status, problem) = explain("src=laptop").await;
-    assert_eq!(
-        (status, &problem["errors"][0]["location"]),
-        (400, &json!("query.dst"))
-    );
+    assert_eq!((status, &problem["errors"][0]["location"]), (400, &json!("query.dst")));
 }
 
 #[tokio::test]
@@ -294,12 +231,7 @@ async fn an_explanation_names_the_first_thing_to_mend() {
     for (dst, verdict, node, remedy) in [
         ("10.20.1.9:631", "blocked", "2", route),
         ("router:5432", "denied", "1", posture),
-        (
-            "Router.:22",
-            "blocked",
-            "1",
-            json!({"action": "connectNode"}),
-        ),
+        ("Router.:22", "blocked", "1", json!({"action": "connectNode"})),
     ] {
         let path = format!("/policy/explain?src=laptop&dst={dst}");
         let (_, explained) = tailnet.call("GET", &path, None).await;

@@ -57,15 +57,8 @@ async fn create(
     Extension(caller): Extension<Caller>,
     JsonBody(body): JsonBody<CreateRequest>,
 ) -> Result<Json<KeyResponse>, ApiError> {
-    let user = body
-        .user
-        .as_ref()
-        .map(IdText::as_str)
-        .filter(|text| !text.is_empty());
-    let user_id = user
-        .map(|text| parse_id(text, "body.user"))
-        .transpose()?
-        .filter(|id| *id != 0);
+    let user = body.user.as_ref().map(IdText::as_str).filter(|text| !text.is_empty());
+    let user_id = user.map(|text| parse_id(text, "body.user")).transpose()?.filter(|id| *id != 0);
     let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
     let pepper = state.secret_pepper().ok_or_else(no_tailnet)?;
     let secret = SecretText::from_random(SecretKind::PreAuthKey, rand::random(), &rand::random());
@@ -90,9 +83,7 @@ async fn create(
     let gone = || ApiError::new(ErrorKind::Conflict, "the key was deleted in the meantime");
     let key = state.pre_auth_key(done.id).ok_or_else(gone)?;
     let shown = secret.expose();
-    Ok(Json(KeyResponse {
-        pre_auth_key: PreAuthKeyJson::new(&state, key, Some(&shown)),
-    }))
+    Ok(Json(KeyResponse { pre_auth_key: PreAuthKeyJson::new(&state, key, Some(&shown)) }))
 }
 
 /// Describes the access that a key gives, for the audit log.
@@ -114,10 +105,7 @@ async fn expire(
     let missing = || ApiError::bad_request("the id of the key is missing").at("body.id");
     let key_id = parse_id(body.id.ok_or_else(missing)?.as_str(), "body.id")?;
     check_owner(&caller, &state, key_id)?;
-    let op = ExpirePreAuthKey {
-        key_id,
-        ..Default::default()
-    };
+    let op = ExpirePreAuthKey { key_id, ..Default::default() };
     api.cluster.propose(Op::ExpirePreAuthKey(op)).await?;
     Ok(deletion_warnings(&api, &Entity::AuthKey(key_id)))
 }
@@ -131,9 +119,7 @@ async fn delete(
     let missing = || ApiError::bad_request("the key's id is missing: add ?id=ID").at("query.id");
     let key_id = params.id("id")?.ok_or_else(missing)?;
     check_owner(&caller, &state, key_id)?;
-    api.cluster
-        .propose(Op::DeletePreAuthKey(DeletePreAuthKey { key_id }))
-        .await?;
+    api.cluster.propose(Op::DeletePreAuthKey(DeletePreAuthKey { key_id })).await?;
     Ok(deletion_warnings(&api, &Entity::AuthKey(key_id)))
 }
 
@@ -143,7 +129,5 @@ fn check_owner(caller: &Caller, state: &State, key_id: u64) -> Result<(), ApiErr
     if !caller.is_limited_key() || key.is_some_and(|key| caller.sees(key.user_id, &key.tags)) {
         return Ok(());
     }
-    Err(ApiError::not_found(format!(
-        "auth-key not found: no id {key_id}"
-    )))
+    Err(ApiError::not_found(format!("auth-key not found: no id {key_id}")))
 }

@@ -21,9 +21,7 @@ use super::routes::Routes;
 use super::state::{ApiState, ReadState};
 
 pub(super) fn routes() -> Routes {
-    Routes::default()
-        .serve(endpoints::PREVIEW_PRUNE, preview)
-        .serve(endpoints::PRUNE_NODES, prune)
+    Routes::default().serve(endpoints::PREVIEW_PRUNE, preview).serve(endpoints::PRUNE_NODES, prune)
 }
 
 async fn preview(
@@ -53,10 +51,7 @@ async fn preview(
             .partition(|node| state.is_prunable(node, &rule(trusts_last_seen), now));
         let nodes = due.into_iter();
         let nodes = nodes.map(|node| NodeJson::new(&state, node, NodeView::Single, now));
-        PrunePreview {
-            nodes: nodes.collect(),
-            unconfirmed: unconfirmed.len() as u64,
-        }
+        PrunePreview { nodes: nodes.collect(), unconfirmed: unconfirmed.len() as u64 }
     };
     Ok(Json(run_blocking(list).await?))
 }

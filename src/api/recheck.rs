@@ -39,15 +39,10 @@ pub(super) async fn run<F: Future<Output = Response>>(
     let refusal = Arc::new(OnceLock::<ApiError>::new());
     let found = Arc::clone(&refusal);
     let at_end = stream::once(ready(())).filter_map(move |()| {
-        let error = verify()
-            .err()
-            .map(|error| found.get_or_init(|| error).clone());
+        let error = verify().err().map(|error| found.get_or_init(|| error).clone());
         ready(error.map(|error| Err(axum::Error::new(error))))
     });
     let request = request.map(|body| Body::from_stream(body.into_data_stream().chain(at_end)));
     let response = handle(request).await;
-    refusal
-        .get()
-        .cloned()
-        .map_or(response, IntoResponse::into_response)
+    refusal.get().cloned().map_or(response, IntoResponse::into_response)
 }

@@ -36,10 +36,7 @@ async fn list(ReadState(state): ReadState) -> Json<ReservationsResponse> {
     };
     let freed = state.reservations().filter(|(name, _)| is_freed(name));
     let reservations = freed.map(|(name, row)| {
-        let (by, holder) = (
-            state.references_to(&name),
-            row.holder.clone().unwrap_or_default(),
-        );
+        let (by, holder) = (state.references_to(&name), row.holder.clone().unwrap_or_default());
         let dns = (by.dns || by.alias).then_some("dns");
         let places = [by.policy.then_some("policy"), dns];
         ReservationJson {
@@ -50,9 +47,7 @@ async fn list(ReadState(state): ReadState) -> Json<ReservationsResponse> {
             since: Timestamp::from_unix_ms(row.since_ms),
         }
     });
-    Json(ReservationsResponse {
-        reservations: reservations.collect(),
-    })
+    Json(ReservationsResponse { reservations: reservations.collect() })
 }
 
 async fn release(

@@ -36,11 +36,7 @@ async fn get(
     Extension(caller): Extension<Caller>,
 ) -> Json<SessionResponse> {
     let lists_tailnets = caller.rights().covers(Rights::read(Area::Tailnets));
-    let without_effect = if state.is_first() {
-        Rights::NONE
-    } else {
-        Rights::write(Area::Secrets)
-    };
+    let without_effect = if state.is_first() { Rights::NONE } else { Rights::write(Area::Secrets) };
     let grantable = ROLES.iter().filter(|(_, role)| {
         caller.rights().covers(Rights::write(Area::Users)) && caller.authority.covers_role(*role)
     });
@@ -85,8 +81,6 @@ async fn delete(
 ) -> Result<Json<Empty>, ApiError> {
     let no_key = || ApiError::bad_request("the local socket has no key to delete");
     let key_id = caller.key.ok_or_else(no_key)?.id;
-    api.cluster
-        .propose(Op::DeleteApiKey(DeleteApiKey { key_id }))
-        .await?;
+    api.cluster.propose(Op::DeleteApiKey(DeleteApiKey { key_id })).await?;
     Ok(Json(Empty {}))
 }

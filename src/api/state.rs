@@ -87,19 +87,12 @@ impl ApiState {
 
     /// Adds the settings of single sign-on.
     pub fn with_oidc(self, oidc: Reloadable<OidcConfig>, server_url: &str) -> Self {
-        Self {
-            oidc,
-            server_url: server_url.into(),
-            ..self
-        }
+        Self { oidc, server_url: server_url.into(), ..self }
     }
 
     /// Creates the state for the local socket, where every caller that can open it is trusted.
     pub fn local(&self) -> Self {
-        Self {
-            access: Access::LocalTrust,
-            ..self.clone()
-        }
+        Self { access: Access::LocalTrust, ..self.clone() }
     }
 
     /// Returns what a request needs. The first tailnet has authenticated an operator already.
@@ -122,10 +115,7 @@ impl ApiState {
     /// Logs a request that was refused before its caller was known. A failed authentication is also
     /// counted and recorded.
     pub(super) fn record_refusal(&self, request: &Extensions, error: &ApiError) {
-        if !matches!(
-            error.kind(),
-            ErrorKind::Unauthorized | ErrorKind::TooManyRequests
-        ) {
+        if !matches!(error.kind(), ErrorKind::Unauthorized | ErrorKind::TooManyRequests) {
             return tracing::debug!(reason = %error, "api request refused before authentication");
         }
         report_refusal(request, error);

@@ -75,10 +75,8 @@ pub(super) async fn create_tailnet(
         given => normal_domain(given),
     };
     let url = Url::parse(&api.server_url).ok();
-    if let Some(host) = url
-        .as_ref()
-        .and_then(Url::host_str)
-        .filter(|it| is_in_domain(it, &base_domain))
+    if let Some(host) =
+        url.as_ref().and_then(Url::host_str).filter(|it| is_in_domain(it, &base_domain))
     {
         let detail = format!(
             "the base domain covers {host}, the host of this server, which nodes could then not resolve"
@@ -115,9 +113,7 @@ async fn update(
         suspended: body.suspended,
         undelete: body.undelete,
         certificates: body.certificates,
-        funnel: body
-            .funnel_addresses
-            .map(|addresses| pb::FunnelAddresses { addresses }),
+        funnel: body.funnel_addresses.map(|addresses| pb::FunnelAddresses { addresses }),
         ..pb::UpdateTailnet::default()
     };
     change(&api, op).await.map(Json)
@@ -129,9 +125,7 @@ async fn delete(
     params: Params,
 ) -> Result<Json<Empty>, ApiError> {
     let (id, force) = (find_further(&api, &name)?.id, params.flag("now")?);
-    api.cluster
-        .propose(pb::DeleteTailnet { id, force }.into())
-        .await?;
+    api.cluster.propose(pb::DeleteTailnet { id, force }.into()).await?;
     Ok(Json(Empty {}))
 }
 
@@ -143,24 +137,18 @@ async fn set_provider(
     let (entry, oidc) = (find_further(&api, &name)?, api.oidc.get());
     let known = Vec::from_iter(oidc.providers.iter().map(|it| it.name.as_str()));
     if !known.contains(&provider.as_str()) {
-        let known = if known.is_empty() {
-            "none".to_owned()
-        } else {
-            known.join(", ")
-        };
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         let detail =
             format!("the configuration has no identity provider {provider:.64}; it has: {known}");
         return Err(ApiError::not_found(detail));
     }
     let old = entry.providers.iter().find(|it| it.name == provider);
-    let old_hash = old
-        .map(|it| it.scim_token_hash.clone())
-        .filter(|it| rules.scim && !it.is_empty());
+    let old_hash =
+        old.map(|it| it.scim_token_hash.clone()).filter(|it| rules.scim && !it.is_empty());
     let scim_token =
         (rules.scim && old_hash.is_none()).then(|| HEXLOWER.encode(&rand::random::<[u8; 32]>()));
-    let new_hash = scim_token
-        .as_ref()
-        .map(|it| blake3::hash(it.as_bytes()).as_bytes().to_vec().into());
+    let new_hash =
+        scim_token.as_ref().map(|it| blake3::hash(it.as_bytes()).as_bytes().to_vec().into());
     let put_provider = Some(TailnetProvider {
         name: provider,
         roles: role_values(&rules.roles)?,
@@ -169,16 +157,9 @@ async fn set_provider(
         allowed_groups: rules.allowed_groups,
         scim_token_hash: old_hash.or(new_hash).unwrap_or_default(),
     });
-    let op = pb::UpdateTailnet {
-        id: entry.id,
-        put_provider,
-        ..pb::UpdateTailnet::default()
-    };
+    let op = pb::UpdateTailnet { id: entry.id, put_provider, ..pb::UpdateTailnet::default() };
     let tailnet = change(&api, op).await?;
-    Ok(Json(ProviderResponse {
-        tailnet,
-        scim_token,
-    }))
+    Ok(Json(ProviderResponse { tailnet, scim_token }))
 }
 
 async fn delete_provider(
@@ -208,18 +189,13 @@ async fn change(api: &ApiState, op: pb::UpdateTailnet) -> Result<TailnetJson, Ap
 pub(super) fn find(api: &ApiState, name: &str) -> Result<Arc<State>, ApiError> {
     let found = api.cluster.tailnets().find(name).cloned();
     found.ok_or_else(|| {
-        ApiError::not_found(format!(
-            "there is no tailnet {name:.64}: see `tailnets list`"
-        ))
+        ApiError::not_found(format!("there is no tailnet {name:.64}: see `tailnets list`"))
     })
 }
 
 /// Returns the entry of a further tailnet, and makes it the target of the audit record.
 fn find_further(api: &ApiState, name: &str) -> Result<Arc<TailnetEntry>, ApiError> {
-    let entry = find(api, name)?
-        .entry()
-        .cloned()
-        .ok_or_else(first_is_fixed)?;
+    let entry = find(api, name)?.entry().cloned().ok_or_else(first_is_fixed)?;
     AuditEvent::set_target(format!("tailnet {} ({})", entry.id, entry.name));
     Ok(entry)
 }
@@ -233,16 +209,11 @@ pub(super) fn first_is_fixed() -> ApiError {
 
 fn quota_values(quotas: &BTreeMap<String, u64>) -> Result<Vec<QuotaValue>, ApiError> {
     let value = |(name, max): (&String, &u64)| match QUOTAS.iter().find(|it| it.1 == name) {
-        Some((quota, ..)) => Ok(QuotaValue {
-            quota: (*quota).into(),
-            max: *max,
-        }),
+        Some((quota, ..)) => Ok(QuotaValue { quota: (*quota).into(), max: *max }),
         None => {
             let names = QUOTAS.map(|it| it.1).join(", ");
-            Err(
-                ApiError::bad_request(format!("there is no quota {name:.64}: use one of {names}"))
-                    .at("body.quotas"),
-            )
+            Err(ApiError::bad_request(format!("there is no quota {name:.64}: use one of {names}"))
+                .at("body.quotas"))
         }
     };
     quotas.iter().map(value).collect()
@@ -252,10 +223,7 @@ fn role_values(roles: &BTreeMap<String, Vec<String>>) -> Result<Vec<ScimRole>, A
     let given = &ROLES[1..];
     let value = |(name, groups): (&String, &Vec<String>)| match given.iter().find(|it| it.0 == name)
     {
-        Some((_, role)) => Ok(ScimRole {
-            role: (*role).into(),
-            groups: groups.clone(),
-        }),
+        Some((_, role)) => Ok(ScimRole { role: (*role).into(), groups: groups.clone() }),
         None => {
             let names = Vec::from_iter(given.iter().map(|it| it.0)).join(", ");
             Err(ApiError::bad_request(format!(
@@ -276,17 +244,11 @@ fn describe(api: &ApiState, state: &State) -> TailnetJson {
             .collect()
     };
     let prefixes = state.settings().into_iter().flat_map(|it| {
-        [
-            it.ipv4_prefix.map(|net| net.to_string()),
-            it.ipv6_prefix.map(|net| net.to_string()),
-        ]
+        [it.ipv4_prefix.map(|net| net.to_string()), it.ipv6_prefix.map(|net| net.to_string())]
     });
     let (name, url) = match state.id() {
         TailnetId::FIRST => (FIRST_TAILNET_NAME, api.server_url.to_string()),
-        _ => (
-            entry.name.as_str(),
-            tailnet_url(&api.server_url, &entry.name),
-        ),
+        _ => (entry.name.as_str(), tailnet_url(&api.server_url, &entry.name)),
     };
     let condition = match (state.is_deleted(), entry.suspended) {
         (true, _) => "deleted",
@@ -306,26 +268,17 @@ fn describe(api: &ApiState, state: &State) -> TailnetJson {
         online_nodes: state.map_streams().count() as u64,
         usage: amounts(State::usage),
         quotas: amounts(State::quota),
-        providers: entry
-            .providers
-            .iter()
-            .map(|it| (it.name.clone(), rules_of(it)))
-            .collect(),
+        providers: entry.providers.iter().map(|it| (it.name.clone(), rules_of(it))).collect(),
         certificates: api.streams.config().dns.certificates
             && (state.is_first() || entry.certificates),
         funnel_addresses: entry.funnel_addresses.clone(),
-        warnings: alarms
-            .map(|(subject, text)| format!("{subject}: {text}"))
-            .collect(),
+        warnings: alarms.map(|(subject, text)| format!("{subject}: {text}")).collect(),
     }
 }
 
 fn rules_of(provider: &TailnetProvider) -> ProviderRules {
     let role = |it: &ScimRole| {
-        (
-            role_name(it.role.try_into().unwrap_or_default()).to_owned(),
-            it.groups.clone(),
-        )
+        (role_name(it.role.try_into().unwrap_or_default()).to_owned(), it.groups.clone())
     };
     ProviderRules {
         allowed_domains: provider.allowed_domains.clone(),

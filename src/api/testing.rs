@@ -103,11 +103,7 @@ impl TestTailnet {
         headers: &[(&str, &str)],
         body: Option<Value>,
     ) -> (Response<()>, Value) {
-        let prefix = if path.starts_with("/api/") {
-            ""
-        } else {
-            "/api/v1"
-        };
+        let prefix = if path.starts_with("/api/") { "" } else { "/api/v1" };
         let mut request = Request::builder()
             .method(Method::from_bytes(method.as_bytes()).unwrap())
             .uri(format!("{prefix}{path}"));
@@ -115,11 +111,7 @@ impl TestTailnet {
             request = request.header(*name, *value);
         }
         let body = body.map_or_else(Body::empty, |body| Body::from(body.to_string()));
-        let response = self
-            .router(access)
-            .oneshot(request.body(body).unwrap())
-            .await
-            .unwrap();
+        let response = self.router(access).oneshot(request.body(body).unwrap()).await.unwrap();
         let (parts, body) = response.into_parts();
         let bytes = to_bytes(body, 1 << 20).await.unwrap();
         let json = serde_json::from_slice(&bytes).unwrap_or(Value::Null);

@@ -27,12 +27,7 @@ use super::testing::TestTailnet;
 
 async fn with_key(tailnet: &TestTailnet, path: &str, authorization: &str) -> u16 {
     let headers = [("authorization", authorization)];
-    tailnet
-        .send(Access::ApiKey, "GET", path, &headers, None)
-        .await
-        .0
-        .status()
-        .as_u16()
+    tailnet.send(Access::ApiKey, "GET", path, &headers, None).await.0.status().as_u16()
 }
 
 #[tokio::test]
@@ -43,9 +38,7 @@ async fn a_request_belongs_to_the_trace_that_its_caller_names_and_a_strangers_do
     for (key, is_known) in [(key.as_str(), true), ("Bearer x", false)] {
         let exports = Exports::collect();
         let headers = [("authorization", key), ("traceparent", PARENT)];
-        tailnet
-            .send(Access::ApiKey, "GET", "/user", &headers, None)
-            .await;
+        tailnet.send(Access::ApiKey, "GET", "/user", &headers, None).await;
         let parent = exports.parent_of("api_request").unwrap();
         assert_eq!(parent == PARENT[3..52], is_known, "{parent}");
     }
@@ -57,12 +50,7 @@ async fn a_refused_request_is_logged_with_its_route_and_without_its_input() {
     let lines = LogLines::collect();
     tailnet.call("DELETE", "/node/secret", None).await;
     let text = lines.text();
-    for part in [
-        "api request refused",
-        "/api/v1/node/{",
-        "400",
-        "path.nodeId",
-    ] {
+    for part in ["api request refused", "/api/v1/node/{", "400", "path.nodeId"] {
         assert!(text.contains(part), "{part} is missing: {text}");
     }
     assert!(!text.contains("secret"), "{text}");
@@ -71,29 +59,12 @@ async fn a_refused_request_is_logged_with_its_route_and_without_its_input() {
 #[tokio::test]
 async fn only_a_valid_key_gets_in() {
     let tailnet = TestTailnet::new().await;
-    let key = tailnet
-        .api_key(1, Some(tailnet.after(Duration::from_secs(60))))
-        .await;
+    let key = tailnet.api_key(1, Some(tailnet.after(Duration::from_secs(60)))).await;
     let expired = tailnet.api_key(2, Some(Timestamp::GO_ZERO)).await;
-    let forged = format!(
-        "{}{}",
-        &key[..key.len() - 1],
-        if key.ends_with('0') { '1' } else { '0' }
-    );
+    let forged = format!("{}{}", &key[..key.len() - 1], if key.ends_with('0') { '1' } else { '0' });
 
-    assert_eq!(
-        with_key(&tailnet, "/health", &format!("Bearer {key}")).await,
-        200
-    );
-    assert_eq!(
-        with_key(
-            &tailnet,
-            "/user?consistency=stale",
-            &format!("Bearer {key}")
-        )
-        .await,
-        200
-    );
+    assert_eq!(with_key(&tailnet, "/health", &format!("Bearer {key}")).await, 200);
+    assert_eq!(with_key(&tailnet, "/user?consistency=stale", &format!("Bearer {key}")).await, 200);
     for wrong in [
         format!("bearer {key}"),
         key.clone(),
@@ -103,29 +74,14 @@ async fn only_a_valid_key_gets_in() {
         String::new(),
     ] {
         assert_eq!(with_key(&tailnet, "/user", &wrong).await, 401, "{wrong}");
-        assert_eq!(
-            with_key(&tailnet, "/user?consistency=stale", &wrong).await,
-            401,
-            "{wrong}"
-        );
+        assert_eq!(with_key(&tailnet, "/user?consistency=stale", &wrong).await, 401, "{wrong}");
     }
-    let (response, body) = tailnet
-        .send(Access::ApiKey, "GET", "/user", &[], None)
-        .await;
+    let (response, body) = tailnet.send(Access::ApiKey, "GET", "/user", &[], None).await;
     assert_eq!(response.status(), 401);
-    assert!(
-        body["detail"]
-            .as_str()
-            .unwrap()
-            .contains("Authorization: Bearer"),
-        "{body}"
-    );
+    assert!(body["detail"].as_str().unwrap().contains("Authorization: Bearer"), "{body}");
 
     tailnet.control.advance(Duration::from_secs(61));
-    assert_eq!(
-        with_key(&tailnet, "/health", &format!("Bearer {key}")).await,
-        401
-    );
+    assert_eq!(with_key(&tailnet, "/health", &format!("Bearer {key}")).await, 401);
 }
 
 #[tokio::test]
@@ -134,34 +90,19 @@ async fn without_a_leader_only_stale_reads_and_the_status_answer() {
     tailnet.user("alice").await;
     tailnet.control.set_available(false);
 
-    let (response, body) = tailnet
-        .send(Access::LocalTrust, "GET", "/user", &[], None)
-        .await;
+    let (response, body) = tailnet.send(Access::LocalTrust, "GET", "/user", &[], None).await;
     assert_eq!(response.status(), 503);
     assert!(response.headers().contains_key("retry-after"));
-    assert!(
-        body["detail"].as_str().unwrap().contains("try again"),
-        "{body}"
-    );
+    assert!(body["detail"].as_str().unwrap().contains("try again"), "{body}");
     let (status, body) = tailnet.call("GET", "/user?consistency=stale", None).await;
     assert_eq!((status, &body["users"][0]["name"]), (200, &json!("alice")));
     assert_eq!(
-        tailnet
-            .call(
-                "POST",
-                "/user?consistency=stale",
-                Some(json!({"name": "bob"}))
-            )
-            .await
-            .0,
+        tailnet.call("POST", "/user?consistency=stale", Some(json!({"name": "bob"}))).await.0,
         503
     );
     let (status, body) = tailnet.call("GET", "/cluster/status", None).await;
     assert_eq!((status, &body["leader"]), (200, &Value::Null));
-    assert_eq!(
-        tailnet.call("GET", "/user?consistency=odd", None).await.0,
-        400
-    );
+    assert_eq!(tailnet.call("GET", "/user?consistency=odd", None).await.0, 400);
 }
 
 #[tokio::test]
@@ -170,9 +111,7 @@ async fn the_digest_changes_with_the_state_alone() {
     let digest = async || tailnet.call("GET", "/cluster/digest", None).await.1["digest"].clone();
     let before = digest().await;
     assert_eq!(digest().await, before);
-    tailnet
-        .call("POST", "/user", Some(json!({"name": "alice"})))
-        .await;
+    tailnet.call("POST", "/user", Some(json!({"name": "alice"}))).await;
     assert_ne!(digest().await, before);
 }
 
@@ -180,27 +119,13 @@ async fn the_digest_changes_with_the_state_alone() {
 async fn an_answer_names_its_index_and_a_request_may_demand_one() {
     let tailnet = TestTailnet::new().await;
     let (response, _) = tailnet
-        .send(
-            Access::LocalTrust,
-            "POST",
-            "/user",
-            &[],
-            Some(json!({"name": "alice"})),
-        )
+        .send(Access::LocalTrust, "POST", "/user", &[], Some(json!({"name": "alice"})))
         .await;
-    let index = response.headers()["x-raft-applied-index"]
-        .to_str()
-        .unwrap()
-        .to_owned();
+    let index = response.headers()["x-raft-applied-index"].to_str().unwrap().to_owned();
     assert_eq!(index, tailnet.cluster.applied_index().to_string());
     let demand = async |index: &str| {
         let headers = [("x-raft-min-index", index)];
-        tailnet
-            .send(Access::LocalTrust, "GET", "/user", &headers, None)
-            .await
-            .0
-            .status()
-            .as_u16()
+        tailnet.send(Access::LocalTrust, "GET", "/user", &headers, None).await.0.status().as_u16()
     };
     assert_eq!(demand(&index).await, 200);
     assert_eq!(demand("soon").await, 400);
@@ -214,17 +139,9 @@ async fn odd_bodies_are_accepted_or_explained() {
     let odd = json!({"name": "alice", "email": null, "unknown": [1, 2]});
     assert_eq!(tailnet.call("POST", "/user", Some(odd)).await.0, 200);
     let number = json!({"user": 1, "expiration": null, "aclTags": null});
-    assert_eq!(
-        tailnet.call("POST", "/preauthkey", Some(number)).await.0,
-        200
-    );
-    let (status, body) = tailnet
-        .call("POST", "/user", Some(json!({"name": 5})))
-        .await;
-    assert_eq!(
-        (status, &body["errors"][0]["location"]),
-        (400, &json!("body.name"))
-    );
+    assert_eq!(tailnet.call("POST", "/preauthkey", Some(number)).await.0, 200);
+    let (status, body) = tailnet.call("POST", "/user", Some(json!({"name": 5}))).await;
+    assert_eq!((status, &body["errors"][0]["location"]), (400, &json!("body.name")));
     assert_eq!(tailnet.call("POST", "/user", None).await.0, 400);
     let huge = json!({"name": "x".repeat(300 * 1024)});
     assert_eq!(tailnet.call("POST", "/user", Some(huge)).await.0, 413);
@@ -236,31 +153,14 @@ async fn odd_bodies_are_accepted_or_explained() {
 async fn a_new_key_shows_its_secret_once_and_lets_in() {
     let tailnet = TestTailnet::new().await;
     let expiration = tailnet.after(Duration::from_secs(60));
-    let made = tailnet
-        .ok("POST", "/apikey", json!({ "expiration": expiration }))
-        .await;
+    let made = tailnet.ok("POST", "/apikey", json!({ "expiration": expiration })).await;
     let key = made["apiKey"].as_str().unwrap();
-    assert_eq!(
-        with_key(&tailnet, "/health", &format!("Bearer {key}")).await,
-        200
-    );
+    assert_eq!(with_key(&tailnet, "/health", &format!("Bearer {key}")).await, 200);
     let (_, list) = tailnet.call("GET", "/apikey", None).await;
     let shown = list["apiKeys"][0]["prefix"].as_str().unwrap();
-    assert!(
-        shown.ends_with("-***") && key.starts_with(shown.trim_end_matches("***")),
-        "{shown}"
-    );
-    assert_eq!(
-        tailnet
-            .call("DELETE", &format!("/apikey/{shown}"), None)
-            .await
-            .0,
-        200
-    );
-    assert_eq!(
-        with_key(&tailnet, "/health", &format!("Bearer {key}")).await,
-        401
-    );
+    assert!(shown.ends_with("-***") && key.starts_with(shown.trim_end_matches("***")), "{shown}");
+    assert_eq!(tailnet.call("DELETE", &format!("/apikey/{shown}"), None).await.0, 200);
+    assert_eq!(with_key(&tailnet, "/health", &format!("Bearer {key}")).await, 401);
 
     let never = tailnet.ok("POST", "/apikey", json!({})).await;
     let never = format!("Bearer {}", never["apiKey"].as_str().unwrap());
@@ -275,25 +175,15 @@ async fn nodes_are_expired_renamed_and_routed() {
 
     let node = tailnet.ok("POST", "/node/1/expire", json!({})).await;
     assert_eq!(node["node"]["expiry"], json!(tailnet.control.now()));
-    let node = tailnet
-        .ok("POST", "/node/1/expire", json!({"disableExpiry": true}))
-        .await;
+    let node = tailnet.ok("POST", "/node/1/expire", json!({"disableExpiry": true})).await;
     assert_eq!(node["node"]["expiry"], Value::Null);
     let both = json!({"disableExpiry": true, "expiry": "2030-01-01T00:00:00Z"});
-    assert_eq!(
-        tailnet.call("POST", "/node/1/expire", Some(both)).await.0,
-        400
-    );
+    assert_eq!(tailnet.call("POST", "/node/1/expire", Some(both)).await.0, 400);
 
-    assert_eq!(
-        tailnet.call("POST", "/node/1/rename/node-b", None).await.0,
-        400
-    );
+    assert_eq!(tailnet.call("POST", "/node/1/rename/node-b", None).await.0, 400);
     let node = tailnet.ok("POST", "/node/1/rename/desk", json!({})).await;
     assert_eq!(node["node"]["givenName"], "desk");
-    tailnet
-        .ok("POST", "/cluster/upgrade/finalize", json!({}))
-        .await;
+    tailnet.ok("POST", "/cluster/upgrade/finalize", json!({})).await;
     let (status, reserved) = tailnet.call("POST", "/node/1/rename/wpad", None).await;
     assert_eq!(status, 400);
     let detail = reserved["detail"].as_str().unwrap();
@@ -301,23 +191,10 @@ async fn nodes_are_expired_renamed_and_routed() {
 
     let routes = json!({"routes": ["10.1.0.9/16", "0.0.0.0/0", ""]});
     let node = tailnet.ok("POST", "/node/1/approve_routes", routes).await;
-    assert_eq!(
-        node["node"]["approvedRoutes"],
-        json!(["0.0.0.0/0", "10.1.0.0/16", "::/0"])
-    );
-    assert_eq!(
-        node["node"]["subnetRoutes"],
-        json!([]),
-        "no route is advertised"
-    );
+    assert_eq!(node["node"]["approvedRoutes"], json!(["0.0.0.0/0", "10.1.0.0/16", "::/0"]));
+    assert_eq!(node["node"]["subnetRoutes"], json!([]), "no route is advertised");
     let bad = json!({"routes": ["10.0.0.0/33"]});
-    assert_eq!(
-        tailnet
-            .call("POST", "/node/1/approve_routes", Some(bad))
-            .await
-            .0,
-        400
-    );
+    assert_eq!(tailnet.call("POST", "/node/1/approve_routes", Some(bad)).await.0, 400);
 
     let (_, list) = tailnet.call("GET", "/node", None).await;
     assert_eq!(list["nodes"][1]["user"]["name"], "tagged-devices");
@@ -334,25 +211,14 @@ async fn a_made_up_login_is_registered_and_a_rejected_one_is_not() {
         |key: &str| json!({"user": "alice", "key": key, "name": "dbg", "routes": ["10.0.0.0/8"]});
 
     let echo = tailnet.ok("POST", "/debug/node", debug(&id("a"))).await;
-    assert_eq!(
-        (&echo["node"]["id"], &echo["node"]["name"]),
-        (&json!("0"), &json!("dbg"))
-    );
-    let (status, body) = tailnet
-        .call("POST", "/auth/approve", Some(json!({"authId": id("a")})))
-        .await;
+    assert_eq!((&echo["node"]["id"], &echo["node"]["name"]), (&json!("0"), &json!("dbg")));
+    let (status, body) =
+        tailnet.call("POST", "/auth/approve", Some(json!({"authId": id("a")}))).await;
     assert_eq!(status, 400, "{body}");
-    let node = tailnet
-        .ok(
-            "POST",
-            "/auth/register",
-            json!({"user": "alice", "authId": id("a")}),
-        )
-        .await;
+    let node =
+        tailnet.ok("POST", "/auth/register", json!({"user": "alice", "authId": id("a")})).await;
     assert_eq!(node["node"]["availableRoutes"], json!(["10.0.0.0/8"]));
-    let stream = tailnet
-        .cluster
-        .record_stream(NodeId(1), Default::default(), 0);
+    let stream = tailnet.cluster.record_stream(NodeId(1), Default::default(), 0);
     stream.await.unwrap();
     let routes = json!({"routes": ["10.0.0.0/8", "10.1.0.0/16"]});
     let node = tailnet.ok("POST", "/node/1/approve_routes", routes).await;
@@ -363,14 +229,9 @@ async fn a_made_up_login_is_registered_and_a_rejected_one_is_not() {
     assert_eq!(alone["node"]["subnetRoutes"], json!([]), "as in headscale");
 
     tailnet.ok("POST", "/debug/node", debug(&id("b"))).await;
-    tailnet
-        .ok("POST", "/auth/reject", json!({"authId": id("b")}))
-        .await;
+    tailnet.ok("POST", "/auth/reject", json!({"authId": id("b")})).await;
     let late = json!({"user": "alice", "authId": id("b")});
-    assert_eq!(
-        tailnet.call("POST", "/auth/register", Some(late)).await.0,
-        400
-    );
+    assert_eq!(tailnet.call("POST", "/auth/register", Some(late)).await.0, 400);
 }
 
 #[tokio::test]
@@ -379,11 +240,7 @@ async fn join_tokens_have_a_bounded_life() {
     let create = async |after: u64| {
         let expiration = tailnet.after(Duration::from_secs(after));
         tailnet
-            .call(
-                "POST",
-                "/cluster/join-token",
-                Some(json!({ "expiration": expiration })),
-            )
+            .call("POST", "/cluster/join-token", Some(json!({ "expiration": expiration })))
             .await
             .0
     };
@@ -397,18 +254,11 @@ async fn join_tokens_are_listed_without_their_secrets_and_revoked_once() {
     let tailnet = TestTailnet::new().await;
     let expiration = tailnet.after(Duration::from_secs(60));
     let body = json!({ "expiration": expiration, "replaces": 7 });
-    let (status, answer) = tailnet
-        .call("POST", "/cluster/join-token", Some(body))
-        .await;
+    let (status, answer) = tailnet.call("POST", "/cluster/join-token", Some(body)).await;
     assert_eq!(status, 400, "{answer}");
     let body = json!({ "expiration": expiration, "replaces": 1 });
     let made = tailnet.ok("POST", "/cluster/join-token", body).await;
-    assert!(
-        made["joinToken"]
-            .as_str()
-            .unwrap()
-            .starts_with("hydra-join-")
-    );
+    assert!(made["joinToken"].as_str().unwrap().starts_with("hydra-join-"));
     for revoked in [false, true] {
         let (_, listed) = tailnet.call("GET", "/cluster/join-token", None).await;
         let wanted = json!({ "joinTokens": [{
@@ -416,14 +266,10 @@ async fn join_tokens_are_listed_without_their_secrets_and_revoked_once() {
             "usedAt": null, "replaces": 1,
         }] });
         assert_eq!(listed, wanted);
-        let revoke = tailnet
-            .call("DELETE", "/cluster/join-token/token1", None)
-            .await;
+        let revoke = tailnet.call("DELETE", "/cluster/join-token/token1", None).await;
         assert_eq!(revoke.0, 200);
     }
-    let unknown = tailnet
-        .call("DELETE", "/cluster/join-token/lost", None)
-        .await;
+    let unknown = tailnet.call("DELETE", "/cluster/join-token/lost", None).await;
     assert_eq!(unknown.0, 400, "{}", unknown.1);
 }
 
@@ -433,30 +279,20 @@ async fn members_change_on_the_membership_that_was_seen_and_what_is_done_stays_d
     tailnet.control.join(ReplicaId(2)).await.unwrap();
     let seen = tailnet.call("GET", "/cluster/status", None).await.1["membershipIndex"].clone();
     let body = json!({ "expectedMembership": seen });
-    let changed = tailnet
-        .ok("POST", "/cluster/replica/2/demote", body.clone())
-        .await;
+    let changed = tailnet.ok("POST", "/cluster/replica/2/demote", body.clone()).await;
     assert_eq!(changed["leader"], 1);
-    let late = tailnet
-        .call("POST", "/cluster/replica/2/remove", Some(body))
-        .await;
+    let late = tailnet.call("POST", "/cluster/replica/2/remove", Some(body)).await;
     assert_eq!(late.0, 400);
     let text = late.1["detail"].as_str().unwrap();
     assert!(text.contains("the membership has changed"), "{text}");
     for _ in 0..2 {
-        tailnet
-            .ok("POST", "/cluster/replica/2/remove", json!({}))
-            .await;
+        tailnet.ok("POST", "/cluster/replica/2/remove", json!({})).await;
     }
     let (_, status) = tailnet.call("GET", "/cluster/status", None).await;
     assert_eq!(status["removed"], json!([2]));
-    let last = tailnet
-        .call("POST", "/cluster/replica/1/remove", None)
-        .await;
+    let last = tailnet.call("POST", "/cluster/replica/1/remove", None).await;
     assert_eq!(last.0, 400, "{}", last.1);
-    let strange = tailnet
-        .call("POST", "/cluster/replica/x/remove", None)
-        .await;
+    let strange = tailnet.call("POST", "/cluster/replica/x/remove", None).await;
     assert_eq!(strange.0, 400, "{}", strange.1);
 }
 
@@ -481,18 +317,11 @@ async fn an_ssh_login_is_approved_or_rejected_by_its_id_alone() {
         }
         let check = tailnet.cluster.state().ssh_check(&auth_id).cloned();
         assert_eq!(check.unwrap().approved, Some(approved));
-        let other = if approved {
-            "/auth/reject"
-        } else {
-            "/auth/approve"
-        };
+        let other = if approved { "/auth/reject" } else { "/auth/approve" };
         assert_eq!(tailnet.call("POST", other, Some(body)).await.0, 400);
     }
     let unknown = json!({"authId": format!("hskey-authreq-{}", "c".repeat(24))});
     for path in ["/auth/approve", "/auth/reject"] {
-        assert_eq!(
-            tailnet.call("POST", path, Some(unknown.clone())).await.0,
-            404
-        );
+        assert_eq!(tailnet.call("POST", path, Some(unknown.clone())).await.0, 404);
     }
 }

@@ -59,9 +59,7 @@ async fn list(
         role_is_managed: provider_of_role(&oidc, user).is_some(),
         ..UserJson::with_groups(user)
     });
-    Ok(Json(UsersResponse {
-        users: users.collect(),
-    }))
+    Ok(Json(UsersResponse { users: users.collect() }))
 }
 
 async fn create(
@@ -77,21 +75,14 @@ async fn create(
         format!("clients do not get the picture {picture_url:?}: it is not an http or https URL")
     });
     let op = Op::CreateUser(CreateUser {
-        name: body
-            .name
-            .filter(|name| !name.is_empty())
-            .ok_or_else(missing)?,
+        name: body.name.filter(|name| !name.is_empty()).ok_or_else(missing)?,
         display_name,
         email,
         picture_url,
         ..Default::default()
     });
     let done = api.cluster.propose(op).await?;
-    user_response(
-        &api.cluster.state(),
-        UserId(done.id),
-        Vec::from_iter(warning),
-    )
+    user_response(&api.cluster.state(), UserId(done.id), Vec::from_iter(warning))
 }
 
 async fn rename(
@@ -100,9 +91,7 @@ async fn rename(
     Path((id, name)): Path<(String, String)>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let user_id = parse_id(&id, "path.oldId")?;
-    api.cluster
-        .propose(Op::RenameUser(RenameUser { user_id, name }))
-        .await?;
+    api.cluster.propose(Op::RenameUser(RenameUser { user_id, name })).await?;
     let after = api.cluster.state();
     let warnings = new_policy_warnings(&api.cluster, &before, &after).await?;
     user_response(&after, UserId(user_id), warnings)
@@ -136,9 +125,7 @@ pub(super) async fn propose_role(
         return Err(ApiError::new(ErrorKind::Forbidden, detail));
     }
     let role = role.into();
-    api.cluster
-        .propose(Op::SetUserRole(SetUserRole { user_id, role }))
-        .await?;
+    api.cluster.propose(Op::SetUserRole(SetUserRole { user_id, role })).await?;
     Ok(())
 }
 
@@ -163,11 +150,7 @@ pub(super) async fn propose_suspension(
     user_id: u64,
     suspended: bool,
 ) -> Result<(), ApiError> {
-    let op = SetUserSuspended {
-        user_id,
-        by: SuspendedBy::Admin.into(),
-        suspended,
-    };
+    let op = SetUserSuspended { user_id, by: SuspendedBy::Admin.into(), suspended };
     api.cluster.propose(Op::SetUserSuspended(op)).await?;
     Ok(())
 }
@@ -188,9 +171,7 @@ pub(super) async fn propose_deletion(
     before: &State,
     user_id: u64,
 ) -> Result<Vec<String>, ApiError> {
-    api.cluster
-        .propose(Op::DestroyUser(DestroyUser { user_id }))
-        .await?;
+    api.cluster.propose(Op::DestroyUser(DestroyUser { user_id })).await?;
     new_policy_warnings(&api.cluster, before, &api.cluster.state()).await
 }
 
@@ -200,13 +181,7 @@ fn user_response(
     warnings: Vec<String>,
 ) -> Result<Json<UserResponse>, ApiError> {
     let user = state.user(id).ok_or_else(|| {
-        ApiError::new(
-            ErrorKind::Conflict,
-            format!("user {id} was destroyed in the meantime"),
-        )
+        ApiError::new(ErrorKind::Conflict, format!("user {id} was destroyed in the meantime"))
     })?;
-    Ok(Json(UserResponse {
-        user: UserJson::with_groups(user),
-        warnings,
-    }))
+    Ok(Json(UserResponse { user: UserJson::with_groups(user), warnings }))
 }

@@ -110,17 +110,13 @@ impl Selection {
         });
         let words = self.words.join(" ");
         if found.len() > 1 {
-            let all = found
-                .iter()
-                .map(|it| format!("{} ({})", it.id, describe(it)));
+            let all = found.iter().map(|it| format!("{} ({})", it.id, describe(it)));
             let all = Vec::from_iter(all).join(", ");
             bail!(
                 "several requests match {words:?}; add the user or the group, or give an id: {all}"
             );
         }
-        found
-            .pop()
-            .with_context(|| format!("no open request matches {words:?}: see `access list`"))
+        found.pop().with_context(|| format!("no open request matches {words:?}: see `access list`"))
     }
 }
 
@@ -166,32 +162,18 @@ async fn request(terms: Terms, wait: bool, context: &mut Context<'_, '_>) -> any
         context.out.note(&outcome(&request));
         while request.state == RequestState::Waiting {
             tokio::time::sleep(POLL_INTERVAL).await;
-            request = context
-                .api()?
-                .call(GET_ACCESS_REQUEST.call([&request.id]))
-                .await?;
+            request = context.api()?.call(GET_ACCESS_REQUEST.call([&request.id])).await?;
         }
-        ensure!(
-            request.state == RequestState::Active,
-            "{}",
-            outcome(&request)
-        );
+        ensure!(request.state == RequestState::Active, "{}", outcome(&request));
     }
     context.out.result(&outcome(&request), &request)
 }
 
 async fn approve(which: &Selection, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let id = which
-        .find(context.api()?, &[RequestState::Waiting])
-        .await?
-        .id;
+    let id = which.find(context.api()?, &[RequestState::Waiting]).await?.id;
     let request = context.api()?.call(GET_ACCESS_REQUEST.call([&id])).await?;
     context.warn(&request.warnings);
-    let question = format!(
-        "Approve {}, with the reason {:?}?",
-        describe(&request),
-        request.reason
-    );
+    let question = format!("Approve {}, with the reason {:?}?", describe(&request), request.reason);
     // The server refuses an own request, which needs no question.
     if request.can_decide && !context.confirm(&question, "Request not approved")? {
         return Ok(());
@@ -205,12 +187,7 @@ fn length(ms: u64) -> String {
 }
 
 fn describe(request: &AccessRequestJson) -> String {
-    format!(
-        "{} in {} for {}",
-        request.user,
-        request.group,
-        length(request.duration_ms)
-    )
+    format!("{} in {} for {}", request.user, request.group, length(request.duration_ms))
 }
 
 fn outcome(request: &AccessRequestJson) -> String {
@@ -219,32 +196,19 @@ fn outcome(request: &AccessRequestJson) -> String {
         RequestState::Waiting => {
             format!("Requested: {}; it waits for an approver", describe(request))
         }
-        RequestState::Active => format!(
-            "{user} is in {group} until {} UTC",
-            time::shown(request.until)
-        ),
+        RequestState::Active => {
+            format!("{user} is in {group} until {} UTC", time::shown(request.until))
+        }
         RequestState::Denied => format!("The request of {user} for {group} is denied"),
         RequestState::Ended => format!("The request of {user} for {group} has ended"),
     }
 }
 
 async fn list(all: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let mut requests = context
-        .api()?
-        .call(LIST_ACCESS_REQUESTS.call([]))
-        .await?
-        .requests;
+    let mut requests = context.api()?.call(LIST_ACCESS_REQUESTS.call([])).await?.requests;
     requests.retain(|it| all || it.until.is_some());
-    let mut table = Table::new(&[
-        "ID",
-        "User",
-        "Group",
-        "Time",
-        "State",
-        "Until",
-        "Decided by",
-        "Reason",
-    ]);
+    let mut table =
+        Table::new(&["ID", "User", "Group", "Time", "State", "Until", "Decided by", "Reason"]);
     for it in &requests {
         let cells = [
             it.id.clone(),

@@ -69,11 +69,7 @@ pub struct KeyArgs {
 /// Runs a command of this group.
 pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
-        ApikeysCommand::Create {
-            expiration,
-            scopes,
-            description,
-        } => {
+        ApikeysCommand::Create { expiration, scopes, description } => {
             let body = CreateRequest {
                 expiration: None,
                 lifetime_ms: Some(time::lifetime_ms(expiration)),
@@ -95,10 +91,7 @@ pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyh
         }
         ApikeysCommand::List => list(context).await,
         ApikeysCommand::Expire(which) => {
-            let body = ExpireRequest {
-                prefix: which.prefix,
-                id: which.id.map(IdText::from),
-            };
+            let body = ExpireRequest { prefix: which.prefix, id: which.id.map(IdText::from) };
             let answer = context.api()?.send(EXPIRE_API_KEY.call([]), &body).await?;
             context.warn(&answer.warnings);
             context.out.result("Key expired", &answer)
@@ -126,16 +119,8 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     } else {
         4
     };
-    let header = [
-        "ID",
-        "Prefix",
-        "Expiration",
-        "Created",
-        "Last used",
-        "Scopes",
-        "User",
-        "Description",
-    ];
+    let header =
+        ["ID", "Prefix", "Expiration", "Created", "Last used", "Scopes", "User", "Description"];
     let mut table = Table::new(&header[..columns]);
     for key in &keys {
         let cells = [

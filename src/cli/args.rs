@@ -71,9 +71,7 @@ fn parse_format(text: &str) -> Result<String, UnknownFormat> {
 struct InvalidTailnet;
 
 fn parse_tailnet(text: &str) -> Result<String, InvalidTailnet> {
-    let is_plain = text
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.'));
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.'));
     match is_plain && text.starts_with(|c: char| c.is_ascii_alphanumeric()) {
         true => Ok(text.to_owned()),
         false => Err(InvalidTailnet),

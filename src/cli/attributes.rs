@@ -70,11 +70,9 @@ pub(super) async fn run(
             let id = nodes::find_id(context.api()?, node.text()).await?;
             return list(get.call([&id]), context).await;
         }
-        AttributesCommand::Set {
-            attribute,
-            value,
-            expiration,
-        } => (attribute, value.map_or(default, parse), expiration),
+        AttributesCommand::Set { attribute, value, expiration } => {
+            (attribute, value.map_or(default, parse), expiration)
+        }
         AttributesCommand::Unset(attribute) => (attribute, Value::Null, None),
     };
     let AttributeArgs { identifier, name } = attribute;
@@ -90,9 +88,7 @@ pub(super) async fn run(
     let id = nodes::find_id(context.api()?, &identifier).await?;
     let answer = context.api()?.send(set.call([&id]), &body).await?;
     context.warn(&answer.warnings);
-    context
-        .out
-        .result(&format!("Changed node {identifier}: {change}"), &answer)
+    context.out.result(&format!("Changed node {identifier}: {change}"), &answer)
 }
 
 async fn list(

@@ -114,11 +114,7 @@ async fn verify(file: Option<&Path>, context: &mut Context<'_, '_>) -> anyhow::R
     anyhow::ensure!(!chains.is_empty(), "there are no records to verify");
     let mut table = Table::new(&["Chain", "Records", "First", "Last", "Hash of the last"]);
     for chain in &chains {
-        let start = if chain.is_complete {
-            ""
-        } else {
-            " (older ones are absent)"
-        };
+        let start = if chain.is_complete { "" } else { " (older ones are absent)" };
         let cells = [
             chain.chain.to_owned(),
             chain.records.to_string(),
@@ -162,9 +158,7 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
     }
     context.out.list(&table, &records)?;
     if let Some(next) = next {
-        context
-            .out
-            .note(&format!("There are older records: add --before {next}"));
+        context.out.note(&format!("There are older records: add --before {next}"));
     }
     Ok(())
 }
@@ -209,12 +203,7 @@ fn changes(record: &AuditRecord) -> String {
     const SHOWN: usize = 2;
     let all = &record.changes;
     let describe = |change: &FieldChange| {
-        let FieldChange {
-            field,
-            before,
-            after,
-            ..
-        } = change;
+        let FieldChange { field, before, after, .. } = change;
         format!("{field}: {before:.40} -> {after:.40}")
     };
     let mut texts: Vec<String> = all.iter().take(SHOWN).map(describe).collect();

@@ -48,9 +48,7 @@ pub async fn run(command: AuthCommand, context: &mut Context<'_, '_>) -> anyhow:
         AuthCommand::Approve(login) => (AUTH_APPROVE, login, "Auth request approved"),
         AuthCommand::Reject(login) => (AUTH_REJECT, login, "Auth request rejected"),
     };
-    let body = DecisionRequest {
-        auth_id: Some(login.auth_id),
-    };
+    let body = DecisionRequest { auth_id: Some(login.auth_id) };
     let answer = context.api()?.send(endpoint.call([]), &body).await?;
     context.out.result(sentence, &answer)
 }
@@ -74,10 +72,7 @@ fn table(logins: &PendingLogins) -> Table {
         (&login.auth_id, login.created_at, request)
     });
     let ssh_logins = logins.ssh_logins.iter().map(|login| {
-        let nodes = format!(
-            "from node {} to node {}",
-            login.src_node_id, login.dst_node_id
-        );
+        let nodes = format!("from node {} to node {}", login.src_node_id, login.dst_node_id);
         let request = match login.local_user.as_str() {
             "" => format!("web client {nodes}"),
             user => format!("SSH {nodes} as {user}"),
@@ -101,15 +96,8 @@ async fn register(
     login: LoginArgs,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let body = RegisterRequest {
-        user: Some(user),
-        auth_id: Some(login.auth_id),
-    };
-    let node = context
-        .api()?
-        .send(AUTH_REGISTER.call([]), &body)
-        .await?
-        .node;
+    let body = RegisterRequest { user: Some(user), auth_id: Some(login.auth_id) };
+    let node = context.api()?.send(AUTH_REGISTER.call([]), &body).await?.node;
     let sentence = format!("Node {} registered", node.given_name);
     context.out.result(&sentence, &node)
 }

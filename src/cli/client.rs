@@ -121,12 +121,7 @@ struct ApiRequest<'a> {
 
 impl<'a> ApiRequest<'a> {
     fn new<Q, R>(call: &'a Call<Q, R>) -> Self {
-        Self {
-            method: call.method(),
-            uri: call.uri(),
-            body: Bytes::new(),
-            if_match: None,
-        }
+        Self { method: call.method(), uri: call.uri(), body: Bytes::new(), if_match: None }
     }
 }
 
@@ -147,13 +142,9 @@ impl ApiClient {
             vec![Address::Socket(config.unix_socket)]
         } else {
             let parsed = config.addresses.iter().map(|text| Address::parse(text));
-            parsed
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(ClientError::Address)?
+            parsed.collect::<Result<Vec<_>, _>>().map_err(ClientError::Address)?
         };
-        let local = addresses
-            .iter()
-            .all(|address| matches!(address, Address::Socket(_)));
+        let local = addresses.iter().all(|address| matches!(address, Address::Socket(_)));
         if !local && config.api_key.is_none() {
             return Err(ClientError::NoKey);
         }
@@ -161,10 +152,7 @@ impl ApiClient {
         Ok(Self {
             addresses,
             api_key: config.api_key,
-            prefix: config
-                .tailnet
-                .map(|name| tailnet_url("", &name))
-                .unwrap_or_default(),
+            prefix: config.tailnet.map(|name| tailnet_url("", &name)).unwrap_or_default(),
             timeout: config.timeout,
             tls,
         })
@@ -219,9 +207,7 @@ impl ApiClient {
         if_match: Option<&str>,
     ) -> Result<R, ClientError> {
         let request = ApiRequest {
-            body: serde_json::to_vec(body)
-                .map_err(ClientError::Encode)?
-                .into(),
+            body: serde_json::to_vec(body).map_err(ClientError::Encode)?.into(),
             if_match,
             ..ApiRequest::new(call)
         };
@@ -253,9 +239,7 @@ impl ApiClient {
         let call = HEALTH.call([]);
         let request = ApiRequest::new(&call);
         let probe = Box::pin(self.attempt(address, &request));
-        tokio::time::timeout(PROBE_TIMEOUT.min(self.timeout / 2), probe)
-            .await
-            .is_err()
+        tokio::time::timeout(PROBE_TIMEOUT.min(self.timeout / 2), probe).await.is_err()
     }
 
     async fn connect(&self, address: &Address) -> Result<Stream, ConnectError> {
@@ -367,10 +351,8 @@ struct Problem {
 /// headscale's API, or else the start of the body.
 fn problem(status: StatusCode, bytes: &Bytes) -> String {
     let Problem { detail, message } = serde_json::from_slice(bytes).unwrap_or_default();
-    let sentence = detail
-        .into_iter()
-        .chain(message.map(without_location))
-        .find(|text| !text.is_empty());
+    let sentence =
+        detail.into_iter().chain(message.map(without_location)).find(|text| !text.is_empty());
     sentence.unwrap_or_else(|| {
         let text = String::from_utf8_lossy(bytes);
         let text: String = text.trim().chars().take(200).collect();
@@ -431,10 +413,7 @@ mod tests {
         };
         let router = axum::Router::new().fallback(async || "{}");
         let _server = tokio::spawn(axum::serve(working, router).into_future());
-        client
-            .call(hydrascale_api_types::session::DELETE_SESSION.call([]))
-            .await
-            .unwrap();
+        client.call(hydrascale_api_types::session::DELETE_SESSION.call([])).await.unwrap();
     }
 
     #[test]
@@ -455,15 +434,9 @@ mod tests {
             (r#"{"detail":"no node 7"}"#, "no node 7"),
             (r#"{"code":5,"message":"no node 8"}"#, "no node 8"),
             (r#"{"message":"body.tags: no tag a"}"#, "no tag a"),
-            (
-                "Unauthorized",
-                "unexpected response status 404 Not Found: Unauthorized",
-            ),
+            ("Unauthorized", "unexpected response status 404 Not Found: Unauthorized"),
         ] {
-            assert_eq!(
-                problem(status, &Bytes::from_static(body.as_bytes())),
-                expected
-            );
+            assert_eq!(problem(status, &Bytes::from_static(body.as_bytes())), expected);
         }
     }
 }

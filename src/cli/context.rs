@@ -33,13 +33,7 @@ impl<'a, 'b> Context<'a, 'b> {
         out: &'a mut Output<'b>,
         form: Option<OutputForm>,
     ) -> Self {
-        Self {
-            environment,
-            global,
-            out,
-            form,
-            client: None,
-        }
+        Self { environment, global, out, form, client: None }
     }
 
     /// Loads the whole configuration, for commands that work on a replica's data folder.
@@ -145,8 +139,7 @@ impl<'a, 'b> Context<'a, 'b> {
         if self.is_forced() || self.out.confirm(question)? {
             return Ok(true);
         }
-        self.out
-            .result(declined, &Value::object(&[("Result", declined)]))?;
+        self.out.result(declined, &Value::object(&[("Result", declined)]))?;
         Ok(false)
     }
 }

@@ -52,11 +52,7 @@ async fn show(entity: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()>
     let mut lines = vec![describe(&lineage.entity)];
     let creators = lineage.creators.iter().map(describe);
     let caller = Some(lineage.first_caller.clone()).filter(|it| !it.is_empty());
-    lines.extend(
-        creators
-            .chain(caller)
-            .map(|it| format!("  created by {it}")),
-    );
+    lines.extend(creators.chain(caller).map(|it| format!("  created by {it}")));
     if lines.len() == 1 {
         lines.push("  no creator is recorded".to_owned());
     }

@@ -63,11 +63,7 @@ pub async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::
     let api = context.api()?;
     match command {
         DnsCommand::Add { name, value, kind } => {
-            let body = CreateRequest {
-                name,
-                r#type: kind,
-                value,
-            };
+            let body = CreateRequest { name, r#type: kind, value };
             let answer = api.send(CREATE_DNS_RECORD.call([]), &body).await?;
             context.warn(&answer.warnings);
             context.out.result("Record added", &answer.record)

@@ -107,9 +107,8 @@ impl Settings {
 }
 
 fn parse_claim(text: &str) -> anyhow::Result<(String, String)> {
-    let (name, pattern) = text
-        .split_once('=')
-        .context("use NAME=PATTERN, such as ref=refs/heads/main")?;
+    let (name, pattern) =
+        text.split_once('=').context("use NAME=PATTERN, such as ref=refs/heads/main")?;
     Ok((name.to_owned(), pattern.to_owned()))
 }
 
@@ -133,11 +132,7 @@ pub async fn run(
             context.out.result(&text, &made)
         }
         FederatedIdentitiesCommand::List => list(context).await,
-        FederatedIdentitiesCommand::Update {
-            id,
-            settings,
-            no_claims,
-        } => {
+        FederatedIdentitiesCommand::Update { id, settings, no_claims } => {
             let mut old = get(context, &id).await?;
             old.custom_claim_rules.retain(|_, _| !no_claims);
             let body = settings.into_request(old)?;

@@ -30,17 +30,12 @@ pub struct LoginArgs {
 pub async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let (environment, config) = (context.environment, context.client_config()?);
     let last = || Some(StoredLogin::load(environment).ok()??.server);
-    let url = args
-        .url
-        .or_else(|| config.addresses.first().cloned())
-        .or_else(last);
+    let url = args.url.or_else(|| config.addresses.first().cloned()).or_else(last);
     let url = url.context("no server is known: run `hydrascale login https://SERVER`")?;
     let path = StoredLogin::path(environment)?;
     let server = Server::new(&url, &config)?;
     if !server.url.is_https() {
-        context
-            .out
-            .note("warning: the URL is not https, so the key is sent unencrypted");
+        context.out.note("warning: the URL is not https, so the key is sent unencrypted");
     }
     let api_key = if args.device_code || !has_browser(environment) {
         device_code::log_in(&server, environment, context.out).await?
@@ -49,9 +44,7 @@ pub async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     };
     let server = server.url.as_str().to_owned();
     let login = StoredLogin { server, api_key };
-    login
-        .save(&path)
-        .with_context(|| format!("cannot write {}", path.display()))?;
+    login.save(&path).with_context(|| format!("cannot write {}", path.display()))?;
     let config = login.configure(config);
     if context.api_config()? != config {
         context.out.note(
@@ -68,17 +61,13 @@ pub async fn logout(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     if let Some(login) = StoredLogin::load(context.environment)? {
         let api = ApiClient::new(login.configure(context.client_config()?))?;
         if let Err(error) = api.call(DELETE_SESSION.call([])).await {
-            context
-                .out
-                .note(&format!("warning: the key was not revoked: {error}"));
+            context.out.note(&format!("warning: the key was not revoked: {error}"));
         }
         let path = StoredLogin::path(context.environment)?;
         std::fs::remove_file(&path).with_context(|| format!("cannot delete {}", path.display()))?;
         result = "Logged out";
     }
-    context
-        .out
-        .result(result, &Value::object(&[("Result", result)]))
+    context.out.result(result, &Value::object(&[("Result", result)]))
 }
 
 /// Shows the caller and its permissions.
@@ -101,17 +90,13 @@ async fn show_session(api: &ApiClient, context: &mut Context<'_, '_>) -> anyhow:
         ("Expiration:", time::shown(session.expiration)),
     ];
     let facts = facts.iter().filter(|(_, value)| !value.is_empty());
-    let lines: Vec<String> = facts
-        .map(|(name, value)| format!("{name:13}{value}"))
-        .collect();
+    let lines: Vec<String> = facts.map(|(name, value)| format!("{name:13}{value}")).collect();
     context.out.result(&lines.join("\n"), &session)
 }
 
 /// Returns true if a browser can be opened that reaches the loopback address of this host.
 fn has_browser(environment: &Environment) -> bool {
     let is_set = |name: &str| environment.variable(name).is_some();
-    let has_desktop = ["BROWSER", "DISPLAY", "WAYLAND_DISPLAY"]
-        .into_iter()
-        .any(is_set);
+    let has_desktop = ["BROWSER", "DISPLAY", "WAYLAND_DISPLAY"].into_iter().any(is_set);
     (has_desktop || cfg!(any(target_os = "macos", windows))) && !is_set("SSH_CONNECTION")
 }

@@ -56,9 +56,7 @@ struct Missing {
 fn main() -> ExitCode {
     let argv = Vec::from_iter(env::args_os());
     let environment = Environment::of_process();
-    ExitCode::from(Output::with_standard_streams(|out| {
-        run(&argv, &environment, out)
-    }))
+    ExitCode::from(Output::with_standard_streams(|out| run(&argv, &environment, out)))
 }
 
 fn run(argv: &[OsString], environment: &Environment, out: &mut Output<'_>) -> u8 {
@@ -108,20 +106,14 @@ mod tests {
         }
         for line in ["backup create --stale x", "serve --help", "cluster init"] {
             let printed = print(&format!("hydrascale {line}"));
-            assert!(
-                printed.contains("run the command on a replica"),
-                "{printed}"
-            );
+            assert!(printed.contains("run the command on a replica"), "{printed}");
         }
     }
 
     #[test]
     fn the_help_lists_no_command_of_the_server() {
         let help = print("hydrascale --help") + &print("hydrascale cluster --help");
-        assert!(
-            help.contains("preauthkeys") && help.contains("drain"),
-            "{help}"
-        );
+        assert!(help.contains("preauthkeys") && help.contains("drain"), "{help}");
         for word in ["Servers:", "  backup", "  init"] {
             assert!(!help.contains(word), "{word} in {help}");
         }

@@ -28,12 +28,7 @@ impl Names {
     ) -> anyhow::Result<Vec<String>> {
         let (mut out, mut err, mut input) = (std::io::sink(), std::io::sink(), std::io::empty());
         let mut output = Output::new(&mut out, &mut err, &mut input, false);
-        let global = GlobalArgs {
-            config,
-            output: None,
-            tailnet: None,
-            force: false,
-        };
+        let global = GlobalArgs { config, output: None, tailnet: None, force: false };
         let mut context = Context::new(environment, global, &mut output, None);
         let api = context.api()?;
         let mut names: Vec<String> = match self {

@@ -165,11 +165,7 @@ pub async fn run(
     };
     match command {
         NodesCommand::List(list) => list::run(list, spelling, context).await,
-        NodesCommand::Show {
-            node,
-            identifier,
-            list,
-        } => match node.or(identifier) {
+        NodesCommand::Show { node, identifier, list } => match node.or(identifier) {
             Some(node) => show::run(&node, context).await,
             None => list::run(list, spelling, context).await,
         },
@@ -244,21 +240,11 @@ async fn list_routes(node: Option<&str>, context: &mut Context<'_, '_>) -> anyho
     let id = find_filter(context.api()?, node).await?;
     let mut nodes = context.api()?.call(LIST_NODES.call([])).await?.nodes;
     nodes.retain(|node| {
-        let lists = [
-            &node.approved_routes,
-            &node.available_routes,
-            &node.subnet_routes,
-        ];
+        let lists = [&node.approved_routes, &node.available_routes, &node.subnet_routes];
         let has_routes = lists.iter().any(|list| !list.is_empty());
         has_routes && id.is_none_or(|id| node.id == id)
     });
-    let mut table = Table::new(&[
-        "ID",
-        "Hostname",
-        "Approved",
-        "Available",
-        "Serving (Primary)",
-    ]);
+    let mut table = Table::new(&["ID", "Hostname", "Approved", "Available", "Serving (Primary)"]);
     for node in &nodes {
         table.row([
             node.id.to_string().into(),
@@ -284,13 +270,8 @@ async fn register(
          `tailscale up` prints, which starts with hskey-authreq-",
         args.key
     );
-    context
-        .out
-        .note("notice: nodes register is deprecated: use auth register");
-    let call = REGISTER_NODE
-        .call([])
-        .query("user", args.user)
-        .query("key", args.key);
+    context.out.note("notice: nodes register is deprecated: use auth register");
+    let call = REGISTER_NODE.call([]).query("user", args.user).query("key", args.key);
     let node = context.api()?.call(call).await?.node;
     let sentence = format!("{noun} {} registered", node.given_name);
     context.out.result(&sentence, &node)
@@ -298,9 +279,7 @@ async fn register(
 
 async fn expire(args: ExpireArgs, noun: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     if args.enable {
-        let body = KeyRequest {
-            key_expiry_disabled: false,
-        };
+        let body = KeyRequest { key_expiry_disabled: false };
         let request = |id| (SET_KEY.call([&id]), body);
         return update_device(&args.node, request, "Node expiry enabled", context).await;
     }
@@ -320,10 +299,7 @@ async fn expire(args: ExpireArgs, noun: &str, context: &mut Context<'_, '_>) -> 
 async fn delete(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let node = select::find(context.api()?, node.text()).await?;
     let (id, name) = (node.id, node.given_name);
-    if !context.confirm(
-        &format!("Do you want to remove the node {name}?"),
-        "Node not deleted",
-    )? {
+    if !context.confirm(&format!("Do you want to remove the node {name}?"), "Node not deleted")? {
         return Ok(());
     }
     context.api()?.call(DELETE_NODE.call([&id])).await?;
@@ -331,9 +307,7 @@ async fn delete(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
         true => "Node deleted".to_owned(),
         false => format!("Deleted node {name}"),
     };
-    context
-        .out
-        .result(&sentence, &Value::object(&[("Result", "Node deleted")]))
+    context.out.result(&sentence, &Value::object(&[("Result", "Node deleted")]))
 }
 
 async fn backfill(context: &mut Context<'_, '_>) -> anyhow::Result<()> {

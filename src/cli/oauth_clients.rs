@@ -26,13 +26,7 @@ pub enum OauthClientsCommand {
     #[command(visible_aliases = ["c", "new"])]
     Create {
         /// Scope of the client, such as auth_keys, devices:core or all:read; can be repeated
-        #[arg(
-            short,
-            long = "scope",
-            value_name = "SCOPE",
-            value_delimiter = ',',
-            required = true
-        )]
+        #[arg(short, long = "scope", value_name = "SCOPE", value_delimiter = ',', required = true)]
         scopes: Vec<String>,
         /// Tag that the client can give to nodes, required for auth_keys and devices:core; can be
         /// repeated
@@ -96,12 +90,7 @@ pub async fn run(
     // headscale 0.29 lacks these commands, so their output has only one form.
     context.out.set_form(OutputForm::RestApi);
     match command {
-        OauthClientsCommand::Create {
-            scopes,
-            tags,
-            description,
-            user,
-        } => {
+        OauthClientsCommand::Create { scopes, tags, description, user } => {
             let creator_id = match &user {
                 Some(user) => Some(find_id(context.api()?, user).await?),
                 None => None,
@@ -114,10 +103,7 @@ pub async fn run(
                 creator_id,
                 ..KeyRequest::default()
             };
-            let made = context
-                .api()?
-                .send(CREATE_KEY.call([&OWN_TAILNET]), &body)
-                .await?;
+            let made = context.api()?.send(CREATE_KEY.call([&OWN_TAILNET]), &body).await?;
             let text = format!(
                 "OAuth client {} created.\nSecret (shown once, store it now): {}",
                 made.id,
@@ -128,10 +114,7 @@ pub async fn run(
         OauthClientsCommand::List => list(context).await,
         OauthClientsCommand::Update { id, changes } => update(context, &id, changes).await,
         OauthClientsCommand::Rotate { id } => {
-            let answer = context
-                .api()?
-                .call(ROTATE_CLIENT_SECRET.call([&id]))
-                .await?;
+            let answer = context.api()?.call(ROTATE_CLIENT_SECRET.call([&id])).await?;
             context.out.result(&answer.key, &answer)
         }
         OauthClientsCommand::Delete { id } => {
@@ -139,10 +122,9 @@ pub async fn run(
             let call = DELETE_KEY.call([&OWN_TAILNET, &id]);
             let answer = context.api()?.call(call).await?;
             context.warn(&answer.warnings);
-            context.out.result(
-                &format!("OAuth client {id} deleted"),
-                &Value::object(&[("id", &id)]),
-            )
+            context
+                .out
+                .result(&format!("OAuth client {id} deleted"), &Value::object(&[("id", &id)]))
         }
     }
 }
@@ -194,9 +176,7 @@ pub(super) async fn list_of_type(
     key_type: &str,
 ) -> anyhow::Result<Vec<KeyJson>> {
     let details = (!context.is_headscale()).then_some("true");
-    let call = LIST_KEYS
-        .call([&OWN_TAILNET])
-        .optional_query("details", details);
+    let call = LIST_KEYS.call([&OWN_TAILNET]).optional_query("details", details);
     let mut keys = context.api()?.call(call).await?.keys;
     keys.retain(|key| key.key_type == key_type);
     Ok(keys)
@@ -204,9 +184,7 @@ pub(super) async fn list_of_type(
 
 /// Adds the columns for creator and last use.
 pub(super) fn add_details(table: &mut Table, keys: &[KeyJson]) {
-    table.optional_column("Creator", keys, |key| {
-        key.creator.clone().unwrap_or_default()
-    });
+    table.optional_column("Creator", keys, |key| key.creator.clone().unwrap_or_default());
     table.optional_column("Last used", keys, |key| match key.last_used {
         None if key.creator.is_some() => "never".to_owned(),
         at => time::shown(at),

@@ -64,10 +64,7 @@ async fn show(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     }
     parts.push(format!("Redirect URL: {}", status.redirect_url));
     context.out.result(&parts.join("\n\n"), &status)?;
-    status
-        .providers
-        .iter()
-        .for_each(|it| context.warn(&it.alarms));
+    status.providers.iter().for_each(|it| context.warn(&it.alarms));
     context.warn(&status.warnings);
     Ok(())
 }
@@ -77,32 +74,16 @@ fn describe(it: &ProviderStatus) -> String {
         true => absent.to_owned(),
         false => parts.join(", "),
     };
-    let roles = it
-        .roles
-        .iter()
-        .map(|it| format!("{} ({})", it.role, it.groups.join(", ")));
-    let claims = it
-        .claims
-        .iter()
-        .map(|(key, name)| format!("{key} from {name}"));
+    let roles = it.roles.iter().map(|it| format!("{} ({})", it.role, it.groups.join(", ")));
+    let claims = it.claims.iter().map(|(key, name)| format!("{key} from {name}"));
     let refresh = it.refresh_interval_ms.map(|ms| {
         let interval = time::duration(Duration::from_millis(ms));
-        format!(
-            "every {interval}, last: {}",
-            time::or_never(it.last_refresh)
-        )
+        format!("every {interval}, last: {}", time::or_never(it.last_refresh))
     });
     let scim = it.scim.as_ref().map(|scim| {
-        let mode = if scim.required {
-            "required"
-        } else {
-            "optional"
-        };
+        let mode = if scim.required { "required" } else { "optional" };
         let last = time::or_never(scim.last_change);
-        format!(
-            "{mode}, {} users, {} groups, last change: {last}",
-            scim.users, scim.groups
-        )
+        format!("{mode}, {} users, {} groups, last change: {last}", scim.users, scim.groups)
     });
     let facts = [
         ("Provider:", it.name.clone()),
@@ -120,9 +101,7 @@ fn describe(it: &ProviderStatus) -> String {
         ),
         ("SCIM:", scim.unwrap_or_else(|| "off".to_owned())),
     ];
-    facts
-        .map(|(name, value)| format!("{name:17}{value}"))
-        .join("\n")
+    facts.map(|(name, value)| format!("{name:17}{value}")).join("\n")
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -133,12 +112,7 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
             Some(end) => format!("must log in by {}", time::format(end)),
             None => "suspended".to_owned(),
         };
-        let cells = [
-            user.id.to_string(),
-            user.name.clone(),
-            user.email.clone(),
-            state,
-        ];
+        let cells = [user.id.to_string(), user.name.clone(), user.email.clone(), state];
         table.row(cells.map(Into::into));
     }
     context.out.list(&table, &users)
@@ -147,9 +121,7 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
 /// The server refuses the request for the result once the link has expired.
 async fn test(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let link = context.api()?.call(START_OIDC_TEST.call([])).await?;
-    context
-        .out
-        .note(&format!("Open {} in a browser, and sign in", link.url));
+    context.out.note(&format!("Open {} in a browser, and sign in", link.url));
     let report = loop {
         let answer = context.api()?.call(GET_OIDC_TEST.call([&link.id])).await?;
         if let Some(report) = answer.report {
@@ -173,10 +145,7 @@ async fn test(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     };
     context.out.result(&facts.map(line).join("\n"), &report)?;
     for warning in &report.warnings {
-        context.out.note(&format!(
-            "warning: {}",
-            warning.replace(char::is_control, " ")
-        ));
+        context.out.note(&format!("warning: {}", warning.replace(char::is_control, " ")));
     }
     let refusal = report.refusal.replace(char::is_control, " ");
     ensure!(refusal.is_empty(), "a login would be refused: {refusal}");

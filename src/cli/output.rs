@@ -59,10 +59,7 @@ impl<'a> Output<'a> {
         is_terminal: bool,
     ) -> Self {
         Self {
-            out: Results {
-                stream: out,
-                is_closed: false,
-            },
+            out: Results { stream: out, is_closed: false },
             err,
             input,
             is_terminal,
@@ -138,9 +135,7 @@ impl<'a> Output<'a> {
 
     /// Prints bytes unchanged.
     pub fn bytes(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
-        self.out
-            .write_all(bytes)
-            .context("cannot write to standard output")
+        self.out.write_all(bytes).context("cannot write to standard output")
     }
 
     /// Prints a result: `sentence` in text format, else `value`.
@@ -203,10 +198,8 @@ impl<'a> Output<'a> {
         let text = match self.format {
             Format::Human => format!("Error: {}\n", escape(message)),
             Format::Json | Format::JsonLine | Format::Yaml => {
-                let value = Value::Map(vec![(
-                    "error".to_owned(),
-                    Value::String(message.to_owned()),
-                )]);
+                let value =
+                    Value::Map(vec![("error".to_owned(), Value::String(message.to_owned()))]);
                 encode(self.format, &value).unwrap_or_else(|_| format!("Error: {message}\n"))
             }
         };
@@ -238,9 +231,7 @@ impl<'a> Output<'a> {
         let mut text = String::new();
         let limit = bytes_max as u64 + 1;
         let mut input = (&mut *self.input).take(limit);
-        input
-            .read_to_string(&mut text)
-            .context("standard input cannot be read")?;
+        input.read_to_string(&mut text).context("standard input cannot be read")?;
         if text.len() > bytes_max {
             bail!("standard input is longer than {bytes_max} bytes");
         }
@@ -250,10 +241,7 @@ impl<'a> Output<'a> {
     /// Asks a question. Returns true for `y`, `yes` and `sure` in any case, else false.
     pub fn confirm(&mut self, question: &str) -> anyhow::Result<bool> {
         let answer = self.ask(&format!("{question} [y/n]"))?;
-        Ok(matches!(
-            answer.to_lowercase().as_str(),
-            "y" | "yes" | "sure"
-        ))
+        Ok(matches!(answer.to_lowercase().as_str(), "y" | "yes" | "sure"))
     }
 
     /// Asks a question on standard error, and returns the line that answers it.
@@ -294,10 +282,7 @@ mod tests {
         let mut output = Output::new(&mut out, &mut err, &mut input, false);
         output.set_format(format);
         run(&mut output);
-        (
-            String::from_utf8(out).unwrap(),
-            String::from_utf8(err).unwrap(),
-        )
+        (String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
     }
 
     fn user() -> Value {
@@ -318,19 +303,13 @@ mod tests {
             print(Format::JsonLine),
             "{\"id\":\"1\",\"name\":\"alice\",\"tags\":[],\"ok\":true,\"gone\":null}\n"
         );
-        assert_eq!(
-            print(Format::Yaml),
-            "id: \"1\"\nname: alice\ntags: []\nok: true\ngone: null\n"
-        );
+        assert_eq!(print(Format::Yaml), "id: \"1\"\nname: alice\ntags: []\nok: true\ngone: null\n");
     }
 
     #[test]
     fn errors_go_to_the_other_stream_in_the_same_format() {
         let print = |format| printed(format, |out| out.error("no user 7"));
-        assert_eq!(
-            print(Format::Human),
-            (String::new(), "Error: no user 7\n".to_owned())
-        );
+        assert_eq!(print(Format::Human), (String::new(), "Error: no user 7\n".to_owned()));
         assert_eq!(print(Format::JsonLine).1, "{\"error\":\"no user 7\"}\n");
         assert_eq!(print(Format::Yaml).1, "error: no user 7\n");
     }
@@ -367,9 +346,6 @@ mod tests {
             let unanswered = output.confirm("Again?").unwrap_err();
             assert!(unanswered.to_string().contains("--force"), "{unanswered}");
         });
-        assert_eq!(
-            (out.as_str(), err.as_str()),
-            ("", "Remove it? [y/n] Again? [y/n] ")
-        );
+        assert_eq!((out.as_str(), err.as_str()), ("", "Remove it? [y/n] Again? [y/n] "));
     }
 }

@@ -130,31 +130,16 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
             let text = fetch(context, version).await?;
             context.out.text(text)
         }
-        PolicyCommand::Set {
-            file,
-            if_match,
-            comment,
-            direct,
-        } => {
+        PolicyCommand::Set { file, if_match, comment, direct } => {
             direct.refuse()?;
             let text = read(context, &file.file)?;
-            let body = PolicyRequest {
-                policy: text,
-                author: context.user_name(),
-                comment,
-            };
+            let body = PolicyRequest { policy: text, author: context.user_name(), comment };
             let api = context.api()?.waiting_longer(check_time(body.policy.len()));
-            let answer = api
-                .send_if(&SET_POLICY.call([]), &body, if_match.as_deref())
-                .await?;
+            let answer = api.send_if(&SET_POLICY.call([]), &body, if_match.as_deref()).await?;
             context.warn(&answer.warnings);
             context.out.result("Policy updated.", &answer)
         }
-        PolicyCommand::Check {
-            file,
-            offline,
-            direct,
-        } => {
+        PolicyCommand::Check { file, offline, direct } => {
             direct.refuse()?;
             match file.as_deref() {
                 Some(file) if offline => offline::check(&read(context, file)?, context),
@@ -191,10 +176,7 @@ async fn check(file: Option<&str>, context: &mut Context<'_, '_>) -> anyhow::Res
         Some(file) => read(context, file)?,
         None => context.api()?.call(GET_POLICY.call([])).await?.policy,
     };
-    let body = PolicyRequest {
-        policy: text,
-        ..PolicyRequest::default()
-    };
+    let body = PolicyRequest { policy: text, ..PolicyRequest::default() };
     let api = context.api()?.waiting_longer(check_time(body.policy.len()));
     let answer = api.send(CHECK_POLICY.call([]), &body).await?;
     context.warn(&answer.warnings);
@@ -262,9 +244,7 @@ const DIFF_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints the unified diff of two named texts; nothing if they are equal.
 fn show(context: &mut Context<'_, '_>, old: (&str, &str), new: (&str, &str)) -> anyhow::Result<()> {
-    let diff = TextDiff::configure()
-        .timeout(DIFF_TIMEOUT)
-        .diff_lines(old.1, new.1);
+    let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old.1, new.1);
     let text = diff.unified_diff().header(old.0, new.0).to_string();
     let value = Value::object(&[("from", old.0), ("to", new.0), ("diff", &text)]);
     context.out.text_or(&text, &value)
@@ -281,16 +261,11 @@ async fn rollback(version: Option<u64>, context: &mut Context<'_, '_>) -> anyhow
             current.version
         );
     };
-    let body = RollbackRequest {
-        version: version.into(),
-        author: context.user_name(),
-    };
+    let body = RollbackRequest { version: version.into(), author: context.user_name() };
     let stored = kept.iter().find(|stored| stored.version == version);
     let extra = check_time(stored.map_or(0, |stored| stored.bytes));
     let api = context.api()?.waiting_longer(extra);
-    let answer = api
-        .send_if(&ROLL_BACK_POLICY.call([]), &body, Some(&current.etag))
-        .await?;
+    let answer = api.send_if(&ROLL_BACK_POLICY.call([]), &body, Some(&current.etag)).await?;
     context.warn(&answer.warnings);
     let sentence = format!("Policy rolled back to version {version}.");
     context.out.result(&sentence, &answer)

@@ -86,13 +86,8 @@ pub async fn run(command: PreauthkeysCommand, context: &mut Context<'_, '_>) -> 
             if is_missing_without_error(id, context).await? {
                 return context.out.result("Key expired", &Empty {});
             }
-            let body = ExpireRequest {
-                id: Some(id.into()),
-            };
-            let answer = context
-                .api()?
-                .send(EXPIRE_PRE_AUTH_KEY.call([]), &body)
-                .await?;
+            let body = ExpireRequest { id: Some(id.into()) };
+            let answer = context.api()?.send(EXPIRE_PRE_AUTH_KEY.call([]), &body).await?;
             context.warn(&answer.warnings);
             context.out.result("Key expired", &answer)
         }
@@ -147,11 +142,7 @@ async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::
         "The key is valid for {}, until {} UTC, and registers {}.",
         time::duration(args.expiration),
         time::shown(key.expiration),
-        if key.reusable {
-            "any number of nodes"
-        } else {
-            "one node"
-        },
+        if key.reusable { "any number of nodes" } else { "one node" },
     ));
     context.out.result(&key.key, &key)
 }
@@ -204,9 +195,7 @@ async fn list(user: Option<String>, context: &mut Context<'_, '_>) -> anyhow::Re
         if key.preapproved { "true" } else { "" }.to_owned()
     });
     if has_details {
-        table.optional_column("Creator", &keys, |key| {
-            key.creator.clone().unwrap_or_default()
-        });
+        table.optional_column("Creator", &keys, |key| key.creator.clone().unwrap_or_default());
         table.optional_column("Description", &keys, |key| key.description.clone());
     }
     context.out.list(&table, &keys)
@@ -231,10 +220,7 @@ async fn find(api: &ApiClient, which: &KeyArgs) -> anyhow::Result<u64> {
     let keys = api.call(LIST_PRE_AUTH_KEYS.call([])).await?.pre_auth_keys;
     let found = keys.iter().find(|listed| {
         let text = &listed.key;
-        text == key
-            || text
-                .rsplit_once('-')
-                .is_some_and(|(listed, _)| listed == public)
+        text == key || text.rsplit_once('-').is_some_and(|(listed, _)| listed == public)
     });
     match found {
         Some(key) => Ok(key.id),

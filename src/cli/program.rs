@@ -76,12 +76,7 @@ pub fn run<C: Subcommand>(
         .and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
     match parsed {
         Ok(Cli { global, command }) => {
-            let invocation = Invocation {
-                global,
-                tree,
-                environment,
-                out,
-            };
+            let invocation = Invocation { global, tree, environment, out };
             finish(execute(command, invocation), out)
         }
         Err(error) => usage(&error, out),
@@ -90,9 +85,7 @@ pub fn run<C: Subcommand>(
 
 /// Runs a command that needs the async runtime.
 pub fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(command)
 }
 
@@ -123,11 +116,8 @@ fn usage(error: &clap::Error, out: &mut Output<'_>) -> anyhow::Result<u8> {
 
 /// Returns the valid command, flag or value that is most similar to the invalid one.
 fn similar_word(error: &clap::Error) -> Option<&str> {
-    let kinds = [
-        ContextKind::SuggestedSubcommand,
-        ContextKind::SuggestedArg,
-        ContextKind::SuggestedValue,
-    ];
+    let kinds =
+        [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg, ContextKind::SuggestedValue];
     let similar = kinds.into_iter().find_map(|kind| error.get(kind))?;
     if let ContextValue::Strings(words) = similar {
         // The most similar word is last. Aliases of two letters, such as `ls`, resemble too much.

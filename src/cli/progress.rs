@@ -60,8 +60,7 @@ impl<'a> Progress<'a> {
     ) -> Result<T, JoinError> {
         let count = Count::default();
         let counted = count.clone();
-        self.run(name, &count, spawn_blocking(move || work(&counted)))
-            .await
+        self.run(name, &count, spawn_blocking(move || work(&counted))).await
     }
 }
 
@@ -85,10 +84,7 @@ pub struct Count(Arc<AtomicU64>);
 impl Count {
     /// Wraps a reader or writer to count its bytes.
     pub fn of<T>(&self, inner: T) -> Counted<T> {
-        Counted {
-            inner,
-            count: self.clone(),
-        }
+        Counted { inner, count: self.clone() }
     }
 
     fn bytes(&self) -> u64 {
@@ -158,9 +154,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn without_a_terminal_work_runs_without_a_display() {
         let work = Box::pin(sleep(Duration::from_secs(3)));
-        Progress::new(None)
-            .run("waiting", &Count::default(), work)
-            .await;
+        Progress::new(None).run("waiting", &Count::default(), work).await;
         let done = Progress::new(None).run_blocking("counting", |count| {
             count.of(io::sink()).write_all(b"four").unwrap();
             count.bytes()

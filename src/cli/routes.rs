@@ -95,14 +95,7 @@ async fn list(
         context.api()?.call(GET_NODE.call([&id])).await?;
         routes.retain(|route| route.node.id == id);
     }
-    let mut table = Table::new(&[
-        "ID",
-        "Machine",
-        "Prefix",
-        "Advertised",
-        "Enabled",
-        "Primary",
-    ]);
+    let mut table = Table::new(&["ID", "Machine", "Prefix", "Advertised", "Enabled", "Primary"]);
     for route in &routes {
         table.row([
             route.id.as_str().into(),
@@ -206,11 +199,7 @@ mod tests {
             (3, "10.9.0.0/16", "30000068105"),
             (3, "255.255.255.255/32", "38589934591"),
             (3, "::1/128", "36000000000000000000000000000000000000001128"),
-            (
-                900_720,
-                "0.0.0.0/0",
-                "9007204000000000000000000000000000000000000000000",
-            ),
+            (900_720, "0.0.0.0/0", "9007204000000000000000000000000000000000000000000"),
         ] {
             assert_eq!(route_id(node, prefix.parse().unwrap()), id, "{prefix}");
         }

@@ -137,11 +137,7 @@ async fn decide(host: Host, approved: bool, context: &mut Context<'_, '_>) -> an
     let api = context.api()?;
     let call = SET_APPROVAL.call([&OWN_TAILNET, &host.name, &host.node]);
     let answer = api.send(call, &ApprovalRequest { approved }).await?;
-    let text = if approved {
-        "Host approved"
-    } else {
-        "Host refused"
-    };
+    let text = if approved { "Host approved" } else { "Host refused" };
     context.out.result(text, &answer)
 }
 

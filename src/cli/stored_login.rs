@@ -11,12 +11,8 @@ use serde::{Deserialize, Serialize};
 use crate::client::is_same_address;
 
 /// Variables that select a replica, as `--config` does.
-const REPLICA_VARIABLES: [&str; 4] = [
-    "HYDRASCALE_CONFIG",
-    "HEADSCALE_CONFIG",
-    "HYDRASCALE_UNIX_SOCKET",
-    "HEADSCALE_UNIX_SOCKET",
-];
+const REPLICA_VARIABLES: [&str; 4] =
+    ["HYDRASCALE_CONFIG", "HEADSCALE_CONFIG", "HYDRASCALE_UNIX_SOCKET", "HEADSCALE_UNIX_SOCKET"];
 
 /// API key with the only server to which it is sent.
 #[derive(Serialize, Deserialize)]
@@ -30,9 +26,8 @@ impl StoredLogin {
         let folder = |name: &str| environment.variable(name).map(PathBuf::from);
         // Only its user can read this folder of Windows, and it is not copied to other computers.
         let windows = folder("LOCALAPPDATA").filter(|_| cfg!(windows));
-        let folder = folder("XDG_CONFIG_HOME")
-            .or(windows)
-            .or_else(|| Some(folder("HOME")?.join(".config")));
+        let folder =
+            folder("XDG_CONFIG_HOME").or(windows).or_else(|| Some(folder("HOME")?.join(".config")));
         let folder = folder.context("there is no folder for the login: set HOME")?;
         Ok(folder.join("hydrascale/login.json"))
     }
@@ -100,10 +95,8 @@ mod tests {
     #[test]
     fn the_key_is_private_and_goes_only_to_its_server() {
         let home = tempfile::tempdir().unwrap();
-        let login = StoredLogin {
-            server: "https://a.example".to_owned(),
-            api_key: "stored".to_owned(),
-        };
+        let login =
+            StoredLogin { server: "https://a.example".to_owned(), api_key: "stored".to_owned() };
         let path = home.path().join(".config/hydrascale/login.json");
         login.save(&path).unwrap();
         assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o600);

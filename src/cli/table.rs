@@ -21,10 +21,7 @@ impl Cell {
     /// Creates a cell that is green if `good`, else red.
     pub(super) fn status(text: impl Into<String>, good: bool) -> Self {
         let color = if good { Color::Green } else { Color::Red };
-        Self {
-            text: text.into(),
-            color: Some(color),
-        }
+        Self { text: text.into(), color: Some(color) }
     }
 }
 
@@ -36,19 +33,13 @@ impl From<String> for Cell {
 
 impl From<&str> for Cell {
     fn from(text: &str) -> Self {
-        Self {
-            text: text.to_owned(),
-            color: None,
-        }
+        Self { text: text.to_owned(), color: None }
     }
 }
 
 impl From<bool> for Cell {
     fn from(value: bool) -> Self {
-        Self {
-            text: value.to_string(),
-            color: None,
-        }
+        Self { text: value.to_string(), color: None }
     }
 }
 
@@ -64,11 +55,7 @@ pub(super) const fn on_or_off(is_on: bool) -> &'static str {
 
 impl Table {
     pub(super) fn new(header: &[&'static str]) -> Self {
-        Self {
-            header: header.to_vec(),
-            rows: Vec::new(),
-            limit: None,
-        }
+        Self { header: header.to_vec(), rows: Vec::new(), limit: None }
     }
 
     /// Limits the width of the table by wrapping the cells of the columns with these headers.
@@ -105,11 +92,7 @@ impl Table {
         } else {
             table.force_no_tty();
         }
-        table.set_header(
-            self.header
-                .iter()
-                .map(|text| styled(text, Some(Color::Cyan), color)),
-        );
+        table.set_header(self.header.iter().map(|text| styled(text, Some(Color::Cyan), color)));
         for row in &self.rows {
             table.add_row(row.iter().map(|cell| styled(&cell.text, cell.color, color)));
         }

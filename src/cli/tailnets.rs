@@ -108,10 +108,7 @@ struct InvalidQuota;
 
 fn parse_quota(text: &str) -> Result<(String, u64), InvalidQuota> {
     let (name, number) = text.split_once('=').ok_or(InvalidQuota)?;
-    Ok((
-        name.replace('-', "_"),
-        number.parse().ok().ok_or(InvalidQuota)?,
-    ))
+    Ok((name.replace('-', "_"), number.parse().ok().ok_or(InvalidQuota)?))
 }
 
 /// Runs a command of this group.
@@ -125,10 +122,7 @@ pub async fn run(command: TailnetsCommand, context: &mut Context<'_, '_>) -> any
             context.out.result(&describe(&tailnet), &tailnet)
         }
         TailnetsCommand::Rename { name, new_name } => {
-            let change = TailnetChange {
-                name: Some(new_name),
-                ..unchanged
-            };
+            let change = TailnetChange { name: Some(new_name), ..unchanged };
             update(
                 &name,
                 &change,
@@ -149,31 +143,14 @@ pub async fn run(command: TailnetsCommand, context: &mut Context<'_, '_>) -> any
         }
         TailnetsCommand::Sso(command) => sso::run(command, context).await,
         TailnetsCommand::Suspend { name } => {
-            let change = TailnetChange {
-                suspended: Some(true),
-                ..unchanged
-            };
-            update(
-                &name,
-                &change,
-                |it| format!("Tailnet {} is {}", it.name, it.state),
-                context,
-            )
-            .await
+            let change = TailnetChange { suspended: Some(true), ..unchanged };
+            update(&name, &change, |it| format!("Tailnet {} is {}", it.name, it.state), context)
+                .await
         }
         TailnetsCommand::Restore { name } => {
-            let change = TailnetChange {
-                suspended: Some(false),
-                undelete: true,
-                ..unchanged
-            };
-            update(
-                &name,
-                &change,
-                |it| format!("Tailnet {} is {}", it.name, it.state),
-                context,
-            )
-            .await
+            let change = TailnetChange { suspended: Some(false), undelete: true, ..unchanged };
+            update(&name, &change, |it| format!("Tailnet {} is {}", it.name, it.state), context)
+                .await
         }
         TailnetsCommand::Delete { name, now } => delete(&name, now, context).await,
     }
@@ -189,18 +166,11 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
         quotas: args.quota.into_iter().collect(),
     };
     let tailnet = context.api()?.send(CREATE_TAILNET.call([]), &body).await?;
-    let TailnetJson {
-        name,
-        url,
-        base_domain,
-        ..
-    } = &tailnet;
+    let TailnetJson { name, url, base_domain, .. } = &tailnet;
     let sentence =
         format!("Tailnet {name} created, with the URL {url} and the base domain {base_domain}");
     context.out.result(&sentence, &tailnet)?;
-    context.out.hint(&format!(
-        "Add --tailnet {name} to other commands, such as `users create`."
-    ));
+    context.out.hint(&format!("Add --tailnet {name} to other commands, such as `users create`."));
     Ok(())
 }
 
@@ -210,33 +180,16 @@ async fn update(
     sentence: fn(&TailnetJson) -> String,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let tailnet = context
-        .api()?
-        .send(UPDATE_TAILNET.call([&name]), change)
-        .await?;
+    let tailnet = context.api()?.send(UPDATE_TAILNET.call([&name]), change).await?;
     context.out.result(&sentence(&tailnet), &tailnet)
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.call(LIST_TAILNETS.call([])).await?;
-    let mut table = Table::new(&[
-        "Name",
-        "Display name",
-        "Base domain",
-        "State",
-        "Users",
-        "Nodes",
-        "Online",
-    ]);
+    let mut table =
+        Table::new(&["Name", "Display name", "Base domain", "State", "Users", "Nodes", "Online"]);
     for it in &answer.tailnets {
-        let usage = |name: &str| {
-            it.usage
-                .get(name)
-                .copied()
-                .unwrap_or_default()
-                .to_string()
-                .into()
-        };
+        let usage = |name: &str| it.usage.get(name).copied().unwrap_or_default().to_string().into();
         table.row([
             it.name.as_str().into(),
             it.display_name.as_str().into(),
@@ -253,10 +206,7 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
 /// The tailnet is deleted by its ID, so that a concurrent rename cannot make the name mean another.
 async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let tailnet = context.api()?.call(GET_TAILNET.call([&name])).await?;
-    let (name, nodes) = (
-        &tailnet.name,
-        tailnet.usage.get("nodes").copied().unwrap_or_default(),
-    );
+    let (name, nodes) = (&tailnet.name, tailnet.usage.get("nodes").copied().unwrap_or_default());
     let effect = match now {
         true => "It cannot be brought back".to_owned(),
         false => format!("`tailnets restore {name}` brings it back within seven days"),
@@ -270,13 +220,9 @@ async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow:
             "nothing was deleted: the answer is not {name}"
         );
     }
-    let call = DELETE_TAILNET
-        .call([&tailnet.id])
-        .optional_query("now", now.then_some(true));
+    let call = DELETE_TAILNET.call([&tailnet.id]).optional_query("now", now.then_some(true));
     let answer = context.api()?.call(call).await?;
-    context
-        .out
-        .result(&format!("Tailnet {name} deleted. {effect}"), &answer)
+    context.out.result(&format!("Tailnet {name} deleted. {effect}"), &answer)
 }
 
 fn describe(tailnet: &TailnetJson) -> String {
@@ -292,25 +238,14 @@ fn describe(tailnet: &TailnetJson) -> String {
         ("Funnel", tailnet.funnel_addresses.join(", ")),
     ];
     facts.extend(
-        tailnet
-            .providers
-            .iter()
-            .map(|(name, rules)| ("Sign-in", sso::describe(name, rules))),
+        tailnet.providers.iter().map(|(name, rules)| ("Sign-in", sso::describe(name, rules))),
     );
-    let unlimited = tailnet
-        .usage
-        .iter()
-        .filter(|(name, _)| !tailnet.quotas.contains_key(*name));
+    let unlimited = tailnet.usage.iter().filter(|(name, _)| !tailnet.quotas.contains_key(*name));
     facts.extend(unlimited.map(|(name, used)| ("Usage", format!("{name}: {used}"))));
-    facts.extend(
-        tailnet
-            .quotas
-            .iter()
-            .map(|(name, max)| match tailnet.usage.get(name) {
-                Some(used) => ("Quota", format!("{name}: {used} of {max}")),
-                None => ("Quota", format!("{name}: {max}")),
-            }),
-    );
+    facts.extend(tailnet.quotas.iter().map(|(name, max)| match tailnet.usage.get(name) {
+        Some(used) => ("Quota", format!("{name}: {used} of {max}")),
+        None => ("Quota", format!("{name}: {max}")),
+    }));
     facts.extend(tailnet.warnings.iter().map(|it| ("Warning", it.clone())));
     let facts = facts.iter().filter(|(_, value)| !value.is_empty());
     Vec::from_iter(facts.map(|(name, value)| format!("{:14}{value}", format!("{name}:"))))

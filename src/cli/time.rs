@@ -16,13 +16,8 @@ pub(super) fn lifetime_ms(lifetime: Duration) -> u64 {
 
 /// Formats a duration as `--expiration` takes it, such as `1h30m`.
 pub(super) fn duration(duration: Duration) -> String {
-    const UNITS: [(&str, u128); 5] = [
-        ("d", 86_400_000),
-        ("h", 3_600_000),
-        ("m", 60_000),
-        ("s", 1000),
-        ("ms", 1),
-    ];
+    const UNITS: [(&str, u128); 5] =
+        [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
     let (mut text, mut rest) = (String::new(), duration.as_millis());
     for (unit, ms) in UNITS {
         if rest >= ms {
@@ -30,11 +25,7 @@ pub(super) fn duration(duration: Duration) -> String {
             rest %= ms;
         }
     }
-    if text.is_empty() {
-        "0s".to_owned()
-    } else {
-        text
-    }
+    if text.is_empty() { "0s".to_owned() } else { text }
 }
 
 /// Formats a time as `2006-01-02 15:04:05` in UTC; empty if it is absent or Go's zero time.
@@ -69,13 +60,7 @@ pub(super) fn format(at: Timestamp) -> String {
     let Ok(time) = OffsetDateTime::from_unix_timestamp(seconds) else {
         return at.to_string();
     };
-    format!(
-        "{} {:02}:{:02}:{:02}",
-        time.date(),
-        time.hour(),
-        time.minute(),
-        time.second()
-    )
+    format!("{} {:02}:{:02}:{:02}", time.date(), time.hour(), time.minute(), time.second())
 }
 
 #[cfg(test)]

@@ -175,10 +175,7 @@ async fn set_suspended(
 
 async fn set_role(user: &str, role: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let id = find_id(context.api()?, user).await?;
-    let answer = context
-        .api()?
-        .call(SET_USER_ROLE.call([&id, &role]))
-        .await?;
+    let answer = context.api()?.call(SET_USER_ROLE.call([&id, &role])).await?;
     let sentence = format!("User {} has the role {role}", answer.user.name);
     context.out.result(&sentence, &answer.user)
 }
@@ -205,9 +202,7 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     context.warn(&made.warnings);
     let user = made.user;
     if context.is_headscale() {
-        context
-            .out
-            .hint(&format!("The user has the id {}.", user.id));
+        context.out.hint(&format!("The user has the id {}.", user.id));
         return context.out.result("User created", &user);
     }
     let sentence = format!("User created with id {}", user.id);
@@ -243,9 +238,7 @@ async fn list(
         table.optional_column("Groups", &users, |user| user.groups.join("\n"));
     }
     table.optional_column("Suspended by", &users, |user| user.suspended_by.join("\n"));
-    table.optional_column("Reason", &users, |user| {
-        or_empty(user.suspension_reason.as_ref())
-    });
+    table.optional_column("Reason", &users, |user| or_empty(user.suspension_reason.as_ref()));
     context.out.list(&table, &users)
 }
 
@@ -253,9 +246,7 @@ async fn rename(args: RenameArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     let (old, new) = match args.old_and_new.as_slice() {
         [old, new] => (Some(old.as_str()), new.clone()),
         _ => {
-            let new = args
-                .new_name
-                .context("no new name given: use --new-name NAME")?;
+            let new = args.new_name.context("no new name given: use --new-name NAME")?;
             (args.name.as_deref(), new)
         }
     };

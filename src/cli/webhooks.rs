@@ -20,11 +20,7 @@ pub enum WebhooksCommand {
         /// URL that receives the events
         url: String,
         /// Event types or categories, separated by commas
-        #[arg(
-            long,
-            value_delimiter = ',',
-            default_value = "categoryTailnetManagement"
-        )]
+        #[arg(long, value_delimiter = ',', default_value = "categoryTailnetManagement")]
         events: Vec<String>,
         /// Send chat messages for slack, mattermost, googlechat or discord
         #[arg(long)]
@@ -63,20 +59,14 @@ pub enum WebhooksCommand {
 pub async fn run(command: WebhooksCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let api = context.api()?;
     match command {
-        WebhooksCommand::Create {
-            url,
-            events,
-            provider,
-        } => {
+        WebhooksCommand::Create { url, events, provider } => {
             let body = CreateRequest {
                 endpoint_url: Some(url),
                 provider_type: provider,
                 subscriptions: Some(events),
             };
             let answer = api.send(CREATE_WEBHOOK.call([&OWN_TAILNET]), &body).await?;
-            context
-                .out
-                .result(answer.secret.as_deref().unwrap_or_default(), &answer)
+            context.out.result(answer.secret.as_deref().unwrap_or_default(), &answer)
         }
         WebhooksCommand::List => {
             let webhooks = api.call(LIST_WEBHOOKS.call([&OWN_TAILNET])).await?.webhooks;
@@ -84,9 +74,7 @@ pub async fn run(command: WebhooksCommand, context: &mut Context<'_, '_>) -> any
         }
         WebhooksCommand::Update { webhook, events } => {
             let id = find_id(api, &webhook).await?;
-            let body = UpdateRequest {
-                subscriptions: Some(events),
-            };
+            let body = UpdateRequest { subscriptions: Some(events) };
             let answer = api.send(UPDATE_WEBHOOK.call([&id]), &body).await?;
             context.out.result("Webhook updated", &answer)
         }
@@ -98,9 +86,7 @@ pub async fn run(command: WebhooksCommand, context: &mut Context<'_, '_>) -> any
         WebhooksCommand::Rotate { webhook } => {
             let id = find_id(api, &webhook).await?;
             let answer = api.call(ROTATE_SECRET.call([&id])).await?;
-            context
-                .out
-                .result(answer.secret.as_deref().unwrap_or_default(), &answer)
+            context.out.result(answer.secret.as_deref().unwrap_or_default(), &answer)
         }
         WebhooksCommand::Delete { webhook } => {
             let id = find_id(api, &webhook).await?;
@@ -121,10 +107,9 @@ async fn find_id(api: &ApiClient, text: &str) -> anyhow::Result<String> {
     match webhooks.as_slice() {
         [webhook] => Ok(webhook.endpoint_id.clone()),
         [] => bail!("there is no webhook with this URL: see `webhooks list`"),
-        several => bail!(
-            "{} webhooks have this URL: use an id from `webhooks list`",
-            several.len()
-        ),
+        several => {
+            bail!("{} webhooks have this URL: use an id from `webhooks list`", several.len())
+        }
     }
 }
 

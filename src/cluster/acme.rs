@@ -13,10 +13,7 @@ use super::handle::Cluster;
 impl Cluster {
     /// Notes that this replica has ACME settings, before they are in the state.
     pub fn note_acme_settings(&self) {
-        self.inner
-            .replica
-            .has_acme_settings
-            .store(true, Ordering::Relaxed);
+        self.inner.replica.has_acme_settings.store(true, Ordering::Relaxed);
     }
 
     /// Turns ACME on if this replica has ACME settings and the tailnet does not exist yet.
@@ -40,10 +37,7 @@ impl Cluster {
                            serves plain HTTP: run `certificate enable`, or remove the key";
             return vec![warning.to_owned()];
         }
-        failure(state)
-            .into_iter()
-            .chain(replica_warnings(state))
-            .collect()
+        failure(state).into_iter().chain(replica_warnings(state)).collect()
     }
 }
 
@@ -51,10 +45,9 @@ fn failure(state: &State) -> Option<String> {
     let hostname = &state.acme_settings()?.hostname;
     let failure = state.acme().progress.as_ref()?.failure.as_ref()?;
     let current = match state.acme_certificate() {
-        Some(it) => format!(
-            "the current one is valid until {}",
-            Timestamp::from_unix_ms(it.not_after_ms)
-        ),
+        Some(it) => {
+            format!("the current one is valid until {}", Timestamp::from_unix_ms(it.not_after_ms))
+        }
         None => "there is none yet".to_owned(),
     };
     Some(format!(
@@ -68,9 +61,7 @@ fn replica_warnings(state: &State) -> impl Iterator<Item = String> {
     let members = state.replicas().filter(|it| it.removed_at.is_none());
     members.filter_map(|replica| {
         let settings = state.acme_settings()?;
-        let entry = state
-            .acme_replicas()
-            .find(|it| it.replica_id == replica.id.0);
+        let entry = state.acme_replicas().find(|it| it.replica_id == replica.id.0);
         let problem = match entry.filter(|it| it.settings.as_ref() == Some(settings)) {
             Some(entry) => entry.listener_error.as_str(),
             None => {
@@ -78,11 +69,7 @@ fn replica_warnings(state: &State) -> impl Iterator<Item = String> {
                      (`certificate status`); set the same values on all replicas"
             }
         };
-        (!problem.is_empty()).then(|| {
-            format!(
-                "certificate: replica {} ({}): {problem}",
-                replica.id, replica.name
-            )
-        })
+        (!problem.is_empty())
+            .then(|| format!("certificate: replica {} ({}): {problem}", replica.id, replica.name))
     })
 }

@@ -107,21 +107,16 @@ impl Cluster {
     ) -> Result<ReplicaId, ProposeError> {
         let state = self.state();
         if let Some(to) = to
-            && state
-                .replica(to)
-                .is_some_and(|replica| replica.drained_since.is_some())
+            && state.replica(to).is_some_and(|replica| replica.drained_since.is_some())
         {
             let message = format!(
                 "replica {to} is drained and would transfer leadership again: undrain it first"
             );
             return Err(ProposeError::refused(RefusalCode::Precondition, message));
         }
-        let drained = state
-            .replicas()
-            .filter(|replica| replica.drained_since.is_some());
+        let drained = state.replicas().filter(|replica| replica.drained_since.is_some());
         let avoid = drained.map(|replica| replica.id).collect();
-        self.change_member(MemberChange::Lead { to, avoid }, None)
-            .await
+        self.change_member(MemberChange::Lead { to, avoid }, None).await
     }
 
     /// Drains a replica, which moves its clients to others and accepts no new ones, or undrains it.
@@ -139,20 +134,15 @@ impl Cluster {
             );
             return Err(ProposeError::refused(RefusalCode::Precondition, message));
         }
-        let op = Op::DrainReplica(pb::DrainReplica {
-            replica_id: id.0,
-            drained,
-        });
+        let op = Op::DrainReplica(pb::DrainReplica { replica_id: id.0, drained });
         self.propose(op).await.map(drop)
     }
 
     /// Returns true if this replica is drained and another one accepts its clients.
     pub fn is_drained(&self) -> bool {
         let me = self.replica_id();
-        let drained = self
-            .state()
-            .replica(me)
-            .is_some_and(|replica| replica.drained_since.is_some());
+        let drained =
+            self.state().replica(me).is_some_and(|replica| replica.drained_since.is_some());
         drained && self.has_other_serving_replica(me)
     }
 

@@ -54,10 +54,7 @@ impl Cluster {
     }
 
     async fn set_alarm(&self, subject: &str, text: String) {
-        let op = Op::SetAlarm(SetAlarm {
-            subject: subject.to_owned(),
-            text,
-        });
+        let op = Op::SetAlarm(SetAlarm { subject: subject.to_owned(), text });
         if let Err(error) = self.propose(op).await {
             tracing::debug!(subject, %error, "alarm not stored");
         }

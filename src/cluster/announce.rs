@@ -143,11 +143,7 @@ async fn announce(
         summary: announcement.up.config.as_ref(),
         before_reload,
     });
-    let is_due = || {
-        file.as_ref()
-            .and_then(|it| it.due(&cluster.state()))
-            .is_some()
-    };
+    let is_due = || file.as_ref().and_then(|it| it.due(&cluster.state())).is_some();
     let mut pause = RETRY_AFTER;
     while !is_announced(cluster, &announcement.up) || is_due() {
         match attempt(cluster, announcement, file.as_ref()).await {
@@ -172,10 +168,9 @@ enum Failure {
 impl Failure {
     fn of(what: &'static str, error: ProposeError) -> Self {
         match error {
-            ProposeError::Refused(refusal) => Self::Refused(AnnouncementRefused {
-                what,
-                reason: refusal.message,
-            }),
+            ProposeError::Refused(refusal) => {
+                Self::Refused(AnnouncementRefused { what, reason: refusal.message })
+            }
             ProposeError::Unavailable { .. } | ProposeError::Unknown { .. } => Self::Retry(error),
         }
     }
@@ -241,31 +236,23 @@ async fn require_tailnet(cluster: &Cluster, reason: &str) -> Result<(), Failure>
             what: "a new tailnet",
             reason: reason.to_owned(),
         })),
-        Err(error) => Err(Failure::Retry(ProposeError::Unavailable {
-            reason: error.reason,
-        })),
+        Err(error) => Err(Failure::Retry(ProposeError::Unavailable { reason: error.reason })),
     }
 }
 
 /// Proposes the settings that are due in the current state; the local one may be outdated.
 async fn propose_settings(cluster: &Cluster, file: &File<'_>) -> Result<(), Failure> {
-    let state = cluster.linearizable().await.map_err(|error| {
-        Failure::Retry(ProposeError::Unavailable {
-            reason: error.reason,
-        })
-    })?;
+    let state = cluster
+        .linearizable()
+        .await
+        .map_err(|error| Failure::Retry(ProposeError::Unavailable { reason: error.reason }))?;
     let Some(settings) = file.due(&state) else {
         return Ok(());
     };
-    let op = Op::UpdateSettings(pb::UpdateSettings {
-        settings: Some(settings),
-    });
+    let op = Op::UpdateSettings(pb::UpdateSettings { settings: Some(settings) });
     let proposed = cluster.propose(op).await;
     proposed.map_err(|error| Failure::of("the settings of this replica's configuration", error))?;
-    tracing::info!(
-        replica.id = cluster.replica_id().0,
-        "tailnet settings changed"
-    );
+    tracing::info!(replica.id = cluster.replica_id().0, "tailnet settings changed");
     Ok(())
 }
 
@@ -311,12 +298,7 @@ mod tests {
         announcement: Announcement,
         tasks: &mut JoinSet<()>,
     ) -> oneshot::Receiver<AnnouncementRefused> {
-        spawn_announcer(
-            cluster.clone(),
-            announcement.into(),
-            watch::channel(None).1,
-            tasks,
-        )
+        spawn_announcer(cluster.clone(), announcement.into(), watch::channel(None).1, tasks)
     }
 
     #[tokio::test]
@@ -324,11 +306,7 @@ mod tests {
         let (cluster, _log) = Tailnet::builder().start().await;
         cluster.ok(up(7)).await;
         let mut tasks = JoinSet::new();
-        let announcement = Announcement {
-            init: init(),
-            init_check: InitCheck::Passed,
-            up: up(6),
-        };
+        let announcement = Announcement { init: init(), init_check: InitCheck::Passed, up: up(6) };
         let answer = announce_in(&cluster, announcement, &mut tasks);
         let refused = tokio::time::timeout(WAIT_TIMEOUT, answer).await.unwrap();
         let text = refused.unwrap().to_string();
@@ -341,11 +319,7 @@ mod tests {
         let (cluster, log) = Tailnet::builder().start().await;
         log.set_available(false);
         let mut tasks = JoinSet::new();
-        let announcement = Announcement {
-            init: init(),
-            init_check: InitCheck::Passed,
-            up: up(1),
-        };
+        let announcement = Announcement { init: init(), init_check: InitCheck::Passed, up: up(1) };
         let _answer = announce_in(&cluster, announcement, &mut tasks);
         sleep(Duration::from_secs(60)).await;
         log.set_available(true);
@@ -360,11 +334,8 @@ mod tests {
         let mut tasks = JoinSet::new();
         let dual = init();
         let mut changes = cluster.subscribe();
-        let announcement = Announcement {
-            init: dual.clone(),
-            init_check: InitCheck::Passed,
-            up: up(1),
-        };
+        let announcement =
+            Announcement { init: dual.clone(), init_check: InitCheck::Passed, up: up(1) };
         let _answer = announce_in(&cluster, announcement, &mut tasks);
         let committed = || cluster.state().settings().map(pb::Settings::from);
         let changed = async {
@@ -390,11 +361,7 @@ mod tests {
         };
         let (renew, cert_name) = watch::channel(Some("sha256-raw:old".to_owned()));
         let mut tasks = JoinSet::new();
-        let announcement = Announcement {
-            init: init(),
-            init_check: InitCheck::Passed,
-            up,
-        };
+        let announcement = Announcement { init: init(), init_check: InitCheck::Passed, up };
         let _answer = spawn_announcer(cluster.clone(), announcement.into(), cert_name, &mut tasks);
         wait_for_pin(&cluster, "sha256-raw:old").await;
         renew.send_replace(Some("sha256-raw:new".to_owned()));

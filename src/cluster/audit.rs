@@ -28,13 +28,8 @@ impl Cluster {
     /// Records a request whose effect is not a command, before it is executed. If the log does not
     /// answer, the record follows in the background, because the request may repair the cluster.
     pub async fn audit_request(&self, event: &AuditEvent) {
-        let entry = pb::AuditEntry {
-            requested: true,
-            ..event.entry(self.replica_id(), None)
-        };
-        let op = Op::RecordAudit(pb::RecordAudit {
-            entries: vec![entry.clone()],
-        });
+        let entry = pb::AuditEntry { requested: true, ..event.entry(self.replica_id(), None) };
+        let op = Op::RecordAudit(pb::RecordAudit { entries: vec![entry.clone()] });
         let recorded = tokio::time::timeout(REQUEST_WAIT_MAX, self.propose(op)).await;
         if !matches!(recorded, Ok(Ok(_))) {
             self.inner.audit_queues.push(entry);
@@ -91,10 +86,8 @@ mod tests {
         let (cluster, _control) = Tailnet::builder().start().await;
         let index = cluster.applied_index();
         for number in 0..170 {
-            let stranger = AuditEvent {
-                actor: String::new(),
-                ..event("login", &number.to_string())
-            };
+            let stranger =
+                AuditEvent { actor: String::new(), ..event("login", &number.to_string()) };
             cluster.audit_refusal(stranger, "forged");
             sleep(Duration::from_secs(1)).await;
         }

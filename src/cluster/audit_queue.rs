@@ -40,10 +40,7 @@ impl AuditQueues {
             tasks.spawn(Arc::clone(&queue).run(interval));
             queue
         });
-        Self {
-            authenticated,
-            anonymous,
-        }
+        Self { authenticated, anonymous }
     }
 
     pub(super) fn push(&self, entry: AuditEntry) {
@@ -68,18 +65,12 @@ impl AuditQueue {
         let is_full = same_action.count() >= DETAILS_PER_ACTION_MAX || entries.len() >= DETAILS_MAX;
         if is_full && !entries.iter().any(|old| is_repeated(old, &entry)) {
             self.proposals.metrics().limit_hit(Limit::AuditDetails);
-            let actor = if entry.actor.is_empty() {
-                ""
-            } else {
-                "several callers"
-            };
+            let actor = if entry.actor.is_empty() { "" } else { "several callers" };
             entry = AuditEntry {
                 actor: actor.to_owned(),
                 source: String::new(),
                 target: String::new(),
-                refusal: entry
-                    .refusal
-                    .map(|_| "too many attempts to list".to_owned()),
+                refusal: entry.refusal.map(|_| "too many attempts to list".to_owned()),
                 ..entry
             };
         }
@@ -97,9 +88,7 @@ impl AuditQueue {
             if entries.is_empty() {
                 continue;
             }
-            let op = Op::RecordAudit(RecordAudit {
-                entries: entries.clone(),
-            });
+            let op = Op::RecordAudit(RecordAudit { entries: entries.clone() });
             match self.proposals.propose(op).await {
                 Ok(_) => {}
                 Err(error) if error.is_retryable() => {

@@ -67,9 +67,7 @@ impl Contents {
             format: info.format,
             feature_level: info.level,
             created_by: info.created_by,
-            replicas: replicas
-                .map(|(id, name)| format!("{name} ({id})"))
-                .collect(),
+            replicas: replicas.map(|(id, name)| format!("{name} ({id})")).collect(),
             sealing_key: sealing_key_of(tailnets.first()).map(|key| key.to_string()),
             tailnets: (!tailnets.is_single()).then(|| sum(|_| 1)),
             users: sum(|it| it.users().count()),
@@ -97,10 +95,7 @@ pub fn check(input: impl Read) -> Result<Contents, BackupError> {
 /// # Errors
 /// The same as for [`check`], for the header.
 pub fn header<R: Read>(input: R) -> Result<(BackupInfo, impl Read), BackupError> {
-    let mut recorded = RecordingReader {
-        input,
-        bytes: Vec::new(),
-    };
+    let mut recorded = RecordingReader { input, bytes: Vec::new() };
     let info = BackupInfo::read(&mut recorded)?;
     Ok((info, io::Cursor::new(recorded.bytes).chain(recorded.input)))
 }
@@ -111,20 +106,14 @@ pub fn header<R: Read>(input: R) -> Result<(BackupInfo, impl Read), BackupError>
 /// # Errors
 /// The same as for [`check`], for the part that was read.
 pub fn sealing_key<R: Read>(input: R) -> Result<(Option<KeyId>, impl Read), BackupError> {
-    let mut recorded = RecordingReader {
-        input,
-        bytes: Vec::new(),
-    };
+    let mut recorded = RecordingReader { input, bytes: Vec::new() };
     let mut loader = Loader::default();
     let mut loaded = false;
     let read = read_backup(&mut recorded, |row| {
         loader.push(DecodedRow::of(row))?;
         loaded = true;
         // The tailnet's row, which contains the secrets, is the first one.
-        Err(MachineError {
-            message: "the first row is enough".to_owned(),
-            source: None,
-        })
+        Err(MachineError { message: "the first row is enough".to_owned(), source: None })
     });
     match read {
         Err(error) if !loaded => return Err(error),
@@ -148,8 +137,7 @@ struct RecordingReader<R> {
 impl<R: Read> Read for RecordingReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let bytes = self.input.read(buffer)?;
-        self.bytes
-            .extend_from_slice(buffer.get(..bytes).unwrap_or_default());
+        self.bytes.extend_from_slice(buffer.get(..bytes).unwrap_or_default());
         Ok(bytes)
     }
 }

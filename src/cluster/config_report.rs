@@ -94,11 +94,7 @@ pub(super) fn digest_of<'a>(config: &'a ConfigSummary, key: &str) -> Option<&'a 
 }
 
 fn replicas(ids: &[ReplicaId]) -> String {
-    let noun = if ids.len() == 1 {
-        "replica"
-    } else {
-        "replicas"
-    };
+    let noun = if ids.len() == 1 { "replica" } else { "replicas" };
     let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
     format!("{noun} {}", ids.join(", "))
 }
@@ -130,9 +126,6 @@ mod tests {
         };
         let expected = "b, c: different on replicas 1, 3 and replica 2:";
         assert!(warning.starts_with(expected), "{warning}");
-        assert_eq!(
-            configs.notices(),
-            ["replicas 1, 3: old key", "replica 2: typo"]
-        );
+        assert_eq!(configs.notices(), ["replicas 1, 3: old key", "replica 2: typo"]);
     }
 }

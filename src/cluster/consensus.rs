@@ -204,9 +204,7 @@ pub struct SealingPlan {
 }
 
 fn no_members() -> ProposeError {
-    ProposeError::Unavailable {
-        reason: "this cluster has no members to administer".to_owned(),
-    }
+    ProposeError::Unavailable { reason: "this cluster has no members to administer".to_owned() }
 }
 
 fn unsupported<T: Send + 'static>() -> BoxFuture<'static, Result<T, ProposeError>> {

@@ -60,10 +60,7 @@ mod tests {
     fn a_secret_needs_its_key_and_its_label() {
         let [key, other] = [[1; 32], [2; 32]].map(MachinePrivateKey::from_bytes);
         let stored = encrypt(&key, "token of user 1", b"secret").unwrap();
-        assert_eq!(
-            *decrypt(&key, "token of user 1", &stored).unwrap(),
-            b"secret"
-        );
+        assert_eq!(*decrypt(&key, "token of user 1", &stored).unwrap(), b"secret");
         assert!(decrypt(&key, "token of user 2", &stored).is_err());
         assert!(decrypt(&other, "token of user 1", &stored).is_err());
         assert!(decrypt(&key, "token of user 1", &stored[..5]).is_err());

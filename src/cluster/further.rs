@@ -62,10 +62,7 @@ impl Cluster {
     /// snapshot is announced only by [`Self::subscribe`].
     pub fn subscribe_further(&self) -> broadcast::Receiver<Arc<Applied>> {
         let further = self.inner.further.as_ref();
-        further.map_or_else(
-            || broadcast::channel(1).1,
-            |it| it.machine.subscribe_further(),
-        )
+        further.map_or_else(|| broadcast::channel(1).1, |it| it.machine.subscribe_further())
     }
 
     /// Proposes a `Tick` in each further tailnet whose deadline has passed. The next call repeats those
@@ -75,11 +72,7 @@ impl Cluster {
         let op = Some(pb::Tick {}.into());
         let tick = Bytes::from(pb::Command { op }.encode_to_vec());
         let logs = Vec::from_iter(due.into_iter().filter_map(|id| self.log_of(id)));
-        join_all(
-            logs.iter()
-                .map(|log| log.propose(tick.clone(), FEATURE_LEVELS.min)),
-        )
-        .await;
+        join_all(logs.iter().map(|log| log.propose(tick.clone(), FEATURE_LEVELS.min))).await;
     }
 
     fn log_of(&self, id: TailnetId) -> Option<TailnetLog> {
@@ -102,11 +95,7 @@ struct TailnetLog {
 impl Consensus for TailnetLog {
     fn propose(&self, command: Bytes, level: u32) -> BoxFuture<'_, Result<Bytes, ProposeError>> {
         let tailnet_id = self.id.0;
-        let entry = pb::TailnetCommand {
-            tailnet_id,
-            command,
-        }
-        .encode_to_vec();
+        let entry = pb::TailnetCommand { tailnet_id, command }.encode_to_vec();
         Box::pin(async move {
             let _turn = self.turns.acquire().await;
             self.log.propose(entry.into(), level).await
@@ -180,10 +169,7 @@ mod tests {
         let (first, acme, _control) = with_acme().await;
         let (id, mut changes) = (acme.state().id().0, acme.subscribe());
         first.ok(pb::DeleteTailnet { id, force: true }).await;
-        assert!(matches!(
-            changes.try_recv().unwrap().change,
-            AppliedChange::Reset
-        ));
+        assert!(matches!(changes.try_recv().unwrap().change, AppliedChange::Reset));
         assert!(acme.state().tailnet().is_none());
         assert!(acme.propose(op::create_user("bob")).await.is_err());
     }
@@ -192,8 +178,7 @@ mod tests {
     async fn the_leader_processes_the_deadlines_of_a_tailnet_without_commands() {
         let (first, acme, control) = with_acme().await;
         let auth_id = format!("hskey-authreq-{:024x}", 1);
-        acme.ok(hydrascale_state::testing::login(&auth_id, 1, 2))
-            .await;
+        acme.ok(hydrascale_state::testing::login(&auth_id, 1, 2)).await;
         control.advance(Duration::from_hours(1));
         first.ok(op::tick()).await;
         assert!(acme.state().pending_login(&auth_id).is_some());
@@ -204,27 +189,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn changes_beyond_the_quota_wait_and_are_then_refused_in_that_tailnet_alone() {
         let (first, acme, _control) = with_acme().await;
-        let quotas = vec![QuotaValue {
-            quota: Quota::ChangesPerSecond.into(),
-            max: 2,
-        }];
+        let quotas = vec![QuotaValue { quota: Quota::ChangesPerSecond.into(), max: 2 }];
         let id = acme.state().id().0;
-        first
-            .ok(pb::UpdateTailnet {
-                id,
-                quotas,
-                ..Default::default()
-            })
-            .await;
+        first.ok(pb::UpdateTailnet { id, quotas, ..Default::default() }).await;
         let results = join_all((0..20).map(|_| acme.propose(op::tick()))).await;
         assert_eq!(results.iter().filter(|it| it.is_ok()).count(), 8);
         let error = results[19].as_ref().unwrap_err().to_string();
         assert!(error.contains("quota changes_per_second of 2"), "{error}");
         assert!(
-            join_all((0..20).map(|_| first.propose(op::tick())))
-                .await
-                .iter()
-                .all(Result::is_ok)
+            join_all((0..20).map(|_| first.propose(op::tick()))).await.iter().all(Result::is_ok)
         );
     }
 }

@@ -130,9 +130,7 @@ impl Cluster {
             soft: SoftState::spawn(proposals.clone(), Arc::clone(&view), replica.id, &mut tasks),
             audit_queues: AuditQueues::spawn(&proposals, &mut tasks),
             key_uses: KeyUses::spawn(proposals.clone(), &mut tasks),
-            cpu: further
-                .as_ref()
-                .map_or_else(CpuShare::limited, |_| CpuShare::default()),
+            cpu: further.as_ref().map_or_else(CpuShare::limited, |_| CpuShare::default()),
             consensus,
             view,
             further,
@@ -142,9 +140,7 @@ impl Cluster {
             policy: PolicyReader::default(),
             tasks: Tasks::new("the cluster", tasks),
         };
-        Self {
-            inner: Arc::new(inner),
-        }
+        Self { inner: Arc::new(inner) }
     }
 
     /// Resolves when a background task of this handle ends, which only a fault causes; returns the
@@ -241,10 +237,7 @@ impl Cluster {
             return Err(ProposeError::Unavailable { reason });
         }
         if self.inner.further.is_none() {
-            self.inner
-                .change_rate
-                .admit(&op, &self.state(), self.metrics())
-                .await?;
+            self.inner.change_rate.admit(&op, &self.state(), self.metrics()).await?;
         }
         let op = if is_planted(Bug::AddressByProposer) {
             self.state().with_chosen_address(op)
@@ -316,20 +309,14 @@ impl Cluster {
     /// Registers a map stream of the node on this replica until the guard is dropped.
     pub fn begin_stream(&self, node: NodeId) -> StreamGuard {
         self.inner.soft.begin_stream(node);
-        StreamGuard {
-            soft: Arc::clone(&self.inner.soft),
-            node,
-        }
+        StreamGuard { soft: Arc::clone(&self.inner.soft), node }
     }
 
     /// Returns the number of the node's newest map stream that this replica has applied; zero for
     /// none.
     pub fn newest_stream(&self, node: NodeId) -> MapStreamNo {
         let state = self.state();
-        state
-            .map_stream(node)
-            .map(|stream| stream.no)
-            .unwrap_or_default()
+        state.map_stream(node).map(|stream| stream.no).unwrap_or_default()
     }
 
     /// Records that the node's map stream runs on this replica. Refused if a map stream newer than

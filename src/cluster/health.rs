@@ -7,9 +7,8 @@ const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
 pub(super) fn warnings(status: &Status) -> Vec<String> {
-    let checks = [
-        state, fault, link, folder, conflict, clock, round_trip, slow_link, slow_disk, disk,
-    ];
+    let checks =
+        [state, fault, link, folder, conflict, clock, round_trip, slow_link, slow_disk, disk];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();
         members.filter_map(move |member| check(status, member))
@@ -61,9 +60,7 @@ fn fault(_: &Status, member: &MemberStatus) -> Option<String> {
     let MemberStatus { id, name, .. } = member;
     let is_known = member.sync_ms.is_some() && !member.halted;
     let fault = member.fault.as_ref().filter(|_| is_known)?;
-    Some(format!(
-        "replica {id} ({name}) is not ready, because {fault}"
-    ))
+    Some(format!("replica {id} ({name}) is not ready, because {fault}"))
 }
 
 fn link(status: &Status, member: &MemberStatus) -> Option<String> {
@@ -77,10 +74,7 @@ fn link(status: &Status, member: &MemberStatus) -> Option<String> {
 /// Lost packets delay large messages, but hardly the shortest round trip.
 fn slow_link(status: &Status, member: &MemberStatus) -> Option<String> {
     let MemberStatus { id, name, .. } = member;
-    let limit_ms = member
-        .round_trip_ms?
-        .saturating_mul(2)
-        .saturating_add(status.slow_ms);
+    let limit_ms = member.round_trip_ms?.saturating_mul(2).saturating_add(status.slow_ms);
     let ms = member.link_ms.filter(|ms| *ms > limit_ms)?;
     Some(format!(
         "the link from replica {} to replica {id} ({name}) is slow: large messages take {ms} ms; \
@@ -216,49 +210,28 @@ mod tests {
     fn each_fault_of_a_host_has_one_warning_that_names_its_replica() {
         assert!(warnings_of(|_| {}).is_empty());
         let cases = [
-            (
-                "3 s ahead: check",
-                warnings_of(|it| it.clock_offset_ms = Some(3000)),
-            ),
-            (
-                "60 s behind, so",
-                warnings_of(|it| it.clock_offset_ms = Some(-60_000)),
-            ),
+            ("3 s ahead: check", warnings_of(|it| it.clock_offset_ms = Some(3000))),
+            ("60 s behind, so", warnings_of(|it| it.clock_offset_ms = Some(-60_000))),
             ("300 ms", warnings_of(|it| it.round_trip_ms = Some(300))),
-            (
-                "1024 MiB of",
-                warnings_of(|it| it.disk_free_bytes = Some(1 << 30)),
-            ),
+            ("1024 MiB of", warnings_of(|it| it.disk_free_bytes = Some(1 << 30))),
             ("differs", warnings_of(|it| it.state_differs = true)),
             ("stopped serving", warnings_of(|it| it.halted = true)),
-            (
-                "keeps its name",
-                warnings_of(|it| it.conflict = Some("keeps its name".into())),
-            ),
+            ("keeps its name", warnings_of(|it| it.conflict = Some("keeps its name".into()))),
             (
                 "not ready, because no sync",
                 warnings_of(|it| (it.fault, it.sync_ms) = (Some("no sync".into()), Some(0))),
             ),
-            (
-                "to replica 3 fails",
-                warnings_of(|it| it.broken_links = vec![ReplicaId(3)]),
-            ),
+            ("to replica 3 fails", warnings_of(|it| it.broken_links = vec![ReplicaId(3)])),
             (
                 "messages take 400 ms",
                 warnings_of(|it| (it.link_ms, it.round_trip_ms) = (Some(400), Some(1))),
             ),
-            (
-                "sync takes 150 ms",
-                warnings_of(|it| it.sync_ms = Some(150)),
-            ),
+            ("sync takes 150 ms", warnings_of(|it| it.sync_ms = Some(150))),
             ("went back", warnings_of(|it| it.went_back = true)),
         ];
         for (text, warnings) in cases {
             let is_right = |it: &String| it.contains(text) && it.contains("replica 2 (b)");
-            assert!(
-                matches!(&warnings[..], [one] if is_right(one)),
-                "{warnings:?}"
-            );
+            assert!(matches!(&warnings[..], [one] if is_right(one)), "{warnings:?}");
         }
     }
 }

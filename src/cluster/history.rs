@@ -37,11 +37,7 @@ pub struct History {
 
 impl History {
     pub(super) fn new() -> Self {
-        Self {
-            started: Instant::now(),
-            recorder: Mutex::default(),
-            links: Mutex::default(),
-        }
+        Self { started: Instant::now(), recorder: Mutex::default(), links: Mutex::default() }
     }
 
     /// Returns the last hour before `now`, the cluster time. Asks no other replica.

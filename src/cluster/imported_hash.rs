@@ -28,11 +28,7 @@ fn is_bcrypt(hash: &str) -> bool {
 
 fn parse_argon2(text: &str) -> Option<PasswordHash<'_>> {
     let hash = PasswordHash::new(text).ok()?;
-    let limits = [
-        ("m", ARGON2_MEMORY_KIB_MAX),
-        ("t", ARGON2_PASSES_MAX),
-        ("p", ARGON2_LANES_MAX),
-    ];
+    let limits = [("m", ARGON2_MEMORY_KIB_MAX), ("t", ARGON2_PASSES_MAX), ("p", ARGON2_LANES_MAX)];
     let is_bounded = hash.params.iter().all(|(name, value)| {
         let limit = limits.iter().find(|(known, _)| *known == name.as_str());
         limit.is_some_and(|(_, max)| value.decimal().is_ok_and(|value| value <= *max))
@@ -49,10 +45,7 @@ mod tests {
     #[test]
     fn only_the_right_secret_matches() {
         for hash in [bcrypt_of(b"right"), argon2_of(b"right")] {
-            assert!(
-                verify(b"right", &hash) && !verify(b"wrong", &hash),
-                "{hash}"
-            );
+            assert!(verify(b"right", &hash) && !verify(b"wrong", &hash), "{hash}");
         }
     }
 

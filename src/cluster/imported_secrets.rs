@@ -29,10 +29,7 @@ impl Cluster {
     /// [`ProposeError::Unavailable`] if the queue is too long or the cluster accepts no writes.
     pub async fn verify_imported(&self, secret: &SecretText) -> Result<Arc<State>, ProposeError> {
         if self.state().unverified_hash(secret).is_some() {
-            let stored = timeout(
-                VERIFICATION_WAIT_MAX,
-                Box::pin(self.store_fast_hash(secret)),
-            );
+            let stored = timeout(VERIFICATION_WAIT_MAX, Box::pin(self.store_fast_hash(secret)));
             stored.await.map_err(|_| {
                 self.metrics().limit_hit(Limit::ImportedHashes);
                 unavailable("too many keys are waiting")
@@ -54,10 +51,7 @@ impl Cluster {
         }
         let (text, hash) = (secret.clone(), imported.to_owned());
         let is_right = queue.run(move || imported_hash::verify(text.expose_secret(), &hash));
-        if !is_right
-            .await
-            .map_err(|_| unavailable("the replica is stopping"))?
-        {
+        if !is_right.await.map_err(|_| unavailable("the replica is stopping"))? {
             return Ok(());
         }
         let op = Op::SetSecretHash(SetSecretHash {
@@ -75,7 +69,5 @@ impl Cluster {
 }
 
 fn unavailable(cause: &str) -> ProposeError {
-    ProposeError::Unavailable {
-        reason: format!("cannot verify the imported key: {cause}"),
-    }
+    ProposeError::Unavailable { reason: format!("cannot verify the imported key: {cause}") }
 }

@@ -21,18 +21,10 @@ impl Cluster {
 
     /// Returns a notice for each such setting of this replica that differs from the value in use.
     pub(super) fn join_notices(&self) -> Vec<String> {
-        let settings = self
-            .inner
-            .replica
-            .join_settings
-            .get()
-            .copied()
-            .unwrap_or_default();
+        let settings = self.inner.replica.join_settings.get().copied().unwrap_or_default();
         let (id, state) = (self.replica_id(), self.state());
         let votes = self.status().member(id).is_some_and(|it| !it.non_voting);
-        let regions = state
-            .replicas()
-            .filter_map(|it| Some((it.id, it.region_id?)));
+        let regions = state.replicas().filter_map(|it| Some((it.id, it.region_id?)));
         settings.notices(id, votes, &regions.collect::<Vec<_>>())
     }
 }
@@ -67,10 +59,7 @@ mod tests {
     fn a_setting_that_was_changed_after_the_join_is_named() {
         let regions = [(ReplicaId(1), RegionId(999)), (ReplicaId(2), RegionId(900))];
         let notices = |non_voting, region, votes| {
-            let settings = JoinSettings {
-                non_voting,
-                region_id: Some(RegionId(region)),
-            };
+            let settings = JoinSettings { non_voting, region_id: Some(RegionId(region)) };
             settings.notices(ReplicaId(2), votes, &regions).join("\n")
         };
         assert_eq!(notices(true, 900, false), "");

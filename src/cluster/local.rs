@@ -42,9 +42,7 @@ impl Log {
     fn check_leader(&self) -> Result<(), ReadError> {
         match self.leader_lost_at {
             None => Ok(()),
-            Some(_) => Err(ReadError {
-                reason: "there is no leader".to_owned(),
-            }),
+            Some(_) => Err(ReadError { reason: "there is no leader".to_owned() }),
         }
     }
 
@@ -167,10 +165,7 @@ impl LocalControl {
             },
             tokens: Vec::new(),
         };
-        Self {
-            log: Arc::new(Mutex::new(log)),
-            machine: Arc::new(Machine::new()),
-        }
+        Self { log: Arc::new(Mutex::new(log)), machine: Arc::new(Machine::new()) }
     }
 
     /// Adds another replica.
@@ -202,11 +197,7 @@ impl LocalControl {
     }
 
     fn handle_with(&self, id: ReplicaId, machine: &Arc<Machine>) -> Cluster {
-        let consensus = LocalConsensus {
-            control: self.clone(),
-            id,
-            machine: Arc::clone(machine),
-        };
+        let consensus = LocalConsensus { control: self.clone(), id, machine: Arc::clone(machine) };
         Cluster::new(Arc::new(consensus), Arc::clone(machine), id, 1)
     }
 
@@ -281,10 +272,7 @@ struct LocalConsensus {
 impl LocalConsensus {
     fn commit(&self, command: Bytes) -> Result<Bytes, ProposeError> {
         let mut log = self.control.log.lock();
-        log.check_leader()
-            .map_err(|error| ProposeError::Unavailable {
-                reason: error.reason,
-            })?;
+        log.check_leader().map_err(|error| ProposeError::Unavailable { reason: error.reason })?;
         let context = ApplyContext {
             index: log.entries.len() as u64 + 1,
             now_ms: log.now.unix_ms(),
@@ -294,9 +282,7 @@ impl LocalConsensus {
         let outcome = log.apply_to(&self.control.machine);
         log.apply_to(&self.machine);
         if log.loses_outcomes {
-            return Err(ProposeError::Unknown {
-                reason: "the answer was lost".to_owned(),
-            });
+            return Err(ProposeError::Unknown { reason: "the answer was lost".to_owned() });
         }
         Ok(outcome)
     }
@@ -305,9 +291,7 @@ impl LocalConsensus {
         let log = self.control.log.lock();
         log.check_leader()?;
         if log.behind > 0 {
-            return Err(ReadError {
-                reason: "this replica is behind".to_owned(),
-            });
+            return Err(ReadError { reason: "this replica is behind".to_owned() });
         }
         log.apply_to(&self.machine);
         Ok(self.machine.applied_index())

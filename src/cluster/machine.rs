@@ -84,12 +84,7 @@ impl Machine {
         if let Some(view) = views.get(&id).and_then(Weak::upgrade) {
             return Some(view);
         }
-        let state = self
-            .published
-            .load()
-            .get(id)
-            .filter(|it| !it.is_first())
-            .cloned()?;
+        let state = self.published.load().get(id).filter(|it| !it.is_first()).cloned()?;
         let view = Arc::new(View::new(state, self.applied.subscribe()));
         views.retain(|_, view| view.strong_count() > 0);
         views.insert(id, Arc::downgrade(&view));
@@ -108,17 +103,10 @@ impl Machine {
         working: &WorkingState,
         views: &BTreeMap<TailnetId, Weak<View>>,
     ) {
-        let Changes {
-            further,
-            of_cluster,
-            ..
-        } = &working.changes;
+        let Changes { further, of_cluster, .. } = &working.changes;
         let concerned: Vec<_> = match working.reset || of_cluster.is_some() {
             true => views.iter().collect(),
-            false => further
-                .keys()
-                .filter_map(|id| views.get_key_value(id))
-                .collect(),
+            false => further.keys().filter_map(|id| views.get_key_value(id)).collect(),
         };
         for (id, view) in concerned {
             let Some(view) = view.upgrade() else { continue };
@@ -132,11 +120,7 @@ impl Machine {
             let state = working.tailnets.get(*id);
             if let Some(change) = AppliedChange::of(change.clone(), state.is_none()) {
                 let state = state.cloned().unwrap_or_default();
-                let _ = self.further_changes.send(Arc::new(Applied {
-                    index,
-                    change,
-                    state,
-                }));
+                let _ = self.further_changes.send(Arc::new(Applied { index, change, state }));
             }
         }
     }
@@ -149,11 +133,7 @@ impl StateMachine for Machine {
         rows: &mut dyn Iterator<Item = Result<Row, MachineError>>,
     ) -> Result<(), MachineError> {
         let tailnets = load(rows)?;
-        *self.working.lock() = WorkingState {
-            tailnets,
-            changes: Changes::default(),
-            reset: true,
-        };
+        *self.working.lock() = WorkingState { tailnets, changes: Changes::default(), reset: true };
         self.publish(applied);
         Ok(())
     }
@@ -186,11 +166,7 @@ impl StateMachine for Machine {
     }
 
     fn stops_join_token(&self, id: &str) -> bool {
-        self.working
-            .lock()
-            .tailnets
-            .first()
-            .is_join_token_stopped(id)
+        self.working.lock().tailnets.first().is_join_token_stopped(id)
     }
 
     fn publish(&self, applied: u64) {
@@ -199,8 +175,7 @@ impl StateMachine for Machine {
         self.publish_further(applied, &working, &views);
         let change = std::mem::take(&mut working.changes).first;
         let change = AppliedChange::of(change, std::mem::take(&mut working.reset));
-        self.first
-            .publish(applied, Arc::clone(working.tailnets.first()), change);
+        self.first.publish(applied, Arc::clone(working.tailnets.first()), change);
         self.applied.send_replace(applied);
     }
 }
@@ -223,19 +198,14 @@ fn load(
     let (chunks, queued) = mpsc::sync_channel::<Vec<DecodedRow>>(LOAD_CHUNKS_QUEUED);
     let build = move || {
         let mut loader = Loader::default();
-        queued
-            .into_iter()
-            .flatten()
-            .try_for_each(|row| loader.push(row))?;
+        queued.into_iter().flatten().try_for_each(|row| loader.push(row))?;
         Ok(loader.finish())
     };
     thread::scope(|scope| {
         let builder = thread::Builder::new().spawn_scoped(scope, build);
         let builder = builder.map_err(|error| halt("cannot start a thread", error))?;
         loop {
-            let chunk = (&mut *rows)
-                .take(LOAD_CHUNK_ROWS)
-                .map(|row| row.map(DecodedRow::of));
+            let chunk = (&mut *rows).take(LOAD_CHUNK_ROWS).map(|row| row.map(DecodedRow::of));
             let chunk = chunk.collect::<Result<Vec<_>, _>>()?;
             // The builder ends at an invalid row.
             if chunk.is_empty() || chunks.send(chunk).is_err() {
@@ -248,10 +218,7 @@ fn load(
 }
 
 fn halt(message: &str, source: impl std::error::Error + Send + Sync + 'static) -> MachineError {
-    MachineError {
-        message: message.to_owned(),
-        source: Some(Box::new(source)),
-    }
+    MachineError { message: message.to_owned(), source: Some(Box::new(source)) }
 }
 
 #[cfg(test)]
@@ -269,26 +236,15 @@ mod tests {
     #[test]
     fn applying_a_command_exports_a_span() {
         let exports = Exports::collect();
-        let command = pb::Command {
-            op: Some(op::tick()),
-        };
-        let context = ApplyContext {
-            index: 1,
-            now_ms: 1,
-            level: 1,
-        };
-        Machine::new()
-            .apply(&context, &command.encode_to_vec())
-            .unwrap();
+        let command = pb::Command { op: Some(op::tick()) };
+        let context = ApplyContext { index: 1, now_ms: 1, level: 1 };
+        Machine::new().apply(&context, &command.encode_to_vec()).unwrap();
         assert_eq!(exports.names(), ["apply"]);
     }
 
     #[test]
     fn a_join_token_is_stopped_while_its_creator_is_suspended() {
-        let token = pb::RecordJoinToken {
-            id: "t".to_owned(),
-            lifetime_ms: 60_000,
-        };
+        let token = pb::RecordJoinToken { id: "t".to_owned(), lifetime_ms: 60_000 };
         let mut tailnet = Tailnet::builder().user("ann").build();
         tailnet.ok(op::set_role(1, pb::UserRole::Owner));
         tailnet.ok(op::with_caller(pb::caller::Credential::UserId(1), token));
@@ -308,9 +264,6 @@ mod tests {
         let reached = timeout(WAIT_TIMEOUT, cluster.wait_applied(index));
         let (reached, _) = tokio::join!(reached, cluster.propose(op::tick()));
         assert!(reached.is_ok(), "stopped at {}", cluster.applied_index());
-        assert!(
-            changes.try_recv().is_err(),
-            "an entry that changes nothing is not published"
-        );
+        assert!(changes.try_recv().is_err(), "an entry that changes nothing is not published");
     }
 }

@@ -79,10 +79,7 @@ mod tests {
         let two = ReplicaId(2);
         tokio::time::sleep(CHECK_INTERVAL * 2).await;
         assert!(cluster.state().replica(two).is_some());
-        cluster
-            .change_member(MemberChange::Remove(two), None)
-            .await
-            .unwrap();
+        cluster.change_member(MemberChange::Remove(two), None).await.unwrap();
         tokio::time::sleep(CHECK_INTERVAL * 2).await;
         assert!(cluster.state().replica(two).is_none());
     }
@@ -96,10 +93,7 @@ mod tests {
         tokio::time::sleep(CHECK_INTERVAL * 2).await;
         assert_eq!(cluster.status().leader, Some(two));
         let last = cluster.set_drained(two, true).await.unwrap_err();
-        assert!(
-            last.to_string().contains("no replica would accept"),
-            "{last}"
-        );
+        assert!(last.to_string().contains("no replica would accept"), "{last}");
         let back = cluster.transfer_leadership(Some(one)).await.unwrap_err();
         assert!(back.to_string().contains("is drained"), "{back}");
         cluster.set_drained(one, true).await.unwrap();

@@ -42,20 +42,15 @@ impl Cluster {
         let Some(references) = self.references(policy.text.clone()).await else {
             return Ok(());
         };
-        let op = SetPolicyReferences {
-            policy_version: policy.version,
-            references: Some(references),
-        };
+        let op =
+            SetPolicyReferences { policy_version: policy.version, references: Some(references) };
         self.propose(op.into()).await.map(drop)
     }
 
     /// Returns `None` while the runtime is shutting down.
     async fn references(&self, text: String) -> Option<PolicyReferences> {
         let state = self.state();
-        self.cpu()
-            .spawn(move || references(&text, &state))
-            .await
-            .ok()
+        self.cpu().spawn(move || references(&text, &state)).await.ok()
     }
 
     /// Returns the ranges for the IPv4 address of a new node of this owner; `None` if the policy

@@ -37,15 +37,8 @@ pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut Join
             for (id, silence) in failed(&status, down_after(timing_multiplier)) {
                 declare_down(&cluster, id, silence).await;
             }
-            if cluster
-                .state()
-                .next_deadline()
-                .is_some_and(|deadline| deadline <= cluster.now())
-            {
-                log_failure(
-                    "tick",
-                    cluster.propose(Op::Tick(pb::Tick {})).await.map(drop),
-                );
+            if cluster.state().next_deadline().is_some_and(|deadline| deadline <= cluster.now()) {
+                log_failure("tick", cluster.propose(Op::Tick(pb::Tick {})).await.map(drop));
             }
             cluster.tick_further().await;
         }
@@ -58,26 +51,17 @@ fn down_after(timing_multiplier: u32) -> Duration {
 
 async fn declare_down(cluster: &Cluster, id: ReplicaId, silence: Duration) {
     let state = cluster.state();
-    let Some(replica) = state
-        .replica(id)
-        .filter(|replica| replica.down_since.is_none())
-    else {
+    let Some(replica) = state.replica(id).filter(|replica| replica.down_since.is_none()) else {
         return;
     };
-    tracing::info!(
-        replica.id = id.0,
-        "replica that does not commit declared dead"
-    );
+    tracing::info!(replica.id = id.0, "replica that does not commit declared dead");
     let down = pb::ReplicaDown {
         replica_id: id.0,
         incarnation: replica.incarnation,
         last_heard_ms: None,
         silence_ms: Some(u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
     };
-    log_failure(
-        "replica down",
-        cluster.propose(Op::ReplicaDown(down)).await.map(drop),
-    );
+    log_failure("replica down", cluster.propose(Op::ReplicaDown(down)).await.map(drop));
 }
 
 fn log_failure(step: &'static str, result: Result<(), ProposeError>) {

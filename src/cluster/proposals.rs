@@ -68,10 +68,7 @@ impl Class {
         let op = inner_op(op);
         if matches!(op, Op::RegisterNode(_) | Op::StartLogin(_)) {
             Self::Registration
-        } else if matches!(
-            op,
-            Op::UpdateNode(_) | Op::OpenMapStream(_) | Op::CloseMapStream(_)
-        ) {
+        } else if matches!(op, Op::UpdateNode(_) | Op::OpenMapStream(_) | Op::CloseMapStream(_)) {
             Self::Report
         } else {
             Self::Administration
@@ -145,14 +142,8 @@ impl Proposals {
             span: Span::current(),
             done,
         };
-        queue
-            .try_send(queued)
-            .map_err(|error| self.not_queued(&error))?;
-        answer.await.unwrap_or_else(|_| {
-            Err(ProposeError::Unknown {
-                reason: STOPPING.to_owned(),
-            })
-        })
+        queue.try_send(queued).map_err(|error| self.not_queued(&error))?;
+        answer.await.unwrap_or_else(|_| Err(ProposeError::Unknown { reason: STOPPING.to_owned() }))
     }
 
     /// Returns the size that the operation adds to an entry; refuses an operation too large for any
@@ -260,8 +251,7 @@ impl Batcher {
         match self.class {
             Class::Administration => self.await_commits(queued_at + GATHER_MAX, in_flight).await,
             Class::Registration => {
-                self.await_commits(queued_at + REGISTRATION_GATHER_MAX, in_flight)
-                    .await;
+                self.await_commits(queued_at + REGISTRATION_GATHER_MAX, in_flight).await;
                 while self.queued() < self.round.min(BATCH_OPS_MAX)
                     && self.committed_at.elapsed() < ROUND_WAIT_MAX
                 {
@@ -340,10 +330,7 @@ impl Batcher {
         self.metrics.limit_hit(Limit::QueueWait);
         // The caller may have stopped waiting.
         let _ = late.done.send(Err(ProposeError::Unavailable {
-            reason: format!(
-                "the proposal was still queued after {} s",
-                QUEUE_WAIT_MAX.as_secs()
-            ),
+            reason: format!("the proposal was still queued after {} s", QUEUE_WAIT_MAX.as_secs()),
         }));
     }
 }
@@ -367,14 +354,8 @@ async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>, metrics: &C
         })
         .unzip();
     let command = into_command(ops);
-    let level = command
-        .op
-        .as_ref()
-        .map_or(FEATURE_LEVELS.min, required_level);
-    let outcome = match consensus
-        .propose(Bytes::from(command.encode_to_vec()), level)
-        .await
-    {
+    let level = command.op.as_ref().map_or(FEATURE_LEVELS.min, required_level);
+    let outcome = match consensus.propose(Bytes::from(command.encode_to_vec()), level).await {
         Ok(bytes) => decode_outcome(bytes).map_err(|error| ProposeError::Unknown {
             reason: format!("cannot decode the outcome: {error}"),
         }),
@@ -403,13 +384,8 @@ fn into_command(mut ops: Vec<Op>) -> pb::Command {
     if ops.len() == 1 {
         return pb::Command { op: ops.pop() };
     }
-    let commands = ops
-        .into_iter()
-        .map(|op| pb::Command { op: Some(op) })
-        .collect();
-    pb::Command {
-        op: Some(Op::Batch(pb::Batch { commands })),
-    }
+    let commands = ops.into_iter().map(|op| pb::Command { op: Some(op) }).collect();
+    pb::Command { op: Some(Op::Batch(pb::Batch { commands })) }
 }
 
 /// Splits an outcome into one result per proposer.
@@ -422,11 +398,9 @@ fn split(
         Err(error) => return vec![Err(error); proposers],
     };
     match outcome.result {
-        Some(outcome::Result::Batch(batch)) => batch
-            .outcomes
-            .into_iter()
-            .map(|outcome| single(outcome.result))
-            .collect(),
+        Some(outcome::Result::Batch(batch)) => {
+            batch.outcomes.into_iter().map(|outcome| single(outcome.result)).collect()
+        }
         other => vec![single(other); 1],
     }
 }
@@ -440,9 +414,7 @@ fn single(result: Option<outcome::Result>) -> Result<pb::Done, ProposeError> {
 }
 
 fn no_result() -> Result<pb::Done, ProposeError> {
-    Err(ProposeError::Unknown {
-        reason: "the outcome has no result".to_owned(),
-    })
+    Err(ProposeError::Unknown { reason: "the outcome has no result".to_owned() })
 }
 
 #[cfg(test)]

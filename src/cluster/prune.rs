@@ -61,10 +61,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_leader_prunes_after_a_day_of_its_own_time_and_writes_once_an_hour() {
-        let settings = Some(Settings {
-            prune_after_ms: 86_400_000,
-            ..settings()
-        });
+        let settings = Some(Settings { prune_after_ms: 86_400_000, ..settings() });
         let tailnet = Tailnet::builder().user("ann").nodes(2);
         let (cluster, control) = tailnet.with(UpdateSettings { settings }).start().await;
         cluster.ok(op::open_stream(1, 1, 1)).await;

@@ -116,11 +116,7 @@ mod tests {
     const CHECKED: Duration = Duration::from_secs(5);
 
     fn report(node: NodeId, home_derp: u32) -> pb::UpdateNode {
-        pb::UpdateNode {
-            node_id: node.0,
-            home_derp: Some(home_derp),
-            ..Default::default()
-        }
+        pb::UpdateNode { node_id: node.0, home_derp: Some(home_derp), ..Default::default() }
     }
 
     fn open(net: &mut Tailnet, node: NodeId, replica_id: u64) -> MapStreamNo {
@@ -149,10 +145,7 @@ mod tests {
         net.disconnect(node);
         assert_eq!(refused.take_resolved(&net.state, HERE), []);
         let here = open(&mut net, node, HERE.0);
-        let again = pb::UpdateNode {
-            known_stream: Some(here.into()),
-            ..report(node, 901)
-        };
+        let again = pb::UpdateNode { known_stream: Some(here.into()), ..report(node, 901) };
         assert_eq!(refused.take_resolved(&net.state, HERE), [again]);
         assert!(refused.is_empty());
     }
@@ -176,16 +169,10 @@ mod tests {
     #[test]
     fn of_two_reports_the_later_one_wins() {
         let (_, node, elsewhere, mut refused) = with_refused_report();
-        let later = pb::UpdateNode {
-            capver: Some(130),
-            ..report(node, 902)
-        };
+        let later = pb::UpdateNode { capver: Some(130), ..report(node, 902) };
         refused.keep(later.clone(), elsewhere);
         refused.keep(report(node, 903), elsewhere);
-        let kept = pb::UpdateNode {
-            home_derp: Some(903),
-            ..later
-        };
+        let kept = pb::UpdateNode { home_derp: Some(903), ..later };
         assert_eq!(refused.take(node.0), Some(kept));
     }
 

@@ -37,14 +37,9 @@ pub fn spawn_repair_reports(cluster: Cluster, tasks: &mut JoinSet<()>) {
             ticks.tick().await;
             let damage = cluster.damage_text();
             if damage.is_some()
-                || cluster
-                    .state()
-                    .alarms()
-                    .any(|(it, _)| it.starts_with(DAMAGE_ALARM))
+                || cluster.state().alarms().any(|(it, _)| it.starts_with(DAMAGE_ALARM))
             {
-                cluster
-                    .set_replica_alarm(DAMAGE_ALARM, damage.as_deref())
-                    .await;
+                cluster.set_replica_alarm(DAMAGE_ALARM, damage.as_deref()).await;
             }
             if cluster.status().role == Role::Leader {
                 cluster.report_repairs(&mut recorded).await;
@@ -65,14 +60,8 @@ impl Cluster {
 
     /// Returns a warning about this replica's damage while no alarm shows it, as without a quorum.
     pub(super) fn unrecorded_damage(&self, state: &State) -> Option<String> {
-        let (text, subject) = (
-            self.damage_text()?,
-            format!("{DAMAGE_ALARM}{}", self.replica_id()),
-        );
-        state
-            .alarms()
-            .all(|(it, _)| it != subject)
-            .then(|| format!("{subject}: {text}"))
+        let (text, subject) = (self.damage_text()?, format!("{DAMAGE_ALARM}{}", self.replica_id()));
+        state.alarms().all(|(it, _)| it != subject).then(|| format!("{subject}: {text}"))
     }
 
     async fn report_repairs(&self, recorded: &mut u64) {
@@ -83,9 +72,7 @@ impl Cluster {
             }
             let entry = event(repair).entry(self.replica_id(), None);
             if !is_recorded(&self.state(), repair, &entry) {
-                let op = Op::RecordAudit(pb::RecordAudit {
-                    entries: vec![entry],
-                });
+                let op = Op::RecordAudit(pb::RecordAudit { entries: vec![entry] });
                 if self.propose(op).await.is_err() {
                     return;
                 }
@@ -102,13 +89,7 @@ impl Cluster {
 }
 
 fn event(repair: &Repair) -> AuditEvent {
-    let Repair {
-        number,
-        replica,
-        name,
-        with,
-        ..
-    } = repair;
+    let Repair { number, replica, name, with, .. } = repair;
     let step = match repair.kind {
         RepairKind::Rejoin => format!("damaged, rejoins as replica {with}"),
         RepairKind::RejoinWithSecret => format!("rejoins with the secret as replica {with}"),
@@ -136,9 +117,7 @@ fn is_recorded(state: &State, repair: &Repair, entry: &pb::AuditEntry) -> bool {
 /// Returns the subjects of the alarms about repairs, with the texts of those that are due.
 fn alarms(repairs: &[Repair], now: Timestamp) -> [(&'static str, Option<String>); 2] {
     let rejoins = || {
-        let recent = repairs
-            .iter()
-            .filter(|it| now.saturating_since(it.begun_at) < ALARM_DURATION);
+        let recent = repairs.iter().filter(|it| now.saturating_since(it.begun_at) < ALARM_DURATION);
         recent.filter(|it| it.kind != RepairKind::Takeover)
     };
     let uses = || rejoins().filter(|it| it.kind == RepairKind::RejoinWithSecret);
@@ -152,12 +131,8 @@ fn alarms(repairs: &[Repair], now: Timestamp) -> [(&'static str, Option<String>)
             last.with
         )
     });
-    let counts = rejoins().map(|it| {
-        (
-            rejoins().filter(|other| other.name == it.name).count(),
-            &it.name,
-        )
-    });
+    let counts =
+        rejoins().map(|it| (rejoins().filter(|other| other.name == it.name).count(), &it.name));
     let repeated = counts.max().filter(|(count, _)| *count >= REPEATED);
     let repeated = repeated.map(|(count, name)| {
         format!(
@@ -195,19 +170,14 @@ mod tests {
             RepairKind::RejoinWithSecret,
             RepairKind::Rejoin,
         ];
-        let repairs: Vec<Repair> = (1..)
-            .zip(kinds)
-            .map(|(number, kind)| repair(number, kind))
-            .collect();
+        let repairs: Vec<Repair> =
+            (1..).zip(kinds).map(|(number, kind)| repair(number, kind)).collect();
         let raised =
             |count: usize, now| alarms(&repairs[..count], now).map(|(_, text)| text.is_some());
         assert_eq!(raised(2, START), [false, false]);
         assert_eq!(raised(3, START), [true, false]);
         assert_eq!(raised(4, START), [true, true]);
-        assert_eq!(
-            raised(4, START.saturating_add(ALARM_DURATION)),
-            [false, false]
-        );
+        assert_eq!(raised(4, START.saturating_add(ALARM_DURATION)), [false, false]);
     }
 
     #[tokio::test]
@@ -217,10 +187,7 @@ mod tests {
         for leader in [ReplicaId(1), ReplicaId(2)] {
             let (cluster, entry) = (control.handle(leader), event(&repair).entry(leader, None));
             let entries = vec![entry.clone()];
-            cluster
-                .propose(Op::RecordAudit(pb::RecordAudit { entries }))
-                .await
-                .unwrap();
+            cluster.propose(Op::RecordAudit(pb::RecordAudit { entries })).await.unwrap();
             assert!(is_recorded(&cluster.state(), &repair, &entry));
             assert_eq!(cluster.state().audit_log().after(0).count(), 1);
         }

@@ -111,9 +111,7 @@ impl Consensus for Replica {
 
     fn backup(&self) -> Result<BackupBytes, ProposeError> {
         let begun = Self::backup(self).map(StreamExt::boxed);
-        begun.map_err(|error| ProposeError::Unavailable {
-            reason: chain(&error),
-        })
+        begun.map_err(|error| ProposeError::Unavailable { reason: chain(&error) })
     }
 
     fn not_admitted(&self) -> Option<Arc<String>> {
@@ -178,9 +176,7 @@ impl Consensus for Replica {
 fn map_admin_error<'a, T: 'a>(
     request: impl Future<Output = Result<T, AdminError>> + Send + 'a,
 ) -> BoxFuture<'a, Result<T, ProposeError>> {
-    request
-        .map(|done| done.map_err(|error| not_administered(&error)))
-        .boxed()
+    request.map(|done| done.map_err(|error| not_administered(&error))).boxed()
 }
 
 fn not_proposed(error: &RaftProposeError) -> ProposeError {
@@ -223,9 +219,7 @@ mod tests {
     #[test]
     fn an_unknown_outcome_is_never_told_as_certainly_not_done() {
         let reason = "the answer was lost".to_owned();
-        let token = not_administered(&AdminError::Unknown {
-            reason: reason.clone(),
-        });
+        let token = not_administered(&AdminError::Unknown { reason: reason.clone() });
         let change = not_proposed(&RaftProposeError::Unknown { reason });
         for error in [token, change] {
             assert!(matches!(error, ProposeError::Unknown { .. }), "{error}");

@@ -39,22 +39,16 @@ impl Cluster {
             let warning = format!("this replica is not a member of the cluster yet: {reason}");
             report.warnings.insert(0, warning);
         }
-        report
-            .warnings
-            .splice(..0, self.inner.replica.rivals.warnings());
+        report.warnings.splice(..0, self.inner.replica.rivals.warnings());
         report.warnings.extend(self.acme_warnings(state));
         report.warnings.extend(refused_clients(state, self.now()));
-        report
-            .warnings
-            .extend(rights_report::warnings(state, self.now()));
+        report.warnings.extend(rights_report::warnings(state, self.now()));
         report.warnings.extend(configs.warnings());
         report.warnings.extend(self.unrecorded_damage(state));
         if let Some(in_force) = state.settings() {
             report.warnings.extend(configs.not_in_force(in_force));
         }
-        report
-            .warnings
-            .extend_from_slice(&self.relay_warnings().get());
+        report.warnings.extend_from_slice(&self.relay_warnings().get());
         report.notices = configs.notices();
         report.notices.extend(self.join_notices());
         report
@@ -79,9 +73,7 @@ fn report(status: Status, tailnets: &Tailnets) -> ClusterReport {
     let warnings = warnings.chain(nested_domain(state));
     let warnings = warnings.chain(overridden_keys(state));
     let warnings = warnings.chain(users_outside_scim(state));
-    let alarms = state
-        .alarms()
-        .map(|(subject, text)| format!("{subject}: {text}"));
+    let alarms = state.alarms().map(|(subject, text)| format!("{subject}: {text}"));
     let warnings = warnings.chain(alarms).chain(reserved_names(state));
     let warnings = warnings.chain(ineffective_attributes(state));
     let warnings = warnings.chain(nodes_without_relays(state));
@@ -89,11 +81,7 @@ fn report(status: Status, tailnets: &Tailnets) -> ClusterReport {
         upgrade: upgrade_status(&status),
         warnings: warnings.chain(sealing(&status, state)).collect(),
         notices: Vec::new(),
-        overridden_keys: state
-            .overridden_keys()
-            .into_iter()
-            .map(str::to_owned)
-            .collect(),
+        overridden_keys: state.overridden_keys().into_iter().map(str::to_owned).collect(),
         status,
     }
 }
@@ -127,11 +115,7 @@ fn failing_routers(state: &State) -> Option<String> {
 /// Returns a warning that names the clients that were refused as too old.
 fn refused_clients(state: &State, now: Timestamp) -> Option<String> {
     let names = state.refused_clients(now).map(|client| {
-        let unknown = if client.has_credential {
-            ""
-        } else {
-            ", unauthenticated"
-        };
+        let unknown = if client.has_credential { "" } else { ", unauthenticated" };
         let (name, version, source) = (&client.name, &client.version, &client.source);
         format!("{name} ({version}, from {source}{unknown})")
     });
@@ -159,18 +143,12 @@ fn users_outside_scim(state: &State) -> Option<String> {
     let directories = state.scim().iter().map(|(_, directory)| directory);
     let (used, unused): (Vec<_>, Vec<_>) = directories.partition(|it| it.users().next().is_some());
     used.first()?;
-    let is_outside = |id: &str| match used
-        .iter()
-        .filter_map(|it| it.login(id))
-        .map(|it| it.user_id)
-        .max()
-    {
-        Some(link) => link == 0,
-        None => !id.is_empty() && unused.iter().all(|it| it.login(id).is_none()),
-    };
-    let mut users = state
-        .users()
-        .filter(|it| !it.is_suspended() && is_outside(&it.provider_id));
+    let is_outside =
+        |id: &str| match used.iter().filter_map(|it| it.login(id)).map(|it| it.user_id).max() {
+            Some(link) => link == 0,
+            None => !id.is_empty() && unused.iter().all(|it| it.login(id).is_none()),
+        };
+    let mut users = state.users().filter(|it| !it.is_suspended() && is_outside(&it.provider_id));
     let (first, count) = (users.next()?.id, users.count() + 1);
     Some(format!(
         "SCIM cannot deactivate {count} of the users, such as user {first}: provision them with \
@@ -181,13 +159,12 @@ fn users_outside_scim(state: &State) -> Option<String> {
 /// Returns a warning for each outside region that has the id of a replica's region.
 fn moved_regions(state: &State) -> impl Iterator<Item = String> {
     let ids = state.outside_region_ids().into_iter();
-    ids.filter(|(written, id)| written != id)
-        .map(|(written, id)| {
-            format!(
-                "region {written} of derp.urls or derp.paths has the id of a replica's region, so \
+    ids.filter(|(written, id)| written != id).map(|(written, id)| {
+        format!(
+            "region {written} of derp.urls or derp.paths has the id of a replica's region, so \
                  clients get it as region {id}: write {id} in its source"
-            )
-        })
+        )
+    })
 }
 
 /// Returns a warning if the configuration has moved the first base domain into or over another one.
@@ -207,10 +184,7 @@ fn report_member(mut status: MemberStatus, tailnets: &Tailnets) -> MemberReport 
         Some(Levels { min, max })
     };
     status.feature_levels = status.feature_levels.or_else(announced_levels);
-    MemberReport {
-        announced: announced(tailnets, status.id),
-        status,
-    }
+    MemberReport { announced: announced(tailnets, status.id), status }
 }
 
 /// Returns a warning if the secrets are not sealed under the key that the key files select.
@@ -239,9 +213,9 @@ fn sealing(status: &Status<MemberReport>, state: &State) -> Option<String> {
             "the secrets are sealed under key {key}, but the first key of the key files is \
              {wanted}: {ROTATE}"
         )),
-        None => Some(format!(
-            "the secrets are not sealed although key files are configured: {ROTATE}"
-        )),
+        None => {
+            Some(format!("the secrets are not sealed although key files are configured: {ROTATE}"))
+        }
     }
 }
 
@@ -251,9 +225,7 @@ fn ineffective_attributes(state: &State) -> impl Iterator<Item = String> {
         let attributes = node.attributes.of_kind(AttributeKind::Capability);
         attributes.filter_map(|(name, values)| {
             let (id, warning) = (node.id, attribute_warning(name, values.get(0).is_some())?);
-            Some(format!(
-                "node {id}: {warning}; see `nodes attributes list -i {id}`"
-            ))
+            Some(format!("node {id}: {warning}; see `nodes attributes list -i {id}`"))
         })
     });
     warnings.take(NAME_WARNINGS_MAX)
@@ -273,9 +245,7 @@ fn reserved_names(state: &State) -> impl Iterator<Item = String> {
 
 /// Returns a warning if online nodes cannot accept a relay's self-signed certificate.
 fn nodes_without_relays(state: &State) -> Option<String> {
-    let mut relays = state
-        .replicas()
-        .filter_map(|replica| replica.relay.as_ref());
+    let mut relays = state.replicas().filter_map(|replica| replica.relay.as_ref());
     relays.find(|relay| relay.cert_name.starts_with("sha256-raw:"))?;
     let mut online = state.nodes().filter(|node| state.is_online(node.id));
     let node = online.find(|it| it.capver < PINNED_RELAY_CAPVER || it.hostinfo.is_rust_client)?;
@@ -306,9 +276,7 @@ fn announced(tailnets: &Tailnets, id: ReplicaId) -> Option<AnnouncedStatus> {
         config_digest: replica.config_digest.clone(),
         region_id: replica.region_id,
         streams: count_streams(tailnets, id),
-        home_node_count: replica
-            .region_id
-            .map_or(0, |region| count_home_nodes(tailnets, region)),
+        home_node_count: replica.region_id.map_or(0, |region| count_home_nodes(tailnets, region)),
         drained: replica.drained_since.is_some(),
         dead: replica.down_since.is_some(),
     })
@@ -316,10 +284,7 @@ fn announced(tailnets: &Tailnets, id: ReplicaId) -> Option<AnnouncedStatus> {
 
 /// Counts the nodes whose newest map stream runs on a replica.
 pub(super) fn count_streams(tailnets: &Tailnets, id: ReplicaId) -> usize {
-    let incarnation = tailnets
-        .first()
-        .replica(id)
-        .map(|replica| replica.incarnation);
+    let incarnation = tailnets.first().replica(id).map(|replica| replica.incarnation);
     tailnets
         .iter()
         .flat_map(|state| state.map_streams())
@@ -341,10 +306,7 @@ fn differing_versions(members: &[MemberReport]) -> Option<String> {
         Some(format!("{} has {value}", member.status.name))
     });
     let each: Vec<String> = each.collect();
-    Some(format!(
-        "replicas differ in their version ({})",
-        each.join(", ")
-    ))
+    Some(format!("replicas differ in their version ({})", each.join(", ")))
 }
 
 #[cfg(test)]
@@ -362,10 +324,7 @@ mod tests {
             name: format!("r{id}"),
             ..Default::default()
         };
-        Status {
-            members: vec![member(1), member(2), member(3)],
-            ..Default::default()
-        }
+        Status { members: vec![member(1), member(2), member(3)], ..Default::default() }
     }
 
     fn up(replica_id: u64, version: &str) -> Op {
@@ -393,10 +352,7 @@ mod tests {
         let [warning] = &seen.warnings[..] else {
             panic!("{:?}", seen.warnings);
         };
-        assert!(
-            warning.contains("(r1 has one, r2 has two, r3 has one)"),
-            "{warning}"
-        );
+        assert!(warning.contains("(r1 has one, r2 has two, r3 has one)"), "{warning}");
     }
 
     #[tokio::test]
@@ -440,10 +396,7 @@ mod tests {
         cluster.ok(up(2, "")).await;
         cluster.ok(op::replica_down(2, 1)).await;
         let seen = report(status(), &cluster.tailnets());
-        let dead = seen
-            .warnings
-            .iter()
-            .find(|text| text.contains("counts as dead"));
+        let dead = seen.warnings.iter().find(|text| text.contains("counts as dead"));
         let dead = dead.map(String::as_str).unwrap_or_default();
         assert!(dead.contains("`cluster replace 2`"), "{:?}", seen.warnings);
     }

@@ -175,9 +175,7 @@ fn gains_role(state: &State, key: &PreAuthKey) -> bool {
     let rights = |user| Some(Rights::of_role(state.user(user)?.role));
     let given = key.user_id.filter(|_| !key.is_tagged()).and_then(rights);
     let own = state.person_of(&Entity::AuthKey(key.id)).and_then(rights);
-    given
-        .zip(own)
-        .is_some_and(|(given, own)| !own.covers(given))
+    given.zip(own).is_some_and(|(given, own)| !own.covers(given))
 }
 
 /// Returns the warning about people who have logged in with the name or address of another user.
@@ -307,14 +305,9 @@ mod tests {
     #[test]
     fn a_key_from_before_a_lower_maximum_is_named_with_the_setting() {
         let tailnet = Tailnet::builder().user("alice").nodes(1).build();
-        let max = MaxLifetimes {
-            auth_key: Some(Duration::from_secs(1)),
-            ..MaxLifetimes::default()
-        };
+        let max =
+            MaxLifetimes { auth_key: Some(Duration::from_secs(1)), ..MaxLifetimes::default() };
         let warning = lasting_keys(&tailnet.state, &max, tailnet.now).unwrap();
-        assert!(
-            warning.contains("auth-key:1 (max_lifetime.auth_key)"),
-            "{warning}"
-        );
+        assert!(warning.contains("auth-key:1 (max_lifetime.auth_key)"), "{warning}");
     }
 }

@@ -82,11 +82,7 @@ impl Cluster {
     /// Makes this replica answer questions with `server_url`. Returns [`Self::introduce`] as a
     /// function that does not keep the cluster alive.
     pub fn introducer(&self, server_url: &ServerUrl) -> Introducer {
-        self.inner
-            .replica
-            .rivals
-            .server_url
-            .get_or_init(|| server_url.clone());
+        self.inner.replica.rivals.server_url.get_or_init(|| server_url.clone());
         let inner = Arc::downgrade(&self.inner);
         Box::new(move |question| {
             let inner = inner.upgrade()?;
@@ -154,8 +150,7 @@ impl Cluster {
     /// # Errors
     /// The reason and the remedy.
     pub fn check_serving(&self) -> Result<(), ReadError> {
-        self.halted()
-            .map_or(Ok(()), |reason| Err(ReadError { reason }))
+        self.halted().map_or(Ok(()), |reason| Err(ReadError { reason }))
     }
 
     /// Returns when and from what the cluster was created.
@@ -183,23 +178,12 @@ impl Cluster {
     /// URL, or that one of the two has reached at its own URL.
     fn note(&self, other: Introduction, trust: Trust, at_url: bool, at: String) -> bool {
         let host_and_port = |url: &ServerUrl| (url.host().to_ascii_lowercase(), url.port());
-        let own_url = self
-            .inner
-            .replica
-            .rivals
-            .server_url
-            .get()
-            .map(host_and_port);
+        let own_url = self.inner.replica.rivals.server_url.get().map(host_and_port);
         let has_url =
             ServerUrl::parse(&other.server_url).is_ok_and(|it| Some(host_and_port(&it)) == own_url);
         let is_rival = (at_url || has_url) && other.cluster_id != self.status().cluster_id;
         if is_rival {
-            let sighting = Sighting {
-                other,
-                trust,
-                at,
-                seen: Instant::now(),
-            };
+            let sighting = Sighting { other, trust, at, seen: Instant::now() };
             self.change_sightings(|sightings| sightings.add(sighting));
         }
         is_rival
@@ -250,10 +234,7 @@ impl Cluster {
 fn new_question() -> Question {
     let mut nonce = vec![0; 16];
     aws_lc_rs::rand::fill(&mut nonce).expect("the system has a source of randomness");
-    Question {
-        nonce: nonce.into(),
-        ..Question::default()
-    }
+    Question { nonce: nonce.into(), ..Question::default() }
 }
 
 fn answer_context(question: &Question) -> Vec<u8> {
@@ -269,8 +250,6 @@ fn call_context(callee: &str, question: &Question) -> Vec<u8> {
 fn decode(signed: &Signed) -> Option<Introduction> {
     let introduction = Introduction::decode(&*signed.introduction).ok()?;
     let id = &introduction.cluster_id;
-    let is_plain = id
-        .bytes()
-        .all(|it| it.is_ascii_alphanumeric() || it == b'-');
+    let is_plain = id.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
     (is_plain && (1..=CLUSTER_ID_CHARS_MAX).contains(&id.len())).then_some(introduction)
 }

@@ -48,12 +48,7 @@ struct RouteApprover {
 
 impl RouteApprover {
     const fn new(cluster: Cluster) -> Self {
-        Self {
-            cluster,
-            leads: false,
-            permissions: None,
-            due: BTreeSet::new(),
-        }
+        Self { cluster, leads: false, permissions: None, due: BTreeSet::new() }
     }
 
     async fn run(mut self) {
@@ -114,9 +109,7 @@ impl RouteApprover {
             if proposals.is_empty() {
                 return;
             }
-            let proposed = proposals
-                .into_iter()
-                .map(|(id, op)| propose(&self.cluster, id, op));
+            let proposed = proposals.into_iter().map(|(id, op)| propose(&self.cluster, id, op));
             let failed: Vec<Option<NodeId>> = join_all(proposed).await;
             if failed.iter().any(Option::is_some) {
                 self.due.extend(failed.into_iter().flatten());

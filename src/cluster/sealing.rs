@@ -124,11 +124,8 @@ mod tests {
         assert!(before.is_some());
         // Sealed, sealed under the next key, and unsealed.
         let (first, second) = (keys(&temp), keys(&temp));
-        for (keys, key) in [
-            (&first, first.current()),
-            (&second, second.current()),
-            (&second, None),
-        ] {
+        for (keys, key) in [(&first, first.current()), (&second, second.current()), (&second, None)]
+        {
             let keys = Arc::clone(keys);
             let plan = SealingPlan { keys, key };
             cluster.reseal_noise_key(&plan).await.unwrap();

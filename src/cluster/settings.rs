@@ -153,11 +153,7 @@ mod tests {
     impl Replicas {
         async fn with(node: &str) -> Self {
             let (cluster, control) = Tailnet::builder().start().await;
-            let mut replicas = Self {
-                cluster,
-                control,
-                running: [None, None, None],
-            };
+            let mut replicas = Self { cluster, control, running: [None, None, None] };
             for id in 1..=3 {
                 replicas.restart(id, node).await;
             }

@@ -11,9 +11,7 @@ const WARNINGS_MAX: usize = 10;
 pub(super) fn warnings(state: &State) -> impl Iterator<Item = String> {
     let shielded = state.nodes().filter(|node| node.hostinfo.shields_up);
     let warnings = shielded.filter_map(move |node| {
-        let role = state
-            .shielded_role(node)
-            .or_else(|| dns_role(state, node))?;
+        let role = state.shielded_role(node).or_else(|| dns_role(state, node))?;
         Some(format!(
             "node {} ({}) is {role}, but blocks incoming connections: run `tailscale set \
              --shields-up=false` on it",
@@ -42,10 +40,7 @@ mod tests {
         for (mut hostinfo, role) in [
             (json!({}), None),
             (json!({"RoutableIPs": ["10.2.0.0/16"]}), None),
-            (
-                json!({"RoutableIPs": ["10.1.0.0/16"]}),
-                Some("subnet router"),
-            ),
+            (json!({"RoutableIPs": ["10.1.0.0/16"]}), Some("subnet router")),
             (json!({"RoutableIPs": ["::/0"]}), Some("exit node")),
             (json!({"AppConnector": true}), Some("app connector")),
             (json!({"PeerRelay": true}), Some("peer relay")),

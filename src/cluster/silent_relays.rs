@@ -37,12 +37,7 @@ pub fn spawn_silent_relays(cluster: Cluster, timing_multiplier: u32, tasks: &mut
         let mut earlier = None;
         loop {
             let has_relays = !cluster.state().replicas_with_own_relay().is_empty();
-            next_tick(if has_relays {
-                HEARTBEAT_INTERVAL
-            } else {
-                IDLE_INTERVAL
-            })
-            .await;
+            next_tick(if has_relays { HEARTBEAT_INTERVAL } else { IDLE_INTERVAL }).await;
             let latest = cluster.inner.consensus.acknowledgements();
             match latest.as_ref().zip(earlier.as_ref()) {
                 None => rounds.restart(),
@@ -59,12 +54,7 @@ pub fn spawn_silent_relays(cluster: Cluster, timing_multiplier: u32, tasks: &mut
 
 async fn handle_round(cluster: &Cluster, rounds: &mut Rounds, answers: &BTreeMap<ReplicaId, bool>) {
     for (id, silent) in rounds.count(&cluster.state(), answers) {
-        let is_refused = || {
-            timeout(
-                HEARTBEAT_INTERVAL,
-                cluster.inner.consensus.is_refused_by(id),
-            )
-        };
+        let is_refused = || timeout(HEARTBEAT_INTERVAL, cluster.inner.consensus.is_refused_by(id));
         if silent && is_refused().await == Ok(true) {
             rounds.note_end(id);
             continue;
@@ -190,10 +180,7 @@ mod tests {
 
         /// Counts up to `limit` rounds. Returns the number of the first one that needs a command.
         fn until_command(&mut self, third_answers: bool, limit: u32) -> Option<u32> {
-            let answers = (1..)
-                .map(ReplicaId)
-                .zip([true, true, third_answers])
-                .collect();
+            let answers = (1..).map(ReplicaId).zip([true, true, third_answers]).collect();
             (1..=limit).find(|_| {
                 let changes = self.rounds.count(&self.net.state, &answers);
                 for (id, silent) in changes.iter().copied() {
@@ -262,10 +249,7 @@ mod tests {
         assert_eq!(leader.until_command(false, 100), None);
         assert_eq!(leader.until_command(true, 1), None);
         assert_eq!(leader.flap(), STEADY_ROUNDS);
-        leader.net.ok(pb::ReplicaStopping {
-            replica_id: THIRD.0,
-            incarnation: 1,
-        });
+        leader.net.ok(pb::ReplicaStopping { replica_id: THIRD.0, incarnation: 1 });
         assert_eq!(leader.until_command(false, 100), None);
     }
 }

@@ -93,10 +93,7 @@ impl Queue {
         match self.order.pop_front()? {
             Entry::Update(node_id) => self.updates.remove(&node_id).map(Op::UpdateNode),
             Entry::Close(node_id) => self.closes.remove(&node_id).map(|no| {
-                Op::CloseMapStream(pb::CloseMapStream {
-                    node_id,
-                    stream_no: Some(no.into()),
-                })
+                Op::CloseMapStream(pb::CloseMapStream { node_id, stream_no: Some(no.into()) })
             }),
         }
     }
@@ -242,21 +239,9 @@ mod tests {
     #[test]
     fn the_newest_report_wins_field_by_field() {
         let soft = SoftState::default();
-        soft.update(pb::UpdateNode {
-            node_id: 1,
-            home_derp: Some(900),
-            ..Default::default()
-        });
-        soft.update(pb::UpdateNode {
-            node_id: 1,
-            capver: Some(130),
-            ..Default::default()
-        });
-        soft.update(pb::UpdateNode {
-            node_id: 1,
-            home_derp: Some(901),
-            ..Default::default()
-        });
+        soft.update(pb::UpdateNode { node_id: 1, home_derp: Some(900), ..Default::default() });
+        soft.update(pb::UpdateNode { node_id: 1, capver: Some(130), ..Default::default() });
+        soft.update(pb::UpdateNode { node_id: 1, home_derp: Some(901), ..Default::default() });
         let round = soft.take_round();
         let expected = pb::UpdateNode {
             node_id: 1,
@@ -271,11 +256,7 @@ mod tests {
     #[test]
     fn a_report_put_back_does_not_hide_what_came_since() {
         let soft = SoftState::default();
-        soft.update(pb::UpdateNode {
-            node_id: 1,
-            home_derp: Some(902),
-            ..Default::default()
-        });
+        soft.update(pb::UpdateNode { node_id: 1, home_derp: Some(902), ..Default::default() });
         let old = pb::UpdateNode {
             node_id: 1,
             home_derp: Some(900),
@@ -295,10 +276,7 @@ mod tests {
     #[test]
     fn ends_and_high_numbers_have_their_turn_while_others_report_without_pause() {
         let soft = SoftState::default();
-        let report = |node_id| pb::UpdateNode {
-            node_id,
-            ..Default::default()
-        };
+        let report = |node_id| pb::UpdateNode { node_id, ..Default::default() };
         let storm = |soft: &SoftState| (1..=1000).for_each(|node_id| soft.update(report(node_id)));
         storm(&soft);
         soft.close(NodeId(5), MapStreamNo::default());

@@ -64,12 +64,8 @@ impl Cluster {
 
 /// Returns the number of online nodes with this home region.
 pub(super) fn count_home_nodes(tailnets: &Tailnets, region: RegionId) -> usize {
-    let count = |state: &State| {
-        state
-            .nodes_by_home(region)
-            .filter(|node| state.is_online(node.id))
-            .count()
-    };
+    let count =
+        |state: &State| state.nodes_by_home(region).filter(|node| state.is_online(node.id)).count();
     tailnets.iter().map(|state| count(state)).sum()
 }
 

@@ -9,11 +9,8 @@ const CAUGHT_UP_ENTRIES: u64 = 100;
 
 /// Computes the upgrade status from a cluster status that includes the announced data.
 pub(super) fn upgrade_status(status: &Status<MemberReport>) -> UpgradeStatus {
-    let levels: Vec<Levels> = status
-        .members
-        .iter()
-        .filter_map(|member| member.status.feature_levels)
-        .collect();
+    let levels: Vec<Levels> =
+        status.members.iter().filter_map(|member| member.status.feature_levels).collect();
     let all_known = levels.len() == status.members.len();
     let supported = levels.iter().map(|levels| levels.max).min();
     let highest = levels.iter().map(|levels| levels.max).max();
@@ -29,26 +26,15 @@ pub(super) fn upgrade_status(status: &Status<MemberReport>) -> UpgradeStatus {
         safe: waits_for.is_empty(),
         waits_for,
         behind: names(status.members.iter().filter(behind)),
-        manual_upgrade: names(
-            status
-                .members
-                .iter()
-                .filter(|member| member.status.manual_upgrade),
-        ),
+        manual_upgrade: names(status.members.iter().filter(|member| member.status.manual_upgrade)),
         next: String::new(),
     };
-    UpgradeStatus {
-        next: next(&upgrade),
-        ..upgrade
-    }
+    UpgradeStatus { next: next(&upgrade), ..upgrade }
 }
 
 fn phase(status: &Status<MemberReport>, supported: Option<u32>) -> UpgradePhase {
     let mut versions = status.members.iter().filter_map(|member| {
-        Some((
-            member.status.feature_levels,
-            &member.announced.as_ref()?.version,
-        ))
+        Some((member.status.feature_levels, &member.announced.as_ref()?.version))
     });
     let first = versions.next();
     if versions.any(|other| Some(other) != first) {
@@ -62,22 +48,15 @@ fn phase(status: &Status<MemberReport>, supported: Option<u32>) -> UpgradePhase 
 
 /// Returns the reasons why no replica should be restarted now.
 fn obstacles(status: &Status<MemberReport>) -> Vec<String> {
-    let mut waits_for: Vec<String> = status
-        .members
-        .iter()
-        .filter_map(|member| obstacle(status, member))
-        .collect();
+    let mut waits_for: Vec<String> =
+        status.members.iter().filter_map(|member| obstacle(status, member)).collect();
     if status.leader.is_none() {
         waits_for.push("there is no leader".to_owned());
     }
     if status.joint {
         waits_for.push("a membership change is in progress".to_owned());
     }
-    let voters = status
-        .members
-        .iter()
-        .filter(|member| member.status.voter)
-        .count();
+    let voters = status.members.iter().filter(|member| member.status.voter).count();
     if status.tolerated_failures == 0 && voters < 3 {
         waits_for.push(format!(
             "with {voters} voter{} the cluster accepts no writes while one restarts; clients wait \
@@ -99,9 +78,7 @@ fn obstacle(status: &Status<MemberReport>, member: &MemberReport) -> Option<Stri
         return Some(format!("{label} is not ready, because {fault}"));
     }
     let Some(announced) = member.announced.as_ref().filter(|known| !known.dead) else {
-        return Some(format!(
-            "{label} has started but does not serve clients yet"
-        ));
+        return Some(format!("{label} has started but does not serve clients yet"));
     };
     if announced.drained {
         return Some(format!(
@@ -167,10 +144,7 @@ mod tests {
                 feature_levels: Some(Levels { min: 1, max }),
                 ..Default::default()
             },
-            announced: Some(AnnouncedStatus {
-                version: version.to_owned(),
-                ..Default::default()
-            }),
+            announced: Some(AnnouncedStatus { version: version.to_owned(), ..Default::default() }),
         }
     }
 
@@ -199,10 +173,7 @@ mod tests {
 
         seen.members = [1, 2, 3].map(|id| member(id, "2", 2)).into();
         let raising = upgrade_status(&seen);
-        assert_eq!(
-            (raising.phase, raising.supported_level),
-            (UpgradePhase::Raising, Some(2))
-        );
+        assert_eq!((raising.phase, raising.supported_level), (UpgradePhase::Raising, Some(2)));
         assert!(raising.next.contains("automatically"), "{}", raising.next);
         seen.members[2].status.manual_upgrade = true;
         let held = upgrade_status(&seen);
@@ -218,11 +189,7 @@ mod tests {
 
     #[test]
     fn a_version_without_a_new_level_is_an_upgrade_too() {
-        let seen = status([
-            member(1, "1.1", 1),
-            member(2, "1.0", 1),
-            member(3, "1.0", 1),
-        ]);
+        let seen = status([member(1, "1.1", 1), member(2, "1.0", 1), member(3, "1.0", 1)]);
         let rolling = upgrade_status(&seen);
         assert_eq!(rolling.phase, UpgradePhase::Rolling);
         assert!(rolling.behind.is_empty());
@@ -234,26 +201,11 @@ mod tests {
         assert_eq!(upgrade_status(&usual()).waits_for, [""; 0]);
         type Change = fn(&mut Status<MemberReport>);
         let cases: [(Change, &str); 9] = [
-            (
-                |s| s.members[1].status.fault = Some("no sync".into()),
-                "because no sync",
-            ),
-            (
-                |s| s.members[1].status.reachable = false,
-                "replica 2 (r2) does not answer",
-            ),
-            (
-                |s| s.members[1].announced = None,
-                "does not serve clients yet",
-            ),
-            (
-                |s| s.members[1].status.applied_index = Some(800),
-                "200 entries behind",
-            ),
-            (
-                |s| s.members[1].announced.as_mut().unwrap().drained = true,
-                "cluster undrain 2",
-            ),
+            (|s| s.members[1].status.fault = Some("no sync".into()), "because no sync"),
+            (|s| s.members[1].status.reachable = false, "replica 2 (r2) does not answer"),
+            (|s| s.members[1].announced = None, "does not serve clients yet"),
+            (|s| s.members[1].status.applied_index = Some(800), "200 entries behind"),
+            (|s| s.members[1].announced.as_mut().unwrap().drained = true, "cluster undrain 2"),
             (|s| s.joint = true, "a membership change"),
             (|s| s.leader = None, "no leader"),
             (|s| s.tolerated_failures = 0, "no further voter"),

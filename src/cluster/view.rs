@@ -59,11 +59,7 @@ impl View {
     pub(super) fn new(state: Arc<State>, applied: watch::Receiver<u64>) -> Self {
         let index = *applied.borrow();
         Self {
-            published: ArcSwap::from_pointee(Published {
-                index,
-                changed: index,
-                state,
-            }),
+            published: ArcSwap::from_pointee(Published { index, changed: index, state }),
             changes: broadcast::channel(CHANGES_KEPT).0,
             applied,
         }
@@ -98,11 +94,7 @@ impl View {
         }));
         if let Some(change) = change {
             // Without receivers the send fails, which is fine: no map stream is open yet.
-            let _ = self.changes.send(Arc::new(Applied {
-                index,
-                change,
-                state,
-            }));
+            let _ = self.changes.send(Arc::new(Applied { index, change, state }));
         }
     }
 }

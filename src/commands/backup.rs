@@ -96,9 +96,7 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     let progress = context.out.progress();
     let input = BufReader::new(written);
     let checking = progress.run_blocking("checking", move |count| check(count.of(input)));
-    let contents = checking
-        .await?
-        .context("the received backup is incomplete or damaged")?;
+    let contents = checking.await?.context("the received backup is incomplete or damaged")?;
     file.finish().with_context(unwritable)?;
     print_result(context, &shown(&args.file), &contents)
 }
@@ -177,9 +175,8 @@ async fn read<T: Send + 'static>(
     read: impl FnOnce(&mut dyn Read) -> T + Send + 'static,
 ) -> anyhow::Result<T> {
     let path = path.to_owned();
-    let reading = progress.run_blocking(name, move |count| {
-        open(&path, |input| read(&mut count.of(input)))
-    });
+    let reading =
+        progress.run_blocking(name, move |count| open(&path, |input| read(&mut count.of(input))));
     reading.await?
 }
 
@@ -189,10 +186,7 @@ fn open<T>(path: &Path, read: impl FnOnce(&mut dyn Read) -> T) -> anyhow::Result
     }
     let file = File::open(path).with_context(|| format!("{} cannot be read", path.display()))?;
     if file.metadata()?.is_dir() {
-        bail!(
-            "{} is a folder; give the path of a backup file",
-            path.display()
-        );
+        bail!("{} is a folder; give the path of a backup file", path.display());
     }
     Ok(read(&mut BufReader::new(file)))
 }

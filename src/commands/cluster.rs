@@ -100,13 +100,7 @@ async fn join(args: JoinArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
     let mut raft = raft_config(&config)?;
     raft.non_voting |= args.non_voting;
     let replica = Replica::join_cluster(&raft, &token).await?;
-    print_created(
-        context,
-        &config,
-        token.cluster_id(),
-        &replica.to_string(),
-        "Joined",
-    )
+    print_created(context, &config, token.cluster_id(), &replica.to_string(), "Joined")
 }
 
 fn read_token(path: &Path) -> anyhow::Result<String> {
@@ -125,10 +119,7 @@ fn print_created(
     let sentence = format!(
         "{verb} cluster {cluster_id} as replica {replica_id}, in {folder}: start it with `serve`"
     );
-    let members = [
-        ("clusterId", cluster_id),
-        ("replicaId", replica_id),
-        ("dataDir", folder.as_str()),
-    ];
+    let members =
+        [("clusterId", cluster_id), ("replicaId", replica_id), ("dataDir", folder.as_str())];
     context.out.result(&sentence, &Value::object(&members))
 }

@@ -49,8 +49,7 @@ pub(super) fn generate(
         GenerateCommand::SealingKey { file: None } => {
             let (_, line) = SealingKeys::new_line();
             let key = line.trim_end();
-            out.result(key, &Value::object(&[("sealing_key", key)]))
-                .context("cannot print the key")
+            out.result(key, &Value::object(&[("sealing_key", key)])).context("cannot print the key")
         }
         GenerateCommand::SealingKey { file: Some(path) } => {
             let id = SealingKeys::add_to_file(&path)?.to_string();

@@ -66,25 +66,18 @@ pub(super) async fn import(
     });
     let source = source(&args, config.as_ref(), context)?;
     let empty = format!("{} is missing or has no data of headscale", source.database);
-    let loaded = context
-        .out
-        .progress()
-        .run_blocking("reading", move |_| source.load());
+    let loaded = context.out.progress().run_blocking("reading", move |_| source.load());
     let (document, read) = loaded.await??.context(empty)?;
     let dry_run = IMPORT_TAILNET.call([]).query("dryRun", true);
     let replica = find_replica(context, args.dry_run).await;
     let first_start = config.as_ref().filter(|_| replica.is_err());
     let planned = match replica {
-        Ok(()) => send(dry_run, &document, context)
-            .await
-            .context("nothing was imported")?,
+        Ok(()) => send(dry_run, &document, context).await.context("nothing was imported")?,
         Err(error) if context.tailnet().is_some() => {
             return Err(error.context("nothing was imported"));
         }
         Err(error) if args.dry_run => {
-            context
-                .out
-                .note(&format!("notice: the report is for a new cluster: {error}"));
+            context.out.note(&format!("notice: the report is for a new cluster: {error}"));
             hydrascale_migration::dry_run(&document, config.as_ref(), Clock::system().now())?
         }
         Err(error) => bail!(
@@ -110,10 +103,7 @@ pub(super) async fn import(
         }
         return Ok(());
     }
-    let question = format!(
-        "Delete {} objects of an earlier import?",
-        report.deletions()
-    );
+    let question = format!("Delete {} objects of an earlier import?", report.deletions());
     ensure!(
         report.deletions() == 0 || context.is_forced() || context.out.confirm(&question)?,
         "nothing was imported: confirm the deletions, or use --force"
@@ -137,9 +127,7 @@ fn source(
             .and_then(|config| config.headscale_database.clone())
             .context("no database given: use --db, or --config with headscale's configuration")?,
     };
-    let beside = database
-        .path()
-        .map(|it| it.with_file_name("noise_private.key"));
+    let beside = database.path().map(|it| it.with_file_name("noise_private.key"));
     let mut source = Source::new(database, config);
     let beside = beside.filter(|path| path.exists());
     source.noise_key = args.noise_key.clone().or(source.noise_key).or(beside);
@@ -173,9 +161,7 @@ async fn send(
     let (client, count) = (client(context)?, Count::default());
     let request = pin!(client.send(call, document));
     let progress = context.out.progress();
-    Ok(progress
-        .run("waiting for the replica", &count, request)
-        .await?)
+    Ok(progress.run("waiting for the replica", &count, request).await?)
 }
 
 fn client(context: &Context<'_, '_>) -> anyhow::Result<ApiClient> {
@@ -185,9 +171,7 @@ fn client(context: &Context<'_, '_>) -> anyhow::Result<ApiClient> {
 }
 
 pub(super) async fn export(args: ExportArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let value = client(context)?
-        .call_verbatim(EXPORT_TAILNET.call([]))
-        .await?;
+    let value = client(context)?.call_verbatim(EXPORT_TAILNET.call([])).await?;
     let document: Document = value.decode()?;
     let json = serde_json::to_string_pretty(&value)? + "\n";
     let mut omitted = document.omitted.clone();
@@ -214,7 +198,5 @@ pub(super) async fn export(args: ExportArgs, context: &mut Context<'_, '_>) -> a
         None => "the Noise key",
     };
     let sentence = format!("Exported to {path}; keep it secret, because it contains {secrets}");
-    context
-        .out
-        .result(&sentence, &Value::object(&[("path", &path)]))
+    context.out.result(&sentence, &Value::object(&[("path", &path)]))
 }

@@ -41,10 +41,7 @@ mod tests {
             refused.unwrap_err().to_string()
         };
         let none = refusal(&SealingKeys::default());
-        assert!(
-            none.contains(&format!("under key {old}, but no key is configured")),
-            "{none}"
-        );
+        assert!(none.contains(&format!("under key {old}, but no key is configured")), "{none}");
         assert!(none.ends_with("file, then restore again"), "{none}");
         let other = temp.path().join("other.key");
         let id = SealingKeys::add_to_file(&other).unwrap();

@@ -10,9 +10,7 @@ pub(super) async fn run(listen: SocketAddr, context: &mut Context<'_, '_>) -> an
     let sockets = StunSockets::bind(listen).with_context(|| {
         format!("cannot listen on {listen}/udp; free the address, or choose another with --listen")
     })?;
-    context
-        .out
-        .note(&format!("Answering STUN requests on {listen}/udp."));
+    context.out.note(&format!("Answering STUN requests on {listen}/udp."));
     StunServer::start_alone(sockets).ended().await;
     bail!("the STUN server has failed; start it again")
 }

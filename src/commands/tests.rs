@@ -44,9 +44,7 @@ fn hooks() -> Hooks {
 }
 
 fn environment(pairs: &[(&str, &str)]) -> Environment {
-    let pairs = pairs
-        .iter()
-        .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    let pairs = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
     Environment::new(pairs, None)
 }
 
@@ -57,18 +55,12 @@ fn call(environment: &Environment, line: &str, input: &str) -> (u8, String, Stri
     let mut input = input.as_bytes();
     let mut output = Output::new(&mut out, &mut err, &mut input, false);
     let code = run(&argv, environment, &hooks(), &mut output);
-    (
-        code,
-        String::from_utf8(out).unwrap(),
-        String::from_utf8(err).unwrap(),
-    )
+    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
 /// Splits a line at white space; `""` is an empty word.
 fn split(line: &str) -> Vec<String> {
-    line.split_whitespace()
-        .map(|word| word.replace("\"\"", ""))
-        .collect()
+    line.split_whitespace().map(|word| word.replace("\"\"", "")).collect()
 }
 
 #[test]
@@ -77,9 +69,7 @@ fn the_transcript_is_reproduced() {
 }
 
 fn check_transcript(name: &str, replica: &forms::Replica) {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join("../cli/testdata")
-        .join(name);
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../cli/testdata").join(name);
     let recorded = std::fs::read_to_string(&path).unwrap();
     let replayed = replay(&recorded, &replica.environment);
     if std::env::var_os("UPDATE_GOLDENS").is_some() {
@@ -94,12 +84,8 @@ fn check_transcript(name: &str, replica: &forms::Replica) {
 async fn start_replica(socket: &Path) {
     let mut world = TestTailnet::new().await;
     world.node("carol", "printer", &["tag:office"]).await;
-    world
-        .pending_login("hskey-authreq-0123456789abcdef01234567", "laptop")
-        .await;
-    world
-        .pending_login("hskey-authreq-111111111111111111111111", "phone")
-        .await;
+    world.pending_login("hskey-authreq-0123456789abcdef01234567", "laptop").await;
+    world.pending_login("hskey-authreq-111111111111111111111111", "phone").await;
     world.control.join(ReplicaId(2)).await.unwrap();
     serve(world, socket);
 }
@@ -177,22 +163,12 @@ fn random_key(text: &str) -> Option<(usize, String)> {
     if text.starts_with('[') && text.find(']') == Some(6) {
         return Some((7, "[xxxxx]".to_owned()));
     }
-    let prefixes = [
-        "hskey-auth-",
-        "hskey-api-",
-        "privkey:",
-        "mkey:",
-        "nodekey:",
-        "tskey-webhook-",
-    ];
+    let prefixes = ["hskey-auth-", "hskey-api-", "privkey:", "mkey:", "nodekey:", "tskey-webhook-"];
     let prefix = prefixes.iter().find(|prefix| text.starts_with(**prefix))?;
     let key = |c: char| c.is_ascii_hexdigit() || c == '-';
     let rest = &text[prefix.len()..];
     let secret = &rest[..rest.find(|c| !key(c)).unwrap_or(rest.len())];
-    let shown: String = secret
-        .chars()
-        .map(|c| if c == '-' { c } else { 'x' })
-        .collect();
+    let shown: String = secret.chars().map(|c| if c == '-' { c } else { 'x' }).collect();
     Some((prefix.len() + secret.len(), format!("{prefix}{shown}")))
 }
 
@@ -206,8 +182,7 @@ fn foreign_time(text: &str) -> Option<(usize, String)> {
     if text[10..].starts_with('T') {
         return Some((text.find('Z')? + 1, "<time>".to_owned()));
     }
-    text.get(..19)
-        .map(|_| (19, "xxxx-xx-xx xx:xx:xx".to_owned()))
+    text.get(..19).map(|_| (19, "xxxx-xx-xx xx:xx:xx".to_owned()))
 }
 
 #[test]
@@ -217,19 +192,13 @@ fn the_version_has_no_empty_lines() {
     assert_eq!(call(&environment(&[]), "hydrascale version", "").1, text);
     let json = call(&environment(&[]), "hydrascale version -o json", "").1;
     let json: serde_json::Value = json.parse().unwrap();
-    assert!(
-        json["version"] == "0.1.0" && json["go"]["arch"] == arch,
-        "{json}"
-    );
+    assert!(json["version"] == "0.1.0" && json["go"]["arch"] == arch, "{json}");
 }
 
 #[test]
 fn the_program_answers_to_both_names() {
     let (code, out, _) = call(&environment(&[]), "/usr/bin/headscale version", "");
-    assert_eq!(
-        (code, out.lines().next()),
-        (0, Some("headscale version 0.29.2+hydrascale.0.1.0"))
-    );
+    assert_eq!((code, out.lines().next()), (0, Some("headscale version 0.29.2+hydrascale.0.1.0")));
     let (code, out, _) = call(&environment(&[]), "headscale completion bash", "");
     assert!(code == 0 && out.contains("_headscale()"), "{code}");
     let (code, out, _) = call(&environment(&[]), "hydrascale -h", "");
@@ -251,22 +220,13 @@ fn a_closed_pipe_ends_a_command_without_a_message() {
 fn wrong_words_are_errors_in_the_wanted_format() {
     let (code, out, err) = call(&environment(&[]), "hydrascale nodes lost", "");
     assert_eq!((code, out.as_str()), (1, ""));
-    assert_eq!(
-        err,
-        "Error: unrecognized subcommand 'lost'; did you mean 'list'? See --help\n"
-    );
+    assert_eq!(err, "Error: unrecognized subcommand 'lost'; did you mean 'list'? See --help\n");
     let (code, _, err) = call(&environment(&[]), "hydrascale nodes lost -o json-line", "");
     assert_eq!(
         (code, err.as_str()),
-        (
-            1,
-            "{\"error\":\"unrecognized subcommand 'lost'; did you mean 'list'? See --help\"}\n"
-        )
+        (1, "{\"error\":\"unrecognized subcommand 'lost'; did you mean 'list'? See --help\"}\n")
     );
-    assert_eq!(
-        call(&environment(&[]), "hydrascale users list -o xml", "").0,
-        1
-    );
+    assert_eq!(call(&environment(&[]), "hydrascale users list -o xml", "").0, 1);
 }
 
 #[test]
@@ -284,10 +244,7 @@ fn a_wrong_id_gets_an_error_that_says_what_to_write() {
 fn an_administrator_tags_a_node_as_the_policy_allows() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("replica.sock");
-    let server = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     server.block_on(async {
         let mut world = TestTailnet::new().await;
         world.node("carol", "printer", &[]).await;
@@ -299,22 +256,11 @@ fn an_administrator_tags_a_node_as_the_policy_allows() {
     let (code, out, err) = call(&environment, "h nodes tag -i 1 -t tag:office,tag:it", "");
     assert_eq!(
         (code, out.as_str(), err.as_str()),
-        (
-            0,
-            "Changed node printer:\n  User: carol -> none\n  Tags: added tag:it, tag:office\n",
-            ""
-        )
+        (0, "Changed node printer:\n  User: carol -> none\n  Tags: added tag:it, tag:office\n", "")
     );
-    let (code, _, err) = call(
-        &environment,
-        "h nodes tag -i 1 -t tag:office -t tag:lost",
-        "",
-    );
+    let (code, _, err) = call(&environment, "h nodes tag -i 1 -t tag:office -t tag:lost", "");
     assert_eq!(code, 1);
-    assert!(
-        err.contains("requested tags [tag:lost] are invalid"),
-        "{err}"
-    );
+    assert!(err.contains("requested tags [tag:lost] are invalid"), "{err}");
     let (_, out, _) = call(&environment, "h nodes ls -o json-line", "");
     assert!(out.contains(r#""tags":["tag:it","tag:office"]"#), "{out}");
 }
@@ -328,14 +274,8 @@ fn serve_and_configtest_read_the_same_configuration() {
     let (code, _, tested) = call(&environment(&[]), &format!("h configtest -c {file}"), "");
     let (_, _, served) = call(&environment(&[]), &format!("h -c {file} serve"), "");
     assert_eq!((code, &tested), (1, &served));
-    assert!(
-        tested.contains("config.yaml:1: server_url: \"nonsense\" must start with"),
-        "{tested}"
-    );
-    assert!(
-        tested.contains("cluster.datadir: is not a known key"),
-        "{tested}"
-    );
+    assert!(tested.contains("config.yaml:1: server_url: \"nonsense\" must start with"), "{tested}");
+    assert!(tested.contains("cluster.datadir: is not a known key"), "{tested}");
 
     std::fs::write(&path, include_str!("../../deploy/config-example.yaml")).unwrap();
     // The example tells its reader to set this key.
@@ -401,11 +341,7 @@ fn configtest_names_unusable_files_and_costly_keys_of_a_replica_with_data() {
     ]);
     let (code, _, warnings) = call(&environment(&variables), "h configtest", "");
     assert_eq!(code, 0, "the replica starts with them: {warnings}");
-    for part in [
-        "not a JSON list",
-        "derp.paths: derp.yaml",
-        "derp.urls: entry 1",
-    ] {
+    for part in ["not a JSON list", "derp.paths: derp.yaml", "derp.urls: entry 1"] {
         assert!(warnings.contains(part), "{part}: {warnings}");
     }
 }
@@ -437,26 +373,14 @@ fn config_migrate_prints_the_file_or_replaces_it_and_keeps_the_old_one() {
     let path = folder.path().join("config.yaml");
     let old = "server_url: http://127.0.0.1\nip_prefixes: [100.64.0.0/10]\n";
     std::fs::write(&path, old).unwrap();
-    let run = |words: &str| {
-        call(
-            &environment(&[]),
-            &format!("h -c {} {words}", path.display()),
-            "",
-        )
-    };
+    let run =
+        |words: &str| call(&environment(&[]), &format!("h -c {} {words}", path.display()), "");
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     let (code, printed, changes) = run("config migrate");
-    assert_eq!(
-        (code, read("config.yaml")),
-        (0, old.to_owned()),
-        "{changes}"
-    );
+    assert_eq!((code, read("config.yaml")), (0, old.to_owned()), "{changes}");
     assert_eq!(run("config migrate --in-place").0, 0);
     assert!(run("config migrate --in-place").1.contains("up to date"));
-    assert_eq!(
-        [read("config.yaml"), read("config.yaml.bak")],
-        [&printed, old]
-    );
+    assert_eq!([read("config.yaml"), read("config.yaml.bak")], [&printed, old]);
     assert_eq!(run("dumpConfig").0, 0);
     assert!(read("config.dump.yaml").contains("v4: 100.64.0.0/10"));
 }
@@ -468,10 +392,7 @@ fn a_cluster_is_made_once_and_only_in_an_empty_folder() {
     let environment = environment(&replica_variables(data.to_str().unwrap()));
     let (code, out, err) = call(&environment, "h cluster init -o json-line", "");
     assert_eq!(code, 0, "{err}");
-    assert!(
-        out.contains("\"replicaId\":\"1\"") && out.contains("clusterId"),
-        "{out}"
-    );
+    assert!(out.contains("\"replicaId\":\"1\"") && out.contains("clusterId"), "{out}");
     let (code, out, err) = call(&environment, "h cluster init", "");
     assert_eq!((code, out.as_str()), (1, ""));
     assert!(err.contains("belongs to replica 1 of cluster"), "{err}");
@@ -479,10 +400,7 @@ fn a_cluster_is_made_once_and_only_in_an_empty_folder() {
 
 #[test]
 fn the_response_of_the_first_available_replica_is_used() {
-    let server = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let (dead, leaderless, alive, key) = server.block_on(async {
         let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let dead = bind().await.local_addr().unwrap();
@@ -503,19 +421,14 @@ fn the_response_of_the_first_available_replica_is_used() {
         (dead, addrs[0], addrs[1], key)
     });
     let addresses = format!("http://{dead},http://{leaderless} http://{alive}");
-    let with_key = environment(&[
-        ("HYDRASCALE_CLI_ADDRESS", &addresses),
-        ("HYDRASCALE_CLI_API_KEY", &key),
-    ]);
+    let with_key =
+        environment(&[("HYDRASCALE_CLI_ADDRESS", &addresses), ("HYDRASCALE_CLI_API_KEY", &key)]);
     let (code, out, err) = call(&with_key, "h users create -o json-line dave", "");
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("\"name\":\"dave\""), "{out}");
 
-    let (code, _, err) = call(
-        &environment(&[("HYDRASCALE_CLI_ADDRESS", &addresses)]),
-        "h users ls",
-        "",
-    );
+    let (code, _, err) =
+        call(&environment(&[("HYDRASCALE_CLI_ADDRESS", &addresses)]), "h users ls", "");
     assert_eq!(code, 1);
     assert!(err.contains("cli.api_key is not set"), "{err}");
     let gone = environment(&[
@@ -547,12 +460,7 @@ fn a_replica_that_is_not_there_is_named() {
 fn a_replica_that_was_removed_is_not_started_again_for_ever() {
     let code = |fatal| exit_code(&ServeError::Ended(fatal).into());
     assert_eq!(code(Fatal::Removed), EXIT_NO_RESTART);
-    assert_eq!(
-        code(Fatal::WentBack {
-            replica: Default::default()
-        }),
-        EXIT_NO_RESTART
-    );
+    assert_eq!(code(Fatal::WentBack { replica: Default::default() }), EXIT_NO_RESTART);
     let reason = "no memory".to_owned();
     assert_eq!(code(Fatal::Consensus { reason }), 1);
     assert_eq!(exit_code(&anyhow::anyhow!("no such user")), 1);

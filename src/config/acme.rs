@@ -38,18 +38,10 @@ impl AcmeConfig {
         provider: Option<&DnsProviderConfig>,
         base_domain: &str,
     ) -> Option<Self> {
-        let [hostname, url, email, profile, _, cache_dir] = [
-            HOSTNAME,
-            "acme_url",
-            "acme_email",
-            "acme_profile",
-            LISTEN,
-            CACHE_DIR,
-        ]
-        .map(|key| text(reader, key));
-        let challenge_type = reader
-            .parse(CHALLENGE_TYPE, parse_challenge_type)
-            .unwrap_or_default();
+        let [hostname, url, email, profile, _, cache_dir] =
+            [HOSTNAME, "acme_url", "acme_email", "acme_profile", LISTEN, CACHE_DIR]
+                .map(|key| text(reader, key));
+        let challenge_type = reader.parse(CHALLENGE_TYPE, parse_challenge_type).unwrap_or_default();
         let hostname = value_or_report(reader, HOSTNAME, parse_hostname(&hostname?))?;
         let url = url.unwrap_or_else(|| LetsEncrypt::Production.url().to_owned());
         let mut settings = AcmeSettings {
@@ -122,9 +114,7 @@ fn record_name(
         None => reader.fail_key(CHALLENGE_TYPE, "DNS-01 requires dns.certificates.provider"),
         Some(DnsProviderConfig::Rfc2136(server)) if !is_in(&server.zone) => {
             let alias = format!("{CHALLENGE_PREFIX}{base_domain}");
-            reader.notice(format!(
-                "{CHALLENGE_TYPE}: {name} must be a CNAME for {alias}"
-            ));
+            reader.notice(format!("{CHALLENGE_TYPE}: {name} must be a CNAME for {alias}"));
             return alias;
         }
         Some(_) => {}

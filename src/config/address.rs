@@ -66,12 +66,7 @@ impl ServerUrl {
         let (host, port) = split_host_port(authority).map_err(UrlError::Authority)?;
         let default_port = if https { 443 } else { 80 };
         let text = text.trim_end_matches('/').trim_end_matches(':').to_owned();
-        Ok(Self {
-            text,
-            https,
-            host: host.to_lowercase(),
-            port: port.unwrap_or(default_port),
-        })
+        Ok(Self { text, https, host: host.to_lowercase(), port: port.unwrap_or(default_port) })
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
@@ -83,18 +78,10 @@ impl ServerUrl {
                 url
             }
             None => {
-                if reader
-                    .setting("server_url")
-                    .is_none_or(|s| s.text().is_none_or(str::is_empty))
-                {
+                if reader.setting("server_url").is_none_or(|s| s.text().is_none_or(str::is_empty)) {
                     reader.fail_key("server_url", format!("is missing; it {URL_REMEDY}"));
                 }
-                Self {
-                    text: String::new(),
-                    https: false,
-                    host: String::new(),
-                    port: 0,
-                }
+                Self { text: String::new(), https: false, host: String::new(), port: 0 }
             }
         }
     }
@@ -102,11 +89,7 @@ impl ServerUrl {
     /// Returns the reason for which clients probably cannot use the URL.
     fn doubt(&self) -> Option<&'static str> {
         let after_scheme = self.text.split_once("://")?.1;
-        if self
-            .host
-            .parse()
-            .is_ok_and(|ip: IpAddr| ip.is_unspecified())
-        {
+        if self.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
             Some("other hosts cannot connect to this address; write the name that clients use")
         } else if after_scheme.contains(['/', '?', '#']) {
             Some(
@@ -233,11 +216,8 @@ pub(super) fn read_listen_addr(reader: &mut Reader<'_>, key: &str) -> Option<Soc
 /// Splits `host[:port]`; the host is a name or an address, IPv6 in brackets.
 fn split_host_port(text: &str) -> Result<(String, Option<u16>), AuthorityError> {
     let (host, port) = if let Some(rest) = text.strip_prefix('[') {
-        let (host, after) = rest
-            .split_once(']')
-            .ok_or(AuthorityError::UnclosedBracket)?;
-        host.parse::<Ipv6Addr>()
-            .map_err(|_| AuthorityError::InvalidIpv6)?;
+        let (host, after) = rest.split_once(']').ok_or(AuthorityError::UnclosedBracket)?;
+        host.parse::<Ipv6Addr>().map_err(|_| AuthorityError::InvalidIpv6)?;
         let port = match after.strip_prefix(':') {
             Some(port) => Some(port),
             None if after.is_empty() => None,
@@ -258,12 +238,7 @@ fn split_host_port(text: &str) -> Result<(String, Option<u16>), AuthorityError> 
         return Err(AuthorityError::InvalidHost);
     }
     let port = port
-        .map(|port| {
-            port.parse()
-                .ok()
-                .filter(|port| *port > 0)
-                .ok_or(AuthorityError::InvalidPort)
-        })
+        .map(|port| port.parse().ok().filter(|port| *port > 0).ok_or(AuthorityError::InvalidPort))
         .transpose()?;
     Ok((host.to_owned(), port))
 }
@@ -273,9 +248,7 @@ pub(super) fn parse_domain(text: &str) -> Result<String, DomainError> {
     let domain = text.trim_matches('.').to_lowercase();
     let label = |label: &str| {
         (1..=63).contains(&label.len())
-            && label
-                .chars()
-                .all(|c| c.is_alphanumeric() || c == '-' || c == '_')
+            && label.chars().all(|c| c.is_alphanumeric() || c == '-' || c == '_')
             && !label.starts_with('-')
             && !label.ends_with('-')
     };
@@ -371,11 +344,7 @@ mod tests {
     #[test]
     fn a_url_that_clients_cannot_use_is_noticed() {
         let doubt = |text| ServerUrl::parse(text).unwrap().doubt();
-        for text in [
-            "https://0.0.0.0",
-            "http://[::]:8080",
-            "https://a.example/sub/",
-        ] {
+        for text in ["https://0.0.0.0", "http://[::]:8080", "https://a.example/sub/"] {
             assert!(doubt(text).is_some(), "{text}");
         }
         assert_eq!(doubt("https://a.example:8443/"), None);
@@ -384,10 +353,7 @@ mod tests {
     #[test]
     fn a_server_url_gives_scheme_host_and_port() {
         let url = ServerUrl::parse("https://Net.Example.com/").unwrap();
-        assert_eq!(
-            (url.as_str(), url.is_https()),
-            ("https://Net.Example.com", true)
-        );
+        assert_eq!((url.as_str(), url.is_https()), ("https://Net.Example.com", true));
         assert_eq!((url.host(), url.port()), ("net.example.com", 443));
         let url = ServerUrl::parse("http://[::1]:8080").unwrap();
         assert_eq!((url.host(), url.port()), ("::1", 8080));
@@ -395,14 +361,9 @@ mod tests {
 
     #[test]
     fn a_bad_server_url_says_what_to_write() {
-        for text in [
-            "example.com",
-            "ftp://x",
-            "https://",
-            "https://a:b",
-            "https://u:p@h",
-            "http://a b",
-        ] {
+        for text in
+            ["example.com", "ftp://x", "https://", "https://a:b", "https://u:p@h", "http://a b"]
+        {
             let problem = ServerUrl::parse(text).unwrap_err().to_string();
             assert!(problem.contains("must"), "{text}: {problem}");
         }
@@ -431,31 +392,17 @@ mod tests {
             "hs.vpn.svc",
             "hs.vpn.svc.cluster.local",
         ];
-        let addresses = [
-            "127.0.0.1",
-            "10.0.0.1",
-            "100.64.0.1",
-            "0.0.0.0",
-            "[::1]",
-            "[fd00::1]",
-        ];
+        let addresses = ["127.0.0.1", "10.0.0.1", "100.64.0.1", "0.0.0.0", "[::1]", "[fd00::1]"];
         for host in names.into_iter().chain(addresses) {
             assert!(!is_public(host), "{host}");
         }
-        assert!(
-            !ServerUrl::parse("https://hs.example.com")
-                .unwrap()
-                .is_public_http()
-        );
+        assert!(!ServerUrl::parse("https://hs.example.com").unwrap().is_public_http());
     }
 
     #[test]
     fn listen_addresses_without_host_mean_all_interfaces() {
         assert_eq!(parse_listen_addr(":7443").unwrap().to_string(), "[::]:7443");
-        assert_eq!(
-            parse_listen_addr("localhost:1").unwrap().to_string(),
-            "127.0.0.1:1"
-        );
+        assert_eq!(parse_listen_addr("localhost:1").unwrap().to_string(), "127.0.0.1:1");
         assert_eq!(parse_listen_addr(":http").unwrap().port(), 80);
         assert!(parse_listen_addr("example.com:1").is_err());
         assert!(parse_listen_addr("8080").is_err());

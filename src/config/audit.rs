@@ -53,10 +53,7 @@ impl AuditConfig {
         }
         let mib = reader.integer("audit.max_size_mib", 1, SIZE_MIB_MAX);
         Self {
-            retention: AuditRetention {
-                age_max,
-                bytes_max: mib.unwrap_or(SIZE_MIB) << 20,
-            },
+            retention: AuditRetention { age_max, bytes_max: mib.unwrap_or(SIZE_MIB) << 20 },
             syslog: reader.parse("audit.syslog", parse_syslog),
         }
     }

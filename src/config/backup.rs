@@ -38,10 +38,6 @@ impl BackupConfig {
         if interval < INTERVAL_MIN {
             reader.fail_key("backup.interval", "must be a minute or more");
         }
-        Some(Self {
-            directory,
-            interval,
-            keep: keep.unwrap_or(KEEP),
-        })
+        Some(Self { directory, interval, keep: keep.unwrap_or(KEEP) })
     }
 }

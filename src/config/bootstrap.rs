@@ -63,9 +63,6 @@ impl BootstrapConfig {
             );
             return None;
         };
-        Some(Self {
-            expect,
-            secret_file,
-        })
+        Some(Self { expect, secret_file })
     }
 }

@@ -84,10 +84,7 @@ impl ClientConfig {
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         let addresses = reader.list("cli.address");
-        let addresses = addresses
-            .iter()
-            .flat_map(|item| item.split(','))
-            .map(str::trim);
+        let addresses = addresses.iter().flat_map(|item| item.split(',')).map(str::trim);
         let (addresses, tailnet) = split_tailnet(addresses.filter(|it| !it.is_empty()).collect());
         Self {
             addresses,
@@ -103,9 +100,7 @@ impl ClientConfig {
                 "0.30" => Ok(OutputForm::RestApi),
                 _ => Err("must be 0.29 or 0.30, the headscale version whose output is printed"),
             }),
-            unix_socket: reader
-                .path("unix_socket")
-                .unwrap_or_else(|| PathBuf::from(UNIX_SOCKET)),
+            unix_socket: reader.path("unix_socket").unwrap_or_else(|| PathBuf::from(UNIX_SOCKET)),
         }
     }
 }
@@ -118,10 +113,7 @@ fn split_tailnet(addresses: Vec<&str>) -> (Vec<String>, Option<String>) {
         Some((first, others)) if others.iter().all(|it| it == first) => (servers, *first),
         _ => (addresses, None),
     };
-    (
-        addresses.into_iter().map(str::to_owned).collect(),
-        name.map(str::to_owned),
-    )
+    (addresses.into_iter().map(str::to_owned).collect(), name.map(str::to_owned))
 }
 
 #[cfg(test)]
@@ -131,23 +123,13 @@ mod tests {
     #[test]
     fn the_url_of_a_tailnet_selects_that_tailnet_and_not_the_first() {
         for (text, addresses, tailnet) in [
-            (
-                "https://a/t/acme, b:1/t/acme/",
-                ["https://a", "b:1"],
-                Some("acme"),
-            ),
-            (
-                "https://a/t/acme,b/t/shop",
-                ["https://a/t/acme", "b/t/shop"],
-                None,
-            ),
+            ("https://a/t/acme, b:1/t/acme/", ["https://a", "b:1"], Some("acme")),
+            ("https://a/t/acme,b/t/shop", ["https://a/t/acme", "b/t/shop"], None),
             ("https://a,b/t/acme", ["https://a", "b/t/acme"], None),
         ] {
             let variables = [("HYDRASCALE_CLI_ADDRESS".to_owned(), text.to_owned())];
-            let loaded = ClientConfig::load(
-                &Environment::new(variables, None),
-                Some("/dev/null".as_ref()),
-            );
+            let loaded =
+                ClientConfig::load(&Environment::new(variables, None), Some("/dev/null".as_ref()));
             let (config, _) = loaded.unwrap();
             assert_eq!(config.addresses, addresses);
             assert_eq!(config.tailnet.as_deref(), tailnet);

@@ -120,11 +120,7 @@ impl ClusterConfig {
             let problem = "needs cluster.peers, by which a wiped replica finds the others";
             reader.fail_key(REJOIN_SECRET, problem);
         }
-        let host_name = reader
-            .environment()
-            .host_name()
-            .unwrap_or(REPLICA_NAME)
-            .to_owned();
+        let host_name = reader.environment().host_name().unwrap_or(REPLICA_NAME).to_owned();
         let explicit = reader.lookup("cluster").is_some();
         let standalone = !explicit && PEER_KEYS.iter().all(|key| reader.lookup(key).is_none());
         let peer_listen = reader
@@ -150,11 +146,7 @@ impl ClusterConfig {
             rejoin_secret_file,
             verify_interval: read_pause(reader, "cluster.verify_interval"),
             feature_level_max: reader
-                .integer(
-                    "cluster.feature_level_max",
-                    FEATURE_LEVELS.min,
-                    FEATURE_LEVELS.max,
-                )
+                .integer("cluster.feature_level_max", FEATURE_LEVELS.min, FEATURE_LEVELS.max)
                 .unwrap_or(FEATURE_LEVELS.max),
             auto_upgrade: reader.bool("cluster.auto_upgrade").unwrap_or(true),
             dial_plan: reader.bool("cluster.dial_plan").unwrap_or(false),
@@ -191,15 +183,8 @@ fn default_listen(standalone: bool) -> SocketAddr {
 }
 
 fn default_advertise(listen: SocketAddr, host_name: String) -> HostPort {
-    let host = if listen.ip().is_unspecified() {
-        host_name
-    } else {
-        listen.ip().to_string()
-    };
-    HostPort {
-        host,
-        port: listen.port(),
-    }
+    let host = if listen.ip().is_unspecified() { host_name } else { listen.ip().to_string() };
+    HostPort { host, port: listen.port() }
 }
 
 /// Parses a name, which is also used as DERP region code and metric label.

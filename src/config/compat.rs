@@ -7,10 +7,7 @@ use super::reader::Reader;
 
 /// Current name of a key, and its name in headscale 0.22.
 const RENAMED: [(&str, &str); 11] = [
-    (
-        "node.ephemeral.inactivity_timeout",
-        "ephemeral_node_inactivity_timeout",
-    ),
+    ("node.ephemeral.inactivity_timeout", "ephemeral_node_inactivity_timeout"),
     ("policy.path", "acl_policy_path"),
     ("dns.override_local_dns", "dns_config.override_local_dns"),
     ("dns.nameservers.global", "dns_config.nameservers"),
@@ -38,30 +35,12 @@ const RENAMED_DATABASE: [(&str, &str); 8] = [
 /// Keys of headscale 0.22 without a successor, and why they have no effect.
 pub(super) const REMOVED: [(&str, &str); 7] = [
     ("private_key_path", "clients that need it are not supported"),
-    (
-        "node_update_check_interval",
-        "changes are pushed to nodes without polling",
-    ),
-    (
-        "dns_config.use_username_in_magic_dns",
-        "user names are no longer part of node names",
-    ),
-    (
-        "dns.use_username_in_magic_dns",
-        "user names are no longer part of node names",
-    ),
-    (
-        "oidc.strip_email_domain",
-        "user names are no longer derived from e-mail addresses",
-    ),
-    (
-        "oidc.map_legacy_users",
-        "user names are no longer derived from e-mail addresses",
-    ),
-    (
-        "randomize_client_port",
-        "set randomizeClientPort in the policy file instead",
-    ),
+    ("node_update_check_interval", "changes are pushed to nodes without polling"),
+    ("dns_config.use_username_in_magic_dns", "user names are no longer part of node names"),
+    ("dns.use_username_in_magic_dns", "user names are no longer part of node names"),
+    ("oidc.strip_email_domain", "user names are no longer derived from e-mail addresses"),
+    ("oidc.map_legacy_users", "user names are no longer derived from e-mail addresses"),
+    ("randomize_client_port", "set randomizeClientPort in the policy file instead"),
 ];
 
 /// Keys without effect: a group, its members, and why.
@@ -72,11 +51,7 @@ const IGNORED: [(&str, &[&str], &str); 3] = [
         "only a new cluster imports headscale's database; its path also selects the default data folder, so \
          set cluster.data_dir before you remove or change it",
     ),
-    (
-        "tuning",
-        TUNING_KEYS,
-        "changes are sent at once and batched by load, without settings",
-    ),
+    ("tuning", TUNING_KEYS, "changes are sent at once and batched by load, without settings"),
     (
         "tuning",
         &["tuning.register_cache_max_entries"],
@@ -172,11 +147,7 @@ pub(super) fn translate(reader: &mut Reader<'_>) {
 pub(super) fn check_ignored(reader: &mut Reader<'_>) {
     check_database_type(reader);
     for (group, keys, why) in IGNORED {
-        let mut set: Vec<&str> = keys
-            .iter()
-            .copied()
-            .filter(|key| is_set(reader, key))
-            .collect();
+        let mut set: Vec<&str> = keys.iter().copied().filter(|key| is_set(reader, key)).collect();
         if set.is_empty() {
             continue;
         }

@@ -63,10 +63,9 @@ fn choose<'a>(
     prefers_default: bool,
 ) -> Result<&'a Path, TwoReplicas> {
     match (in_default, in_beside) {
-        (FolderContent::Replica, FolderContent::Replica) => Err(TwoReplicas {
-            default: default.to_owned(),
-            beside: beside.to_owned(),
-        }),
+        (FolderContent::Replica, FolderContent::Replica) => {
+            Err(TwoReplicas { default: default.to_owned(), beside: beside.to_owned() })
+        }
         (FolderContent::Replica, _) => Ok(default),
         (_, FolderContent::Replica) => Ok(beside),
         // It may contain a replica, which must not be replaced by an empty one.
@@ -115,10 +114,7 @@ mod tests {
             let case = format!("{in_default:?}, {in_beside:?}, {prefers_default}: {chosen:?}");
             assert_eq!(chosen.as_ref().ok().copied(), expected, "{case}");
             if let Err(problem) = chosen {
-                assert!(
-                    problem.to_string().contains("/default and /lib/hydrascale"),
-                    "{case}"
-                );
+                assert!(problem.to_string().contains("/default and /lib/hydrascale"), "{case}");
             }
         }
     }

@@ -23,10 +23,7 @@ impl DebugAccess {
         for name in ["TS_ALLOW_DEBUG_IP", "TS_DEBUG_TRUSTED_CIDRS"] {
             let list = environment.variable(name).unwrap_or_default();
             for text in list.split_terminator(',').map(str::trim) {
-                match text
-                    .parse()
-                    .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
-                {
+                match text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from)) {
                     Ok(network) => networks.push(network),
                     Err(_) => reader.notice(format!(
                         "{name}: {text:?} is ignored: must be an address or a network"

@@ -224,35 +224,21 @@ fn dialable(reader: &mut Reader<'_>, host: &str, both: [PublicAddress; 2]) -> [P
 /// other family, in which the name may lead to another host. headscale does not do that.
 fn read_addresses(reader: &mut Reader<'_>, is_exclusive: bool) -> [PublicAddress; 2] {
     let both = [
-        read_ip(
-            reader,
-            "cluster.derp.public_ipv4",
-            "derp.server.ipv4",
-            RelayField::Ipv4,
-        ),
-        read_ip(
-            reader,
-            "cluster.derp.public_ipv6",
-            "derp.server.ipv6",
-            RelayField::Ipv6,
-        ),
+        read_ip(reader, "cluster.derp.public_ipv4", "derp.server.ipv4", RelayField::Ipv4),
+        read_ip(reader, "cluster.derp.public_ipv6", "derp.server.ipv6", RelayField::Ipv6),
     ];
     let disables = is_exclusive && both.iter().any(|it| it.literal().is_some());
-    both.map(
-        |address| match disables && address == PublicAddress::Resolved {
-            true => PublicAddress::Disabled,
-            false => address,
-        },
-    )
+    both.map(|address| match disables && address == PublicAddress::Resolved {
+        true => PublicAddress::Disabled,
+        false => address,
+    })
 }
 
 /// Reads `key`, else headscale's key `older`, with which headscale starts whatever its value is.
 fn read_ip(reader: &mut Reader<'_>, key: &str, older: &str, field: RelayField) -> PublicAddress {
     let parse = |text: &str| -> Result<PublicAddress, InvalidRelayField> {
         field.check(&text.to_ascii_lowercase())?;
-        Ok(text
-            .parse()
-            .map_or(PublicAddress::Disabled, PublicAddress::Literal))
+        Ok(text.parse().map_or(PublicAddress::Disabled, PublicAddress::Literal))
     };
     let text = reader.string(older).filter(|text| !text.is_empty());
     let fallback = text.and_then(|text| {
@@ -278,24 +264,15 @@ fn read_certificate(reader: &mut Reader<'_>) -> RelayCertificate {
         (Some(cert_path), Some(key_path)) => {
             check_readable(reader, "cluster.derp.cert_file", &cert_path);
             check_readable(reader, "cluster.derp.key_file", &key_path);
-            RelayCertificate::Files {
-                cert_path,
-                key_path,
-            }
+            RelayCertificate::Files { cert_path, key_path }
         }
         (None, None) => RelayCertificate::SelfSigned,
         (Some(_), None) => {
-            reader.fail_key(
-                "cluster.derp.key_file",
-                "is missing, but cert_file is set; set both",
-            );
+            reader.fail_key("cluster.derp.key_file", "is missing, but cert_file is set; set both");
             RelayCertificate::SelfSigned
         }
         (None, Some(_)) => {
-            reader.fail_key(
-                "cluster.derp.cert_file",
-                "is missing, but key_file is set; set both",
-            );
+            reader.fail_key("cluster.derp.cert_file", "is missing, but key_file is set; set both");
             RelayCertificate::SelfSigned
         }
     }
@@ -308,9 +285,7 @@ fn read_key_path(reader: &mut Reader<'_>, noise_key: Option<&Path>) -> Option<Pa
         && let Some(setting) = reader.setting(KEY)
     {
         let error = setting.error("must differ from noise.private_key_path; name another file");
-        strict_if_enabled(reader, "the key is kept in the data folder", |it| {
-            it.fail(error)
-        });
+        strict_if_enabled(reader, "the key is kept in the data folder", |it| it.fail(error));
         return None;
     }
     Some(path)
@@ -331,10 +306,7 @@ fn check_switches(reader: &mut Reader<'_>) {
         if reader.list("derp.paths").is_empty() {
             let problem = "false needs derp.paths, or there would be no relay; remove the key";
             strict_if_enabled(reader, "it is ignored", |reader| {
-                reader.fail_key(
-                    "derp.server.automatically_add_embedded_derp_region",
-                    problem,
-                );
+                reader.fail_key("derp.server.automatically_add_embedded_derp_region", problem);
             });
         } else {
             reader.notice(
@@ -360,9 +332,7 @@ fn strict_if_enabled<T>(
 }
 
 fn read_insecure(reader: &mut Reader<'_>, server_url: &ServerUrl) -> bool {
-    let insecure = reader
-        .bool("cluster.derp.insecure_for_tests")
-        .unwrap_or(false);
+    let insecure = reader.bool("cluster.derp.insecure_for_tests").unwrap_or(false);
     if insecure {
         reader.notice(format!(
             "cluster.derp.insecure_for_tests: clients of {server_url} do not verify the relay's \

@@ -43,9 +43,8 @@ pub(super) fn read(
         base_domain,
         global,
         split,
-        search_domains: reader.tolerating(LEFT_OUT, |reader| {
-            reader.parse_list("dns.search_domains", parse_domain)
-        }),
+        search_domains: reader
+            .tolerating(LEFT_OUT, |reader| reader.parse_list("dns.search_domains", parse_domain)),
         extra_records: read_extra_records(reader, has_records_file),
         extra_records_in_state: has_records_file,
         certificates: false,
@@ -178,10 +177,8 @@ fn split_resolvers(reader: &mut Reader<'_>, entry: &Setting) -> Vec<String> {
         }
     });
     texts.retain(|text| {
-        let parsed = parse_nameserver(text).map_err(|problem| ConfigError {
-            value: Some(text.clone()),
-            ..entry.error(problem)
-        });
+        let parsed = parse_nameserver(text)
+            .map_err(|problem| ConfigError { value: Some(text.clone()), ..entry.error(problem) });
         parsed.map_err(|error| reader.fail(error)).is_ok()
     });
     texts

@@ -109,11 +109,7 @@ fn read_builtin(reader: &mut Reader<'_>, zone: Name) -> Option<BuiltinDnsConfig>
         let problem = "must list the public names of the replicas, outside dns.base_domain";
         reader.fail_key(NAMESERVERS, problem);
     }
-    Some(BuiltinDnsConfig {
-        listen: reader.parse(LISTEN, parse_listen_addr)?,
-        zone,
-        nameservers,
-    })
+    Some(BuiltinDnsConfig { listen: reader.parse(LISTEN, parse_listen_addr)?, zone, nameservers })
 }
 
 fn read_rfc2136(reader: &mut Reader<'_>, base: Name) -> Option<Rfc2136Config> {
@@ -147,10 +143,8 @@ fn require(reader: &mut Reader<'_>, key: &str, value: &str) {
 }
 
 fn read_key(path: &Path, name: Name, algorithm: TsigAlgorithm) -> Result<TSigner, KeyFileError> {
-    let text = std::fs::read(path).map_err(|error| KeyFileError::Read {
-        path: path.to_owned(),
-        error,
-    })?;
+    let text =
+        std::fs::read(path).map_err(|error| KeyFileError::Read { path: path.to_owned(), error })?;
     let secret = BASE64.decode(text.trim_ascii()).unwrap_or_default();
     if secret.is_empty() {
         return Err(KeyFileError::NotBase64);
@@ -179,10 +173,7 @@ fn parse_name(text: &str) -> Result<Name, NameError> {
 #[derive(Debug, thiserror::Error)]
 enum KeyFileError {
     #[error("cannot be read: {error}; create {} or correct the path", path.display())]
-    Read {
-        path: PathBuf,
-        error: std::io::Error,
-    },
+    Read { path: PathBuf, error: std::io::Error },
     #[error("must contain only the secret of the key, in base64")]
     NotBase64,
     #[error(transparent)]

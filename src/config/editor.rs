@@ -146,11 +146,7 @@ impl Editor {
                 break;
             }
         }
-        Ok(Span {
-            lines: key_line - comments.count()..end,
-            key_line,
-            indent: own,
-        })
+        Ok(Span { lines: key_line - comments.count()..end, key_line, indent: own })
     }
 }
 

@@ -33,11 +33,7 @@ impl ExtraRecordsFile {
         if listed.len() > EXTRA_RECORDS_MAX {
             return Err(ExtraRecordsError::TooMany(listed.len()));
         }
-        let mut file = Self {
-            records: Vec::new(),
-            ignored: 0,
-            invalid: Vec::new(),
-        };
+        let mut file = Self { records: Vec::new(), ignored: 0, invalid: Vec::new() };
         let mut errors = Vec::new();
         for record in &listed {
             match check_record(record) {
@@ -59,11 +55,7 @@ impl ExtraRecordsFile {
 /// ignore. An absent type follows from the address. The name is converted to lower case, because
 /// clients find no other.
 pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, ExtraRecordsError> {
-    let DnsRecord {
-        name,
-        r#type: wanted,
-        value,
-    } = record;
+    let DnsRecord { name, r#type: wanted, value } = record;
     let wanted = wanted.to_ascii_uppercase();
     if !["", "A", "AAAA", ALIAS].contains(&wanted.as_str()) {
         return Ok(None);
@@ -77,20 +69,11 @@ pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, Ex
         Err(_) => "",
     };
     if kind.is_empty() || !wanted.is_empty() && wanted != kind {
-        return Err(ExtraRecordsError::Value {
-            name: name.clone(),
-            value: value.clone(),
-        });
+        return Err(ExtraRecordsError::Value { name: name.clone(), value: value.clone() });
     }
-    let name = parse_domain(name).map_err(|problem| ExtraRecordsError::Name {
-        name: name.clone(),
-        problem,
-    })?;
-    Ok(Some(ExtraRecord {
-        name,
-        kind: kind.to_owned(),
-        value: value.clone(),
-    }))
+    let name = parse_domain(name)
+        .map_err(|problem| ExtraRecordsError::Name { name: name.clone(), problem })?;
+    Ok(Some(ExtraRecord { name, kind: kind.to_owned(), value: value.clone() }))
 }
 
 /// Error in a list of records. Its text contains the remedy.
@@ -163,10 +146,7 @@ mod tests {
             value: value.to_owned(),
         };
         let expected = ExtraRecordsFile {
-            records: vec![
-                record("A", "100.64.0.9"),
-                record("AAAA", "fd7a:115c:a1e0::9"),
-            ],
+            records: vec![record("A", "100.64.0.9"), record("AAAA", "fd7a:115c:a1e0::9")],
             ignored: 1,
             invalid: Vec::new(),
         };

@@ -30,11 +30,7 @@ impl Environment {
         variables: impl IntoIterator<Item = (String, String)>,
         host_name: Option<String>,
     ) -> Self {
-        Self {
-            variables: variables.into_iter().collect(),
-            host_name,
-            inspect_folder: None,
-        }
+        Self { variables: variables.into_iter().collect(), host_name, inspect_folder: None }
     }
 
     /// Returns the environment of this process, without the variables that are not UTF-8.
@@ -62,10 +58,7 @@ impl Environment {
 
     /// Returns the value of a variable; an empty one counts as unset, as in headscale.
     pub fn variable(&self, name: &str) -> Option<&str> {
-        self.variables
-            .get(name)
-            .map(String::as_str)
-            .filter(|value| !value.is_empty())
+        self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     /// Returns the hostname, if known.
@@ -95,20 +88,13 @@ impl Source {
         }
         let (text, second_document) = first_document(text);
         let mut tree = Tree::parse(text).map_err(|error| ConfigError {
-            origin: Origin::File {
-                path: path.to_owned(),
-                line: error.line,
-            },
+            origin: Origin::File { path: path.to_owned(), line: error.line },
             key: error.key,
             value: None,
             problem: error.problem,
         })?;
         tree.nest_dotted_keys();
-        Ok(Self {
-            path: Some(path.to_owned()),
-            tree,
-            second_document,
-        })
+        Ok(Self { path: Some(path.to_owned()), tree, second_document })
     }
 }
 
@@ -122,9 +108,7 @@ pub fn find_config_file(environment: &Environment, explicit: Option<&Path>) -> O
 /// Like [`find_config_file`], but the search passes files that this user cannot read, such as the one
 /// of the service on this host.
 pub(super) fn find_readable(environment: &Environment, explicit: Option<&Path>) -> Option<PathBuf> {
-    find(environment, explicit, |path| {
-        path.is_file() && std::fs::File::open(path).is_ok()
-    })
+    find(environment, explicit, |path| path.is_file() && std::fs::File::open(path).is_ok())
 }
 
 fn find(
@@ -135,10 +119,7 @@ fn find(
     if let Some(path) = explicit {
         return Some(path.to_owned());
     }
-    if let Some(path) = FILE_VARIABLES
-        .iter()
-        .find_map(|name| environment.variable(name))
-    {
+    if let Some(path) = FILE_VARIABLES.iter().find_map(|name| environment.variable(name)) {
         return Some(PathBuf::from(path));
     }
     search_path(environment)
@@ -149,11 +130,7 @@ fn find(
 
 pub(super) fn read(path: Option<PathBuf>) -> Result<Source, ConfigErrors> {
     let Some(path) = path else {
-        return Ok(Source {
-            path: None,
-            tree: Tree::empty(),
-            second_document: None,
-        });
+        return Ok(Source { path: None, tree: Tree::empty(), second_document: None });
     };
     let text = read_text(&path).map_err(|problem| file_error(&path, &problem))?;
     Source::parse(&path, &text)
@@ -161,10 +138,7 @@ pub(super) fn read(path: Option<PathBuf>) -> Result<Source, ConfigErrors> {
 
 fn file_error(path: &Path, problem: &FileError) -> ConfigError {
     ConfigError {
-        origin: Origin::File {
-            path: path.to_owned(),
-            line: 0,
-        },
+        origin: Origin::File { path: path.to_owned(), line: 0 },
         key: String::new(),
         value: None,
         problem: problem.to_string(),
@@ -193,10 +167,7 @@ enum FileError {
 }
 
 fn search_path(environment: &Environment) -> Vec<PathBuf> {
-    let mut folders = vec![
-        PathBuf::from("/etc/hydrascale"),
-        PathBuf::from("/etc/headscale"),
-    ];
+    let mut folders = vec![PathBuf::from("/etc/hydrascale"), PathBuf::from("/etc/headscale")];
     if let Some(home) = environment.variable("HOME") {
         folders.extend([".hydrascale", ".headscale"].map(|name| Path::new(home).join(name)));
     }
@@ -209,12 +180,7 @@ mod tests {
     use super::*;
 
     fn environment(pairs: &[(&str, &str)]) -> Environment {
-        Environment::new(
-            pairs
-                .iter()
-                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned())),
-            None,
-        )
+        Environment::new(pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())), None)
     }
 
     #[test]
@@ -228,10 +194,7 @@ mod tests {
         let searched = find_config_file(&environment(&[("HOME", home)]), None);
         assert_eq!(searched, Some(found));
         let named = environment(&[("HOME", home), ("HEADSCALE_CONFIG", "/a.yaml")]);
-        assert_eq!(
-            find_config_file(&named, None),
-            Some(PathBuf::from("/a.yaml"))
-        );
+        assert_eq!(find_config_file(&named, None), Some(PathBuf::from("/a.yaml")));
         let flagged = find_config_file(&named, Some(Path::new("b.yaml")));
         assert_eq!(flagged, Some(PathBuf::from("b.yaml")));
     }
@@ -240,10 +203,7 @@ mod tests {
     fn a_named_file_that_is_missing_is_an_error_of_one_line() {
         let error = read(Some("/nonexistent/c.yaml".into()));
         let text = error.unwrap_err().to_string();
-        assert!(
-            text.starts_with("/nonexistent/c.yaml: cannot be read: "),
-            "{text}"
-        );
+        assert!(text.starts_with("/nonexistent/c.yaml: cannot be read: "), "{text}");
         assert_eq!(text.lines().count(), 1);
     }
 }

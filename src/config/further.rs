@@ -46,11 +46,7 @@ impl Config {
             },
             features: FeatureConfig {
                 taildrop: true,
-                expiry_warning: if has_short_keys {
-                    Default::default()
-                } else {
-                    EXPIRY_WARNING
-                },
+                expiry_warning: if has_short_keys { Default::default() } else { EXPIRY_WARNING },
                 ..FeatureConfig::default()
             },
             replicas_serve_server_url: self.replicas_serve_server_url(),
@@ -73,19 +69,15 @@ impl Config {
 /// Replaces every key of a provider that admits people or gives them rights.
 fn with_rules(provider: &ProviderConfig, rules: &TailnetProvider) -> ProviderConfig {
     let groups_of = |role| rules.roles.iter().find(|it| it.role == i32::from(role));
-    let roles = ROLES
-        .iter()
-        .filter_map(|(_, role)| Some((*role, groups_of(*role)?.groups.clone())));
+    let roles =
+        ROLES.iter().filter_map(|(_, role)| Some((*role, groups_of(*role)?.groups.clone())));
     let hash = blake3::Hash::from_slice(&rules.scim_token_hash).ok();
     ProviderConfig {
         allowed_domains: rules.allowed_domains.clone(),
         allowed_users: rules.allowed_users.clone(),
         allowed_groups: rules.allowed_groups.clone(),
         roles: roles.collect(),
-        scim: hash.map(|hash| ScimConfig {
-            token: ScimToken::Hash(hash),
-            required: true,
-        }),
+        scim: hash.map(|hash| ScimConfig { token: ScimToken::Hash(hash), required: true }),
         ..provider.clone()
     }
 }

@@ -92,10 +92,9 @@ impl PostgresServer {
         ssl_mode: Option<&str>,
         environment: &Environment,
     ) -> Self {
-        if let (None, Some(password)) = (
-            connection.get_password(),
-            environment.variable("PGPASSWORD"),
-        ) {
+        if let (None, Some(password)) =
+            (connection.get_password(), environment.variable("PGPASSWORD"))
+        {
             connection.password(password);
         }
         let ssl_mode = ssl_mode.or_else(|| environment.variable("PGSSLMODE"));
@@ -111,10 +110,7 @@ impl PostgresServer {
             .map(|key| {
                 let settings = [format!("database.postgres.{key}"), format!("db_{key}")]
                     .map(|key| reader.setting(&key));
-                let mut texts = settings
-                    .iter()
-                    .flatten()
-                    .filter_map(|setting| setting.text());
+                let mut texts = settings.iter().flatten().filter_map(|setting| setting.text());
                 texts.find(|text| !text.is_empty()).map(String::from)
             });
         let mut connection = tokio_postgres::Config::new();

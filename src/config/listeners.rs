@@ -53,9 +53,7 @@ impl Listeners {
             metrics: read_metrics(reader, local(9090)),
             debug: DebugAccess::read(reader),
             grpc: grpc::read(reader),
-            unix_socket: reader
-                .path("unix_socket")
-                .unwrap_or_else(|| PathBuf::from(UNIX_SOCKET)),
+            unix_socket: reader.path("unix_socket").unwrap_or_else(|| PathBuf::from(UNIX_SOCKET)),
             unix_socket_mode: read_socket_mode(reader),
             trusted_proxies: reader.parse_list("trusted_proxies", parse_proxy),
             proxy_protocol: ProxyProtocolConfig::read(reader),
@@ -67,14 +65,8 @@ impl Listeners {
 fn read_metrics(reader: &mut Reader<'_>, default: SocketAddr) -> Option<SocketAddr> {
     const KEY: &str = "metrics_listen_addr";
     let setting = reader.setting(KEY);
-    let off = setting
-        .as_ref()
-        .is_some_and(|setting| setting.text() == Some(""));
-    if off {
-        None
-    } else {
-        Some(read_listen_addr(reader, KEY).unwrap_or(default))
-    }
+    let off = setting.as_ref().is_some_and(|setting| setting.text() == Some(""));
+    if off { None } else { Some(read_listen_addr(reader, KEY).unwrap_or(default)) }
 }
 
 /// An invalid mode admits only the owner, as in headscale.
@@ -133,10 +125,7 @@ impl TlsFiles {
             (Some(cert_path), Some(key_path)) => {
                 check_readable(reader, "tls_cert_path", &cert_path);
                 check_readable(reader, "tls_key_path", &key_path);
-                Some(Self {
-                    cert_path,
-                    key_path,
-                })
+                Some(Self { cert_path, key_path })
             }
             (None, None) => None,
             (Some(_), None) => {
@@ -159,10 +148,8 @@ pub(super) fn check_readable(reader: &mut Reader<'_>, key: &str, path: &std::pat
     if let Err(error) = std::fs::File::open(path)
         && let Some(setting) = reader.setting(key)
     {
-        let problem = format!(
-            "cannot be read: {error}; create {} or correct the path",
-            path.display()
-        );
+        let problem =
+            format!("cannot be read: {error}; create {} or correct the path", path.display());
         reader.fail(setting.error(problem));
     }
 }

@@ -57,10 +57,7 @@ pub fn migrate(
 ) -> Result<Migration, MigrationError> {
     let read = |text: &str| Config::from_text(environment, path, text);
     let before = read(text)?;
-    let mut file = File {
-        editor: Editor::new(text),
-        changes: Vec::new(),
-    };
+    let mut file = File { editor: Editor::new(text), changes: Vec::new() };
     file.disable_removed_keys()?;
     file.rename_keys()?;
     file.split_prefixes()?;
@@ -163,8 +160,7 @@ impl File {
         let dump = config.dump();
         if dump.get("prefixes").is_none() && dump.get("ip_prefixes").is_none() {
             self.editor.add("prefixes.v4", DEFAULT_PREFIX, usize::MAX)?;
-            self.changes
-                .push(format!("prefixes.v4: set to {DEFAULT_PREFIX}"));
+            self.changes.push(format!("prefixes.v4: set to {DEFAULT_PREFIX}"));
         }
         Ok(())
     }
@@ -174,11 +170,7 @@ impl File {
         let dns = &config.dns;
         for (key, is_on, missing) in [
             ("dns.magic_dns", dns.magic_dns, "dns.base_domain"),
-            (
-                "dns.override_local_dns",
-                dns.override_local_dns,
-                "dns.nameservers.global",
-            ),
+            ("dns.override_local_dns", dns.override_local_dns, "dns.nameservers.global"),
         ] {
             if is_on || self.editor.value(key) == Some(Value::Scalar("false".to_owned())) {
                 continue;

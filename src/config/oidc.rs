@@ -123,11 +123,7 @@ impl ClaimNames {
     fn read(reader: &mut Reader<'_>, block: &str) -> Self {
         require_mapping(reader, block);
         let default = Self::default();
-        let mut read = |name| {
-            reader
-                .string(&format!("{block}.{name}"))
-                .filter(|it| !it.is_empty())
-        };
+        let mut read = |name| reader.string(&format!("{block}.{name}")).filter(|it| !it.is_empty());
         Self {
             name: read("name").unwrap_or(default.name),
             email: read("email").unwrap_or(default.email),
@@ -224,10 +220,7 @@ impl ProviderConfig {
             [false, false] if provider.pkce.is_none() => {
                 provider.pkce = Some(PkceMethod::S256);
                 reader.tolerating("logins use a public client, with PKCE", |reader| {
-                    reader.fail_key(
-                        &secret,
-                        format!("is missing; set it, {path} or pkce.enabled"),
-                    );
+                    reader.fail_key(&secret, format!("is missing; set it, {path} or pkce.enabled"));
                 });
             }
             _ => {}
@@ -393,9 +386,7 @@ fn read_extra_params(reader: &mut Reader<'_>, key: &str) -> BTreeMap<String, Str
 }
 
 fn require_mapping(reader: &mut Reader<'_>, key: &str) {
-    let is_other = reader
-        .lookup(key)
-        .is_some_and(|it| !matches!(it.value, Value::Map(_)));
+    let is_other = reader.lookup(key).is_some_and(|it| !matches!(it.value, Value::Map(_)));
     if is_other && let Some(setting) = reader.setting(key) {
         reader.fail(setting.error("must be a mapping of keys"));
     }

@@ -42,10 +42,6 @@ impl PolicyConfig {
         if mode == PolicyMode::Database && path.is_some() {
             reader.notice("policy.path: no effect: policy.mode is database");
         }
-        Self {
-            mode,
-            is_mode_set: given.is_some(),
-            path,
-        }
+        Self { mode, is_mode_set: given.is_some(), path }
     }
 }

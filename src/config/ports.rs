@@ -21,11 +21,7 @@ pub struct OpenPort {
 impl fmt::Display for OpenPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let protocol = if self.is_udp { "udp" } else { "tcp" };
-        write!(
-            f,
-            "{}/{protocol}  {} ({})",
-            self.address, self.purpose, self.key
-        )
+        write!(f, "{}/{protocol}  {} ({})", self.address, self.purpose, self.key)
     }
 }
 

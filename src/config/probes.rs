@@ -39,15 +39,8 @@ impl ProbeConfig {
         }
         let interval = interval.unwrap_or_else(|| timeout.saturating_add(SECOND));
         if enabled && (timeout < SECOND || timeout >= interval) {
-            reader.fail_key(
-                TIMEOUT_KEY,
-                "must be at least 1s and less than probe_interval",
-            );
+            reader.fail_key(TIMEOUT_KEY, "must be at least 1s and less than probe_interval");
         }
-        Self {
-            enabled,
-            interval,
-            timeout,
-        }
+        Self { enabled, interval, timeout }
     }
 }

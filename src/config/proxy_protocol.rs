@@ -19,10 +19,8 @@ pub struct ProxyProtocolConfig {
 impl ProxyProtocolConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         let is_optional = reader.bool("proxy_protocol.optional").unwrap_or(false);
-        let mut senders = |key| ProxySenders {
-            networks: reader.parse_list(key, parse_proxy),
-            is_optional,
-        };
+        let mut senders =
+            |key| ProxySenders { networks: reader.parse_list(key, parse_proxy), is_optional };
         Self {
             client: senders("proxy_protocol.client"),
             grpc: senders("proxy_protocol.grpc"),

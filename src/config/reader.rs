@@ -141,12 +141,7 @@ impl<'a> Reader<'a> {
         let path = self.source.path.clone();
         let origin = path.map_or(Origin::Missing, |path| Origin::File { path, line: 0 });
         let problem = problem.to_string();
-        self.errors.push(ConfigError {
-            origin,
-            key: key.to_owned(),
-            value: None,
-            problem,
-        });
+        self.errors.push(ConfigError { origin, key: key.to_owned(), value: None, problem });
     }
 
     /// Returns the setting of `key`, if any, and marks the key as known.
@@ -311,11 +306,7 @@ impl<'a> Reader<'a> {
                 by_key.insert(newer.unwrap_or(key).to_owned(), to_json(&setting.value));
             }
         }
-        Values {
-            environment: self.environment.clone(),
-            source: self.source.clone(),
-            by_key,
-        }
+        Values { environment: self.environment.clone(), source: self.source.clone(), by_key }
     }
 
     /// Returns true if there are known keys below `key`.
@@ -327,11 +318,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the notices, or the errors.
     pub(super) fn finish(self) -> Result<Vec<Notice>, ConfigErrors> {
-        if self.errors.is_empty() {
-            Ok(self.notices)
-        } else {
-            Err(ConfigErrors(self.errors))
-        }
+        if self.errors.is_empty() { Ok(self.notices) } else { Err(ConfigErrors(self.errors)) }
     }
 }
 

@@ -92,10 +92,7 @@ impl Config {
         let is_new = |new: &&ConfigError| {
             let is_same =
                 |old: &ConfigError| (&old.value, &old.problem) == (&new.value, &new.problem);
-            !self
-                .tolerated
-                .iter()
-                .any(|old| old.key == new.key && is_same(old))
+            !self.tolerated.iter().any(|old| old.key == new.key && is_same(old))
         };
         let errors: Vec<_> = wanted.tolerated.iter().filter(is_new).cloned().collect();
         if !errors.is_empty() {
@@ -133,9 +130,7 @@ impl Config {
         let [Values { by_key: old, .. }, Values { by_key: new, .. }] =
             [&*self.values, &*other.values];
         let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-        let changed = keys
-            .into_iter()
-            .filter(|key| old.get(*key) != new.get(*key));
+        let changed = keys.into_iter().filter(|key| old.get(*key) != new.get(*key));
         changed.cloned().collect()
     }
 }

@@ -39,10 +39,7 @@ impl ScimConfig {
         if let Err(problem) = read_scim_token(&token_path) {
             reader.unsupported(format!("{key}: {problem}"));
         }
-        Some(Self {
-            token: ScimToken::File(token_path),
-            required: required.unwrap_or(true),
-        })
+        Some(Self { token: ScimToken::File(token_path), required: required.unwrap_or(true) })
     }
 }
 

@@ -27,14 +27,8 @@ impl SealingKeySource {
         let command = Some(reader.list(COMMAND)).filter(|words| !words.is_empty());
         let sources = [
             (FILE, reader.path(FILE).map(Self::File)),
-            (
-                VARIABLE,
-                reader.parse(VARIABLE, parse_name).map(Self::Variable),
-            ),
-            (
-                CREDENTIAL,
-                reader.parse(CREDENTIAL, parse_name).map(Self::Credential),
-            ),
+            (VARIABLE, reader.parse(VARIABLE, parse_name).map(Self::Variable)),
+            (CREDENTIAL, reader.parse(CREDENTIAL, parse_name).map(Self::Credential)),
             (COMMAND, command.map(Self::Command)),
         ];
         let mut given = sources.into_iter().filter_map(|(key, it)| Some((key, it?)));
@@ -47,9 +41,7 @@ impl SealingKeySource {
 }
 
 fn parse_name(text: &str) -> Result<String, &'static str> {
-    let is_valid = text
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    let is_valid = text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
     is_valid
         .then(|| text.to_owned())
         .ok_or("must be a name of letters, digits, '-', '_' and '.', not the key")

@@ -89,12 +89,8 @@ impl TailnetConfig {
             node_expiry: read_node_expiry(reader),
             revoked_retention: read_revoked_retention(reader),
             expired_retention: Some(retention).filter(|it| !it.is_zero()),
-            nodes_per_user_max: reader
-                .integer("node.max_per_user", 0, u32::MAX)
-                .unwrap_or(0),
-            nodes_per_key_max: reader
-                .integer("preauth_keys.max_nodes", 0, u32::MAX)
-                .unwrap_or(0),
+            nodes_per_user_max: reader.integer("node.max_per_user", 0, u32::MAX).unwrap_or(0),
+            nodes_per_key_max: reader.integer("preauth_keys.max_nodes", 0, u32::MAX).unwrap_or(0),
             max_lifetimes: read_max_lifetimes(reader),
             prune_after: read_prune_after(reader),
             reuses_names: reader.bool("node.ephemeral.reuse_names").unwrap_or(false),
@@ -164,8 +160,7 @@ fn read_prefixes(reader: &mut Reader<'_>) -> (Option<Ipv4Net>, Option<Ipv6Net>) 
     });
     let given = is_set(reader, "prefixes.v4") || is_set(reader, "prefixes.v6");
     let older = reader.parse_list("ip_prefixes", |text| {
-        text.parse::<IpNet>()
-            .map_err(|_| "must be a network such as 100.64.0.0/10")
+        text.parse::<IpNet>().map_err(|_| "must be a network such as 100.64.0.0/10")
     });
     if !given {
         for net in &older {
@@ -205,9 +200,7 @@ fn read_prefixes(reader: &mut Reader<'_>) -> (Option<Ipv4Net>, Option<Ipv6Net>) 
 /// the tailnet.
 fn report_unusual_ranges(reader: &mut Reader<'_>, ipv4: Option<Ipv4Net>, ipv6: Option<Ipv6Net>) {
     let within = |net: IpNet, range: &str| {
-        range
-            .parse::<IpNet>()
-            .is_ok_and(|range: IpNet| range.contains(&net))
+        range.parse::<IpNet>().is_ok_and(|range: IpNet| range.contains(&net))
     };
     if let Some(net) = ipv4.filter(|net| !within((*net).into(), "100.64.0.0/10")) {
         reader.notice(format!(

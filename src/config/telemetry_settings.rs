@@ -34,16 +34,14 @@ pub struct OtlpConfig {
 
 impl LogConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
-        let level = reader
-            .string("log.level")
-            .map_or(LevelFilter::INFO, |text| {
-                parse_level(&text).unwrap_or_else(|| {
-                    reader.tolerating("debug is used, as in headscale", |reader| {
-                        reader.fail_key("log.level", format!("{text:?} is not a level"));
-                    });
-                    LevelFilter::DEBUG
-                })
-            });
+        let level = reader.string("log.level").map_or(LevelFilter::INFO, |text| {
+            parse_level(&text).unwrap_or_else(|| {
+                reader.tolerating("debug is used, as in headscale", |reader| {
+                    reader.fail_key("log.level", format!("{text:?} is not a level"));
+                });
+                LevelFilter::DEBUG
+            })
+        });
         let format = reader
             .parse("log.format", |text| match text {
                 "text" => Ok(LogFormat::Text),
@@ -84,9 +82,6 @@ impl OtlpConfig {
         });
         let standard = reader.environment().variable("OTEL_EXPORTER_OTLP_ENDPOINT");
         let endpoint = endpoint.or_else(|| standard.map(str::to_owned))?;
-        Some(Self {
-            endpoint,
-            sample_ratio: sample_ratio.unwrap_or(1.0),
-        })
+        Some(Self { endpoint, sample_ratio: sample_ratio.unwrap_or(1.0) })
     }
 }

@@ -23,18 +23,12 @@ dns: {base_domain: net.example.com, nameservers: {global: [1.1.1.1]}}
 ";
 
 fn environment(pairs: &[(&str, &str)]) -> Environment {
-    let pairs = pairs
-        .iter()
-        .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    let pairs = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
     Environment::new(pairs, Some("host-1".to_owned()))
 }
 
 fn check_with(pairs: &[(&str, &str)], text: &str) -> Result<Config, ConfigErrors> {
-    Config::from_text(
-        &environment(pairs),
-        Path::new("/etc/hydrascale/config.yaml"),
-        text,
-    )
+    Config::from_text(&environment(pairs), Path::new("/etc/hydrascale/config.yaml"), text)
 }
 
 fn check(text: &str) -> Result<Config, ConfigErrors> {
@@ -42,18 +36,11 @@ fn check(text: &str) -> Result<Config, ConfigErrors> {
 }
 
 fn errors(text: &str) -> String {
-    check(text)
-        .expect_err("the configuration is wrong")
-        .to_string()
+    check(text).expect_err("the configuration is wrong").to_string()
 }
 
 fn notices(config: &Config) -> String {
-    config
-        .notices
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join("\n")
+    config.notices.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
@@ -99,15 +86,9 @@ fn the_packaged_configuration_has_scheduled_backups_that_the_service_may_write()
 fn defaults_are_those_of_headscale_and_of_the_design() {
     let config = check(MINIMAL).unwrap();
     assert_eq!(config.listeners.client.to_string(), "127.0.0.1:8080");
-    assert_eq!(
-        config.listeners.metrics.unwrap().to_string(),
-        "127.0.0.1:9090"
-    );
+    assert_eq!(config.listeners.metrics.unwrap().to_string(), "127.0.0.1:9090");
     assert_eq!(config.listeners.unix_socket_mode, 0o770);
-    assert_eq!(
-        config.tailnet.ephemeral_inactivity,
-        Duration::from_secs(120)
-    );
+    assert_eq!(config.tailnet.ephemeral_inactivity, Duration::from_secs(120));
     assert_eq!(config.tailnet.node_expiry, None);
     assert!(!config.tailnet.reuses_names);
     assert!(config.dns.magic_dns && config.dns.override_local_dns);
@@ -115,10 +96,7 @@ fn defaults_are_those_of_headscale_and_of_the_design() {
     assert_eq!(config.cluster.peer_listen.to_string(), "127.0.0.1:7443");
     assert_eq!(config.cluster.peer_advertise.to_string(), "127.0.0.1:7443");
     assert_eq!(config.cluster.replica_name, "host-1");
-    assert_eq!(
-        (config.derp.public_port, config.derp.stun_port),
-        (443, 3478)
-    );
+    assert_eq!((config.derp.public_port, config.derp.stun_port), (443, 3478));
     assert_eq!(config.derp.certificate, RelayCertificate::SelfSigned);
     assert_eq!(config.client.timeout, Duration::from_secs(5));
     assert_eq!(notices(&config), "");
@@ -131,14 +109,8 @@ fn environment_beats_file_and_ours_beats_headscales() {
             ("HEADSCALE_SERVER_URL", "http://env.example.org:8080"),
             ("HEADSCALE_LISTEN_ADDR", "10.0.0.1:1"),
             ("HYDRASCALE_LISTEN_ADDR", "10.0.0.1:2"),
-            (
-                "HEADSCALE_DNS_NAMESERVERS_GLOBAL",
-                "9.9.9.9  https://dns.example.net/q",
-            ),
-            (
-                "HEADSCALE_DNS_NAMESERVERS_SPLIT",
-                r#"{"corp.example": ["10.0.0.53"]}"#,
-            ),
+            ("HEADSCALE_DNS_NAMESERVERS_GLOBAL", "9.9.9.9  https://dns.example.net/q"),
+            ("HEADSCALE_DNS_NAMESERVERS_SPLIT", r#"{"corp.example": ["10.0.0.53"]}"#),
             ("HYDRASCALE_CLUSTER_DATA_DIR", "/data"),
             ("HEADSCALE_LOGTAIL_ENABLED", "true"),
             ("HEADSCALE_TAILDROP_ENABLED", ""),
@@ -159,10 +131,7 @@ fn keys_are_case_insensitive_and_paths_start_at_the_file() {
     let text = format!("{MINIMAL}Cluster:\n  Data_Dir: data\nNOISE: {{Private_Key_Path: n.key}}\n");
     let config = check(&text).unwrap();
     assert_eq!(config.cluster.data_dir, Path::new("/etc/hydrascale/data"));
-    assert_eq!(
-        config.noise_key_import,
-        Some(PathBuf::from("/etc/hydrascale/n.key"))
-    );
+    assert_eq!(config.noise_key_import, Some(PathBuf::from("/etc/hydrascale/n.key")));
 }
 
 #[test]
@@ -252,34 +221,19 @@ fn what_headscale_refuses_is_refused() {
         ("", "server_url: is missing"),
         ("{}", "prefixes: needs an address range"),
         ("dns: {base_domain: ''}", "dns.base_domain: is missing"),
-        (
-            "dns: {base_domain: a.example}",
-            "dns.nameservers.global: is empty",
-        ),
+        ("dns: {base_domain: a.example}", "dns.nameservers.global: is empty"),
         ("database: {type: mysql}", "must be one of sqlite"),
-        (
-            "prefixes: {allocation: any}",
-            "must be sequential or random",
-        ),
+        ("prefixes: {allocation: any}", "must be sequential or random"),
         ("tls_cert_path: /nonexistent", "tls_key_path: is missing"),
         (
             "{tls_letsencrypt_hostname: a.b, tls_cert_path: /x, tls_key_path: /y}",
             "excludes tls_cert_path",
         ),
-        (
-            "{tls_cert_path: /nonexistent, tls_key_path: /y}",
-            "cannot be read",
-        ),
+        ("{tls_cert_path: /nonexistent, tls_key_path: /y}", "cannot be read"),
         ("oidc: {issuer: id.example}", "oidc.issuer: \"id.example\""),
         ("listen_addr: a..b:1", "cannot be resolved"),
-        (
-            "{grpc_allow_insecure: true, grpc_listen_addr: 1}",
-            "ip:port",
-        ),
-        (
-            "derp: {server: {enabled: true, stun_listen_addr: 1}}",
-            "ip:port",
-        ),
+        ("{grpc_allow_insecure: true, grpc_listen_addr: 1}", "ip:port"),
+        ("derp: {server: {enabled: true, stun_listen_addr: 1}}", "ip:port"),
         (
             "derp: {server: {enabled: true, automatically_add_embedded_derp_region: false}}",
             "needs derp.paths",
@@ -312,18 +266,9 @@ fn automatic_bootstrap_needs_the_number_of_replicas_their_addresses_and_a_secret
     let moved = check(&cluster("peers: [\"a:1\"]")).unwrap().cluster;
     assert_eq!((moved.bootstrap, moved.peers.len()), (None, 1));
     for (keys, expected) in [
-        (
-            "bootstrap_expect: 3, peers: [\"a:1\"]",
-            "bootstrap_secret_file",
-        ),
-        (
-            "bootstrap_expect: 3, bootstrap_secret_file: /s",
-            "needs cluster.peers",
-        ),
-        (
-            "bootstrap_secret_file: /s",
-            "needs cluster.bootstrap_expect",
-        ),
+        ("bootstrap_expect: 3, peers: [\"a:1\"]", "bootstrap_secret_file"),
+        ("bootstrap_expect: 3, bootstrap_secret_file: /s", "needs cluster.peers"),
+        ("bootstrap_secret_file: /s", "needs cluster.bootstrap_expect"),
         ("bootstrap_expect: 10", "9"),
         (
             "bootstrap_expect: 1, peers: [\"a:1\", \"b:1\"], bootstrap_secret_file: /s",
@@ -359,18 +304,9 @@ fn a_configuration_of_headscale_0_22_is_translated_with_notices() {
          randomize_client_port: false\n",
     )
     .unwrap();
-    assert_eq!(
-        config.tailnet.ipv4_prefix.unwrap().to_string(),
-        "100.64.0.0/10"
-    );
-    assert_eq!(
-        config.tailnet.ipv6_prefix.unwrap().to_string(),
-        "fd7a:115c:a1e0::/48"
-    );
-    assert_eq!(
-        config.tailnet.ephemeral_inactivity,
-        Duration::from_secs(1800)
-    );
+    assert_eq!(config.tailnet.ipv4_prefix.unwrap().to_string(), "100.64.0.0/10");
+    assert_eq!(config.tailnet.ipv6_prefix.unwrap().to_string(), "fd7a:115c:a1e0::/48");
+    assert_eq!(config.tailnet.ephemeral_inactivity, Duration::from_secs(1800));
     assert_eq!(config.dns.base_domain, "example.com");
     assert!(config.dns.magic_dns && !config.dns.override_local_dns);
     let notices = notices(&config);
@@ -389,10 +325,7 @@ fn a_configuration_of_headscale_0_22_is_translated_with_notices() {
 
 #[test]
 fn the_policy_comes_from_a_file_if_one_is_named() {
-    let config = check(&format!(
-        "{MINIMAL}policy: {{path: /etc/headscale/acl.hujson}}\n"
-    ))
-    .unwrap();
+    let config = check(&format!("{MINIMAL}policy: {{path: /etc/headscale/acl.hujson}}\n")).unwrap();
     assert_eq!(config.policy.mode, PolicyMode::File);
     let path = config.policy.path.unwrap();
     assert_eq!(path.to_str(), Some("/etc/headscale/acl.hujson"));
@@ -402,10 +335,7 @@ fn the_policy_comes_from_a_file_if_one_is_named() {
         (config.policy.mode, ignored)
     };
     assert_eq!(mode("{mode: database}"), (PolicyMode::Database, false));
-    assert_eq!(
-        mode("{mode: database, path: a}"),
-        (PolicyMode::Database, true)
-    );
+    assert_eq!(mode("{mode: database, path: a}"), (PolicyMode::Database, true));
     assert_eq!(mode("{mode: file}"), (PolicyMode::File, false));
     assert_eq!(mode("{mode: '', path: ''}"), (PolicyMode::Database, false));
     let error = check(&format!("{MINIMAL}policy: {{mode: db}}\n")).unwrap_err();
@@ -434,22 +364,15 @@ fn a_file_of_dns_records_is_used_and_records_that_clients_ignore_are_left_out() 
 #[test]
 fn secrets_do_not_show() {
     let config = check_with(&[("HEADSCALE_CLI_API_KEY", "very-secret")], MINIMAL).unwrap();
-    assert_eq!(
-        config.client.api_key.as_ref().unwrap().expose(),
-        "very-secret"
-    );
+    assert_eq!(config.client.api_key.as_ref().unwrap().expose(), "very-secret");
     assert!(!format!("{config:?}").contains("very-secret"));
 }
 
 #[test]
 fn the_digest_covers_what_replicas_share_and_nothing_else() {
     let one = check(MINIMAL).unwrap().shared_digest();
-    let elsewhere = check(&format!("{MINIMAL}listen_addr: 0.0.0.0:1\n"))
-        .unwrap()
-        .shared_digest();
-    let other = check(&MINIMAL.replace("1.1.1.1", "9.9.9.9"))
-        .unwrap()
-        .shared_digest();
+    let elsewhere = check(&format!("{MINIMAL}listen_addr: 0.0.0.0:1\n")).unwrap().shared_digest();
+    let other = check(&MINIMAL.replace("1.1.1.1", "9.9.9.9")).unwrap().shared_digest();
     assert_eq!(one.len(), 32);
     assert_eq!(one, elsewhere);
     assert_ne!(one, other);
@@ -459,15 +382,9 @@ fn the_digest_covers_what_replicas_share_and_nothing_else() {
 fn backups_need_a_directory_and_have_defaults_for_the_rest() {
     assert_eq!(check(MINIMAL).unwrap().backup, None);
     let with = |block: &str| format!("{MINIMAL}backup: {block}\n");
-    let backup = check(&with("{directory: backups}"))
-        .unwrap()
-        .backup
-        .unwrap();
+    let backup = check(&with("{directory: backups}")).unwrap().backup.unwrap();
     assert_eq!(backup.directory, Path::new("/etc/hydrascale/backups"));
-    assert_eq!(
-        (backup.interval, backup.keep),
-        (Duration::from_secs(86_400), 7)
-    );
+    assert_eq!((backup.interval, backup.keep), (Duration::from_secs(86_400), 7));
     let text = errors(&with("{interval: 6h}"));
     assert!(text.contains("backup.directory: must be set"), "{text}");
     let text = errors(&with("{directory: b, interval: 1s, keep: 0}"));
@@ -478,10 +395,7 @@ fn backups_need_a_directory_and_have_defaults_for_the_rest() {
 #[test]
 fn messages_to_users_have_defaults_and_are_validated() {
     let features = check(MINIMAL).unwrap().features;
-    assert_eq!(
-        (features.minimum_release, features.recommended_release),
-        (None, None)
-    );
+    assert_eq!((features.minimum_release, features.recommended_release), (None, None));
     assert_eq!(features.expiry_warning.as_secs(), 7 * 86_400);
     let with = |keys: &str| format!("{MINIMAL}\nnode: {{{keys}}}\n");
     let keys = "expiry_warning: 0, client_version: {minimum: 1.90, recommended: 1.102.5}";

@@ -7,12 +7,8 @@ use hydrascale_types::yaml::{YamlValue, source_text};
 use serde_saphyr::Spanned;
 
 /// Last parts of the keys whose own keys are data, such as domains, in which a dot separates nothing.
-const MAPPINGS_OF_DATA: [&str; 4] = [
-    "extra_params",
-    "providers",
-    "restricted_nameservers",
-    "split",
-];
+const MAPPINGS_OF_DATA: [&str; 4] =
+    ["extra_params", "providers", "restricted_nameservers", "split"];
 /// Maximum number of parts of a key with dots, which bounds the depth of the tree.
 const KEY_PARTS_MAX: usize = 8;
 
@@ -65,26 +61,17 @@ pub(super) struct TreeError {
 impl Tree {
     /// Returns an empty mapping.
     pub(super) const fn empty() -> Self {
-        Self {
-            value: Value::Map(Vec::new()),
-            line: 0,
-        }
+        Self { value: Value::Map(Vec::new()), line: 0 }
     }
 
     /// Returns a scalar that does not come from a file.
     pub(super) fn scalar(text: &str) -> Self {
-        Self {
-            value: Value::Scalar(text.to_owned()),
-            line: 0,
-        }
+        Self { value: Value::Scalar(text.to_owned()), line: 0 }
     }
 
     /// Parses a document; an empty one is an empty mapping.
     pub(super) fn parse(text: &str) -> Result<Self, TreeError> {
-        if text
-            .lines()
-            .all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'))
-        {
+        if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(Self::empty());
         }
         // By default, 33 lines of comments after a key are an error.
@@ -94,15 +81,9 @@ impl Tree {
         let read = serde_saphyr::from_str_with_options(text, options);
         let raw: Spanned<YamlValue> = read.map_err(|error| {
             let error = error.without_snippet();
-            let line = error
-                .location()
-                .map_or(0, |location| to_line(location.line()));
+            let line = error.location().map_or(0, |location| to_line(location.line()));
             let problem = format!("is not valid YAML: {}", one_line(&error.to_string()));
-            TreeError {
-                line,
-                key: String::new(),
-                problem,
-            }
+            TreeError { line, key: String::new(), problem }
         })?;
         build(raw, text, "")
     }
@@ -148,17 +129,8 @@ impl Tree {
         let line = new.line;
         for (at, _) in path.match_indices('.') {
             let group = path.get(..at).unwrap_or_default();
-            if !self
-                .find(group)
-                .is_some_and(|it| matches!(it.value, Value::Map(_)))
-            {
-                self.set(
-                    group,
-                    Some(Self {
-                        line,
-                        ..Self::empty()
-                    }),
-                );
+            if !self.find(group).is_some_and(|it| matches!(it.value, Value::Map(_))) {
+                self.set(group, Some(Self { line, ..Self::empty() }));
             }
         }
         self.set(path, Some(new));
@@ -182,11 +154,7 @@ impl Tree {
             tree.set(rest, new);
             Some(tree)
         };
-        entries.extend(tree.map(|tree| Entry {
-            key: key.to_owned(),
-            line: tree.line,
-            tree,
-        }));
+        entries.extend(tree.map(|tree| Entry { key: key.to_owned(), line: tree.line, tree }));
     }
 }
 
@@ -227,10 +195,7 @@ fn build(raw: Spanned<YamlValue>, source: &str, path: &str) -> Result<Tree, Tree
         YamlValue::Bool(flag) => Value::Scalar(as_written(flag.to_string())),
         YamlValue::Number(shown) => Value::Scalar(as_written(shown)),
         YamlValue::List(items) => Value::List(
-            items
-                .into_iter()
-                .map(|item| build(item, source, path))
-                .collect::<Result<_, _>>()?,
+            items.into_iter().map(|item| build(item, source, path)).collect::<Result<_, _>>()?,
         ),
         YamlValue::Map(pairs) => Value::Map(build_map(pairs, source, path)?),
     };
@@ -245,22 +210,14 @@ fn build_map(
     let mut entries: Vec<Entry> = Vec::with_capacity(pairs.len());
     for (name, raw) in pairs {
         let key = name.value.to_lowercase();
-        let key_path = if path.is_empty() {
-            key.clone()
-        } else {
-            format!("{path}.{key}")
-        };
+        let key_path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
         let line = to_line(name.referenced.line());
         if let Some(earlier) = entries.iter().find(|entry| entry.key == key) {
             let problem = format!(
                 "is set twice, first in line {}; keep one (keys are case-insensitive)",
                 earlier.line
             );
-            return Err(TreeError {
-                line,
-                key: key_path,
-                problem,
-            });
+            return Err(TreeError { line, key: key_path, problem });
         }
         let tree = build(raw, source, &key_path)?;
         entries.push(Entry { key, line, tree });

@@ -50,9 +50,7 @@ impl Values {
 
 /// Returns true if the value of a key can contain credentials.
 pub(super) fn is_secret(key: &str) -> bool {
-    key.rsplit('.')
-        .next()
-        .is_some_and(|name| SECRET_NAMES.contains(&name))
+    key.rsplit('.').next().is_some_and(|name| SECRET_NAMES.contains(&name))
 }
 
 /// Returns true if a text looks like a URL with a user name or a password.
@@ -76,10 +74,9 @@ pub(super) fn to_json(value: &Value) -> Json {
         Value::Null => Json::Null,
         Value::Scalar(text) => text.as_str().into(),
         Value::List(items) => items.iter().map(|item| to_json(&item.value)).collect(),
-        Value::Map(entries) => entries
-            .iter()
-            .map(|entry| (entry.key.clone(), to_json(&entry.tree.value)))
-            .collect(),
+        Value::Map(entries) => {
+            entries.iter().map(|entry| (entry.key.clone(), to_json(&entry.tree.value))).collect()
+        }
     }
 }
 

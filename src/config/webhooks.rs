@@ -13,12 +13,7 @@ pub struct WebhooksConfig {
 
 impl WebhooksConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
-        let parse = |text: &str| {
-            text.parse()
-                .or(Err("must be a network such as 10.0.0.7/32"))
-        };
-        Self {
-            allowed_networks: reader.parse_list("webhooks.allowed_networks", parse),
-        }
+        let parse = |text: &str| text.parse().or(Err("must be a network such as 10.0.0.7/32"));
+        Self { allowed_networks: reader.parse_list("webhooks.allowed_networks", parse) }
     }
 }

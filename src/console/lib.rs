@@ -60,14 +60,8 @@ impl Console {
     pub fn router(self) -> Router {
         Router::new()
             .route("/console", get(async |headers| serve(&DOCUMENT, &headers)))
-            .route(
-                "/console/editor.js",
-                get(async |headers| serve(&EDITOR, &headers)),
-            )
-            .route(
-                "/console/guides",
-                get(async |headers| serve(&GUIDES, &headers)),
-            )
+            .route("/console/editor.js", get(async |headers| serve(&EDITOR, &headers)))
+            .route("/console/guides", get(async |headers| serve(&GUIDES, &headers)))
             .route("/console/settings", get(settings))
             .route("/console/", get(async || Redirect::permanent("../console")))
             .route("/console/login", post(login))
@@ -108,9 +102,7 @@ fn serve(file: &File, request: &HeaderMap) -> Response {
 
 /// Browsers give gzip no weight. A client that does gets the plain file, which is always allowed.
 fn accepts_gzip(request: &HeaderMap) -> bool {
-    let list = request
-        .get(header::ACCEPT_ENCODING)
-        .and_then(|it| it.to_str().ok());
+    let list = request.get(header::ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
     list.is_some_and(|list| list.split(',').any(|it| it.trim() == "gzip"))
 }
 
@@ -137,11 +129,7 @@ mod tests {
 
     use super::*;
 
-    const BUILT: File = File {
-        plain: b"plain",
-        gzip: b"compressed",
-        content_type: "text/html",
-    };
+    const BUILT: File = File { plain: b"plain", gzip: b"compressed", content_type: "text/html" };
 
     async fn text(response: Response) -> String {
         let body = to_bytes(response.into_body(), 100_000).await.unwrap();
@@ -150,35 +138,21 @@ mod tests {
 
     #[tokio::test]
     async fn the_page_has_its_policy_and_is_compressed_if_the_browser_accepts_that() {
-        for (accepted, expected) in [
-            ("deflate, gzip", "compressed"),
-            ("gzip;q=0", "plain"),
-            ("", "plain"),
-        ] {
+        for (accepted, expected) in
+            [("deflate, gzip", "compressed"), ("gzip;q=0", "plain"), ("", "plain")]
+        {
             let header = (header::ACCEPT_ENCODING, accepted.parse().unwrap());
             let response = serve(&BUILT, &HeaderMap::from_iter([header]));
             let headers = response.headers();
-            assert_eq!(
-                headers[header::CONTENT_SECURITY_POLICY],
-                CONTENT_SECURITY_POLICY
-            );
-            assert_eq!(
-                headers.contains_key(header::CONTENT_ENCODING),
-                expected != "plain"
-            );
+            assert_eq!(headers[header::CONTENT_SECURITY_POLICY], CONTENT_SECURITY_POLICY);
+            assert_eq!(headers.contains_key(header::CONTENT_ENCODING), expected != "plain");
             assert_eq!(text(response).await, expected);
         }
     }
 
     #[tokio::test]
     async fn a_build_without_the_bundle_says_how_to_get_it() {
-        let response = serve(
-            &File {
-                plain: b"",
-                ..BUILT
-            },
-            &HeaderMap::new(),
-        );
+        let response = serve(&File { plain: b"", ..BUILT }, &HeaderMap::new());
         assert_eq!(response.status(), StatusCode::NOT_IMPLEMENTED);
         assert!(text(response).await.contains("make console"));
     }

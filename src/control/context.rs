@@ -130,9 +130,7 @@ impl Control {
             streams,
             options,
         };
-        Self {
-            inner: Arc::new(inner),
-        }
+        Self { inner: Arc::new(inner) }
     }
 
     /// Lets sessions reach further tailnets. Only the first call has an effect.
@@ -163,10 +161,7 @@ impl Control {
         self.inner.replica.drain_began.get_or_init(Instant::now);
         self.inner.replica.drain.cancel();
         self.inner.replica.tasks.close();
-        if timeout(limits::SHUT_DOWN_MAX, self.inner.replica.tasks.wait())
-            .await
-            .is_err()
-        {
+        if timeout(limits::SHUT_DOWN_MAX, self.inner.replica.tasks.wait()).await.is_err() {
             self.inner.replica.metrics.limit_hit(Limit::ShutDown);
             tracing::warn!(
                 connections = self.inner.replica.tasks.len(),
@@ -293,11 +288,7 @@ impl Control {
 
     /// Returns a number that no other session of this process has, for logs.
     pub(super) fn next_session_id(&self) -> u64 {
-        self.inner
-            .replica
-            .last_session_id
-            .fetch_add(1, Ordering::Relaxed)
-            + 1
+        self.inner.replica.last_session_id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     pub(super) fn now(&self) -> Timestamp {

@@ -74,16 +74,8 @@ pub(super) async fn audit_log(session: &Session, body: RecvStream) -> Reply {
 /// Returns the machine key of the session and its nodes.
 pub(super) fn whoami(session: &Session) -> Reply {
     let machine_key = session.peer.machine_key;
-    let mut text = format!(
-        "machine {machine_key}, capability version {}\n",
-        session.peer.capver
-    );
-    for node in session
-        .control
-        .cluster()
-        .state()
-        .nodes_by_machine(machine_key)
-    {
+    let mut text = format!("machine {machine_key}, capability version {}\n", session.peer.capver);
+    for node in session.control.cluster().state().nodes_by_machine(machine_key) {
         text.push_str(&format!("node {} {}\n", node.id, node.given_name));
     }
     Reply::text(StatusCode::OK, text)

@@ -23,11 +23,7 @@ const SESSION_TIME_MAX: Duration = Duration::from_secs(3600);
 /// Passes the input as a handshake message, as an upgrade request, and as records.
 pub fn noise(input: &[u8]) {
     if let Ok(initiation) = Initiation::parse(input) {
-        let _ = noise::accept(
-            &MachinePrivateKey::from_bytes([1; 32]),
-            &initiation,
-            &[2; 32],
-        );
+        let _ = noise::accept(&MachinePrivateKey::from_bytes([1; 32]), &initiation, &[2; 32]);
     }
     let uri = Uri::try_from(input).unwrap_or_default();
     for (method, protocol) in [(Method::POST, PROTOCOL), (Method::GET, "websocket")] {
@@ -42,9 +38,7 @@ pub fn noise(input: &[u8]) {
     // A valid record first, so that the input is also read with a later nonce.
     let ((mut decoder, _), (_, mut encoder)) = (KEYS.server_halves(), KEYS.client_halves());
     let mut wire = BytesMut::new();
-    let len = encoder
-        .encode(&mut &*input, &mut wire)
-        .expect("the first nonce exists");
+    let len = encoder.encode(&mut &*input, &mut wire).expect("the first nonce exists");
     wire.extend_from_slice(input);
     let first = decoder.decode(&mut wire).expect("the record is valid");
     assert_eq!(first.unwrap_or_default(), input[..len]);

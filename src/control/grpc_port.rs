@@ -29,13 +29,7 @@ pub async fn serve_grpc(
 ) {
     let (shared, router) = (control.clone(), limit_requests(router, &control));
     let serve = move |tcp, connection| {
-        serve_tcp(
-            shared.clone(),
-            tcp,
-            transport.clone(),
-            connection,
-            router.clone(),
-        )
+        serve_tcp(shared.clone(), tcp, transport.clone(), connection, router.clone())
     };
     accept(&control, listener, serve).await;
 }
@@ -82,9 +76,7 @@ async fn handshake(
     let mut io = BufReader::new(match config {
         None => Either::Left(tcp),
         Some(mut config) => {
-            Arc::make_mut(&mut config)
-                .alpn_protocols
-                .insert(0, b"h2".to_vec());
+            Arc::make_mut(&mut config).alpn_protocols.insert(0, b"h2".to_vec());
             Either::Right(Box::new(TlsAcceptor::from(config).accept(tcp).await?))
         }
     });

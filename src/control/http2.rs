@@ -343,16 +343,14 @@ async fn answer(
             Ok(None) => Reply::empty(StatusCode::OK),
             Err(reply) => reply,
         },
-        Route::QueryFeature => https::query_feature(session, body)
-            .await
-            .unwrap_or_else(|refusal| refusal),
-        Route::SetDns => https::set_dns(session, body)
-            .await
-            .unwrap_or_else(|refusal| refusal),
+        Route::QueryFeature => {
+            https::query_feature(session, body).await.unwrap_or_else(|refusal| refusal)
+        }
+        Route::SetDns => https::set_dns(session, body).await.unwrap_or_else(|refusal| refusal),
         Route::C2n => c2n::handle(session, head.uri.path(), body).await,
-        Route::IdToken => Box::pin(token::handle(session, body))
-            .await
-            .unwrap_or_else(|refusal| refusal),
+        Route::IdToken => {
+            Box::pin(token::handle(session, body)).await.unwrap_or_else(|refusal| refusal)
+        }
         Route::SetDeviceAttr => Box::pin(device_attributes::handle(session, body))
             .await
             .unwrap_or_else(|refusal| refusal),
@@ -363,9 +361,9 @@ async fn answer(
         Route::Lock(route) => lock::handle(session, route, body).await,
         Route::AuditLog => diagnostics::audit_log(session, body).await,
         Route::SshAction => ssh::handle(session, &head.uri).await,
-        Route::SshNotify => Box::pin(ssh::notify(session, body))
-            .await
-            .unwrap_or_else(|refusal| refusal),
+        Route::SshNotify => {
+            Box::pin(ssh::notify(session, body)).await.unwrap_or_else(|refusal| refusal)
+        }
         Route::Whoami => diagnostics::whoami(session),
         Route::Unsupported(reason) => Reply::text(StatusCode::NOT_IMPLEMENTED, reason),
         Route::WrongMethod => {
@@ -442,11 +440,7 @@ impl Route {
                 None => return Self::Unsupported("this server does not support this request"),
             },
         };
-        if *method == wanted {
-            route
-        } else {
-            Self::WrongMethod
-        }
+        if *method == wanted { route } else { Self::WrongMethod }
     }
 
     /// Returns the name for metrics.
@@ -487,10 +481,7 @@ mod tests {
         assert_eq!(find("GET", action), Route::SshAction);
         assert_eq!(find("POST", action), Route::WrongMethod);
         for path in ["/machine/nothing", "/machine/tka/nothing", "/machine/"] {
-            assert!(
-                matches!(find("POST", path), Route::Unsupported(_)),
-                "{path}"
-            );
+            assert!(matches!(find("POST", path), Route::Unsupported(_)), "{path}");
         }
         assert_eq!(find("POST", "/register"), Route::Unknown);
     }

@@ -67,10 +67,7 @@ pub(super) async fn query_feature(session: &Session, body: RecvStream) -> Result
         "funnel" => funnel_obstacle(session, node.id).await?,
         _ => return Err(bad_request("Feature must be serve or funnel")),
     };
-    Ok(Reply::json(&QueryFeatureResponse {
-        complete: text.is_empty(),
-        text,
-    }))
+    Ok(Reply::json(&QueryFeatureResponse { complete: text.is_empty(), text }))
 }
 
 /// Returns the reason why a node cannot use Funnel; empty if it can.

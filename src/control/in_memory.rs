@@ -11,10 +11,8 @@ use super::session::Peer;
 use super::{Control, http2};
 use crate::noise::{NoiseStream, SessionKeys};
 
-pub(super) const KEYS: SessionKeys = SessionKeys {
-    client_to_server: [1; 32],
-    server_to_client: [2; 32],
-};
+pub(super) const KEYS: SessionKeys =
+    SessionKeys { client_to_server: [1; 32], server_to_client: [2; 32] };
 
 /// Identity that a handshake would have proved.
 #[derive(Clone, Copy, Debug)]

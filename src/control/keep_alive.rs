@@ -116,9 +116,6 @@ mod tests {
         });
         wait_for_ping_timeout(pings, PingTimes::new(), progress).await;
         let silent = start.elapsed();
-        assert!(
-            silent >= 10 * TIMEOUT && silent <= 13 * TIMEOUT,
-            "{silent:?}"
-        );
+        assert!(silent >= 10 * TIMEOUT && silent <= 13 * TIMEOUT, "{silent:?}");
     }
 }

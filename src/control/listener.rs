@@ -70,13 +70,7 @@ pub async fn serve(
     }
     let shared = control.clone();
     let serve = move |tcp, connection| {
-        serve_tcp(
-            shared.clone(),
-            tcp,
-            transport.clone(),
-            connection,
-            router.clone(),
-        )
+        serve_tcp(shared.clone(), tcp, transport.clone(), connection, router.clone())
     };
     accept(&control, (listener, acceptor), serve).await;
 }

@@ -82,18 +82,12 @@ async fn answer(
     };
     let node = session.authenticate(&request.node_key).await?;
     if node.is_expired(control.now()) && !only_reads {
-        return Err(Reply::forbidden(
-            "the key of this node has expired: log in again",
-        ));
+        return Err(Reply::forbidden("the key of this node has expired: log in again"));
     }
     if let Some(reason) = node.unauthorized_because().filter(|_| !only_reads) {
         return Err(Reply::forbidden(reason));
     }
-    let call = Call {
-        control,
-        state,
-        node,
-    };
+    let call = Call { control, state, node };
     // An administrator's `lock remove` signs thousands of nodes, and ends at the first refusal.
     if route == LockRoute::Sign && call.require_administrator().await.is_err() {
         control.lock_limiter().take_request(call.node.id)?;

@@ -47,10 +47,7 @@ impl LoginWatch {
         let waiting = Arc::new(Waiting::default());
         let mut tasks = JoinSet::new();
         tasks.spawn(follow(cluster.subscribe(), Arc::clone(&waiting)));
-        Self {
-            waiting,
-            tasks: Tasks::new("the login watch", tasks),
-        }
+        Self { waiting, tasks: Tasks::new("the login watch", tasks) }
     }
 
     /// Resolves when logins are no longer followed, which only a fault causes; returns the fault.

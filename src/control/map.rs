@@ -63,12 +63,8 @@ impl Stream {
             Err(error) => return tracing::debug!(parent: &span, %error, "map stream not started"),
         };
         let pacer = self.session.control.frame_pacer();
-        let mut sink = H2Sink::new(
-            stream,
-            self.session.progress.clone(),
-            self.session.pings,
-            pacer,
-        );
+        let mut sink =
+            H2Sink::new(stream, self.session.progress.clone(), self.session.pings, pacer);
         let streams = self.session.control.streams();
         let kind = self.request.kind;
         let (is_further, is_deleted) = (!self.found.is_first(), self.found.is_deleted());
@@ -162,18 +158,11 @@ pub(super) async fn handle(
         kind: map_kind(session, &found, &request, stale)?,
         zstd: request.compress == "zstd",
         capver: session.peer.capver,
-        release: request
-            .hostinfo
-            .as_ref()
-            .and_then(|it| Release::parse(&it.ipn_version)),
+        release: request.hostinfo.as_ref().and_then(|it| Release::parse(&it.ipn_version)),
         stale,
         process: Processes::number(request.disco_key),
     };
-    Ok(Some(Stream {
-        session: Arc::clone(session),
-        request,
-        found,
-    }))
+    Ok(Some(Stream { session: Arc::clone(session), request, found }))
 }
 
 /// Returns the node of the request.
@@ -209,11 +198,8 @@ fn map_kind(
 ) -> Result<MapKind, Reply> {
     let lock = state.lock();
     // The one map of a deleted tailnet takes the client's peers away.
-    let requested = if request.stream && !state.is_deleted() {
-        MapKind::Stream
-    } else {
-        MapKind::Once
-    };
+    let requested =
+        if request.stream && !state.is_deleted() { MapKind::Stream } else { MapKind::Once };
     let is_current = |head| lock.enabled().is_some_and(|chain| chain.contains(head));
     let Some(head) = UpdateHash::parse(&request.tka_head).filter(|head| !is_current(*head)) else {
         return Ok(requested);
@@ -239,13 +225,10 @@ fn limit_changes(session: &Session, update: &pb::UpdateNode) -> Result<(), Reply
         return Ok(());
     }
     let control = &session.control;
-    control
-        .change_limiter()
-        .check(NodeId(update.node_id))
-        .map_err(|wait| {
-            control.metrics().limit_hit(Limit::NodeChanges);
-            Reply::too_many("this node changes its description too often", wait)
-        })
+    control.change_limiter().check(NodeId(update.node_id)).map_err(|wait| {
+        control.metrics().limit_hit(Limit::NodeChanges);
+        Reply::too_many("this node changes its description too often", wait)
+    })
 }
 
 /// Returns the request's Hostinfo; empty if it exceeds the size that the state stores, because the
@@ -312,9 +295,7 @@ fn build_update(
     let has_new_endpoints = stored.is_none_or(|node| !are_stored(node, &endpoints));
     let update = pb::UpdateNode {
         node_id: id.0,
-        disco_key: disco_key
-            .map(|key| Bytes::copy_from_slice(key.as_bytes()))
-            .unwrap_or_default(),
+        disco_key: disco_key.map(|key| Bytes::copy_from_slice(key.as_bytes())).unwrap_or_default(),
         endpoints: (reports_endpoints && has_new_endpoints).then_some(endpoints),
         hostinfo_json: if stored.is_some_and(|node| *hostinfo_json == *node.hostinfo_json) {
             Bytes::new()
@@ -325,20 +306,13 @@ fn build_update(
         ip_forwarding_off: state.webhooks().ip_forwarding_update(id, is_off),
         ..pb::UpdateNode::default()
     };
-    let unchanged = pb::UpdateNode {
-        node_id: id.0,
-        ..pb::UpdateNode::default()
-    };
+    let unchanged = pb::UpdateNode { node_id: id.0, ..pb::UpdateNode::default() };
     (update != unchanged).then_some(update)
 }
 
 /// Returns the valid endpoints, without duplicates.
 fn endpoints(request: &MapRequest) -> pb::Endpoints {
-    let kinds = request
-        .endpoint_types
-        .iter()
-        .copied()
-        .chain(std::iter::repeat(0));
+    let kinds = request.endpoint_types.iter().copied().chain(std::iter::repeat(0));
     let mut endpoints = pb::Endpoints::default();
     for (text, kind) in request.endpoints.iter().zip(kinds) {
         let Ok(addr) = text.parse::<SocketAddr>() else {
@@ -357,11 +331,7 @@ fn endpoints(request: &MapRequest) -> pb::Endpoints {
 fn are_stored(node: &Node, endpoints: &pb::Endpoints) -> bool {
     let reported = endpoints.addresses.iter().zip(&endpoints.types);
     node.endpoints.len() == endpoints.addresses.len()
-        && node
-            .endpoints
-            .iter()
-            .zip(reported)
-            .all(|(stored, (addr, kind))| {
-                stored.addr.to_string() == *addr && u32::from(stored.kind) == *kind
-            })
+        && node.endpoints.iter().zip(reported).all(|(stored, (addr, kind))| {
+            stored.addr.to_string() == *addr && u32::from(stored.kind) == *kind
+        })
 }

@@ -161,9 +161,7 @@ impl ControlMetrics {
     }
 
     pub(super) fn request(&self, route: &'static str, status: u16) {
-        self.requests
-            .get_or_create(&RequestLabel { route, status })
-            .inc();
+        self.requests.get_or_create(&RequestLabel { route, status }).inc();
     }
 
     /// Returns how often a limit was reached.

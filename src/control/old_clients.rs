@@ -39,12 +39,7 @@ pub(super) async fn refuse_unsupported(session: &Session, body: RecvStream) -> R
 
 /// Returns the error for a login of this release, if it is below `node.client_version.minimum`.
 pub(super) fn login_error(session: &Session, release: Option<Release>) -> Option<String> {
-    let minimum = session
-        .control
-        .streams()
-        .config()
-        .features
-        .minimum_release?;
+    let minimum = session.control.streams().config().features.minimum_release?;
     let release = release.filter(|release| *release < minimum)?;
     Some(format!(
         "Tailscale {release} is too old for this network: update it to {minimum} or newer"
@@ -74,11 +69,7 @@ pub(super) async fn record(session: &Session, hostinfo_json: &[u8], has_key: boo
         }
         client
     };
-    if control
-        .refusal_limiter(client.has_credential)
-        .check()
-        .is_err()
-    {
+    if control.refusal_limiter(client.has_credential).check().is_err() {
         return control.metrics().limit_hit(Limit::RefusedClients);
     }
     let client = Some(client);

@@ -39,9 +39,7 @@ impl Pacer {
 /// (`control/controlhttp`).
 pub(super) fn names_protocol(mut first_bytes: &[u8]) -> bool {
     let mut acceptor = Acceptor::default();
-    let accepted = acceptor
-        .read_tls(&mut first_bytes)
-        .map(|_| acceptor.accept());
+    let accepted = acceptor.read_tls(&mut first_bytes).map(|_| acceptor.accept());
     matches!(accepted, Ok(Ok(Some(it))) if it.client_hello().alpn().is_some())
 }
 

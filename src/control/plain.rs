@@ -74,34 +74,20 @@ pub fn tailnet_router(control: Control) -> Router {
 
 /// Ends a request whose body does not arrive in time.
 async fn limit_time(State(control): State<Control>, request: Request, next: Next) -> Response {
-    timeout(BODY_TIMEOUT, next.run(request))
-        .await
-        .unwrap_or_else(|_| {
-            control.metrics().limit_hit(Limit::BodyTime);
-            let reason = format!(
-                "request body did not arrive within {} s",
-                BODY_TIMEOUT.as_secs()
-            );
-            text(StatusCode::REQUEST_TIMEOUT, reason)
-        })
+    timeout(BODY_TIMEOUT, next.run(request)).await.unwrap_or_else(|_| {
+        control.metrics().limit_hit(Limit::BodyTime);
+        let reason = format!("request body did not arrive within {} s", BODY_TIMEOUT.as_secs());
+        text(StatusCode::REQUEST_TIMEOUT, reason)
+    })
 }
 
 /// Headers of every response on the client port, as in headscale: no framing, no content sniffing,
 /// no referrer.
 const SECURITY_HEADERS: [(HeaderName, HeaderValue); 4] = [
     (header::X_FRAME_OPTIONS, HeaderValue::from_static("DENY")),
-    (
-        header::CONTENT_SECURITY_POLICY,
-        HeaderValue::from_static("frame-ancestors 'none'"),
-    ),
-    (
-        header::X_CONTENT_TYPE_OPTIONS,
-        HeaderValue::from_static("nosniff"),
-    ),
-    (
-        header::REFERRER_POLICY,
-        HeaderValue::from_static("no-referrer"),
-    ),
+    (header::CONTENT_SECURITY_POLICY, HeaderValue::from_static("frame-ancestors 'none'")),
+    (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
+    (header::REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
 ];
 
 /// Adds the security headers to all responses of `router` that do not set their own.

@@ -44,15 +44,11 @@ impl LoginLimiter {
         const BURST: NonZeroU32 =
             NonZeroU32::new(REFUSED_CLIENTS_BURST).expect("the burst is not zero");
         let quota = Quota::with_period(REFUSED_CLIENT_INTERVAL).expect("the interval is not zero");
-        Self {
-            limiter: RateLimiter::direct(quota.allow_burst(BURST)),
-        }
+        Self { limiter: RateLimiter::direct(quota.allow_burst(BURST)) }
     }
 
     fn with(rate: NonZeroU32, burst: NonZeroU32) -> Self {
-        Self {
-            limiter: RateLimiter::direct(Quota::per_second(rate).allow_burst(burst)),
-        }
+        Self { limiter: RateLimiter::direct(Quota::per_second(rate).allow_burst(burst)) }
     }
 
     /// Takes one login; returns the seconds until one is available as the error.
@@ -88,9 +84,7 @@ impl NodeLimiter {
     }
 
     fn with(rate: NonZeroU32, burst: NonZeroU32) -> Self {
-        Self(RateLimiter::keyed(
-            Quota::per_second(rate).allow_burst(burst),
-        ))
+        Self(RateLimiter::keyed(Quota::per_second(rate).allow_burst(burst)))
     }
 
     /// Takes one request; returns the seconds until one is available as the error.
@@ -117,10 +111,7 @@ impl SourceLimiter {
             NonZeroU32::new(UNKNOWN_SOURCE_LOGINS_BURST).expect("the burst is not zero");
         let quota =
             Quota::with_period(UNKNOWN_SOURCE_LOGIN_INTERVAL).expect("the interval is not zero");
-        Self {
-            limiter: RateLimiter::keyed(quota.allow_burst(BURST)),
-            metrics,
-        }
+        Self { limiter: RateLimiter::keyed(quota.allow_burst(BURST)), metrics }
     }
 
     /// Creates the limiter for preferred sources.
@@ -129,10 +120,7 @@ impl SourceLimiter {
             NonZeroU32::new(SOURCE_LOGINS_PER_SECOND).expect("the rate is not zero");
         const BURST: NonZeroU32 =
             NonZeroU32::new(SOURCE_LOGINS_BURST).expect("the burst is not zero");
-        Self {
-            limiter: RateLimiter::keyed(Quota::per_second(RATE).allow_burst(BURST)),
-            metrics,
-        }
+        Self { limiter: RateLimiter::keyed(Quota::per_second(RATE).allow_burst(BURST)), metrics }
     }
 
     /// Takes one login if the source is known; returns the seconds until one is available as the
@@ -180,10 +168,7 @@ mod tests {
         };
         assert_eq!(refused, 1);
         // On a slow computer some are available again while the first ones are taken.
-        assert!(
-            (LOGINS_BURST..2 * LOGINS_BURST).contains(&passed),
-            "{passed}"
-        );
+        assert!((LOGINS_BURST..2 * LOGINS_BURST).contains(&passed), "{passed}");
     }
 
     fn source(number: u32) -> Option<Source> {

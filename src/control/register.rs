@@ -78,9 +78,7 @@ async fn read(
     }
     // Decoded, it can take eight times the memory of its text.
     let hostinfo = request.hostinfo.take();
-    let release = hostinfo
-        .as_ref()
-        .and_then(|it| Release::parse(&it.ipn_version));
+    let release = hostinfo.as_ref().and_then(|it| Release::parse(&it.ipn_version));
     let mut requested_tags = hostinfo.map(|it| it.request_tags).unwrap_or_default();
     if requested_tags.len() > REQUESTED_TAGS_MAX {
         session.control.metrics().limit_hit(Limit::BodyBytes);
@@ -97,13 +95,7 @@ async fn read(
         session.log_refusal("register", &error);
         Reply::json(&answer::refused(error))
     })?;
-    Ok(Registration {
-        session,
-        request,
-        hostinfo_json,
-        requested_tags,
-        release,
-    })
+    Ok(Registration { session, request, hostinfo_json, requested_tags, release })
 }
 
 /// Registration request of one client.
@@ -147,12 +139,7 @@ impl Registration {
         if matches!(step, Step::Admit(_, None) | Step::Begin) {
             if let Some(error) = old_clients::login_error(&self.session, self.release) {
                 let has_key = matches!(step, Step::Admit(..));
-                Box::pin(old_clients::record(
-                    &self.session,
-                    &self.hostinfo_json,
-                    has_key,
-                ))
-                .await;
+                Box::pin(old_clients::record(&self.session, &self.hostinfo_json, has_key)).await;
                 return Ok(answer::refused(error));
             }
             self.session.control.admit_registration()?;
@@ -269,9 +256,7 @@ impl Registration {
         let control = &self.session.control;
         let Some(hostinfo_json) = login_hostinfo::shorten(&self.hostinfo_json) else {
             control.metrics().limit_hit(Limit::HostinfoBytes);
-            return Ok(answer::refused(
-                "the host name or the list of tags is too long",
-            ));
+            return Ok(answer::refused("the host name or the list of tags is too long"));
         };
         if let Err(wait) = self.take_login() {
             return Err(Reply::too_many("too many logins at once", wait));
@@ -339,10 +324,7 @@ impl Registration {
     fn key_proof(&self, key: &SecretText) -> Option<pb::PreAuthKeyProof> {
         let state = self.session.control.cluster().state();
         let secret_hash = key.hash(state.secret_pepper()?).to_vec().into();
-        Some(pb::PreAuthKeyProof {
-            prefix: key.prefix().to_owned(),
-            secret_hash,
-        })
+        Some(pb::PreAuthKeyProof { prefix: key.prefix().to_owned(), secret_hash })
     }
 
     fn machine_key(&self) -> Bytes {
@@ -359,10 +341,7 @@ impl Registration {
 
     fn requested_expiry_ms(&self) -> Option<i64> {
         let now = self.session.control.now();
-        self.request
-            .expiry
-            .filter(|at| *at > now)
-            .map(hydrascale_types::Timestamp::unix_ms)
+        self.request.expiry.filter(|at| *at > now).map(hydrascale_types::Timestamp::unix_ms)
     }
 }
 

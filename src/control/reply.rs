@@ -30,12 +30,7 @@ pub(super) struct Reply {
 impl Reply {
     /// Creates a response without a body.
     pub(super) const fn empty(status: StatusCode) -> Self {
-        Self {
-            status,
-            content_type: None,
-            retry_after_s: None,
-            body: Bytes::new(),
-        }
+        Self { status, content_type: None, retry_after_s: None, body: Bytes::new() }
     }
 
     /// Creates a plain-text response.
@@ -64,10 +59,7 @@ impl Reply {
 
     /// Creates a response with the frames of a map.
     pub(super) fn frames(body: Bytes) -> Self {
-        Self {
-            body,
-            ..Self::empty(StatusCode::OK)
-        }
+        Self { body, ..Self::empty(StatusCode::OK) }
     }
 
     /// Returns true if the response says that the requested thing does not exist.
@@ -100,10 +92,7 @@ impl Reply {
     /// Adds a `Retry-After` of `wait_s` seconds and a random part.
     pub(super) fn with_retry_after(self, wait_s: u32) -> Self {
         let wait = Duration::from_secs(wait_s.into());
-        Self {
-            retry_after_s: Some(retry_after(wait, rand::random())),
-            ..self
-        }
+        Self { retry_after_s: Some(retry_after(wait, rand::random())), ..self }
     }
 
     /// Returns the reason of a refusal; `None` for a success.
@@ -122,15 +111,12 @@ impl Reply {
         let mut head = Response::new(());
         *head.status_mut() = self.status;
         if let Some(content_type) = self.content_type {
-            head.headers_mut()
-                .insert(header::CONTENT_TYPE, content_type);
+            head.headers_mut().insert(header::CONTENT_TYPE, content_type);
         }
         if let Some(seconds) = self.retry_after_s {
-            head.headers_mut()
-                .insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+            head.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
-        head.headers_mut()
-            .insert(header::CONTENT_LENGTH, HeaderValue::from(self.body.len()));
+        head.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(self.body.len()));
         let mut stream = respond.send_response(head, self.body.is_empty())?;
         if !self.body.is_empty() {
             stream.send_data(self.body, true)?;

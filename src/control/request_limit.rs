@@ -29,9 +29,7 @@ async fn charge(State(control): State<Control>, mut request: Request, next: Next
     };
     let proxies = control.options().trusted_proxies.get();
     let address = ClientAddress::of(connection.remote.ip(), request.headers(), &proxies);
-    let source = address
-        .source(&proxies)
-        .filter(|_| !connection.is_balancer(address.0));
+    let source = address.source(&proxies).filter(|_| !connection.is_balancer(address.0));
     let source = source.unwrap_or(Source::PROXY);
     if let Err(refusal) = connection.permit.charge(source) {
         control.metrics().limit_hit(refusal.into());
@@ -41,10 +39,7 @@ async fn charge(State(control): State<Control>, mut request: Request, next: Next
             connection.permit.close();
         }
         let head = [
-            (
-                header::RETRY_AFTER,
-                retry_after(RETRY_AFTER, rand::random()).to_string(),
-            ),
+            (header::RETRY_AFTER, retry_after(RETRY_AFTER, rand::random()).to_string()),
             (header::CONNECTION, "close".to_owned()),
         ];
         return (StatusCode::TOO_MANY_REQUESTS, head, refusal.to_string()).into_response();

@@ -120,11 +120,7 @@ impl Session {
             refusals: AtomicU32::new(0),
             unknown_key: Mutex::default(),
         };
-        Self {
-            control,
-            _lease: None,
-            shared: Arc::new(shared),
-        }
+        Self { control, _lease: None, shared: Arc::new(shared) }
     }
 
     /// Returns this session in a further tailnet.
@@ -139,16 +135,11 @@ impl Session {
     /// Authenticates the connection if a node with access has the machine key of the session, and
     /// otherwise makes it anonymous. Returns true if it is authenticated afterwards.
     pub(super) fn authenticate_connection(&self) -> bool {
-        let Peer {
-            machine_key,
-            permit,
-            ..
-        } = &self.peer;
+        let Peer { machine_key, permit, .. } = &self.peer;
         let (tailnets, now) = (self.control.cluster().tailnets(), self.control.now());
         let machine = Locator::Machine(*machine_key);
-        let mut nodes = tailnets
-            .holders(&machine)
-            .flat_map(|state| state.nodes_by_machine(*machine_key));
+        let mut nodes =
+            tailnets.holders(&machine).flat_map(|state| state.nodes_by_machine(*machine_key));
         if !nodes.any(|node| node.has_access(now)) {
             permit.revoke();
         } else if !permit.is_authenticated() {
@@ -191,9 +182,7 @@ impl Session {
 
     /// Logs a refused request with its reason.
     pub(super) fn log_refusal(&self, request: &'static str, reason: &str) {
-        let Peer {
-            permit, address, ..
-        } = &self.peer;
+        let Peer { permit, address, .. } = &self.peer;
         let reason = shortened(reason);
         let is_logged = if permit.is_authenticated() {
             self.refusals.fetch_add(1, Ordering::Relaxed) < REFUSALS_LOGGED_MAX
@@ -258,10 +247,7 @@ impl Session {
                 Err(Reply::text(StatusCode::NOT_FOUND, "node not found"))
             }
             Ok(None) => Err(Reply::text(StatusCode::NOT_FOUND, "node not found")),
-            Err(error) => Err(Reply::text(
-                StatusCode::SERVICE_UNAVAILABLE,
-                error.to_string(),
-            )),
+            Err(error) => Err(Reply::text(StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
         }
     }
 
@@ -345,10 +331,7 @@ impl Session {
         let (large_bytes, large_bodies) = if self.peer.permit.is_authenticated() {
             (LARGE_BODY_BYTES, self.control.large_bodies())
         } else {
-            (
-                ANONYMOUS_LARGE_BODY_BYTES,
-                self.control.anonymous_large_bodies(),
-            )
+            (ANONYMOUS_LARGE_BODY_BYTES, self.control.anonymous_large_bodies())
         };
         let mut large_body_slot = None;
         let mut read = BytesMut::new();
@@ -362,9 +345,7 @@ impl Session {
                 large_body_slot = Some(slot.map_err(|_| BodyError::Busy)?);
             }
             read.extend_from_slice(&chunk);
-            body.flow_control()
-                .release_capacity(chunk.len())
-                .map_err(BodyError::Broken)?;
+            body.flow_control().release_capacity(chunk.len()).map_err(BodyError::Broken)?;
         }
         Ok(read.freeze())
     }
@@ -417,9 +398,7 @@ pub(super) fn raw_hostinfo(request: &[u8]) -> Bytes {
     let Ok(members) = serde_json::from_slice::<BTreeMap<String, &RawValue>>(request) else {
         return Bytes::new();
     };
-    let hostinfo = members
-        .into_iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case("Hostinfo"));
+    let hostinfo = members.into_iter().find(|(name, _)| name.eq_ignore_ascii_case("Hostinfo"));
     match hostinfo {
         Some((_, value)) if value.get() != "null" => Bytes::copy_from_slice(value.get().as_bytes()),
         Some(_) | None => Bytes::new(),
@@ -433,10 +412,7 @@ mod tests {
     #[test]
     fn the_text_is_unchanged_whatever_the_case_of_the_name() {
         let body = br#"{"Version":130,"HostInfo":{ "OS" : "linux","Future":[1.50]},"X":1}"#;
-        assert_eq!(
-            raw_hostinfo(body),
-            br#"{ "OS" : "linux","Future":[1.50]}"#.as_slice()
-        );
+        assert_eq!(raw_hostinfo(body), br#"{ "OS" : "linux","Future":[1.50]}"#.as_slice());
     }
 
     #[test]

@@ -61,9 +61,7 @@ impl Handler<'_> {
         self.refuse_other_machines()?;
         let auth_id = self.request.auth_id.as_ref();
         // The first request has no id and nothing to wait for yet.
-        let waiter = control
-            .logins()
-            .subscribe(auth_id.map_or("", AuthId::as_str));
+        let waiter = control.logins().subscribe(auth_id.map_or("", AuthId::as_str));
         let machine_key = self.session.peer.machine_key;
         let mut has_waited = false;
         loop {
@@ -71,13 +69,7 @@ impl Handler<'_> {
             // From here on no decision is missed, because the state is read afterwards.
             decided.as_mut().enable();
             let state = self.local_state().await?;
-            match step::decide(
-                &state,
-                machine_key,
-                &self.request,
-                has_waited,
-                control.now(),
-            ) {
+            match step::decide(&state, machine_key, &self.request, has_waited, control.now()) {
                 Step::Answer(action) => return Ok(action),
                 Step::NeedsNewerState => {
                     return Err(Reply::unavailable("this replica has no such node yet"));

@@ -75,9 +75,7 @@ impl Session {
         let (all, machine) = (self.control.cluster().tailnets(), self.peer.machine_key);
         let newest_stream = |state: &State| {
             let nodes = state.nodes_by_machine(machine);
-            nodes
-                .filter_map(|node| Some(state.map_stream(node.id)?.no))
-                .max()
+            nodes.filter_map(|node| Some(state.map_stream(node.id)?.no)).max()
         };
         let of_machine = || {
             all.holders(&Locator::Machine(machine))
@@ -85,9 +83,7 @@ impl Session {
                 .map(|it| it.id())
         };
         let named = name.and_then(|name| Some(all.named(name)?.id()));
-        named
-            .or_else(|| *self.last_tailnet.lock())
-            .or_else(of_machine)
+        named.or_else(|| *self.last_tailnet.lock()).or_else(of_machine)
     }
 
     /// Looks for a tailnet. This replica may lag, so it looks again in the current states before it
@@ -123,12 +119,7 @@ impl Session {
 
     /// Clients show the host of the server as the name of the first tailnet.
     fn is_name_of(&self, id: TailnetId, name: &str) -> bool {
-        let is_shown = self
-            .control
-            .streams()
-            .config()
-            .tailnet_name
-            .eq_ignore_ascii_case(name);
+        let is_shown = self.control.streams().config().tailnet_name.eq_ignore_ascii_case(name);
         let all = self.control.cluster().tailnets();
         is_shown && id == TailnetId::FIRST || all.named(name).is_some_and(|it| it.id() == id)
     }
@@ -153,21 +144,14 @@ fn of_registration(
     };
     let of_node = |key: NodeKey| {
         let is_own = |state: &State| {
-            state
-                .node_by_node_key(&key)
-                .is_some_and(|it| it.machine_key == machine)
+            state.node_by_node_key(&key).is_some_and(|it| it.machine_key == machine)
         };
-        all.holders(&Locator::Node(key))
-            .find(|it| is_own(it))
-            .map(|it| it.id())
+        all.holders(&Locator::Node(key)).find(|it| is_own(it)).map(|it| it.id())
     };
     if !request.followup.is_empty() {
         return Some(TailnetId::FIRST);
     }
-    let wanted = request
-        .tailnet
-        .strip_prefix(REQUIRED)
-        .unwrap_or(&request.tailnet);
+    let wanted = request.tailnet.strip_prefix(REQUIRED).unwrap_or(&request.tailnet);
     of_key()
         .or_else(|| of_node(request.node_key))
         .or_else(|| request.old_node_key.and_then(of_node))

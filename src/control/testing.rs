@@ -46,10 +46,8 @@ pub(super) const CAPVER: u16 = CURRENT_CAPVER;
 
 pub(super) const SERVER_URL: &str = "https://hydra.example";
 const NOW: Timestamp = Timestamp::from_unix_ms(1_800_000_000_000);
-pub(super) const REMOTE: SocketAddr = SocketAddr::new(
-    std::net::IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
-    4321,
-);
+pub(super) const REMOTE: SocketAddr =
+    SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)), 4321);
 
 /// Test replica.
 pub(super) struct TestServer {
@@ -87,10 +85,7 @@ impl TestServer {
 
     fn on(cluster: Cluster, log: LocalControl) -> Self {
         let clock = log.clone();
-        let version = VersionInfo {
-            version: "0.1.0".to_owned(),
-            ..VersionInfo::default()
-        };
+        let version = VersionInfo { version: "0.1.0".to_owned(), ..VersionInfo::default() };
         let options = ControlOptions {
             base_domain: "tail.example".to_owned().into(),
             clock: Clock::new(move || clock.now()),
@@ -99,13 +94,7 @@ impl TestServer {
         let streams = test_streams(&cluster);
         let control = Control::new(cluster.clone(), streams, options, ControlMetrics::default());
         let router = test_router(&control);
-        Self {
-            control,
-            cluster,
-            log,
-            acceptor: Acceptor::default(),
-            router,
-        }
+        Self { control, cluster, log, acceptor: Acceptor::default(), router }
     }
 
     /// Returns this replica with changed options.
@@ -114,11 +103,7 @@ impl TestServer {
         edit(&mut options);
         let (cluster, streams) = (self.cluster.clone(), self.control.streams().clone());
         let control = Control::new(cluster, streams, options, ControlMetrics::default());
-        Self {
-            router: test_router(&control),
-            control,
-            ..self
-        }
+        Self { router: test_router(&control), control, ..self }
     }
 
     /// Returns this replica with another configuration of netmaps.
@@ -126,11 +111,7 @@ impl TestServer {
         let streams = MapStreams::new(self.cluster.clone(), config.into(), || NOW);
         let (cluster, options) = (self.cluster.clone(), self.control.options().clone());
         let control = Control::new(cluster, streams, options, ControlMetrics::default());
-        Self {
-            router: test_router(&control),
-            control,
-            ..self
-        }
+        Self { router: test_router(&control), control, ..self }
     }
 
     /// Opens a connection to the client port.
@@ -159,9 +140,8 @@ impl TestServer {
 
     /// Sends one HTTP/1.1 request on its own connection.
     pub(super) async fn plain(&self, request: Request<Body>) -> (StatusCode, HeaderMap, Bytes) {
-        let (mut sender, connection) = http1::handshake(TokioIo::new(self.connect()))
-            .await
-            .unwrap();
+        let (mut sender, connection) =
+            http1::handshake(TokioIo::new(self.connect())).await.unwrap();
         let connection = tokio::spawn(connection);
         let response = within(sender.send_request(request)).await.unwrap();
         let (head, body) = response.into_parts();
@@ -171,8 +151,7 @@ impl TestServer {
     }
 
     pub(super) async fn get(&self, path: &str) -> (StatusCode, HeaderMap, Bytes) {
-        self.plain(Request::get(path).body(Body::empty()).unwrap())
-            .await
+        self.plain(Request::get(path).body(Body::empty()).unwrap()).await
     }
 
     pub(super) async fn create_user(&self, name: &str) -> UserId {
@@ -226,7 +205,5 @@ fn test_streams(cluster: &Cluster) -> MapStreams {
 
 /// Awaits `future`; fails the test after a timeout.
 pub(super) async fn within<F: Future>(future: F) -> F::Output {
-    tokio::time::timeout(WAIT_TIMEOUT, future)
-        .await
-        .expect("the test timed out")
+    tokio::time::timeout(WAIT_TIMEOUT, future).await.expect("the test timed out")
 }

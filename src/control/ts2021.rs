@@ -102,10 +102,7 @@ fn accept(
 
 fn upgrade_raw(control: Control, initiation: &Initiation, parts: &mut request::Parts) -> Response {
     let Some(on_upgrade) = parts.extensions.remove::<OnUpgrade>() else {
-        return plain_error(
-            StatusCode::BAD_REQUEST,
-            "this connection cannot be upgraded",
-        );
+        return plain_error(StatusCode::BAD_REQUEST, "this connection cannot be upgraded");
     };
     let ready = match accept(&control, initiation, parts) {
         Ok(ready) => ready,
@@ -171,10 +168,7 @@ async fn websocket(parts: &mut request::Parts) -> Result<WebSocketUpgrade, Respo
 
 async fn close(mut socket: WebSocket, mut reason: String) {
     reason.truncate(reason.floor_char_boundary(CLOSE_REASON_LEN_MAX));
-    let frame = CloseFrame {
-        code: close_code::POLICY,
-        reason: reason.into(),
-    };
+    let frame = CloseFrame { code: close_code::POLICY, reason: reason.into() };
     let closing = socket.send(Message::Close(Some(frame)));
     // The client may have disconnected or never read: there is no other way to report the reason.
     let _ = timeout(HANDSHAKE_TIMEOUT, closing).await;

@@ -46,10 +46,7 @@ impl Action {
 pub(super) async fn listen(folder: &Path) -> anyhow::Result<UnixListener> {
     let path = folder.join(SOCKET);
     if UnixStream::connect(&path).await.is_ok() {
-        bail!(
-            "another demo is running in {}: stop it, or choose another folder",
-            folder.display()
-        );
+        bail!("another demo is running in {}: stop it, or choose another folder", folder.display());
     }
     // An earlier demo may have left the file; `bind` reports any other problem.
     let _ = fs::remove_file(&path);

@@ -53,10 +53,7 @@ impl Demo {
     }
 
     pub(super) fn client_addrs(&self) -> Vec<SocketAddr> {
-        self.replicas
-            .iter()
-            .map(|replica| replica.client_addr)
-            .collect()
+        self.replicas.iter().map(|replica| replica.client_addr).collect()
     }
 
     /// Starts the cluster with the commands that an operator would use, and returns a reusable
@@ -77,9 +74,7 @@ impl Demo {
         // New replicas join one after the other, so that their ids are in the order of their names.
         for replica in others {
             if replica.is_new() {
-                let token = first
-                    .command(&program, &["cluster", "join-token", "create"])
-                    .await?;
+                let token = first.command(&program, &["cluster", "join-token", "create"]).await?;
                 replica.store_join_token(text(&token, "joinToken")?)?;
                 replica.start(&program)?;
             }
@@ -102,16 +97,10 @@ impl Demo {
     }
 
     async fn voters(&self) -> usize {
-        let status = self
-            .query(&["cluster", "status"])
-            .await
-            .unwrap_or(Value::Null);
+        let status = self.query(&["cluster", "status"]).await.unwrap_or(Value::Null);
         let members = status.get("members").and_then(Value::as_array);
         members.map_or(0, |members| {
-            members
-                .iter()
-                .filter(|member| member.get("voter") == Some(&Value::Bool(true)))
-                .count()
+            members.iter().filter(|member| member.get("voter") == Some(&Value::Bool(true))).count()
         })
     }
 
@@ -190,16 +179,10 @@ impl Demo {
     /// Creates the demo's user if it does not exist, and a new pre-auth key for it.
     async fn pre_auth_key(&self) -> anyhow::Result<String> {
         let first = self.replicas.first().context(NO_REPLICA)?;
-        let found = first
-            .command(&self.program, &["users", "list", "--name", USER])
-            .await?;
+        let found = first.command(&self.program, &["users", "list", "--name", USER]).await?;
         let user = match found.get(0) {
             Some(user) => user.clone(),
-            None => {
-                first
-                    .command(&self.program, &["users", "create", USER])
-                    .await?
-            }
+            None => first.command(&self.program, &["users", "create", USER]).await?,
         };
         let create = ["preauthkeys", "create", "--reusable"];
         let options = ["--expiration", KEY_LIFETIME, "--user", text(&user, "id")?];

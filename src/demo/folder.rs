@@ -36,10 +36,7 @@ impl DemoFolder {
         builder.recursive(true).mode(PRIVATE);
         builder.create(given).with_context(unusable)?;
         make_private(given).with_context(unusable)?;
-        Ok(Self {
-            path: given.canonicalize()?,
-            _temporary: None,
-        })
+        Ok(Self { path: given.canonicalize()?, _temporary: None })
     }
 }
 
@@ -57,10 +54,7 @@ fn make_private(folder: &Path) -> anyhow::Result<()> {
             folder.display()
         );
     }
-    Ok(fs::set_permissions(
-        folder,
-        Permissions::from_mode(PRIVATE),
-    )?)
+    Ok(fs::set_permissions(folder, Permissions::from_mode(PRIVATE))?)
 }
 
 #[cfg(test)]
@@ -73,10 +67,7 @@ mod tests {
 
     #[test]
     fn the_temporary_folder_is_private_and_removed_with_the_demo() {
-        let (one, two) = (
-            DemoFolder::create(None).unwrap(),
-            DemoFolder::create(None).unwrap(),
-        );
+        let (one, two) = (DemoFolder::create(None).unwrap(), DemoFolder::create(None).unwrap());
         assert_ne!(one.path, two.path);
         assert_eq!(mode(&one.path), PRIVATE);
         let path = one.path.clone();
@@ -104,10 +95,7 @@ mod tests {
         fs::write(given.path().join("file"), "").unwrap();
         let error = DemoFolder::create(Some(given.path())).err().unwrap();
         let text = format!("{error:#}");
-        assert!(
-            text.contains("mode 755") && text.contains("chmod 700"),
-            "{text}"
-        );
+        assert!(text.contains("mode 755") && text.contains("chmod 700"), "{text}");
         assert_eq!(mode(given.path()), 0o755);
     }
 }

@@ -44,11 +44,8 @@ pub(super) async fn run(listener: TcpListener, replicas: Vec<SocketAddr>) {
 
 async fn proxy(mut client: TcpStream, replicas: &[SocketAddr], next: &AtomicUsize) {
     let first = next.fetch_add(1, Ordering::Relaxed);
-    let candidates = replicas
-        .iter()
-        .cycle()
-        .skip(first % replicas.len().max(1))
-        .take(replicas.len());
+    let candidates =
+        replicas.iter().cycle().skip(first % replicas.len().max(1)).take(replicas.len());
     for replica in candidates {
         if let Ok(Ok(mut server)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(replica)).await {
             // Either side may close the connection at any time.

@@ -40,12 +40,7 @@ impl DemoReplica {
             None => Addresses::choose()?,
         };
         fs::write(path, config_text(&name, &folder, &addrs, server_url))?;
-        Ok(Self {
-            name,
-            folder,
-            client_addr: addrs.client,
-            process: None,
-        })
+        Ok(Self { name, folder, client_addr: addrs.client, process: None })
     }
 
     pub(super) fn config_path(&self) -> PathBuf {
@@ -82,11 +77,7 @@ impl DemoReplica {
     /// Returns an error if the process has stopped by itself.
     pub(super) fn check_running(&mut self) -> anyhow::Result<()> {
         if self.process.is_some() && self.pid().is_none() {
-            bail!(
-                "replica {} has stopped; see its log {}",
-                self.name,
-                self.log_path().display()
-            );
+            bail!("replica {} has stopped; see its log {}", self.name, self.log_path().display());
         }
         Ok(())
     }
@@ -98,10 +89,7 @@ impl DemoReplica {
 
     /// Starts `hydrascale serve` with its output appended to the log file.
     pub(super) fn start(&mut self, program: &Path) -> io::Result<()> {
-        let log = fs::File::options()
-            .create(true)
-            .append(true)
-            .open(self.log_path())?;
+        let log = fs::File::options().create(true).append(true).open(self.log_path())?;
         let child = Command::new(program)
             .arg("serve")
             .arg("--config")
@@ -198,19 +186,9 @@ impl Addresses {
 
 /// Returns a minimal configuration for a replica on loopback.
 fn config_text(name: &str, folder: &Path, addrs: &Addresses, server_url: &str) -> String {
-    let Addresses {
-        client,
-        metrics,
-        peer,
-        relay,
-        stun,
-    } = addrs;
+    let Addresses { client, metrics, peer, relay, stun } = addrs;
     let folder = folder.display();
-    let token = if name == "r1" {
-        ""
-    } else {
-        "\n  join_token_file: join-token"
-    };
+    let token = if name == "r1" { "" } else { "\n  join_token_file: join-token" };
     format!(
         "# Replica {name} of `hydrascale demo`.
 server_url: {server_url}

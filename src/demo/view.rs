@@ -90,10 +90,7 @@ pub(super) async fn print_status(
 }
 
 async fn render(demo: &mut Demo) -> String {
-    let status = demo
-        .query(&["cluster", "status"])
-        .await
-        .unwrap_or(Value::Null);
+    let status = demo.query(&["cluster", "status"]).await.unwrap_or(Value::Null);
     let nodes = demo.query(&["nodes", "list"]).await.unwrap_or(Value::Null);
     let mut table = Table::new();
     table.load_style(presets::UTF8_HORIZONTAL_ONLY);
@@ -116,18 +113,13 @@ async fn render(demo: &mut Demo) -> String {
     let Some(all) = nodes.as_array() else {
         return format!("{table}\nnodes: unknown while there is no leader");
     };
-    let online = all
-        .iter()
-        .filter(|node| node.get("online") == Some(&Value::Bool(true)))
-        .count();
+    let online = all.iter().filter(|node| node.get("online") == Some(&Value::Bool(true))).count();
     format!("{table}\nnodes: {} ({online} online)", all.len())
 }
 
 fn member<'a>(status: &'a Value, name: &str) -> Option<&'a Value> {
     let members = status.get("members")?.as_array()?;
-    members
-        .iter()
-        .find(|member| member.get("name").and_then(Value::as_str) == Some(name))
+    members.iter().find(|member| member.get("name").and_then(Value::as_str) == Some(name))
 }
 
 fn id(member: Option<&Value>) -> String {
@@ -139,9 +131,8 @@ fn role(status: &Value, member: Option<&Value>) -> String {
     let Some(member) = member else {
         return "-".to_owned();
     };
-    let leads = status
-        .get("leader")
-        .is_some_and(|id| !id.is_null() && member.get("id") == Some(id));
+    let leads =
+        status.get("leader").is_some_and(|id| !id.is_null() && member.get("id") == Some(id));
     let votes = member.get("voter") == Some(&Value::Bool(true));
     match (leads, votes) {
         (true, _) => "leader",
@@ -152,8 +143,7 @@ fn role(status: &Value, member: Option<&Value>) -> String {
 }
 
 fn streams(member: Option<&Value>) -> String {
-    let count = member
-        .and_then(|member| member.get("announced")?.get("streams"))
-        .and_then(Value::as_u64);
+    let count =
+        member.and_then(|member| member.get("announced")?.get("streams")).and_then(Value::as_u64);
     count.map_or_else(|| "-".to_owned(), |count| count.to_string())
 }

@@ -39,19 +39,18 @@ pub(crate) async fn check_addresses(
 ) -> Result<Option<Diagnosis>, ProbeError> {
     const EFFECT: &str = "so the limits, the logs and the audit log see all clients as one";
     let at = site.at(target);
-    let diagnosis =
-        match diagnose(site.probe, target).await? {
-            Ok(diagnosis) => diagnosis,
-            Err(answer) => {
-                report.warn(
+    let diagnosis = match diagnose(site.probe, target).await? {
+        Ok(diagnosis) => diagnosis,
+        Err(answer) => {
+            report.warn(
                 Check::ServerUrl,
                 format!("{at} answers GET {DIAGNOSIS_PATH} with {}", describe(&answer)),
                 "check that the URL does not lead to another control server, such as headscale, \
                  and that a proxy forwards this path",
             );
-                return Ok(None);
-            }
-        };
+            return Ok(None);
+        }
+    };
     match diagnosis.client_address {
         AddressPassing::Passed => {}
         AddressPassing::HeaderIgnored => report.warn(

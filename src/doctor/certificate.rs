@@ -23,10 +23,9 @@ pub(crate) fn check(
     report: &mut Report,
 ) {
     let Some(leaf) = chain.first() else { return };
-    let (Ok(parsed), Ok((_, fields))) = (
-        ParsedCertificate::try_from(leaf),
-        parse_x509_certificate(leaf),
-    ) else {
+    let (Ok(parsed), Ok((_, fields))) =
+        (ParsedCertificate::try_from(leaf), parse_x509_certificate(leaf))
+    else {
         let remedy = "install an X.509 certificate of version 3 that has subjectAltName";
         return report.error(Certificates, format!("{subject} is malformed"), remedy);
     };
@@ -58,11 +57,7 @@ pub(crate) fn check(
             if let Some(reason) = distrust(probe, &parsed, chain, report) {
                 let issuer = fields.issuer();
                 let is_self_signed = issuer == fields.subject();
-                let reason = if is_self_signed {
-                    "it is self-signed"
-                } else {
-                    &reason
-                };
+                let reason = if is_self_signed { "it is self-signed" } else { &reason };
                 report.error(
                     Certificates,
                     format!("{subject}, issued by {issuer}, is not trusted: {reason}"),

@@ -15,10 +15,8 @@ pub(crate) async fn fetch(client: ClientConfig) -> Result<ClusterReport, ClientE
 /// Adds the warnings, and the faults that `cluster status` shows in its headline and its table.
 pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
     let status = &cluster.status;
-    let responding = status
-        .members
-        .iter()
-        .filter(|it| it.status.voter && it.status.sync_ms.is_some());
+    let responding =
+        status.members.iter().filter(|it| it.status.voter && it.status.sync_ms.is_some());
     let voters = status.members.iter().filter(|it| it.status.voter).count();
     if cluster.member(status.replica_id).is_none() {
         // Such a replica knows nothing about the cluster's quorum.
@@ -61,10 +59,7 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
         );
     }
     for warning in &cluster.warnings {
-        let mut faults = status
-            .members
-            .iter()
-            .filter_map(|it| it.status.fault.as_ref());
+        let mut faults = status.members.iter().filter_map(|it| it.status.fault.as_ref());
         let severity = match faults.any(|fault| warning.ends_with(fault)) {
             true => Severity::Error,
             false => Severity::Warning,

@@ -19,26 +19,19 @@ use crate::report::{Check::Files, Report};
 const PACKAGE_USER: &str = "hydrascale";
 const PACKAGE_FOLDER: &str = "/etc/hydrascale";
 /// Keys of files that a replica refuses if others than their owner have access.
-const OWNER_ONLY: [&str; 3] = [
-    "cluster.sealing_key_file",
-    "cluster.bootstrap_secret_file",
-    "cluster.rejoin_secret_file",
-];
+const OWNER_ONLY: [&str; 3] =
+    ["cluster.sealing_key_file", "cluster.bootstrap_secret_file", "cluster.rejoin_secret_file"];
 /// Maximum number of examined files in the data folder; it has a few hundred.
 const DATA_FILES_MAX: usize = 20_000;
 
 /// Returns the user as which a stopped replica will start.
 pub(crate) fn likely_user(config: &Config) -> Option<User> {
     let owner = config.cluster.data_dir.metadata().ok().map(|it| it.uid());
-    let is_packaged = config
-        .path()
-        .is_some_and(|it| it.starts_with(PACKAGE_FOLDER));
+    let is_packaged = config.path().is_some_and(|it| it.starts_with(PACKAGE_FOLDER));
     let packaged = || User::find(PACKAGE_USER).filter(|_| is_packaged);
     let by_id = |uid: u32| User::find(&uid.to_string());
     let unprivileged = owner.filter(|uid| *uid != 0).and_then(by_id);
-    unprivileged
-        .or_else(packaged)
-        .or_else(|| by_id(owner.unwrap_or_else(|| geteuid().as_raw())))
+    unprivileged.or_else(packaged).or_else(|| by_id(owner.unwrap_or_else(|| geteuid().as_raw())))
 }
 
 /// Checks all files and folders. `root` is the root folder as the running replica sees it.
@@ -73,35 +66,13 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
     add("tls_cert_path", tls.map(|it| &*it.cert_path));
     add("tls_key_path", tls.map(|it| &*it.key_path));
     add("policy.path", config.policy.path.as_deref());
-    add(
-        "dns.extra_records_path",
-        config.extra_records_path.as_deref(),
-    );
-    add(
-        "TS_DEBUG_KEY_PATH",
-        config.listeners.debug.key_path.as_deref(),
-    );
-    add(
-        "derp.server.private_key_path",
-        config.derp.private_key_path.as_deref(),
-    );
-    add(
-        "cluster.bootstrap_secret_file",
-        cluster.bootstrap.as_ref().map(|it| &*it.secret_file),
-    );
-    add(
-        "cluster.rejoin_secret_file",
-        cluster.rejoin_secret_file.as_deref(),
-    );
-    add(
-        "dns.certificates.rfc2136.key_file",
-        tsig_file(config).as_deref(),
-    );
-    if let RelayCertificate::Files {
-        cert_path,
-        key_path,
-    } = &config.derp.certificate
-    {
+    add("dns.extra_records_path", config.extra_records_path.as_deref());
+    add("TS_DEBUG_KEY_PATH", config.listeners.debug.key_path.as_deref());
+    add("derp.server.private_key_path", config.derp.private_key_path.as_deref());
+    add("cluster.bootstrap_secret_file", cluster.bootstrap.as_ref().map(|it| &*it.secret_file));
+    add("cluster.rejoin_secret_file", cluster.rejoin_secret_file.as_deref());
+    add("dns.certificates.rfc2136.key_file", tsig_file(config).as_deref());
+    if let RelayCertificate::Files { cert_path, key_path } = &config.derp.certificate {
         add("cluster.derp.cert_file", Some(cert_path));
         add("cluster.derp.key_file", Some(key_path));
     }
@@ -125,10 +96,7 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
     if Replica::is_initialised(&cluster.data_dir).is_ok_and(|has_data| !has_data) {
         let database = config.headscale_database.as_ref().and_then(|it| it.path());
         let wal = database.map(|it| PathBuf::from(format!("{}-wal", it.display())));
-        add(
-            "cluster.join_token_file",
-            cluster.join_token_file.as_deref(),
-        );
+        add("cluster.join_token_file", cluster.join_token_file.as_deref());
         add("noise.private_key_path", config.noise_key_import.as_deref());
         add("database.sqlite.path", database);
         add("database.sqlite.path", wal.as_deref());
@@ -141,11 +109,7 @@ fn tsig_file(config: &Config) -> Option<PathBuf> {
     let values = config.dump();
     let written = values.pointer("/dns/certificates/rfc2136/key_file")?;
     let folder = config.path().and_then(Path::parent);
-    Some(
-        folder
-            .unwrap_or_else(|| Path::new(""))
-            .join(written.as_str()?),
-    )
+    Some(folder.unwrap_or_else(|| Path::new("")).join(written.as_str()?))
 }
 
 /// Checks the rights on a path and on the folders above it, also behind symbolic links. Returns true

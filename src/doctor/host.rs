@@ -100,10 +100,7 @@ impl Host<'_> {
                     format!("this replica is not running: nothing listens on {socket}"),
                     "start it (`systemctl start hydrascale`); if it has ended, its log says why",
                 );
-                report.skip(
-                    &[Check::Cluster, Check::Policy],
-                    "this replica is not running",
-                );
+                report.skip(&[Check::Cluster, Check::Policy], "this replica is not running");
                 return Process::Stopped;
             }
         };
@@ -160,10 +157,9 @@ impl Host<'_> {
 
     async fn check_files(&self, process: &Process) -> Report {
         let (running_as, root) = match process {
-            Process::Running { user, pid, .. } => (
-                user.clone(),
-                pid.map(|pid| PathBuf::from(format!("/proc/{pid}/root"))),
-            ),
+            Process::Running { user, pid, .. } => {
+                (user.clone(), pid.map(|pid| PathBuf::from(format!("/proc/{pid}/root"))))
+            }
             Process::Stopped | Process::Unknown => (None, None),
         };
         let (config, user) = (self.config.clone(), self.user.clone().or(running_as));
@@ -207,11 +203,7 @@ impl Host<'_> {
             diagnosis: self.ask_client_port(process, &mut report).await,
             chain: self.check_certificate_file(&mut report),
         };
-        let site = Site {
-            probe,
-            url: &config.server_url,
-            local: Some(&local),
-        };
+        let site = Site { probe, url: &config.server_url, local: Some(&local) };
         report.merge(site.check().await);
         report
     }

@@ -40,10 +40,7 @@ pub fn check_collisions(config: &Config, found: &mut ConfigCheck) {
             let line =
                 format!("{first} and {second} have the same port, {port}; change one of them");
             // A replica starts without these two listeners.
-            match [first, second]
-                .iter()
-                .any(|it| [GRPC_KEY, CHALLENGES_KEY].contains(it))
-            {
+            match [first, second].iter().any(|it| [GRPC_KEY, CHALLENGES_KEY].contains(it)) {
                 true => found.warnings.push(line),
                 false => found.errors.push(line),
             }
@@ -81,9 +78,7 @@ pub(crate) async fn check_open(probe: &Probe, config: &Config, report: &mut Repo
     let mut ports = config.open_ports();
     ports.retain(|it| !it.is_udp && it.key != CHALLENGES_KEY);
     ports.retain(|it| it.address.port() != 0);
-    let attempts = ports
-        .iter()
-        .map(|it| probe.connect(on_this_host(it.address)));
+    let attempts = ports.iter().map(|it| probe.connect(on_this_host(it.address)));
     for (port, result) in ports.iter().zip(join_all(attempts).await) {
         if let Err(error) = result {
             report.error(

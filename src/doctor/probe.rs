@@ -221,9 +221,7 @@ impl Connection {
     async fn send_body(self, request: Builder, body: Bytes) -> Result<Answer, ProbeError> {
         let request = request.header(HOST, self.host_header);
         let request = request.header(USER_AGENT, "hydrascale-doctor");
-        let request = request
-            .body(Full::new(body))
-            .map_err(|_| ProbeError::NotHttp)?;
+        let request = request.body(Full::new(body)).map_err(|_| ProbeError::NotHttp)?;
         let answer = timeout(self.timeout, exchange(self.stream, request)).await;
         answer.map_err(|_| ProbeError::Silent)?
     }

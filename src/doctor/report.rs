@@ -135,9 +135,7 @@ impl Report {
         self.findings.sort_by_key(|it| it.check);
         self.skip(ignored, "--skip");
         let all = Check::value_variants().iter().copied();
-        self.checked = all
-            .filter(|it| !self.not_checked.contains_key(it))
-            .collect();
+        self.checked = all.filter(|it| !self.not_checked.contains_key(it)).collect();
     }
 
     /// Returns the numbers of the findings; `None` if there are none.

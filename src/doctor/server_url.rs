@@ -168,10 +168,7 @@ impl Site<'_> {
         if let Some(reason) = json(&ready)["output"].as_str() {
             report.warn(
                 Check::ServerUrl,
-                format!(
-                    "the replica behind {} is not ready: {reason}",
-                    self.at(target)
-                ),
+                format!("the replica behind {} is not ready: {reason}", self.at(target)),
                 "see `cluster status`; a load balancer must check /health/ready",
             );
         }

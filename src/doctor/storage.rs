@@ -70,10 +70,7 @@ pub(crate) fn check_backups(
         Ok(Ok(_)) => {}
         Ok(Err(error)) => report.error(
             Check::Backups,
-            format!(
-                "the newest backup, {name}, cannot be restored: {}",
-                chain(&error)
-            ),
+            format!("the newest backup, {name}, cannot be restored: {}", chain(&error)),
             "delete it, so that the replica writes another one, and check the disk",
         ),
         Err(error) => report.skip(&[Check::Backups], format!("{name}: {error}")),

@@ -80,9 +80,7 @@ pub async fn verify(
 ) -> Result<Workload, Refusal> {
     let token = Token::parse(text)?;
     claims::check_issuer(token.claims(), trust)?;
-    issuers
-        .check_signature(&token, &trust.issuer, state)
-        .await?;
+    issuers.check_signature(&token, &trust.issuer, state).await?;
     // Fetching the keys takes time, so the clock is read afterwards.
     claims::check(token.claims(), trust, clock.now())
 }

@@ -20,11 +20,7 @@ pub struct IngressArgs {
     )]
     pub(crate) listen: Vec<Listen>,
     /// Socket of the tailscaled that is the ingress node
-    #[arg(
-        long,
-        value_name = "PATH",
-        default_value = "/var/run/tailscale/tailscaled.sock"
-    )]
+    #[arg(long, value_name = "PATH", default_value = "/var/run/tailscale/tailscaled.sock")]
     pub(crate) tailscaled_socket: PathBuf,
     /// TCP address for /metrics and /health
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:9091")]
@@ -84,9 +80,6 @@ impl FromStr for Listen {
             None => (text, None),
         };
         let address: SocketAddr = address.parse()?;
-        Ok(Self {
-            address,
-            public_port: port.map_or_else(|| address.port(), NonZeroU16::get),
-        })
+        Ok(Self { address, public_port: port.map_or_else(|| address.port(), NonZeroU16::get) })
     }
 }

@@ -37,14 +37,8 @@ pub(crate) struct Ingress {
 
 impl Ingress {
     pub(crate) fn new(args: &IngressArgs) -> Self {
-        let handshakes = budget::Limits {
-            connections: HANDSHAKES_MAX,
-            anonymous: HANDSHAKES_MAX,
-        };
-        let senders = ProxySenders {
-            networks: args.proxy_protocol.clone(),
-            is_optional: false,
-        };
+        let handshakes = budget::Limits { connections: HANDSHAKES_MAX, anonymous: HANDSHAKES_MAX };
+        let senders = ProxySenders { networks: args.proxy_protocol.clone(), is_optional: false };
         Self {
             socket: args.tailscaled_socket.clone(),
             directory: Reloadable::default(),
@@ -61,9 +55,7 @@ impl Ingress {
     /// Counts a new connection among the handshakes; `None` if it must be closed.
     pub(crate) fn admit(&self, remote: SocketAddr) -> Option<Connection> {
         let admitted = self.acceptor.admit(remote);
-        admitted
-            .map_err(|it| self.metrics.closed.inc(it.into()))
-            .ok()
+        admitted.map_err(|it| self.metrics.closed.inc(it.into())).ok()
     }
 
     /// Serves an admitted connection to the public `port` until it ends.
@@ -140,9 +132,7 @@ impl Ingress {
 /// Returns the ClientHello; `None` if the client closes without a byte. The connection then no
 /// longer counts among the handshakes.
 async fn read_hello(connection: Connection, tcp: &mut TcpStream) -> Result<Option<Hello>, Refusal> {
-    let read = connection
-        .permit
-        .run(timeout(HELLO_TIMEOUT, hello::read(tcp)));
+    let read = connection.permit.run(timeout(HELLO_TIMEOUT, hello::read(tcp)));
     let read = read.await.ok_or(Refusal::Handshakes)?;
     match read.map_err(|_| Refusal::HandshakeTimeout)? {
         Ok(hello) => Ok(Some(hello)),

@@ -115,10 +115,7 @@ impl Directory {
             };
             Some((canonical(&peer.dns_name), target))
         });
-        Ok(Self {
-            targets: targets.collect(),
-            has_tun: status.has_tun,
-        })
+        Ok(Self { targets: targets.collect(), has_tun: status.has_tun })
     }
 
     /// Returns true if the name still belongs to this node, and the port is still open.

@@ -57,10 +57,7 @@ impl Parser {
         self.bytes.extend_from_slice(piece);
         while !piece.is_empty() {
             let taken = self.acceptor.read_tls(&mut piece);
-            taken
-                .ok()
-                .filter(|len| *len > 0)
-                .ok_or(HelloError::Invalid)?;
+            taken.ok().filter(|len| *len > 0).ok_or(HelloError::Invalid)?;
             if let Some(accepted) = self.acceptor.accept().map_err(|_| HelloError::Invalid)? {
                 let hello = accepted.client_hello();
                 let name = hello.server_name().ok_or(HelloError::NoName)?;
@@ -144,10 +141,7 @@ pub(crate) mod tests {
         for (bytes, expected) in [
             (Vec::new(), HelloError::Empty),
             (b"GET / HTTP/1.1\r\n\r\n".to_vec(), HelloError::Invalid),
-            (
-                client_hello("a.example")[..50].to_vec(),
-                HelloError::Invalid,
-            ),
+            (client_hello("a.example")[..50].to_vec(), HelloError::Invalid),
             (fragmented(&endless, 200), HelloError::Invalid),
             (client_hello("192.0.2.1"), HelloError::NoName),
         ] {

@@ -30,11 +30,7 @@ pub(crate) struct Pipe<'a> {
 
 impl<'a> Pipe<'a> {
     pub(crate) fn new(slot: Slot<'a>, metrics: &'a Metrics) -> Self {
-        Self {
-            slot,
-            metrics,
-            active_at: Mutex::new(Instant::now()),
-        }
+        Self { slot, metrics, active_at: Mutex::new(Instant::now()) }
     }
 
     /// Sends `first` to the node, and copies until both sides have closed. An error of either side
@@ -50,11 +46,7 @@ impl<'a> Pipe<'a> {
         let mut from_client = first.chain(from_client);
         let Metrics { received, sent, .. } = self.metrics;
         let mut inbound = pin!(async {
-            if self
-                .copy(&mut from_client, &mut to_node, received)
-                .await
-                .is_err()
-            {
+            if self.copy(&mut from_client, &mut to_node, received).await.is_err() {
                 let _ = to_node.shutdown().await;
                 let _ = self.copy(&mut from_client, &mut sink(), received).await;
             }
@@ -128,10 +120,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_response_arrives_complete_and_at_the_allowed_rate_after_the_node_has_closed() {
-        let (usage, metrics) = (
-            Usage::new(args("--source-rate 8").limits),
-            Metrics::default(),
-        );
+        let (usage, metrics) = (Usage::new(args("--source-rate 8").limits), Metrics::default());
         let ((mut client, outer), (inner, mut node)) = (duplex(100_000), duplex(100_000));
         let response = vec![7; 3_000_000];
         let serve = async {

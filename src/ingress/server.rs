@@ -91,11 +91,7 @@ pub async fn run(args: &IngressArgs, stop: CancellationToken) -> Result<(), Ingr
 
 async fn bind(address: SocketAddr, flag: &'static str) -> Result<TcpListener, IngressError> {
     let listener = TcpListener::bind(address).await;
-    listener.map_err(|source| IngressError::Listen {
-        address,
-        flag,
-        source,
-    })
+    listener.map_err(|source| IngressError::Listen { address, flag, source })
 }
 
 /// Serves the connections of a listener that clients reach at `port`.
@@ -167,9 +163,7 @@ fn monitoring_routes(ingress: &Arc<Ingress>, problem: &Problem) -> Router {
     };
     let metrics = move || {
         let (metrics, count) = (&ingress.metrics, |it| i64::try_from(it).unwrap_or(i64::MAX));
-        metrics
-            .nodes
-            .set(count(ingress.directory.get().targets.len()));
+        metrics.nodes.set(count(ingress.directory.get().targets.len()));
         metrics.open.set(count(ingress.usage.connections()));
         let (mut registry, mut body) = (Registry::default(), String::new());
         metrics.register(&mut registry);
@@ -177,7 +171,5 @@ fn monitoring_routes(ingress: &Arc<Ingress>, problem: &Problem) -> Router {
         let response = encoded.map(|()| ([(header::CONTENT_TYPE, OPEN_METRICS)], body));
         std::future::ready(response.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR))
     };
-    Router::new()
-        .route("/health", get(health))
-        .route("/metrics", get(metrics))
+    Router::new().route("/health", get(health)).route("/metrics", get(metrics))
 }

@@ -59,39 +59,21 @@ impl Setup {
             requests: Vec::new(),
         }));
         let mut tasks = JoinSet::new();
-        tasks.spawn(daemon(
-            UnixListener::bind(&socket).unwrap(),
-            Arc::clone(&model),
-        ));
+        tasks.spawn(daemon(UnixListener::bind(&socket).unwrap(), Arc::clone(&model)));
         let line = format!("--tailscaled-socket {} {flags}", socket.display());
         let ingress = Arc::new(Ingress::new(&args(&line)));
         assert_eq!(refresh(&ingress).await, None);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tasks.spawn(accept(
-            listener,
-            443,
-            Arc::clone(&ingress),
-            TaskTracker::new(),
-        ));
-        Self {
-            ingress,
-            model,
-            address,
-            tasks,
-            _folder: folder,
-        }
+        tasks.spawn(accept(listener, 443, Arc::clone(&ingress), TaskTracker::new()));
+        Self { ingress, model, address, tasks, _folder: folder }
     }
 
     /// Sends `prefix` and a ClientHello; returns the connection if a node has echoed the hello.
     async fn connect(&self, prefix: &str, name: &str) -> Option<TcpStream> {
-        let (mut tcp, hello) = (
-            TcpStream::connect(self.address).await.unwrap(),
-            client_hello(name),
-        );
-        tcp.write_all(&[prefix.as_bytes(), &hello].concat())
-            .await
-            .unwrap();
+        let (mut tcp, hello) =
+            (TcpStream::connect(self.address).await.unwrap(), client_hello(name));
+        tcp.write_all(&[prefix.as_bytes(), &hello].concat()).await.unwrap();
         let mut echo = vec![0; hello.len()];
         tcp.read_exact(&mut echo).await.ok()?;
         assert_eq!(echo, hello);
@@ -198,21 +180,13 @@ async fn the_node_gets_the_hello_with_the_address_of_the_client_and_the_public_p
 #[tokio::test]
 async fn a_name_or_port_that_is_not_published_reaches_no_node() {
     let setup = Setup::start("").await;
-    for name in [
-        "laptop.tail.test",
-        "new.tail.test",
-        "a.web.tail.test",
-        "web",
-        "100.64.0.2",
-    ] {
+    for name in ["laptop.tail.test", "new.tail.test", "a.web.tail.test", "web", "100.64.0.2"] {
         assert!(setup.connect("", name).await.is_none(), "{name}");
     }
     setup.assert_closed(Refusal::UnknownName, 5).await;
     assert!(setup.connect("GET / HTTP/1.1\r\n", NAME).await.is_none());
     setup.assert_closed(Refusal::NotTls, 1).await;
-    setup
-        .change("/Peer/web/CapMap", json!({format!("{PORTS}8443"): []}))
-        .await;
+    setup.change("/Peer/web/CapMap", json!({format!("{PORTS}8443"): []})).await;
     assert!(setup.connect("", NAME).await.is_none());
     setup.assert_closed(Refusal::Port, 1).await;
     assert_eq!(setup.model.lock().requests, [""; 0]);
@@ -243,12 +217,7 @@ async fn every_kind_of_withdrawal_ends_open_connections_and_other_changes_do_not
     ] {
         let setup = Setup::start("").await;
         let mut tcp = setup.connect("", NAME).await.unwrap();
-        setup
-            .change(
-                "/Peer/new/PeerAPIURL",
-                json!(["http://[fd7a:115c:a1e0::4]:6"]),
-            )
-            .await;
+        setup.change("/Peer/new/PeerAPIURL", json!(["http://[fd7a:115c:a1e0::4]:6"])).await;
         tcp.write_u8(7).await.unwrap();
         assert_eq!(tcp.read_u8().await.unwrap(), 7);
         let found = setup.change(pointer, value).await;
@@ -263,10 +232,7 @@ async fn every_kind_of_withdrawal_ends_open_connections_and_other_changes_do_not
 async fn a_node_that_refuses_or_floods_closes_the_connection_and_frees_its_slot() {
     let setup = Setup::start("--node-connections 1").await;
     for (response, reason) in [
-        (
-            "HTTP/1.1 403 Forbidden\r\n\r\n".to_owned(),
-            Refusal::NodeRefused,
-        ),
+        ("HTTP/1.1 403 Forbidden\r\n\r\n".to_owned(), Refusal::NodeRefused),
         ("x".repeat(5000), Refusal::NodeUnreachable),
     ] {
         setup.model.lock().node_response = response;
@@ -286,9 +252,7 @@ async fn the_ingress_connects_by_itself_only_with_a_tun_device() {
     let url = format!("http://{}", node.local_addr().unwrap());
     let model = Arc::clone(&setup.model);
     model.lock().dial_response = "HTTP/1.1 200 OK\r\nDial-Self: true\r\n\r\n";
-    setup
-        .tasks
-        .spawn(async move { peer_api(node.accept().await.unwrap().0, model).await });
+    setup.tasks.spawn(async move { peer_api(node.accept().await.unwrap().0, model).await });
     setup.change("/TailscaleIPs", json!(["100.64.0.1"])).await;
     setup.change("/Peer/web/PeerAPIURL", json!([url])).await;
     assert!(setup.connect("", NAME).await.is_none());

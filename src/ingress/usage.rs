@@ -68,11 +68,7 @@ impl Usage {
         if let Some(source) = source {
             tables.sources.open(source);
         }
-        Ok(Slot {
-            usage: self,
-            node,
-            source,
-        })
+        Ok(Slot { usage: self, node, source })
     }
 
     pub(crate) fn connections(&self) -> usize {
@@ -84,9 +80,7 @@ impl Slot<'_> {
     /// Counts traffic, and returns how long it must wait.
     pub(crate) fn charge(&self, bytes: usize, now: Instant) -> Duration {
         let (limits, mut tables) = (&self.usage.limits, self.usage.tables.lock());
-        let by_node = tables
-            .nodes
-            .charge(&self.node, cost(bytes, limits.node_rate), now);
+        let by_node = tables.nodes.charge(&self.node, cost(bytes, limits.node_rate), now);
         let by_source = self.source.map(|source| {
             let cost = cost(bytes, limits.source_rate);
             tables.sources.charge(&source, cost, now)
@@ -119,9 +113,7 @@ impl<K> Default for Shares<K> {
 
 impl<K: Eq + Hash> Shares<K> {
     fn is_full(&self, key: &K, max: NonZeroUsize) -> bool {
-        self.0
-            .get(key)
-            .is_some_and(|it| it.connections >= max.get())
+        self.0.get(key).is_some_and(|it| it.connections >= max.get())
     }
 
     fn open(&mut self, key: K) {
@@ -161,15 +153,9 @@ mod tests {
             Usage::new(args("--connections 4 --node-connections 3 --source-connections 1").limits);
         let admit = |address, node| usage.admit(source(address), node);
         let mut slots = vec![admit("2001:db8:0:1::1", "a").unwrap()];
-        assert_eq!(
-            admit("2001:db8:0:2::1", "b").err(),
-            Some(Refusal::SourceConnections)
-        );
+        assert_eq!(admit("2001:db8:0:2::1", "b").err(), Some(Refusal::SourceConnections));
         slots.extend([(); 2].map(|()| admit("10.0.0.1", "a").unwrap()));
-        assert_eq!(
-            admit("192.0.2.1", "a").err(),
-            Some(Refusal::NodeConnections)
-        );
+        assert_eq!(admit("192.0.2.1", "a").err(), Some(Refusal::NodeConnections));
         slots.push(admit("192.0.2.1", "b").unwrap());
         assert_eq!(admit("192.0.2.2", "c").err(), Some(Refusal::Connections));
         slots.remove(0);
@@ -193,10 +179,7 @@ mod tests {
             ("192.0.2.2", "a", 1500),
         ] {
             let slot = usage.admit(source(address), node).unwrap();
-            assert_eq!(
-                slot.charge(1_000_000, now) + BURST,
-                Duration::from_millis(wait_ms)
-            );
+            assert_eq!(slot.charge(1_000_000, now) + BURST, Duration::from_millis(wait_ms));
             slots.push(slot);
         }
         let later = now + Duration::from_secs(2);

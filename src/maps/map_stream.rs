@@ -107,12 +107,7 @@ impl MapStreams {
             self.metrics().clone(),
             Arc::clone(&self.inner.registries),
         );
-        Self::start(
-            (cluster, config),
-            self.inner.context.clock.clone(),
-            shared,
-            retired,
-        )
+        Self::start((cluster, config), self.inner.context.clock.clone(), shared, retired)
     }
 
     fn start(
@@ -158,9 +153,7 @@ impl MapStreams {
             one_shots: OneShots::default(),
             tasks: Tasks::new("map streams", tasks),
         };
-        Self {
-            inner: Arc::new(inner),
-        }
+        Self { inner: Arc::new(inner) }
     }
 
     /// Streams a node's netmap into `sink` until the client or this replica ends the stream, or
@@ -179,10 +172,7 @@ impl MapStreams {
         let (node, kind, process) = (request.node_id, request.kind, request.process);
         let mut driver = Driver::new(context, request, found);
         // If the connection is lost, this future is dropped; every other end sets its reason.
-        let mut counted = CountedEnd {
-            metrics: &context.metrics,
-            reason: StreamEnd::Closed,
-        };
+        let mut counted = CountedEnd { metrics: &context.metrics, reason: StreamEnd::Closed };
         let reason = match kind {
             MapKind::Once | MapKind::Unlock => {
                 let registration = self.inner.one_shots.enter(node);
@@ -226,11 +216,7 @@ impl MapStreams {
     /// Resolves when clients should move to other replicas.
     pub async fn clients_should_move(&self) {
         let mut service = self.inner.context.feed.service();
-        if service
-            .wait_for(|service| service.should_move_clients())
-            .await
-            .is_err()
-        {
+        if service.wait_for(|service| service.should_move_clients()).await.is_err() {
             // The sender is gone: this replica is stopping.
             pending::<()>().await;
         }
@@ -260,11 +246,7 @@ impl MapStreams {
     /// Returns the number of open streams of all tailnets.
     pub fn count(&self) -> usize {
         let registries = self.inner.registries.lock();
-        registries
-            .iter()
-            .filter_map(Weak::upgrade)
-            .map(|it| it.count())
-            .sum()
+        registries.iter().filter_map(Weak::upgrade).map(|it| it.count()).sum()
     }
 
     /// Returns the counters of map streams.

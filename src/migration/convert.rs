@@ -23,10 +23,7 @@ pub(super) fn convert(
     policy: Option<&str>,
 ) -> Result<(Document, Report), ImportError> {
     let version = Version::of(tables)?;
-    let mut report = Report {
-        version: version.name(),
-        ..Report::default()
-    };
+    let mut report = Report { version: version.name(), ..Report::default() };
     let users = users::users(tables, &mut report);
     let user_ids: BTreeSet<u64> = users.iter().map(|user| user.id).collect();
     let policy = policy.filter(|text| !text.trim().is_empty());

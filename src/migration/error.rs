@@ -50,10 +50,7 @@ pub enum ImportError {
 
 impl ImportError {
     pub(super) fn read(name: impl ToString, reason: impl ToString) -> Self {
-        Self::Read {
-            name: name.to_string(),
-            reason: reason.to_string(),
-        }
+        Self::Read { name: name.to_string(), reason: reason.to_string() }
     }
 
     pub(super) fn policy(reason: impl ToString) -> Self {

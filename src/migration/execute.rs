@@ -28,10 +28,7 @@ pub async fn import(
     now: Timestamp,
     dry_run: bool,
 ) -> Result<Report, ImportError> {
-    let Plan {
-        mut commands,
-        report,
-    } = current_plan(cluster, &document, now).await?;
+    let Plan { mut commands, report } = current_plan(cluster, &document, now).await?;
     if dry_run {
         return Ok(report);
     }
@@ -88,14 +85,8 @@ pub(super) fn new_tailnet(config: Option<&Config>) -> State {
         noise_private_key: vec![0; 32].into(),
         secret_pepper: vec![0; 32].into(),
     }));
-    let ctx = ApplyContext {
-        index: 0,
-        now: Timestamp::default(),
-        level: FEATURE_LEVELS.max,
-    };
+    let ctx = ApplyContext { index: 0, now: Timestamp::default(), level: FEATURE_LEVELS.max };
     let mut state = State::default();
-    state
-        .apply(&ctx, &Command { op })
-        .expect("the operation is known");
+    state.apply(&ctx, &Command { op }).expect("the operation is known");
     state
 }

@@ -52,9 +52,7 @@ fn is_blocked(node: &hydrascale_state::Node, state: &State) -> bool {
 }
 
 fn node(node: &hydrascale_state::Node, state: &State, now: Timestamp) -> Node {
-    let method = METHODS
-        .iter()
-        .find(|(_, method)| *method == node.register_method);
+    let method = METHODS.iter().find(|(_, method)| *method == node.register_method);
     let blocked_at = is_blocked(node, state).then_some(now);
     Node {
         id: node.id.0,
@@ -71,9 +69,7 @@ fn node(node: &hydrascale_state::Node, state: &State, now: Timestamp) -> Node {
         endpoints: node.endpoints.iter().map(|it| it.addr).collect(),
         hostinfo: String::from_utf8_lossy(&node.hostinfo_json).into_owned(),
         register_method: method.map_or("", |it| it.0).to_owned(),
-        pre_auth_key_id: node
-            .pre_auth_key_id
-            .filter(|id| state.pre_auth_key(*id).is_some()),
+        pre_auth_key_id: node.pre_auth_key_id.filter(|id| state.pre_auth_key(*id).is_some()),
         ephemeral: node.ephemeral,
         created_at: node.created_at,
         last_seen: state.is_online(node.id).then_some(now).or(node.last_seen),
@@ -93,9 +89,7 @@ fn pre_auth_key(
         id: key.id,
         prefix: key.prefix.clone(),
         hash: hash(&key.imported_hash),
-        plaintext: plaintext
-            .ok()
-            .map(|it| String::from_utf8_lossy(&it).into_owned()),
+        plaintext: plaintext.ok().map(|it| String::from_utf8_lossy(&it).into_owned()),
         user_id: key.user_id.map(|id| id.0),
         tags: key.tags.iter().cloned().collect(),
         description: key.description.clone(),
@@ -155,62 +149,38 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
     sentences([
         (
             "secrets of pre-auth keys created here",
-            keys.filter(|it| it.hash.is_none() && it.plaintext.is_none())
-                .count(),
+            keys.filter(|it| it.hash.is_none() && it.plaintext.is_none()).count(),
         ),
-        (
-            "API keys created here",
-            state.api_keys().count() - document.api_keys.len(),
-        ),
+        ("API keys created here", state.api_keys().count() - document.api_keys.len()),
         (
             "OAuth clients created here",
             state.oauth_clients().count() - document.oauth_clients.len() - identities,
         ),
         ("federated identities", identities),
         ("roles of users", users(|it| it.role != UserRole::Member)),
-        (
-            "groups of users at providers",
-            users(|it| !it.groups.is_empty()),
-        ),
-        (
-            "suspensions of users, who can log in again",
-            users(hydrascale_state::User::is_suspended),
-        ),
+        ("groups of users at providers", users(|it| !it.groups.is_empty())),
+        ("suspensions of users, who can log in again", users(hydrascale_state::User::is_suspended)),
         (
             "blocks of suspended, unapproved or unsigned nodes, which are exported as expired",
             state.nodes().filter(|it| is_blocked(it, state)).count(),
         ),
         (
             "attributes of nodes",
-            state
-                .nodes()
-                .filter(|it| it.attributes != Default::default())
-                .count(),
+            state.nodes().filter(|it| it.attributes != Default::default()).count(),
         ),
-        (
-            "DNS records added by command",
-            state.added_dns_records().len(),
-        ),
+        ("DNS records added by command", state.added_dns_records().len()),
         ("DNS profiles", state.dns_profiles().len()),
         ("services", state.services().iter().count()),
         ("webhooks", state.webhooks().iter().count()),
         ("settings from the API", state.overridden_keys().len()),
-        (
-            "users from SCIM",
-            state.scim().iter().map(|(_, it)| it.users().count()).sum(),
-        ),
+        ("users from SCIM", state.scim().iter().map(|(_, it)| it.users().count()).sum()),
         ("device approval", state.requires_device_approval().into()),
-        (
-            "Tailnet Lock, which must be disabled first",
-            state.lock().enabled().is_some().into(),
-        ),
+        ("Tailnet Lock, which must be disabled first", state.lock().enabled().is_some().into()),
     ])
 }
 
 /// Names the kinds of data whose number is not zero.
 pub(super) fn sentences<const N: usize>(counts: [(&str, usize); N]) -> Vec<String> {
     let present = counts.into_iter().filter(|(_, count)| *count > 0);
-    present
-        .map(|(name, count)| format!("{name} ({count})"))
-        .collect()
+    present.map(|(name, count)| format!("{name} ({count})")).collect()
 }

@@ -43,12 +43,7 @@ pub(super) fn plan(
     let mut planner = Planner::new(document, state, &noise_key, now);
     set_policy(&mut planner, policy)?;
     merge(&mut planner)?;
-    let is_atomic = planner
-        .steps
-        .iter()
-        .map(Message::encoded_len)
-        .sum::<usize>()
-        <= COMMAND_BYTES;
+    let is_atomic = planner.steps.iter().map(Message::encoded_len).sum::<usize>() <= COMMAND_BYTES;
     let is_resumed = state.policy().is_some_and(|it| it.text == CLOSED);
     if policy.is_some() && !is_atomic && (is_resumed || changes_identities(state, &planner.state)) {
         planner = Planner::new(document, state, &noise_key, now);
@@ -57,9 +52,7 @@ pub(super) fn plan(
         merge(&mut planner)?;
         set_policy(&mut planner, policy)?;
         let problem = "it changes together with existing nodes or users";
-        planner
-            .report
-            .note(POLICY, problem, "nothing is allowed while the import runs");
+        planner.report.note(POLICY, problem, "nothing is allowed while the import runs");
     }
     planner.report.policy = describe_policy(document, state, policy).to_owned();
     planner.report.noise_key = match (&document.noise_private_key, &replacement) {
@@ -76,16 +69,11 @@ pub(super) fn plan(
     };
     // Last, so that headscale's clients cannot connect before their nodes exist.
     if replacement.is_some() {
-        planner
-            .push(replacement, None, "")
-            .map_err(ImportError::conflict)?;
+        planner.push(replacement, None, "").map_err(ImportError::conflict)?;
     }
     check_policy(&mut planner);
     let (steps, report) = planner.finish();
-    Ok(Plan {
-        commands: into_commands(steps),
-        report,
-    })
+    Ok(Plan { commands: into_commands(steps), report })
 }
 
 /// Merges all rows. A second pass handles the rows that depend on a later row, such as swapped
@@ -114,13 +102,8 @@ fn noise_key(
     let current = unseal_noise_key(keys, state).map_err(sealed)?;
     let current = current
         .ok_or_else(|| ImportError::Conflict("it has no tailnet yet; try again".to_owned()))?;
-    let wanted = document
-        .noise_private_key
-        .as_deref()
-        .map(str::parse::<MachinePrivateKey>);
-    let wanted = wanted
-        .transpose()
-        .map_err(|error| ImportError::read("noisePrivateKey", error))?;
+    let wanted = document.noise_private_key.as_deref().map(str::parse::<MachinePrivateKey>);
+    let wanted = wanted.transpose().map_err(|error| ImportError::read("noisePrivateKey", error))?;
     let Some(wanted) = wanted.filter(|wanted| *wanted != current && state.is_first()) else {
         return Ok((current, None));
     };
@@ -157,15 +140,9 @@ fn set_policy(planner: &mut Planner<'_>, policy: Option<&str>) -> Result<(), Imp
     let Some(text) = policy else {
         return Ok(());
     };
-    let origin = OriginRow {
-        name: POLICY.to_owned(),
-        id: 0,
-        digests: vec![digest(&text)],
-    };
+    let origin = OriginRow { name: POLICY.to_owned(), id: 0, digests: vec![digest(&text)] };
     let change = Change::Policy(text.to_owned());
-    planner
-        .push(Some(change), Some(origin), "")
-        .map_err(ImportError::policy)
+    planner.push(Some(change), Some(origin), "").map_err(ImportError::policy)
 }
 
 /// Returns true if a policy can match an existing node or user differently afterwards.

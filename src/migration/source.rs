@@ -44,11 +44,7 @@ impl Source {
         };
         let noise_key = config.and_then(|it| it.noise_key_import.clone());
         let noise_key = noise_key.filter(|path| path.try_exists().unwrap_or(true));
-        Self {
-            database,
-            policy,
-            noise_key,
-        }
+        Self { database, policy, noise_key }
     }
 
     /// Returns true if headscale has left any of its files, or if its database is a server.

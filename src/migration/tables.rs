@@ -24,13 +24,8 @@ const WITH_DATA: [&str; 8] = [
     "policies",
 ];
 /// Other tables that are read.
-const SUPPORTING: [&str; 5] = [
-    "migrations",
-    "database_versions",
-    "routes",
-    "pre_auth_key_acl_tags",
-    "oauth_access_tokens",
-];
+const SUPPORTING: [&str; 5] =
+    ["migrations", "database_versions", "routes", "pre_auth_key_acl_tags", "oauth_access_tokens"];
 
 /// Tables by name. Tables that headscale does not use are not read.
 #[derive(Default)]
@@ -81,8 +76,7 @@ impl<'a> Row<'a> {
     /// Returns a value; empty for NULL and for a column that this version lacks.
     pub(super) fn text(self, column: &str) -> &'a str {
         let at = self.columns.iter().position(|name| name == column);
-        at.and_then(|at| self.cells.get(at)?.as_deref())
-            .unwrap_or_default()
+        at.and_then(|at| self.cells.get(at)?.as_deref()).unwrap_or_default()
     }
 
     /// Returns a text that PostgreSQL may store as `bytea`.
@@ -131,9 +125,7 @@ impl<'a> Row<'a> {
     pub(super) fn time(self, column: &'static str) -> Result<Option<Timestamp>, RowError> {
         match self.text(column) {
             "" => Ok(None),
-            text => parse_time(text)
-                .map(Some)
-                .ok_or(RowError::Unreadable(column)),
+            text => parse_time(text).map(Some).ok_or(RowError::Unreadable(column)),
         }
     }
 
@@ -144,10 +136,7 @@ impl<'a> Row<'a> {
 
     /// Returns the time of creation; 1970 if it is unknown.
     pub(super) fn created_at(self) -> Timestamp {
-        self.nonzero_time("created_at")
-            .ok()
-            .flatten()
-            .unwrap_or_default()
+        self.nonzero_time("created_at").ok().flatten().unwrap_or_default()
     }
 
     pub(super) fn is_deleted(self) -> bool {
@@ -187,17 +176,9 @@ mod tests {
             "2024-08-28 00:17:49.123456+02",
             "2024-08-27 18:47:49.123 -0330 NST m=+0.5",
         ] {
-            assert_eq!(
-                parse_time(text),
-                "2024-08-27T22:17:49.123Z".parse().ok(),
-                "{text}"
-            );
+            assert_eq!(parse_time(text), "2024-08-27T22:17:49.123Z".parse().ok(), "{text}");
         }
-        assert!(
-            parse_time("0001-12-31 19:03:58-04:56:02 BC")
-                .unwrap()
-                .is_go_zero()
-        );
+        assert!(parse_time("0001-12-31 19:03:58-04:56:02 BC").unwrap().is_go_zero());
         assert_eq!(parse_time("tomorrow at noon"), None);
     }
 }

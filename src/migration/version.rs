@@ -23,11 +23,8 @@ pub(super) const MIGRATIONS: [(u32, &[&str]); 7] = [
 ];
 
 /// Columns, by the minor version that added them.
-const COLUMNS: [(u32, &str, &str); 3] = [
-    (24, "users", "provider_identifier"),
-    (26, "nodes", "approved_routes"),
-    (28, "nodes", "tags"),
-];
+const COLUMNS: [(u32, &str, &str); 3] =
+    [(24, "users", "provider_identifier"), (26, "nodes", "approved_routes"), (28, "nodes", "tags")];
 
 /// Minor version of headscale. 0.25 has the database of 0.24.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,9 +46,7 @@ impl Version {
             let id = row.text("id");
             let unknown = || format!("the migration {} is unknown", id.escape_debug());
             let known = MIGRATIONS.iter().find(|(_, ids)| ids.contains(&id));
-            migrated = migrated.max(Some(
-                known.ok_or_else(|| ImportError::Version(unknown()))?.0,
-            ));
+            migrated = migrated.max(Some(known.ok_or_else(|| ImportError::Version(unknown()))?.0));
         }
         let minor = migrated.unwrap_or(minor);
         Self(minor).check_columns(tables)?;
@@ -70,20 +65,11 @@ impl Version {
     }
 
     fn check_columns(self, tables: &Tables) -> Result<(), ImportError> {
-        let of_nodes = [
-            "id",
-            "machine_key",
-            "node_key",
-            "given_name",
-            "user_id",
-            "expiry",
-        ];
+        let of_nodes = ["id", "machine_key", "node_key", "given_name", "user_id", "expiry"];
         let of_nodes = of_nodes.map(|column| (self.node_table(), column));
         for (table, column) in of_nodes.into_iter().chain([("users", "name")]) {
             if !tables.has_column(table, column) {
-                return Err(ImportError::Version(format!(
-                    "it has no column {table}.{column}"
-                )));
+                return Err(ImportError::Version(format!("it has no column {table}.{column}")));
             }
         }
         Ok(())
@@ -93,16 +79,11 @@ impl Version {
 fn check_recorded_version(tables: &Tables) -> Result<(), ImportError> {
     for row in tables.rows("database_versions") {
         let text = row.text("version");
-        let mut numbers = text
-            .trim_start_matches('v')
-            .split('.')
-            .map(str::parse::<u32>);
+        let mut numbers = text.trim_start_matches('v').split('.').map(str::parse::<u32>);
         if let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next())
             && (major, minor) > (0, NEWEST)
         {
-            return Err(ImportError::Version(format!(
-                "it was written by version {major}.{minor}"
-            )));
+            return Err(ImportError::Version(format!("it was written by version {major}.{minor}")));
         }
     }
     Ok(())

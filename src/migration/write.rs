@@ -39,19 +39,13 @@ pub fn write_headscale(document: &Document, folder: &Path) -> io::Result<Vec<Str
     fs::create_dir_all(folder)?;
     // The write-ahead log of an earlier database would damage the new one.
     if fs::read_dir(folder)?.next().is_some() {
-        return Err(io::Error::other(
-            "the folder is not empty; choose a new one",
-        ));
+        return Err(io::Error::other("the folder is not empty; choose a new one"));
     }
     let mut losses = losses(document);
-    let policy = document
-        .policy
-        .as_deref()
-        .map(|text| policy(text, &mut losses));
-    for (name, text) in [
-        ("noise_private.key", &document.noise_private_key),
-        ("policy.hujson", &policy),
-    ] {
+    let policy = document.policy.as_deref().map(|text| policy(text, &mut losses));
+    for (name, text) in
+        [("noise_private.key", &document.noise_private_key), ("policy.hujson", &policy)]
+    {
         if let Some(text) = text {
             create_private(&folder.join(name), text.as_bytes())?;
         }
@@ -65,11 +59,7 @@ pub fn write_headscale(document: &Document, folder: &Path) -> io::Result<Vec<Str
 
 /// Creates a new file that only its owner can read.
 pub fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(content)?;
     file.sync_all()
 }
@@ -97,27 +87,13 @@ fn policy(text: &str, losses: &mut Vec<String>) -> String {
 fn losses(document: &Document) -> Vec<String> {
     let keys = document.pre_auth_keys.iter().filter(|key| key.ephemeral);
     let keys: BTreeSet<_> = keys.map(|key| Some(key.id)).collect();
-    let ephemeral = document
-        .nodes
-        .iter()
-        .filter(|it| it.ephemeral && !keys.contains(&it.pre_auth_key_id));
-    let old_keys = document
-        .api_keys
-        .iter()
-        .filter(|it| ![7, 12].contains(&it.prefix.len()));
+    let ephemeral =
+        document.nodes.iter().filter(|it| it.ephemeral && !keys.contains(&it.pre_auth_key_id));
+    let old_keys = document.api_keys.iter().filter(|it| ![7, 12].contains(&it.prefix.len()));
     sentences([
-        (
-            "OAuth clients, which headscale 0.29 lacks",
-            document.oauth_clients.len(),
-        ),
-        (
-            "API keys from before 0.25, which headscale 0.29 refuses",
-            old_keys.count(),
-        ),
-        (
-            "automatic deletion of ephemeral nodes without an ephemeral key",
-            ephemeral.count(),
-        ),
+        ("OAuth clients, which headscale 0.29 lacks", document.oauth_clients.len()),
+        ("API keys from before 0.25, which headscale 0.29 refuses", old_keys.count()),
+        ("automatic deletion of ephemeral nodes without an ephemeral key", ephemeral.count()),
     ])
 }
 
@@ -125,21 +101,10 @@ fn write_database(document: &Document, policy: Option<&str>, path: &Path) -> rus
     let mut database = Connection::open(path)?;
     let database = database.transaction()?;
     database.execute_batch(include_str!("schema.sql"))?;
-    let migrations = MIGRATIONS
-        .iter()
-        .filter(|it| it.0 <= VERSION)
-        .flat_map(|it| it.1);
-    insert(
-        &database,
-        "migrations",
-        migrations.map(|id| json!({"id": id})),
-    )?;
+    let migrations = MIGRATIONS.iter().filter(|it| it.0 <= VERSION).flat_map(|it| it.1);
+    insert(&database, "migrations", migrations.map(|id| json!({"id": id})))?;
     insert(&database, "users", document.users.iter().map(user))?;
-    insert(
-        &database,
-        "pre_auth_keys",
-        document.pre_auth_keys.iter().map(pre_auth_key),
-    )?;
+    insert(&database, "pre_auth_keys", document.pre_auth_keys.iter().map(pre_auth_key))?;
     let ephemeral_keys = document.pre_auth_keys.iter().filter(|key| key.ephemeral);
     let ephemeral_keys = ephemeral_keys.map(|key| key.id).collect();
     let nodes = document.nodes.iter().map(|it| node(it, &ephemeral_keys));
@@ -154,11 +119,7 @@ fn write_database(document: &Document, policy: Option<&str>, path: &Path) -> rus
         })
     });
     insert(&database, "api_keys", api_keys)?;
-    insert(
-        &database,
-        "policies",
-        policy.map(|text| json!({"data": text})),
-    )?;
+    insert(&database, "policies", policy.map(|text| json!({"data": text})))?;
     database.commit()
 }
 
@@ -170,9 +131,8 @@ fn insert(
 ) -> rusqlite::Result<()> {
     for row in rows {
         let members = row.as_object().into_iter().flatten();
-        let (columns, values): (Vec<_>, Vec<_>) = members
-            .map(|(name, value)| (name.as_str(), sql(value)))
-            .unzip();
+        let (columns, values): (Vec<_>, Vec<_>) =
+            members.map(|(name, value)| (name.as_str(), sql(value))).unzip();
         let (columns, places) = (columns.join(","), vec!["?"; values.len()].join(","));
         let statement = format!("INSERT INTO {table} ({columns}) VALUES ({places})");
         database.execute(&statement, rusqlite::params_from_iter(values))?;

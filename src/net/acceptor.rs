@@ -56,12 +56,7 @@ impl Acceptor {
             self.source(remote)
         };
         let permit = Arc::new(self.budget.admit(source)?);
-        Ok(Connection {
-            remote,
-            is_of_balancer: false,
-            permit,
-            socket: SocketHandle::default(),
-        })
+        Ok(Connection { remote, is_of_balancer: false, permit, socket: SocketHandle::default() })
     }
 
     /// Reads the PROXY protocol header if the connection is from a balancer that sends one, and
@@ -102,10 +97,7 @@ impl Acceptor {
                 return Err(Rejection::ProxyHeader);
             }
         };
-        connection
-            .permit
-            .charge(source)
-            .map_err(Rejection::Budget)?;
+        connection.permit.charge(source).map_err(Rejection::Budget)?;
         Ok(connection)
     }
 
@@ -182,37 +174,23 @@ mod tests {
         assert!(receive(&required, &[b"POST /"]).await.is_err());
         assert_eq!(receive(&optional, &[b"POST /"]).await.unwrap().1, b"POST /");
         for header in [&V2[..20], b"PROXY TCP4 nonsense \r\n"] {
-            assert_eq!(
-                receive(&optional, &[header]).await,
-                Err(Rejection::ProxyHeader)
-            );
+            assert_eq!(receive(&optional, &[header]).await, Err(Rejection::ProxyHeader));
         }
     }
 
     #[tokio::test]
     async fn limits_apply_to_the_named_client() {
-        let limits = Limits {
-            connections: 100,
-            anonymous: 4,
-        };
-        let acceptor = Acceptor {
-            budget: Budget::new("test", limits),
-            ..acceptor("127.0.0.0/8", false)
-        };
+        let limits = Limits { connections: 100, anonymous: 4 };
+        let acceptor =
+            Acceptor { budget: Budget::new("test", limits), ..acceptor("127.0.0.0/8", false) };
         let _held = acceptor.admit("192.0.2.1:1".parse().unwrap()).unwrap();
         let refused = Rejection::Budget(Refusal::SourceConnections);
         assert_eq!(receive(&acceptor, &[V2]).await, Err(refused));
     }
 
     fn acceptor(network: &str, is_optional: bool) -> Acceptor {
-        let senders = ProxySenders {
-            networks: vec![network.parse().unwrap()],
-            is_optional,
-        };
-        Acceptor {
-            senders: senders.into(),
-            ..Acceptor::default()
-        }
+        let senders = ProxySenders { networks: vec![network.parse().unwrap()], is_optional };
+        Acceptor { senders: senders.into(), ..Acceptor::default() }
     }
 
     /// Sends the pieces on a connection. Returns its client and the bytes after the header.

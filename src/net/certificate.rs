@@ -88,12 +88,7 @@ type Content = Result<Zeroizing<Vec<u8>>, CertificateError>;
 impl CertificateFiles {
     /// Creates the files at these paths, without reading them.
     pub fn new(cert: PathBuf, key: PathBuf) -> Self {
-        Self {
-            cert,
-            key,
-            last_read: None,
-            warned_on: None,
-        }
+        Self { cert, key, last_read: None, warned_on: None }
     }
 
     /// Reads the certificate.
@@ -235,10 +230,8 @@ pub fn certified_key(
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, CertificateError> {
     let chain = parse_chain(cert_path, cert_pem)?;
-    let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(|source| CertificateError::Pem {
-        path: key_path.to_owned(),
-        source,
-    })?;
+    let key = PrivateKeyDer::from_pem_slice(key_pem)
+        .map_err(|source| CertificateError::Pem { path: key_path.to_owned(), source })?;
     // Also checks that the key belongs to the certificate.
     CertifiedKey::from_der(chain, key, provider).map_err(|source| CertificateError::Pair {
         cert: cert_path.to_owned(),
@@ -255,18 +248,10 @@ pub fn parse_chain(
     path: &Path,
     pem: &[u8],
 ) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
-    let error = |source| CertificateError::Pem {
-        path: path.to_owned(),
-        source,
-    };
-    let chain = CertificateDer::pem_slice_iter(pem)
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(error)?;
-    if chain.is_empty() {
-        Err(error(pem::Error::NoItemsFound))
-    } else {
-        Ok(chain)
-    }
+    let error = |source| CertificateError::Pem { path: path.to_owned(), source };
+    let chain =
+        CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().map_err(error)?;
+    if chain.is_empty() { Err(error(pem::Error::NoItemsFound)) } else { Ok(chain) }
 }
 
 /// Returns the end of a certificate's validity if the certificate should have been renewed by now.
@@ -280,10 +265,7 @@ pub fn overdue_end(chain: &[CertificateDer<'_>], now: Timestamp) -> Option<Times
 }
 
 fn read(path: &Path) -> Content {
-    let unreadable = |source| CertificateError::Read {
-        path: path.to_owned(),
-        source,
-    };
+    let unreadable = |source| CertificateError::Read { path: path.to_owned(), source };
     let mut bytes = Zeroizing::new(Vec::new());
     let file = File::open(path).map_err(unreadable)?;
     let read = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);

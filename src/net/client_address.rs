@@ -85,19 +85,12 @@ mod tests {
         let reported = |remote, lines: &[&str]| source(remote, lines, &proxies);
         let client = Some("192.0.2.1".to_owned());
         assert_eq!(reported("10.0.0.1", &["192.0.2.1"]), client);
-        assert_eq!(
-            reported("10.0.0.1", &["6.6.6.6, 192.0.2.1, 10.0.0.9"]),
-            client
-        );
+        assert_eq!(reported("10.0.0.1", &["6.6.6.6, 192.0.2.1, 10.0.0.9"]), client);
         assert_eq!(reported("10.0.0.1", &["6.6.6.6", "192.0.2.1"]), client);
         assert_eq!(reported("192.0.2.1", &["6.6.6.6"]), client);
         for nothing in [&[][..], &["6.6.6.6, unknown"], &["10.0.0.9"]] {
             assert_eq!(reported("10.0.0.1", nothing), None);
         }
-        assert_eq!(
-            reported("198.51.100.7", &[]),
-            None,
-            "a balancer without headers"
-        );
+        assert_eq!(reported("198.51.100.7", &[]), None, "a balancer without headers");
     }
 }

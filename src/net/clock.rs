@@ -44,7 +44,5 @@ impl fmt::Debug for Clock {
 pub fn block_on_paused<F: Future>(future: F) -> F::Output {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build();
-    runtime
-        .expect("a runtime needs no resource")
-        .block_on(future)
+    runtime.expect("a runtime needs no resource").block_on(future)
 }

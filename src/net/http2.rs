@@ -89,20 +89,17 @@ fn counted(body: Body, progress: WriteProgress) -> Body {
     }
     let frames =
         BodyStream::new(body).map_ok(|frame| stream::iter(split(frame)).map(Ok::<_, axum::Error>));
-    let frames = frames
-        .try_flatten()
-        .inspect_ok(move |frame: &Frame<Bytes>| {
-            progress.add(frame.data_ref().map_or(0, Bytes::len));
-        });
+    let frames = frames.try_flatten().inspect_ok(move |frame: &Frame<Bytes>| {
+        progress.add(frame.data_ref().map_or(0, Bytes::len));
+    });
     Body::new(StreamBody::new(frames))
 }
 
 fn split(frame: Frame<Bytes>) -> Vec<Frame<Bytes>> {
     match frame.into_data() {
-        Ok(data) => data
-            .chunks(FRAME_BYTES_MAX)
-            .map(|chunk| Frame::data(data.slice_ref(chunk)))
-            .collect(),
+        Ok(data) => {
+            data.chunks(FRAME_BYTES_MAX).map(|chunk| Frame::data(data.slice_ref(chunk))).collect()
+        }
         Err(trailers) => vec![trailers],
     }
 }
@@ -149,9 +146,7 @@ mod tests {
         };
         let serving = serve(io, Router::new(), |_| (), pending());
         let both = async { tokio::join!(serving, pinging) };
-        timeout(IDLE_TIMEOUT + 3 * STALL_TIMEOUT, both)
-            .await
-            .unwrap();
+        timeout(IDLE_TIMEOUT + 3 * STALL_TIMEOUT, both).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
@@ -160,9 +155,7 @@ mod tests {
             let (mut client, io) = duplex(1024);
             client.write_all(sent.as_bytes()).await.unwrap();
             let serving = serve(io, Router::new(), |_| (), pending());
-            timeout(IDLE_TIMEOUT + 3 * STALL_TIMEOUT, serving)
-                .await
-                .unwrap();
+            timeout(IDLE_TIMEOUT + 3 * STALL_TIMEOUT, serving).await.unwrap();
         }
     }
 }

@@ -27,26 +27,15 @@ enum Part {
     Warning(String),
     Command(String),
     Facts(Vec<(&'static str, String)>),
-    Link {
-        label: String,
-        url: String,
-        is_button: bool,
-    },
+    Link { label: String, url: String, is_button: bool },
     Form(Form),
-    QrCode {
-        caption: &'static str,
-        svg: String,
-    },
+    QrCode { caption: &'static str, svg: String },
 }
 
 impl Page {
     /// Creates a page with status 200.
     pub fn new(title: impl Into<String>) -> Self {
-        Self {
-            status: StatusCode::OK,
-            title: title.into(),
-            parts: Vec::new(),
-        }
+        Self { status: StatusCode::OK, title: title.into(), parts: Vec::new() }
     }
 
     /// Sets the status of the response.
@@ -87,20 +76,12 @@ impl Page {
 
     /// Adds a link.
     pub fn link(self, label: impl Into<String>, url: impl Into<String>) -> Self {
-        self.with(Part::Link {
-            label: label.into(),
-            url: url.into(),
-            is_button: false,
-        })
+        self.with(Part::Link { label: label.into(), url: url.into(), is_button: false })
     }
 
     /// Adds a link that looks like a button.
     pub fn button(self, label: impl Into<String>, url: impl Into<String>) -> Self {
-        self.with(Part::Link {
-            label: label.into(),
-            url: url.into(),
-            is_button: true,
-        })
+        self.with(Part::Link { label: label.into(), url: url.into(), is_button: true })
     }
 
     /// Adds a form.
@@ -113,10 +94,7 @@ impl Page {
         let Ok(code) = QrCode::with_error_correction_level(url, EcLevel::L) else {
             return self;
         };
-        let mut svg = code
-            .render::<svg::Color<'_>>()
-            .module_dimensions(1, 1)
-            .build();
+        let mut svg = code.render::<svg::Color<'_>>().module_dimensions(1, 1).build();
         // HTML allows no XML declaration.
         let svg = svg.split_off(svg.find("<svg").unwrap_or(0));
         self.with(Part::QrCode { caption, svg })
@@ -151,10 +129,7 @@ pub struct Form {
 impl Form {
     /// Creates a form that is sent to the URL `action`.
     pub fn new(action: impl Into<String>) -> Self {
-        Self {
-            action: action.into(),
-            ..Self::default()
-        }
+        Self { action: action.into(), ..Self::default() }
     }
 
     /// Adds a field that the user does not see.
@@ -185,11 +160,7 @@ mod tests {
         let text = "\"<i>";
         let form = Form::new(text).hidden("a", text).button("b", text);
         let page = Page::new(text).heading(text).text(text).warning(text);
-        let page = page
-            .command(text)
-            .fact("a", text)
-            .link(text, text)
-            .form(form);
+        let page = page.command(text).fact("a", text).link(text, text).form(form);
         assert_eq!(page.to_string().matches("&#34;&#60;i&#62;").count(), 12);
     }
 
@@ -197,10 +168,6 @@ mod tests {
     fn a_page_with_the_longest_host_name_in_its_qr_code_is_below_50_kb() {
         let url = format!("https://{}/register/{}", "a".repeat(253), "b".repeat(38));
         let html = Page::new("Sign in").qr_code("Scan", &url).to_string();
-        assert!(
-            html.contains("<svg") && html.len() < 50_000,
-            "{}",
-            html.len()
-        );
+        assert!(html.contains("<svg") && html.len() < 50_000, "{}", html.len());
     }
 }

@@ -19,10 +19,7 @@ pub struct Queue {
 impl Queue {
     /// Creates a queue for that many permits.
     pub fn new(permits: usize) -> Self {
-        Self {
-            permits: Semaphore::new(permits),
-            waiting: Mutex::default(),
-        }
+        Self { permits: Semaphore::new(permits), waiting: Mutex::default() }
     }
 
     /// Waits for a permit.
@@ -38,10 +35,7 @@ impl Queue {
     /// Returns the waiting time of the oldest task; zero if none waits.
     pub fn delay(&self) -> Duration {
         let waiting = self.waiting.lock();
-        waiting
-            .values()
-            .next()
-            .map_or(Duration::ZERO, Instant::elapsed)
+        waiting.values().next().map_or(Duration::ZERO, Instant::elapsed)
     }
 
     fn enter(&self) -> Place<'_> {

@@ -10,10 +10,7 @@ pub fn tailnet_url(server_url: &str, name: &str) -> String {
 /// Splits the URL of a tailnet into that of the server, and the name if it has one.
 pub fn split_tailnet_url(url: &str) -> (&str, Option<&str>) {
     let host_start = url.find("://").map_or(0, |at| at + "://".len());
-    match url[host_start..]
-        .find("/t/")
-        .map(|at| url.split_at(host_start + at))
-    {
+    match url[host_start..].find("/t/").map(|at| url.split_at(host_start + at)) {
         Some((server, path)) => (server, path.split('/').nth(2)),
         None => (url, None),
     }
@@ -25,11 +22,7 @@ pub fn take_tailnet(uri: &mut Uri) -> Option<String> {
     let (name, rest) = path.split_once('/').unwrap_or((path, ""));
     let query = uri.query().map(|it| format!("?{it}")).unwrap_or_default();
     let mut parts = uri.clone().into_parts();
-    parts.path_and_query = Some(
-        format!("/{}{query}", rest.trim_start_matches('/'))
-            .parse()
-            .ok()?,
-    );
+    parts.path_and_query = Some(format!("/{}{query}", rest.trim_start_matches('/')).parse().ok()?);
     let name = name.to_owned();
     *uri = Uri::from_parts(parts).ok()?;
     Some(name)
@@ -44,31 +37,18 @@ mod tests {
         let cases = [
             ("/t/acme/key?v=1", Some("acme"), "/key?v=1"),
             ("/t/acme", Some("acme"), "/"),
-            (
-                "https://host/t/acme//machine/map",
-                Some("acme"),
-                "https://host/machine/map",
-            ),
+            ("https://host/t/acme//machine/map", Some("acme"), "https://host/machine/map"),
             ("/api/t/acme/x", None, "/api/t/acme/x"),
         ];
         for (text, name, rest) in cases {
             let mut uri: Uri = text.parse().unwrap();
-            assert_eq!(
-                (take_tailnet(&mut uri).as_deref(), uri.to_string().as_str()),
-                (name, rest)
-            );
+            assert_eq!((take_tailnet(&mut uri).as_deref(), uri.to_string().as_str()), (name, rest));
         }
     }
 
     #[test]
     fn a_host_named_t_is_no_tailnet() {
-        assert_eq!(
-            split_tailnet_url("https://t/register/x"),
-            ("https://t/register/x", None)
-        );
-        assert_eq!(
-            split_tailnet_url("https://t/t/acme/register/x"),
-            ("https://t", Some("acme"))
-        );
+        assert_eq!(split_tailnet_url("https://t/register/x"), ("https://t/register/x", None));
+        assert_eq!(split_tailnet_url("https://t/t/acme/register/x"), ("https://t", Some("acme")));
     }
 }

@@ -14,10 +14,7 @@ pub struct Tasks {
 impl Tasks {
     /// Creates the tasks of `owner`, a name for error messages.
     pub fn new(owner: &'static str, running: JoinSet<()>) -> Self {
-        Self {
-            owner,
-            running: Mutex::new(running),
-        }
+        Self { owner, running: Mutex::new(running) }
     }
 
     /// Waits until a task has ended and returns the reason: it panicked, or returned unexpectedly.

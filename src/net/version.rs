@@ -41,10 +41,7 @@ impl VersionInfo {
     /// Returns this information with the version of a headscale release, and the program's own as
     /// its build suffix: `0.30.0+hydrascale.0.1.0`. Tools choose their requests by that version.
     pub fn as_headscale(&self, release: &str) -> Self {
-        Self {
-            version: format!("{release}+hydrascale.{}", self.version),
-            ..self.clone()
-        }
+        Self { version: format!("{release}+hydrascale.{}", self.version), ..self.clone() }
     }
 }
 

@@ -80,10 +80,7 @@ pub struct WebSocketIo<S> {
 impl<S> WebSocketIo<S> {
     /// Wraps an accepted socket.
     pub const fn new(socket: S) -> Self {
-        Self {
-            socket,
-            message: Bytes::new(),
-        }
+        Self { socket, message: Bytes::new() }
     }
 }
 
@@ -157,15 +154,11 @@ where
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket)
-            .poll_flush(cx)
-            .map_err(io::Error::other)
+        Pin::new(&mut self.socket).poll_flush(cx).map_err(io::Error::other)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket)
-            .poll_close(cx)
-            .map_err(io::Error::other)
+        Pin::new(&mut self.socket).poll_close(cx).map_err(io::Error::other)
     }
 }
 
@@ -225,10 +218,7 @@ mod tests {
             Message::Close(None),
         ]);
         let mut got = String::new();
-        WebSocketIo::new(&mut script)
-            .read_to_string(&mut got)
-            .await
-            .unwrap();
+        WebSocketIo::new(&mut script).read_to_string(&mut got).await.unwrap();
         assert_eq!(got, "abcde");
     }
 
@@ -243,15 +233,9 @@ mod tests {
     #[tokio::test]
     async fn long_writes_are_cut_into_messages() {
         let mut script = Script::default();
-        WebSocketIo::new(&mut script)
-            .write_all(&[1; SENT_LEN_MAX + 1])
-            .await
-            .unwrap();
-        let lens: Vec<usize> = script
-            .sent
-            .into_iter()
-            .map(|message| message.into_data().len())
-            .collect();
+        WebSocketIo::new(&mut script).write_all(&[1; SENT_LEN_MAX + 1]).await.unwrap();
+        let lens: Vec<usize> =
+            script.sent.into_iter().map(|message| message.into_data().len()).collect();
         assert_eq!(lens, [SENT_LEN_MAX, 1]);
     }
 }

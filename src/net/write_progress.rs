@@ -28,8 +28,7 @@ impl WriteProgress {
 
     /// Counts sent bytes.
     pub fn add(&self, bytes: usize) {
-        self.0
-            .fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.0.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 }
 

@@ -80,14 +80,7 @@ impl Announced {
 
     /// Returns a relay that another replica has described. It is not probed if `is_away`.
     pub const fn new(id: ReplicaId, name: String, relay: Relay, is_away: bool) -> Self {
-        Self {
-            id,
-            incarnation: 0,
-            name,
-            relay,
-            is_dead: false,
-            is_leaving: is_away,
-        }
+        Self { id, incarnation: 0, name, relay, is_dead: false, is_leaving: is_away }
     }
 
     fn of(replica: &Replica) -> Option<Self> {
@@ -114,11 +107,7 @@ impl Announced {
         if hosts.is_empty() {
             hosts.push(relay.hostname.to_ascii_lowercase());
         }
-        let derp = (
-            Service::Relay,
-            relay.derp_port,
-            relay.derp_port == server_port,
-        );
+        let derp = (Service::Relay, relay.derp_port, relay.derp_port == server_port);
         let stun = u16::try_from(relay.stun_port).map(|port| (Service::Stun, port, true));
         let mut addresses = Vec::new();
         for (service, port, may_share) in [derp].into_iter().chain(stun) {
@@ -176,10 +165,7 @@ pub async fn once(relays: &[Announced], server: Server<'_>) -> Vec<String> {
     failed.for_each(|it| it.due = Instant::now());
     history.update(relays, server, Target::probe).await;
     let failures = history.warnings(2);
-    duplicates(relays, server)
-        .into_iter()
-        .chain(failures)
-        .collect()
+    duplicates(relays, server).into_iter().chain(failures).collect()
 }
 
 /// Checks the relays of `state` for ever, and passes the current warnings to `publish`. Without
@@ -196,12 +182,7 @@ pub async fn run(
         let relays = Announced::all(&state());
         history.forget_others(&relays, server);
         let failures = history.warnings(FAILURES_MIN);
-        publish(
-            duplicates(&relays, server)
-                .into_iter()
-                .chain(failures)
-                .collect(),
-        );
+        publish(duplicates(&relays, server).into_iter().chain(failures).collect());
         if should_probe {
             history.update(&relays, server, Target::probe).await;
         }
@@ -225,9 +206,7 @@ impl History {
     fn forget_others(&mut self, relays: &[Announced], server: Server<'_>) {
         let targets = Target::all(relays, server);
         self.0.retain(|target, record| {
-            targets
-                .get(target)
-                .is_some_and(|owners| starts(owners) == record.starts)
+            targets.get(target).is_some_and(|owners| starts(owners) == record.starts)
         });
     }
 
@@ -249,12 +228,8 @@ impl History {
                 Some(_) => (RETRY_INTERVAL, before.saturating_add(1)),
                 None => (INTERVAL, 0),
             };
-            let record = Record {
-                starts: starts(&owners),
-                due: Instant::now() + pause,
-                failures,
-                warning,
-            };
+            let record =
+                Record { starts: starts(&owners), due: Instant::now() + pause, failures, warning };
             self.0.insert(target, record);
         }
     }

@@ -40,11 +40,7 @@ mod relay;
 mod server;
 mod share;
 #[cfg(any(test, feature = "testing"))]
-#[allow(
-    clippy::unwrap_used,
-    dead_code,
-    reason = "other packages use a part of the helpers"
-)]
+#[allow(clippy::unwrap_used, dead_code, reason = "other packages use a part of the helpers")]
 pub mod testing;
 #[cfg(test)]
 mod tests;

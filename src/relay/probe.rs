@@ -75,11 +75,7 @@ pub struct Expected<'a> {
 impl<'a> Expected<'a> {
     /// Accepts any certificate of `host_name`.
     pub const fn any(host_name: &'a str) -> Self {
-        Self {
-            host_name,
-            cert_name: "",
-            is_insecure: true,
-        }
+        Self { host_name, cert_name: "", is_insecure: true }
     }
 
     fn check(&self, leaf: Option<&CertificateDer<'_>>) -> Result<(), ProbeError> {
@@ -147,10 +143,7 @@ async fn within_timeout<T>(
     probe: impl Future<Output = Result<T, ProbeError>>,
 ) -> Result<T, ProbeError> {
     let lacks_route = |error: &io::Error| {
-        matches!(
-            error.kind(),
-            ErrorKind::NetworkUnreachable | ErrorKind::AddrNotAvailable
-        )
+        matches!(error.kind(), ErrorKind::NetworkUnreachable | ErrorKind::AddrNotAvailable)
     };
     match timeout(TIMEOUT, probe).await {
         Ok(Err(ProbeError::Io(error))) if address.is_ipv6() && lacks_route(&error) => {
@@ -253,11 +246,7 @@ mod tests {
     async fn a_relay_names_itself_if_its_certificate_is_the_expected_one() {
         let server = TestRelay::start(|_| Verdict::Allow);
         let probe = async |cert_name: &str| {
-            let expected = Expected {
-                host_name: "127.0.0.1",
-                cert_name,
-                is_insecure: false,
-            };
+            let expected = Expected { host_name: "127.0.0.1", cert_name, is_insecure: false };
             relay("127.0.0.1", server.addr().port(), &expected).await
         };
         for name in [&server.cert_name, ""] {

@@ -18,9 +18,6 @@ pub use self::server::{StunServer, StunSockets};
 pub fn fuzz(input: &[u8]) {
     if let Ok(transaction) = message::parse_request(input) {
         let response = message::Response::new(&transaction, ([192, 0, 2, 1], 1).into());
-        assert!(
-            response.as_bytes().len() <= input.len(),
-            "the response amplifies"
-        );
+        assert!(response.as_bytes().len() <= input.len(), "the response amplifies");
     }
 }

@@ -47,10 +47,7 @@ impl Acme {
         tasks: &mut JoinSet<()>,
     ) -> Self {
         let metrics = AcmeMetrics::default();
-        let keys = Keys {
-            cluster: cluster.clone(),
-            keyring: keyring.clone(),
-        };
+        let keys = Keys { cluster: cluster.clone(), keyring: keyring.clone() };
         let responder = Responder::new(keys.clone(), metrics.clone());
         let provider = dns_challenges::provider(config);
         tasks.spawn(Driver::new(keys, provider, metrics.clone(), now).run());
@@ -71,12 +68,7 @@ impl Acme {
                 }
             });
         }
-        Self {
-            cluster: cluster.clone(),
-            responder,
-            listener_error,
-            metrics,
-        }
+        Self { cluster: cluster.clone(), responder, listener_error, metrics }
     }
 
     /// Returns the routes that the client port adds.
@@ -95,11 +87,8 @@ impl Acme {
             return files.map_or(Transport::Plain, Transport::Tls);
         }
         let responder = Arc::clone(&self.responder);
-        let plain = plain_client_routes(
-            Arc::clone(&responder),
-            config.server_url.clone(),
-            routes.clone(),
-        );
+        let plain =
+            plain_client_routes(Arc::clone(&responder), config.server_url.clone(), routes.clone());
         Transport::Acme { responder, plain }
     }
 
@@ -153,11 +142,7 @@ async fn announce(
             settings: settings.clone(),
             listener_error: errors.borrow().clone(),
         };
-        let stored = state
-            .acme()
-            .replicas
-            .iter()
-            .find(|it| it.replica_id == replica_id);
+        let stored = state.acme().replicas.iter().find(|it| it.replica_id == replica_id);
         if stored != settings.is_some().then_some(&own)
             && state.settings().is_some()
             && let Err(error) = cluster.propose(Op::ConfigureAcme(own)).await

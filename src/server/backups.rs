@@ -97,18 +97,11 @@ struct Owner {
 impl Owner {
     fn new(name: &str, id: ReplicaId, cluster_id: String) -> Self {
         let is_unsafe = |c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c);
-        Self {
-            name: name.replace(is_unsafe, "_"),
-            id,
-            cluster_id,
-        }
+        Self { name: name.replace(is_unsafe, "_"), id, cluster_id }
     }
 
     fn prefix(&self) -> String {
-        format!(
-            "hydrascale-{}-id{}-{}-",
-            self.name, self.id, self.cluster_id
-        )
+        format!("hydrascale-{}-id{}-{}-", self.name, self.id, self.cluster_id)
     }
 
     /// Returns true if a prefix has this replica's id or its name: a renamed replica keeps its id,
@@ -354,10 +347,7 @@ mod tests {
         let folder = TempDir::new().unwrap();
         let schedule = schedule(&folder, 2);
         let name = |seconds: i64| schedule.name(Timestamp::from_unix_ms(seconds * 1000));
-        assert_eq!(
-            name(1_763_743_000),
-            "hydrascale-r3-id1-5f3c-20251121T163640Z.backup"
-        );
+        assert_eq!(name(1_763_743_000), "hydrascale-r3-id1-5f3c-20251121T163640Z.backup");
         let names: Vec<String> = [9, 1_000_000_000, 86_400].map(name).to_vec();
         assert!(names.iter().all(|name| schedule.is_own(name)));
         let written = name(1_000_000_000);
@@ -438,10 +428,7 @@ mod tests {
     async fn a_backup_that_is_not_whole_gets_no_name_and_costs_no_old_one() {
         let folder = TempDir::new().unwrap();
         let schedule = schedule(&folder, 1);
-        let old = schedule
-            .config
-            .directory
-            .join(schedule.name(Timestamp::from_unix_ms(0)));
+        let old = schedule.config.directory.join(schedule.name(Timestamp::from_unix_ms(0)));
         fs::create_dir_all(&schedule.config.directory).unwrap();
         fs::write(&old, "kept").unwrap();
         let path = schedule.config.directory.join(schedule.name(now()));

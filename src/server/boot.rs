@@ -202,10 +202,7 @@ pub(super) fn bootstrap(config: &ClusterConfig) -> Result<Option<Bootstrap>, Boo
         }
         Err(error) => return Err(error.into()),
     };
-    Ok(Some(Bootstrap {
-        expect: wanted.expect,
-        secret: Arc::new(secret),
-    }))
+    Ok(Some(Bootstrap { expect: wanted.expect, secret: Arc::new(secret) }))
 }
 
 /// Initializes an empty data directory: joins a cluster with the join token, forms one with the
@@ -272,10 +269,7 @@ pub(crate) async fn start_replica(
 
 async fn join(raft: &ReplicaConfig, path: &Path) -> Result<(), BootError> {
     let joined = Replica::join_cluster(raft, &read_join_token(path)?).await;
-    let id = joined.map_err(|source| BootError::Join {
-        path: path.to_owned(),
-        source,
-    })?;
+    let id = joined.map_err(|source| BootError::Join { path: path.to_owned(), source })?;
     tracing::info!(replica.id = id.0, "replica joined cluster");
     Ok(())
 }

@@ -125,9 +125,6 @@ mod tests {
     }
 
     fn source(given: &[&str], resolve: bool) -> NameSource {
-        NameSource {
-            given: given.iter().map(|text| text.parse().unwrap()).collect(),
-            resolve,
-        }
+        NameSource { given: given.iter().map(|text| text.parse().unwrap()).collect(), resolve }
     }
 }

@@ -20,10 +20,7 @@ const ANONYMOUS_BYTES: u64 = 2 << 20;
 /// that use `select(2)`. Go programs, including headscale, do the same.
 pub fn raise_open_files_limit() {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
+    let raised = Rlimit { current: limit.maximum, ..limit };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         tracing::warn!(%error, "cannot raise the limit on open files");
     }
@@ -65,10 +62,7 @@ fn derive(files: u64, memory_bytes: u64) -> Limits {
 /// Returns the lowest of the host's memory and the limits of the process's control groups, in bytes.
 fn memory_limit(root: &Path) -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(root.join(path)).unwrap_or_default();
-    let (info, groups) = (
-        read("proc/meminfo".as_ref()),
-        read("proc/self/cgroup".as_ref()),
-    );
+    let (info, groups) = (read("proc/meminfo".as_ref()), read("proc/self/cgroup".as_ref()));
     let kib = info.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let host = kib.and_then(|kib| kib.trim_end_matches("kB").trim().parse::<u64>().ok());
     let group = groups.lines().find_map(|line| line.strip_prefix("0::/"));
@@ -77,16 +71,8 @@ fn memory_limit(root: &Path) -> Option<u64> {
         .map(|group| group.join("memory.max"))
         .chain(["memory/memory.limit_in_bytes".into()]);
     // A group without a limit has the text `max`.
-    let limit = |file| {
-        read(&Path::new("sys/fs/cgroup").join(file))
-            .trim()
-            .parse()
-            .ok()
-    };
-    files
-        .filter_map(limit)
-        .chain(host.map(|kib| kib << 10))
-        .min()
+    let limit = |file| read(&Path::new("sys/fs/cgroup").join(file)).trim().parse().ok();
+    files.filter_map(limit).chain(host.map(|kib| kib << 10)).min()
 }
 
 #[cfg(test)]

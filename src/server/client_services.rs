@@ -60,11 +60,8 @@ pub(super) fn serve_clients(
     tasks: &mut JoinSet<()>,
 ) -> Result<ClientServices, ServeError> {
     let config = &*reloader.config().get();
-    let streams = MapStreams::new(
-        cluster.clone(),
-        reloader.select(Config::netmap),
-        cluster.clock(),
-    );
+    let streams =
+        MapStreams::new(cluster.clone(), reloader.select(Config::netmap), cluster.clock());
     let metrics = ControlMetrics::default();
     let funnel = dns_challenges::funnel_names(&streams, &config.funnel_addresses);
     let publisher = dns_challenges::spawn(config, cluster, funnel.clone(), tasks);
@@ -82,12 +79,7 @@ pub(super) fn serve_clients(
     let oidc = reloader.select(|config| config.oidc.clone());
     let sso = spawn_sso(reloader, cluster, &options, tasks);
     let (webhooks, webhook_metrics) = webhooks::spawn(reloader, cluster, &options, tasks);
-    let control = Control::new(
-        cluster.clone(),
-        streams.clone(),
-        options.clone(),
-        metrics.clone(),
-    );
+    let control = Control::new(cluster.clone(), streams.clone(), options.clone(), metrics.clone());
     tasks.spawn(control.clone().report_overload());
     let policy_mode = reloader.select(|config| config.policy.mode);
     let api_state = ApiState::remote(cluster, &streams, policy_mode, &webhooks)
@@ -127,10 +119,7 @@ pub(super) fn serve_clients(
     let front = |first: Router, api: &ApiState| {
         hydrascale_api::with_further_tailnets(first, api.clone(), further.routes())
     };
-    let router = front(
-        http_metrics.observe(router.merge(acme.routes())),
-        &api_state,
-    );
+    let router = front(http_metrics.observe(router.merge(acme.routes())), &api_state);
     let router = hydrascale_control::with_security_headers(router);
     acme.spawn_listener(config, (&control, &acceptors.challenges), tasks);
     let transport = acme.transport(config, tls, &router);
@@ -152,10 +141,7 @@ pub(super) fn serve_clients(
         router,
     ));
     let local = hydrascale_control::router(control.clone())
-        .merge(with_grpc(front(
-            hydrascale_api::router(api_state.local()),
-            &api_state.local(),
-        )))
+        .merge(with_grpc(front(hydrascale_api::router(api_state.local()), &api_state.local())))
         .merge(hydrascale_api::grpc::reflection());
     tasks.spawn(http::serve(PeerUserListener(listeners.local_socket), local));
     Ok(ClientServices {
@@ -214,17 +200,10 @@ pub(super) fn spawn_prober(
     tasks: &mut JoinSet<()>,
 ) {
     let (cluster, c2n) = (cluster.clone(), Arc::clone(streams.c2n()));
-    let reporter = ServiceReporter {
-        cluster: cluster.clone(),
-        c2n: Arc::clone(&c2n),
-    };
+    let reporter = ServiceReporter { cluster: cluster.clone(), c2n: Arc::clone(&c2n) };
     tasks.spawn(reporter.run());
     tasks.spawn(probes.run(move |config| {
-        let prober = Prober {
-            cluster: cluster.clone(),
-            c2n: Arc::clone(&c2n),
-            config: *config,
-        };
+        let prober = Prober { cluster: cluster.clone(), c2n: Arc::clone(&c2n), config: *config };
         prober.run()
     }));
 }

@@ -30,9 +30,7 @@ impl Scrape<'_> {
         help: &str,
         value: impl EncodeGaugeValue,
     ) -> fmt::Result {
-        let metric = self
-            .0
-            .encode_descriptor(name, help, None, MetricType::Gauge)?;
+        let metric = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
         ConstGauge::new(value).encode(metric)
     }
 
@@ -43,9 +41,7 @@ impl Scrape<'_> {
         help: &str,
         value: impl EncodeCounterValue,
     ) -> fmt::Result {
-        let metric = self
-            .0
-            .encode_descriptor(name, help, None, MetricType::Counter)?;
+        let metric = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
         ConstCounter::new(value).encode(metric)
     }
 }

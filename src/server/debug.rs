@@ -53,16 +53,8 @@ const PAGES: &[(&str, &str, Render)] = &[
 ];
 
 /// Pages of headscale about the Go runtime.
-const GO_PAGES: [&str; 8] = [
-    "gc",
-    "vars",
-    "pprof",
-    "pprof/",
-    "pprof/{*rest}",
-    "statsviz",
-    "statsviz/",
-    "statsviz/{*rest}",
-];
+const GO_PAGES: [&str; 8] =
+    ["gc", "vars", "pprof", "pprof/", "pprof/{*rest}", "statsviz", "statsviz/", "statsviz/{*rest}"];
 
 /// Time that a request waits while other pages are rendered.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -87,10 +79,7 @@ pub(crate) fn router(
         .route("/debug", get(index))
         .route("/debug/", get(index))
         .route("/debug/varz", get(async || Redirect::temporary("/metrics")))
-        .route(
-            "/debug/ping",
-            ping.with_state((cluster.clone(), streams.clone())),
-        );
+        .route("/debug/ping", ping.with_state((cluster.clone(), streams.clone())));
     for &(name, _, render) in PAGES {
         let handler =
             move |State(sources): State<Arc<Sources>>,
@@ -100,19 +89,14 @@ pub(crate) fn router(
     }
     for name in GO_PAGES {
         let text = "this page describes the Go runtime, which this server does not have; see process_* in /metrics\n";
-        router = router.route(
-            &format!("/debug/{name}"),
-            any((StatusCode::NOT_IMPLEMENTED, text)),
-        );
+        router = router.route(&format!("/debug/{name}"), any((StatusCode::NOT_IMPLEMENTED, text)));
     }
-    router
-        .route_layer(from_fn_with_state(access, access::check))
-        .with_state(Arc::new(Sources {
-            cluster: cluster.clone(),
-            streams: streams.clone(),
-            config,
-            rendering: Arc::new(Semaphore::new(1)),
-        }))
+    router.route_layer(from_fn_with_state(access, access::check)).with_state(Arc::new(Sources {
+        cluster: cluster.clone(),
+        streams: streams.clone(),
+        config,
+        rendering: Arc::new(Semaphore::new(1)),
+    }))
 }
 
 async fn index(State(sources): State<Arc<Sources>>) -> Page {
@@ -123,8 +107,7 @@ async fn index(State(sources): State<Arc<Sources>>) -> Page {
     for (name, description, _) in PAGES {
         page = page.link(format!("{name}: {description}"), format!("/debug/{name}"));
     }
-    page.link("ping: connection to a node", "/debug/ping")
-        .link("metrics", "/metrics")
+    page.link("ping: connection to a node", "/debug/ping").link("metrics", "/metrics")
 }
 
 async fn show(

@@ -64,17 +64,11 @@ pub(super) fn spawn(
         loop {
             if is_responsible(&cluster) {
                 let new = || Updater::new(&config.get().derp_sources, metrics.clone());
-                updater
-                    .get_or_insert_with(new)
-                    .step(&cluster, Instant::now())
-                    .await;
+                updater.get_or_insert_with(new).step(&cluster, Instant::now()).await;
             } else {
                 updater = None;
             }
-            if timeout_at(next_tick(CHECK_INTERVAL).deadline(), reload.notified())
-                .await
-                .is_ok()
-            {
+            if timeout_at(next_tick(CHECK_INTERVAL).deadline(), reload.notified()).await.is_ok() {
                 if updater.is_none() && !config.get().derp_sources.sources.is_empty() {
                     tracing::info!(
                         "DERP maps not read: only the leader of an upgraded cluster reads them"
@@ -160,9 +154,7 @@ impl Updater {
         }
         let state = cluster.state();
         let subjects = state.alarms().map(|(subject, _)| subject);
-        let outdated: Vec<_> = subjects
-            .filter(|subject| self.is_outdated_alarm(subject))
-            .collect();
+        let outdated: Vec<_> = subjects.filter(|subject| self.is_outdated_alarm(subject)).collect();
         for subject in outdated {
             cluster.clear_alarm(subject).await;
         }
@@ -170,10 +162,7 @@ impl Updater {
 
     /// Returns true for the alarm of a source that works or is no longer configured.
     fn is_outdated_alarm(&self, subject: &str) -> bool {
-        let mut failing = self
-            .sources
-            .iter()
-            .filter(|followed| followed.alarm.is_some());
+        let mut failing = self.sources.iter().filter(|followed| followed.alarm.is_some());
         let name = subject.strip_prefix(ALARM_PREFIX);
         name.is_some_and(|name| failing.all(|followed| followed.source.name != name))
     }
@@ -189,10 +178,7 @@ impl Updater {
             return;
         };
         let sources = self.wanted(&state);
-        match cluster
-            .propose(Op::SetDerpSources(pb::SetDerpSources { sources }))
-            .await
-        {
+        match cluster.propose(Op::SetDerpSources(pb::SetDerpSources { sources })).await {
             Ok(_) => tracing::info!("DERP maps applied"),
             Err(error) => tracing::debug!(%error, "cannot store DERP maps, retrying"),
         }
@@ -201,10 +187,7 @@ impl Updater {
 
     fn wanted(&self, state: &State) -> Vec<pb::DerpSource> {
         let wanted = |followed: &Followed| {
-            let json = followed
-                .regions_json
-                .as_deref()
-                .or_else(|| followed.stored(state))?;
+            let json = followed.regions_json.as_deref().or_else(|| followed.stored(state))?;
             Some(pb::DerpSource {
                 name: followed.source.name.clone(),
                 regions_json: json.to_owned(),
@@ -238,9 +221,7 @@ impl Followed {
                     keep_order(&mut regions, self.stored(&cluster.state()));
                 }
                 self.regions_json = serde_json::to_string(&regions).ok();
-                self.due = config
-                    .update_interval
-                    .and_then(|interval| now.checked_add(interval));
+                self.due = config.update_interval.and_then(|interval| now.checked_add(interval));
                 self.retry_delay = RETRY_DELAY_MIN;
             }
             Err(reason) => {

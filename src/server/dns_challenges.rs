@@ -33,11 +33,8 @@ pub(super) fn spawn(
     funnel: FunnelNames,
     tasks: &mut JoinSet<()>,
 ) -> Arc<Publisher> {
-    let publisher = Arc::new(Publisher::new(
-        cluster.clone(),
-        &funnel.base_domain,
-        provider(config),
-    ));
+    let publisher =
+        Arc::new(Publisher::new(cluster.clone(), &funnel.base_domain, provider(config)));
     if let Some(provider) = provider(config) {
         let metrics = publisher.metrics().clone();
         tasks.spawn(FunnelPublisher::new(cluster.clone(), funnel, provider, metrics).run());

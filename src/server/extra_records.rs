@@ -209,10 +209,7 @@ impl Follower {
 /// Starts the task that follows the file. Without one, it clears the alarm about an earlier file.
 pub(super) fn spawn(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
     let path = reloader.select(|config| config.extra_records_path.clone());
-    let (data_dir, cluster) = (
-        reloader.config().get().cluster.data_dir.clone(),
-        cluster.clone(),
-    );
+    let (data_dir, cluster) = (reloader.config().get().cluster.data_dir.clone(), cluster.clone());
     tasks.spawn(
         path.run(move |path| follow(Option::clone(&path), data_dir.clone(), cluster.clone())),
     );
@@ -246,18 +243,11 @@ pub(super) async fn check(config: &Config) -> Option<String> {
         },
         Err(error) => error.to_string(),
     };
-    Some(format!(
-        "dns.extra_records_path: {}: {reason}",
-        path.display()
-    ))
+    Some(format!("dns.extra_records_path: {}: {reason}", path.display()))
 }
 
 fn message(record: ExtraRecord) -> pb::ExtraRecord {
-    pb::ExtraRecord {
-        name: record.name,
-        kind: record.kind,
-        value: record.value,
-    }
+    pb::ExtraRecord { name: record.name, kind: record.kind, value: record.value }
 }
 
 /// Decides about the records of a file. `is_newer` is true if they are known to be newer than the
@@ -383,10 +373,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_appears_later_or_on_the_only_replica_is_not_ignored() {
         let cluster = cluster().await;
-        TestFollower::with("100.64.0.1")
-            .await
-            .follow(&cluster)
-            .await;
+        TestFollower::with("100.64.0.1").await.follow(&cluster).await;
         let mut late = TestFollower::with("").await;
         assert!(late.follower.follow(&cluster).await.is_err());
         late.write("100.64.0.2");
@@ -410,12 +397,6 @@ mod tests {
         cluster.raise_alarm(&format!("{ALARM}7"), "removed").await;
         replica.write("100.64.0.9");
         replica.follower.step(&cluster).await;
-        assert!(
-            cluster
-                .state()
-                .alarms()
-                .map(|(_, text)| text)
-                .eq(["member"])
-        );
+        assert!(cluster.state().alarms().map(|(_, text)| text).eq(["member"]));
     }
 }

@@ -16,9 +16,7 @@ pub async fn check_files(config: &Config) -> ConfigCheck {
     let policy = PolicyFile::open(config).await;
     let errors = [
         policy.as_ref().err().map(ToString::to_string),
-        sealing_source::read(cluster.sealing_keys.as_ref())
-            .err()
-            .map(|it| chain(&it)),
+        sealing_source::read(cluster.sealing_keys.as_ref()).err().map(|it| chain(&it)),
         boot::bootstrap(cluster).err().map(|it| chain(&it)),
         check_relay_key(config),
         check_join_token(config),
@@ -32,10 +30,7 @@ pub async fn check_files(config: &Config) -> ConfigCheck {
             warnings.push(format!("{}: {reason}", provider.block()));
         }
     }
-    ConfigCheck {
-        errors: errors.into_iter().flatten().collect(),
-        warnings,
-    }
+    ConfigCheck { errors: errors.into_iter().flatten().collect(), warnings }
 }
 
 fn check_relay_key(config: &Config) -> Option<String> {

@@ -47,12 +47,7 @@ pub(super) async fn run(
         return Ok(());
     }
     let consensus = Arc::new(replica.clone());
-    let cluster = Cluster::new(
-        consensus,
-        Arc::clone(machine),
-        replica.id(),
-        replica.incarnation(),
-    );
+    let cluster = Cluster::new(consensus, Arc::clone(machine), replica.id(), replica.incarnation());
     while cluster.linearizable().await.is_err() {
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
@@ -120,26 +115,13 @@ async fn attempt(
 ) -> Result<Report, ImportError> {
     let op = |step| Op::ImportRows(ImportRows { steps: vec![step] });
     if cluster.linearizable().await?.tailnet().is_none() {
-        let origin = Some(OriginRow {
-            name: UNFINISHED.to_owned(),
-            ..OriginRow::default()
-        });
-        cluster
-            .propose(op(ImportStep {
-                origin,
-                ..ImportStep::default()
-            }))
-            .await?;
+        let origin = Some(OriginRow { name: UNFINISHED.to_owned(), ..OriginRow::default() });
+        cluster.propose(op(ImportStep { origin, ..ImportStep::default() })).await?;
         cluster.enable_acme_if_new().await?;
         cluster.propose(Op::InitTailnet(init.clone())).await?;
     }
     let report = hydrascale_migration::import(cluster, Arc::clone(document), now(), false).await?;
     let delete_origin = UNFINISHED.to_owned();
-    cluster
-        .propose(op(ImportStep {
-            delete_origin,
-            ..ImportStep::default()
-        }))
-        .await?;
+    cluster.propose(op(ImportStep { delete_origin, ..ImportStep::default() })).await?;
     Ok(report)
 }

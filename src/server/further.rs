@@ -86,9 +86,7 @@ pub struct NestedDomain(Arc<TailnetEntry>);
 /// Checks the base domain of a configuration. A new tailnet's domain is checked when it is created.
 pub(super) fn check_base_domain(config: &Config, cluster: &Cluster) -> Result<(), NestedDomain> {
     let state = cluster.state();
-    let other = state
-        .further_tailnets()
-        .overlapping(&config.dns.base_domain);
+    let other = state.further_tailnets().overlapping(&config.dns.base_domain);
     other.map_or(Ok(()), |it| Err(NestedDomain(Arc::clone(it))))
 }
 
@@ -102,9 +100,7 @@ impl FurtherTailnets {
         });
         let weak = Arc::downgrade(&this);
         this.first.control.0.serve_further_tailnets(move |id| {
-            open(&weak, id)
-                .map(|services| services.map(|it| -> ControlLease { it }))
-                .boxed()
+            open(&weak, id).map(|services| services.map(|it| -> ControlLease { it })).boxed()
         });
         tasks.spawn(Arc::clone(&this).run());
         tasks.spawn(retention::run(this.cluster().clone()));
@@ -114,11 +110,7 @@ impl FurtherTailnets {
     /// Returns the source of the tailnets' HTTP routes.
     pub(super) fn routes(self: &Arc<Self>) -> OpenRoutes {
         let weak = Arc::downgrade(self);
-        Arc::new(move |id| {
-            open(&weak, id)
-                .map(|services| Some(services?.router()))
-                .boxed()
-        })
+        Arc::new(move |id| open(&weak, id).map(|services| Some(services?.router())).boxed())
     }
 
     /// Returns the source of the tailnets' DNS zones.
@@ -128,9 +120,9 @@ impl FurtherTailnets {
             let state = cluster.state();
             let entry = state.further_tailnets().overlapping(name);
             match entry.filter(|it| it.certificates && is_in_domain(name, &it.base_domain)) {
-                Some(entry) => open(&weak, TailnetId(entry.id))
-                    .map(|services| Some(services?.zone()))
-                    .boxed(),
+                Some(entry) => {
+                    open(&weak, TailnetId(entry.id)).map(|services| Some(services?.zone())).boxed()
+                }
                 None => std::future::ready(None).boxed(),
             }
         })
@@ -138,13 +130,8 @@ impl FurtherTailnets {
 
     /// Waits for the token refreshes in progress, and starts no more.
     pub(super) async fn stop_refreshing(&self) {
-        let all = Vec::from_iter(
-            self.running
-                .lock()
-                .values()
-                .filter_map(Running::started)
-                .cloned(),
-        );
+        let all =
+            Vec::from_iter(self.running.lock().values().filter_map(Running::started).cloned());
         join_all(all.iter().map(|it| it.sso.stop_refreshing())).await;
     }
 
@@ -220,21 +207,14 @@ impl FurtherTailnets {
 
     /// Stops the tailnets that are unused or outdated, and starts those that have work for the leader.
     fn check(&self) {
-        let (all, file, me) = (
-            self.cluster().tailnets(),
-            self.first.config.get(),
-            self.cluster().replica_id(),
-        );
+        let (all, file, me) =
+            (self.cluster().tailnets(), self.first.config.get(), self.cluster().replica_id());
         self.running.lock().retain(|id, running| {
             // A start that nobody awaits has no result until it is polled.
             let _ = running.services.clone().now_or_never();
             let state = all.get(*id);
             let has_records = state.is_some_and(|it| it.nodes_on(me).next().is_some());
-            if has_records
-                || running
-                    .started()
-                    .is_some_and(|it| Arc::strong_count(it) > 1)
-            {
+            if has_records || running.started().is_some_and(|it| Arc::strong_count(it) > 1) {
                 running.used_at = Instant::now();
             }
             let entry = state.and_then(|it| it.entry());

@@ -19,11 +19,7 @@ pub(super) fn source(config: &Config) -> Option<Source> {
 
 /// Returns true if other replicas take part in the creation of the cluster.
 pub(super) fn is_formed_by_several(config: &Config) -> bool {
-    config
-        .cluster
-        .bootstrap
-        .as_ref()
-        .is_some_and(|it| it.expect > 1)
+    config.cluster.bootstrap.as_ref().is_some_and(|it| it.expect > 1)
 }
 
 /// Records in the data folder of a new cluster that its first start must not import.
@@ -40,14 +36,8 @@ pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadEr
     let Some(source) = source(config) else {
         return Ok(None);
     };
-    let refusal = |reason| LoadError {
-        database: source.database.to_string(),
-        reason,
-    };
-    let loaded = source
-        .load()
-        .map_err(LoadRefusal::Source)
-        .map_err(refusal)?;
+    let refusal = |reason| LoadError { database: source.database.to_string(), reason };
+    let loaded = source.load().map_err(LoadRefusal::Source).map_err(refusal)?;
     let Some((document, report)) = loaded else {
         return Ok(None);
     };

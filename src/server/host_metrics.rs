@@ -8,10 +8,7 @@ use super::collector::Scrape;
 
 /// Writes the metrics that follow from the status of the cluster.
 pub(super) fn collect(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
-    let own = status
-        .member(status.replica_id)
-        .cloned()
-        .unwrap_or_default();
+    let own = status.member(status.replica_id).cloned().unwrap_or_default();
     let members = status.members.iter();
     let round_trip_ms = members.clone().filter_map(|it| it.round_trip_ms).max();
     let differs = |it: &&MemberStatus| it.state_differs || it.halted;
@@ -54,7 +51,5 @@ pub(super) fn collect(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
             members.filter(differs).count() as f64,
         ),
     ];
-    gauges
-        .into_iter()
-        .try_for_each(|(name, help, value)| scrape.gauge(name, help, value))
+    gauges.into_iter().try_for_each(|(name, help, value)| scrape.gauge(name, help, value))
 }

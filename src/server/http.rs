@@ -152,10 +152,7 @@ mod tests {
             let router = Router::new().route("/", get(async move || answer.clone()));
             let mut tasks = JoinSet::new();
             tasks.spawn(serve(Dialled(dialled), router));
-            Self {
-                dial,
-                _tasks: tasks,
-            }
+            Self { dial, _tasks: tasks }
         }
 
         async fn connect(&self) -> DuplexStream {

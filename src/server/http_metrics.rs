@@ -41,10 +41,7 @@ impl HttpMetrics {
 }
 
 async fn count(State(metrics): State<HttpMetrics>, request: Request, next: Next) -> Response {
-    let endpoint = match (
-        request.method().as_str(),
-        request.extensions().get::<MatchedPath>(),
-    ) {
+    let endpoint = match (request.method().as_str(), request.extensions().get::<MatchedPath>()) {
         (method, Some(route)) if METHODS.contains(&method) => {
             format!("{method} {}", route.as_str())
         }
@@ -53,17 +50,11 @@ async fn count(State(metrics): State<HttpMetrics>, request: Request, next: Next)
     metrics.in_flight.inc();
     let (_open, start) = (InFlight(metrics.in_flight), Instant::now());
     let response = next.run(request).await;
-    let labels = Labels {
-        endpoint,
-        status: response.status().as_u16(),
-    };
+    let labels = Labels { endpoint, status: response.status().as_u16() };
     metrics.requests.get_or_create(&labels).inc();
     // A scanner would create a histogram for each pair of method and route.
     if !response.status().is_client_error() {
-        metrics
-            .durations
-            .get_or_create(&labels)
-            .observe(start.elapsed().as_secs_f64());
+        metrics.durations.get_or_create(&labels).observe(start.elapsed().as_secs_f64());
     }
     response
 }
@@ -92,22 +83,12 @@ mod tests {
         let router = metrics.observe(Router::new().route("/a/{id}", any(async || ())));
         for (method, path) in [("GET", "/a/OWN"), ("OWN", "/a/1"), ("GET", "/OWN")] {
             let request = Request::builder().method(method).uri(path);
-            router
-                .clone()
-                .oneshot(request.body(Body::empty()).unwrap())
-                .await
-                .unwrap();
+            router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
         }
         let (mut registry, mut text) = (Registry::default(), String::new());
         metrics.register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-        assert!(
-            text.contains(r#"total{endpoint="GET /a/{id}",status="200"} 1"#),
-            "{text}"
-        );
-        assert!(
-            text.contains("inflight 0") && !text.contains("OWN"),
-            "{text}"
-        );
+        assert!(text.contains(r#"total{endpoint="GET /a/{id}",status="200"} 1"#), "{text}");
+        assert!(text.contains("inflight 0") && !text.contains("OWN"), "{text}");
     }
 }

@@ -14,10 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-const KEYS: [&str; 2] = [
-    "preauth_keys.revoked_retention",
-    "preauth_keys.expired_retention",
-];
+const KEYS: [&str; 2] = ["preauth_keys.revoked_retention", "preauth_keys.expired_retention"];
 
 /// Starts the task that deletes keys while this replica is the leader.
 pub(super) fn spawn(config: Reloadable<TailnetConfig>, cluster: Cluster, tasks: &mut JoinSet<()>) {

@@ -129,11 +129,7 @@ pub async fn serve(
         Some(listeners) => listeners,
         None => Listeners::bind(&config).await?,
     };
-    let reload = Reload {
-        client_tls,
-        policy_file,
-        requested: reload,
-    };
+    let reload = Reload { client_tls, policy_file, requested: reload };
     let starting = RunningReplica::start(&config, (replica, machine), listeners, reload);
     let mut running = Box::pin(starting).await?;
     systemd::notify_ready("serving");

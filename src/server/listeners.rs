@@ -58,16 +58,10 @@ impl Listeners {
         };
         let unix_socket = &listeners.unix_socket;
         let local_socket = local_socket::bind(unix_socket, listeners.unix_socket_mode).await;
-        let local_socket = local_socket.map_err(|source| ServeError::Socket {
-            path: unix_socket.clone(),
-            source,
-        })?;
+        let local_socket = local_socket
+            .map_err(|source| ServeError::Socket { path: unix_socket.clone(), source })?;
         Ok(Self {
-            clients: ClientListeners {
-                port,
-                local_socket,
-                name_server,
-            },
+            clients: ClientListeners { port, local_socket, name_server },
             metrics,
             relay,
             stun,
@@ -83,9 +77,7 @@ pub(super) async fn listen(
     what: &'static str,
     addr: SocketAddr,
 ) -> Result<TcpListener, ServeError> {
-    bind(addr)
-        .await
-        .map_err(|source| cannot_listen(what, addr, source))
+    bind(addr).await.map_err(|source| cannot_listen(what, addr, source))
 }
 
 /// Binds `addr`; `[::]` is replaced by `0.0.0.0` on a host without IPv6.

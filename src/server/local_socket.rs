@@ -83,10 +83,7 @@ mod tests {
     #[tokio::test]
     async fn the_socket_is_unreachable_before_its_mode_is_set() {
         let folder = tempfile::tempdir().unwrap();
-        let (staging, path) = (
-            folder.path().join(".s.sock.new"),
-            folder.path().join("s.sock"),
-        );
+        let (staging, path) = (folder.path().join(".s.sock.new"), folder.path().join("s.sock"));
         // If it cannot be moved to its path, it stays in the private directory.
         fs::create_dir(&path).unwrap();
         bind_in(&staging, &path, 0o777).unwrap_err();

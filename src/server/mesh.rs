@@ -36,13 +36,7 @@ pub(super) fn spawn(
         StreamAcceptor::new(relay.clone(), Arc::downgrade(c2n), Arc::downgrade(history));
     // There is one relay per process, so this is set once.
     let _ = replica.set_message_handler(Arc::new(acceptor));
-    tasks.spawn(maintain_streams(
-        replica.clone(),
-        relay,
-        c2n.clone(),
-        history.clone(),
-        signals,
-    ));
+    tasks.spawn(maintain_streams(replica.clone(), relay, c2n.clone(), history.clone(), signals));
 }
 
 async fn maintain_streams(
@@ -100,9 +94,7 @@ impl OutgoingStreams {
         while self.tasks.try_join_next().is_some() {}
         for id in others {
             let tasks = &mut self.tasks;
-            self.running
-                .entry(*id)
-                .or_insert_with(|| tasks.spawn(start(*id)));
+            self.running.entry(*id).or_insert_with(|| tasks.spawn(start(*id)));
         }
     }
 }
@@ -176,12 +168,7 @@ impl StreamAcceptor {
         history: Weak<History>,
     ) -> (Self, Arc<PeerStreamSignals>) {
         let signals = Arc::<PeerStreamSignals>::default();
-        let acceptor = Self {
-            relay,
-            c2n,
-            history,
-            signals: signals.clone(),
-        };
+        let acceptor = Self { relay, c2n, history, signals: signals.clone() };
         (acceptor, signals)
     }
 }
@@ -248,10 +235,7 @@ mod tests {
         assert_eq!(took, RECONNECT_DELAY_MIN * 3);
 
         streams_here(early);
-        assert_eq!(
-            waited(&signals, other).await,
-            RECONNECT_DELAY_MIN + RECONNECT_DELAY
-        );
+        assert_eq!(waited(&signals, other).await, RECONNECT_DELAY_MIN + RECONNECT_DELAY);
     }
 
     async fn waited(signals: &PeerStreamSignals, to: ReplicaId) -> Duration {

@@ -129,9 +129,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     // prefix.
     relay.register(&mut plain);
     stun.register(&mut plain);
-    Router::new()
-        .route("/metrics", get(scrape))
-        .with_state(Arc::new([own, plain]))
+    Router::new().route("/metrics", get(scrape)).with_state(Arc::new([own, plain]))
 }
 
 /// Returns the metrics that have the same names in headscale.
@@ -159,23 +157,13 @@ async fn scrape(
         text::encode(&mut body, plain).map(|()| body)
     });
     let Ok(Ok(body)) = encoding.await else {
-        return (
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "cannot encode the metrics",
-        )
-            .into_response();
+        return (StatusCode::INTERNAL_SERVER_ERROR, "cannot encode the metrics").into_response();
     };
     let accept = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
     let (kind, body) = if accept.is_some_and(|it| it.contains("application/openmetrics-text")) {
-        (
-            "application/openmetrics-text; version=1.0.0; charset=utf-8",
-            body,
-        )
+        ("application/openmetrics-text; version=1.0.0; charset=utf-8", body)
     } else {
-        (
-            "text/plain; version=0.0.4; charset=utf-8",
-            to_prometheus_text(&body),
-        )
+        ("text/plain; version=0.0.4; charset=utf-8", to_prometheus_text(&body))
     };
     ([(header::CONTENT_TYPE, kind)], body).into_response()
 }
@@ -250,17 +238,11 @@ fn collect_status(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
     scrape.gauge("raft_last_log_index", help, status.last_log_index)?;
     scrape.gauge("raft_term", "Raft term", status.term)?;
     let help = "1 if this replica is the leader, else 0";
-    scrape.gauge(
-        "raft_is_leader",
-        help,
-        u64::from(status.role == Role::Leader),
-    )?;
+    scrape.gauge("raft_is_leader", help, u64::from(status.role == Role::Leader))?;
     let help = "1 if this replica knows the leader, else 0";
     scrape.gauge("raft_has_leader", help, u64::from(status.leader.is_some()))?;
     let help = "1 if a write through this replica commits, else 0";
-    let commits = status
-        .member(status.replica_id)
-        .is_some_and(|it| it.fault.is_none());
+    let commits = status.member(status.replica_id).is_some_and(|it| it.fault.is_none());
     scrape.gauge("raft_commits", help, u64::from(commits))?;
     let help = "Voters that may fail before the cluster loses its quorum";
     scrape.gauge("raft_tolerated_failures", help, status.tolerated_failures)

@@ -98,11 +98,7 @@ pub fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
     let database = headscale_data::source(config).map(|source| source.database);
     // The clients of an earlier server cannot be given another URL.
     let refuse_new_url = || {
-        if has_key {
-            Ok(())
-        } else {
-            refuse_public_http(config)
-        }
+        if has_key { Ok(()) } else { refuse_public_http(config) }
     };
     if config.new_tailnet || database.is_none() {
         refuse_new_url()?;
@@ -157,10 +153,7 @@ fn refuse_public_http(config: &Config) -> Result<(), BootError> {
 /// reports a database that cannot be read. Blocks.
 pub fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
     let is_file = matches!(config.headscale_database, Some(HeadscaleDatabase::File(_)));
-    let is_new = matches!(
-        Source::of(&config.cluster),
-        Ok(Source::New | Source::Missing)
-    );
+    let is_new = matches!(Source::of(&config.cluster), Ok(Source::New | Source::Missing));
     let loaded = (is_file && is_new && !config.new_tailnet).then(|| headscale_data::load(config));
     let Some(Ok(Some((document, report)))) = loaded else {
         return Ok(Vec::new());
@@ -179,11 +172,7 @@ pub(super) async fn check_providers_at_start(config: &Config) -> Result<(), Boot
 /// Checks that no cluster is running if this start would create one by itself. Of several replicas
 /// that form a cluster, a late one must find that cluster running.
 pub(super) async fn check_no_live_cluster_at_start(config: &Config) -> Result<(), BootError> {
-    let is_alone = config
-        .cluster
-        .bootstrap
-        .as_ref()
-        .is_none_or(|it| it.expect == 1);
+    let is_alone = config.cluster.bootstrap.as_ref().is_none_or(|it| it.expect == 1);
     if is_alone && Source::of(&config.cluster)? == Source::New {
         check_no_live_cluster(config, Vec::new()).await?;
     }
@@ -200,9 +189,7 @@ pub async fn check_providers(config: &Config) -> Result<(), BootError> {
         (&config.headscale_database, config.new_tailnet)
     {
         let refused = |reason| format!("{reason}; --new-tailnet starts with an empty tailnet");
-        headscale_data::load(config)
-            .map_err(refused)
-            .map_err(BootError::Import)?;
+        headscale_data::load(config).map_err(refused).map_err(BootError::Import)?;
     }
     for provider in &config.oidc.providers {
         if provider.only_start_if_oidc_is_available
@@ -295,9 +282,7 @@ mod tests {
             "cluster: {bootstrap_expect: 3, peers: ['a:1'], bootstrap_secret_file: key}";
         let single = config(folder.path(), lines);
         let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
-        database
-            .execute_batch(include_str!("../migration/testdata/0.22.sql"))
-            .unwrap();
+        database.execute_batch(include_str!("../migration/testdata/0.22.sql")).unwrap();
         assert!(refusal(&single).contains("cannot read"));
         write("acl", "groups: {}");
         assert!(refusal(&single).contains("noise.private_key_path"));
@@ -311,15 +296,11 @@ mod tests {
         let (document, _) = headscale_data::load(&single).unwrap().unwrap();
         headscale_data::record_import(&single, &document).unwrap();
         assert!(refusal(&single).contains("imported before"));
-        database
-            .execute_batch("DELETE FROM machines WHERE id = 1")
-            .unwrap();
+        database.execute_batch("DELETE FROM machines WHERE id = 1").unwrap();
         assert_eq!(refusal(&single), "");
 
-        let postgres = config(
-            folder.path(),
-            "db_type: postgres\ndb_host: /missing\ndb_pass: hunter2",
-        );
+        let postgres =
+            config(folder.path(), "db_type: postgres\ndb_host: /missing\ndb_pass: hunter2");
         assert!(!format!("{:?}", postgres.headscale_database).contains("hunter2"));
         assert_eq!(refusal(&postgres), "");
         assert!(check_providers_at_start(&postgres).await.is_err());
@@ -330,11 +311,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let key = "noise: {private_key_path: key}\n";
         let named = config(folder.path(), &format!("{key}db_path: db.sqlite\n"));
-        fs::write(
-            folder.path().join("key"),
-            format!("privkey:{}", "7".repeat(64)),
-        )
-        .unwrap();
+        fs::write(folder.path().join("key"), format!("privkey:{}", "7".repeat(64))).unwrap();
         assert!(refusal(&named).contains("db.sqlite is missing"));
         let later = config(
             folder.path(),
@@ -342,9 +319,7 @@ mod tests {
         );
         assert!(warnings(&later).contains("`cluster init` would fail"));
         let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
-        database
-            .execute_batch("CREATE TABLE users (id INTEGER)")
-            .unwrap();
+        database.execute_batch("CREATE TABLE users (id INTEGER)").unwrap();
         assert!(warnings(&named).contains("the new tailnet is empty"));
         assert!(warnings(&config(folder.path(), key)).contains("set database.sqlite.path"));
     }
@@ -365,11 +340,7 @@ mod tests {
             assert!(check_init(&config).unwrap_err().needs_operator(), "{lines}");
         }
         assert_eq!(refusal(&public("cluster: {join_token_file: token}")), "");
-        fs::write(
-            folder.path().join("key"),
-            format!("privkey:{}", "7".repeat(64)),
-        )
-        .unwrap();
+        fs::write(folder.path().join("key"), format!("privkey:{}", "7".repeat(64))).unwrap();
         assert_eq!(refusal(&public(key)), "");
         Replica::init_cluster(&raft_config(&public("").cluster).unwrap()).unwrap();
         assert_eq!(refusal(&public("")), "");

@@ -86,10 +86,7 @@ pub(super) fn read(path: &Path) -> KeyFile {
         }
     };
     let key = text.trim().parse();
-    key.map(Some).map_err(|source| BootError::NoiseKey {
-        path: path.to_owned(),
-        source,
-    })
+    key.map(Some).map_err(|source| BootError::NoiseKey { path: path.to_owned(), source })
 }
 
 #[cfg(test)]

@@ -56,9 +56,7 @@ impl PolicyAlarm {
 fn alarm_text(policy: &PolicyVersion) -> Option<String> {
     let places = hidden_characters(&policy.text);
     let first = places.iter().next()?;
-    Some(format!(
-        "it may not mean what it shows, and `policy get` lists the places: {first}"
-    ))
+    Some(format!("it may not mean what it shows, and `policy get` lists the places: {first}"))
 }
 
 #[cfg(test)]

@@ -210,9 +210,7 @@ impl PolicyFile {
 
     async fn check(&self, state: Arc<State>) -> Result<(), PolicyFileError> {
         let text = self.text.clone();
-        let checked = self
-            .run_blocking(move || hydrascale_policy::check(&text, &state))
-            .await?;
+        let checked = self.run_blocking(move || hydrascale_policy::check(&text, &state)).await?;
         let warnings = checked.map_err(|errors| self.invalid(&errors))?;
         for warning in warnings.iter() {
             tracing::debug!(%warning, "warning about the policy file");
@@ -268,10 +266,7 @@ async fn run(
     let mut failure = None;
     loop {
         cluster.set_replica_alarm(ALARM, failure.as_deref()).await;
-        if timeout_at(next_tick(ALARM_INTERVAL).deadline(), reload.notified())
-            .await
-            .is_err()
-        {
+        if timeout_at(next_tick(ALARM_INTERVAL).deadline(), reload.notified()).await.is_err() {
             continue;
         }
         failure = None;
@@ -394,13 +389,7 @@ mod tests {
         let cluster = cluster_with(&[]).await;
         let (file, _folder) = file("{}").await;
         let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
-        let _refused = spawn(
-            None,
-            config(&file.path).into(),
-            &cluster,
-            reload.clone(),
-            &mut tasks,
-        );
+        let _refused = spawn(None, config(&file.path).into(), &cluster, reload.clone(), &mut tasks);
         reload.notify_one();
         until_in_force(&cluster, "{}").await;
     }
@@ -410,13 +399,7 @@ mod tests {
         let cluster = cluster_with(&[]).await;
         let (file, _folder) = file("{}").await;
         let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
-        let _refused = spawn(
-            None,
-            config(&file.path).into(),
-            &cluster,
-            reload.clone(),
-            &mut tasks,
-        );
+        let _refused = spawn(None, config(&file.path).into(), &cluster, reload.clone(), &mut tasks);
         let mut changes = cluster.subscribe();
         for (text, alarms) in [("{", 1), ("{}", 0)] {
             std::fs::write(&file.path, text).unwrap();
@@ -428,11 +411,7 @@ mod tests {
     }
 
     async fn until_in_force(cluster: &Cluster, text: &str) {
-        while cluster
-            .state()
-            .policy()
-            .is_none_or(|policy| policy.text != text)
-        {
+        while cluster.state().policy().is_none_or(|policy| policy.text != text) {
             tokio::task::yield_now().await;
         }
     }
@@ -444,13 +423,8 @@ mod tests {
         let (file, _folder) = file(text).await;
         let path = file.path.clone();
         let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
-        let mut refused = spawn(
-            Some(file),
-            config(&path).into(),
-            &cluster,
-            reload.clone(),
-            &mut tasks,
-        );
+        let mut refused =
+            spawn(Some(file), config(&path).into(), &cluster, reload.clone(), &mut tasks);
         until_in_force(&cluster, text).await;
         let author = cluster.state().policy().unwrap().author.clone();
         assert_eq!(author, "policy.path of replica r1");
@@ -484,10 +458,7 @@ mod tests {
         file.apply(&cluster, false).await.unwrap();
         std::fs::write(&file.path, "{\"acls\": 7}").unwrap();
         let error = file.reload(&cluster).await.unwrap_err();
-        assert!(
-            error.to_string().contains("policy.hujson (policy.path)"),
-            "{error}"
-        );
+        assert!(error.to_string().contains("policy.hujson (policy.path)"), "{error}");
         std::fs::write(&file.path, "").unwrap();
         let error = file.reload(&cluster).await.unwrap_err();
         assert!(error.to_string().contains("is empty"), "{error}");
@@ -534,25 +505,13 @@ mod tests {
                 Some(text) => std::fs::write(&path, text).unwrap(),
                 None => drop(std::fs::remove_file(&path)),
             }
-            let mut file = PolicyFile {
-                path,
-                author: String::new(),
-                text: String::new(),
-                settled: None,
-            };
+            let mut file =
+                PolicyFile { path, author: String::new(), text: String::new(), settled: None };
             file.read().await.unwrap_err().to_string()
         };
         assert!(refusal(None).await.contains("No such file"));
         assert!(refusal(Some(b"\xff")).await.contains("utf-8"));
-        assert!(
-            refusal(Some(&vec![b' '; POLICY_BYTES_MAX + 1]))
-                .await
-                .contains("longer")
-        );
-        assert!(
-            refusal(Some(b"{\"acls\": ["))
-                .await
-                .contains("(policy.path): line 1")
-        );
+        assert!(refusal(Some(&vec![b' '; POLICY_BYTES_MAX + 1])).await.contains("longer"));
+        assert!(refusal(Some(b"{\"acls\": [")).await.contains("(policy.path): line 1"));
     }
 }

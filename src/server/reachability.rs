@@ -16,10 +16,7 @@ pub fn check_reachability(config: &Config) -> Vec<Notice> {
     let is_possible = has_address && config.replicas_serve_server_url();
     let mut texts = notices(&config.server_url);
     texts.extend(
-        config
-            .cluster
-            .dial_plan
-            .then(|| dial_plan_notice(&config.server_url, is_possible)),
+        config.cluster.dial_plan.then(|| dial_plan_notice(&config.server_url, is_possible)),
     );
     let is_default = config.derp.listen.is_some() && *host == config.cluster.peer_advertise.host;
     let relay = relay_notice(host).filter(|_| is_default);

@@ -36,10 +36,7 @@ pub(super) async fn join_or_rejoin(
             return joined;
         }
         if let Err(error) = &joined {
-            tracing::info!(
-                reason = chain(error),
-                "replica cannot join; trying the rejoin secret"
-            );
+            tracing::info!(reason = chain(error), "replica cannot join; trying the rejoin secret");
         }
         match timeout(REJOIN_TIMEOUT, Replica::rejoin_cluster(&raft, listener)).await {
             Ok(Ok(_)) => return Ok(()),
@@ -60,10 +57,7 @@ pub(super) async fn after_damage(config: &ClusterConfig, damage: StartError) -> 
         let listener = listen("replicas", config.peer_listen).await?;
         Ok::<_, Cause>(Replica::rejoin_cluster(&raft_config(config)?, &listener).await?)
     };
-    tracing::error!(
-        error = chain(&damage),
-        "data folder is damaged; trying to rejoin"
-    );
+    tracing::error!(error = chain(&damage), "data folder is damaged; trying to rejoin");
     let waiting = async {
         // systemd would end a start that waits for long.
         tokio::time::sleep(Duration::from_secs(5)).await;

@@ -114,10 +114,7 @@ pub(super) fn key_path(config: &Config) -> PathBuf {
 
 fn certificate_source(config: &Config) -> CertificateSource {
     match &config.derp.certificate {
-        RelayCertificate::Files {
-            cert_path,
-            key_path,
-        } => {
+        RelayCertificate::Files { cert_path, key_path } => {
             let files = CertificateFiles::new(cert_path.clone(), key_path.clone());
             CertificateSource::Files(files)
         }
@@ -140,10 +137,7 @@ pub(super) fn announcement(config: &Config, relay: &RelayHandle) -> pb::Relay {
         ipv6: derp.public_ipv6.to_string(),
         derp_port: u32::from(derp.public_port),
         stun_port: i32::from(derp.stun_port),
-        cert_name: cert_name(config, relay)
-            .borrow()
-            .clone()
-            .unwrap_or_default(),
+        cert_name: cert_name(config, relay).borrow().clone().unwrap_or_default(),
         insecure_for_tests: derp.insecure_for_tests,
         can_port_80: false,
         public_key: relay.public_key().to_vec().into(),
@@ -179,10 +173,7 @@ pub(super) fn spawn_shared_certificate(
     if config.derp.port_kind != RelayPortKind::ClientPlain {
         return;
     }
-    let (noise_key, host) = (
-        sealing::noise_key_source(keyring),
-        config.derp.public_host.clone(),
-    );
+    let (noise_key, host) = (sealing::noise_key_source(keyring), config.derp.public_host.clone());
     let mut known = None;
     let mut present = move || {
         if let Ok(key) = noise_key(&cluster.state())
@@ -206,13 +197,7 @@ pub(super) fn spawn_check(config: &Config, cluster: Cluster, tasks: &mut JoinSet
     let (url, should_probe) = (config.server_url.clone(), config.derp.check_addresses);
     tasks.spawn(async move {
         let publish = |warnings| cluster.relay_warnings().set(warnings);
-        check::run(
-            || cluster.state(),
-            (url.host(), url.port()),
-            should_probe,
-            publish,
-        )
-        .await;
+        check::run(|| cluster.state(), (url.host(), url.port()), should_probe, publish).await;
     });
 }
 
@@ -255,11 +240,7 @@ struct DrainProgress {
 
 impl DrainProgress {
     const fn new(since: Instant) -> Self {
-        Self {
-            since,
-            quiet: false,
-            closed: false,
-        }
+        Self { since, quiet: false, closed: false }
     }
 
     async fn step(mut self, relay: &RelayHandle) -> Self {

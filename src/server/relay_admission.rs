@@ -70,11 +70,7 @@ impl Admission for NodeAdmission {
 
 impl NodeAdmission {
     pub(super) fn new(cluster: Cluster, verify_clients: bool) -> Self {
-        Self {
-            cluster,
-            verify_clients,
-            shares: Mutex::default(),
-        }
+        Self { cluster, verify_clients, shares: Mutex::default() }
     }
 
     /// Closes the connections of nodes that were removed or have lost their access.
@@ -90,10 +86,7 @@ impl NodeAdmission {
                     continue;
                 }
             };
-            match received
-                .as_ref()
-                .map(|applied| (&applied.state, &applied.change))
-            {
+            match received.as_ref().map(|applied| (&applied.state, &applied.change)) {
                 Err(RecvError::Closed) => return,
                 _ if self.is_open() => {}
                 Ok((state, AppliedChange::Change(change))) => {
@@ -109,19 +102,12 @@ impl NodeAdmission {
         let (all, now) = (self.cluster.tailnets(), self.cluster.now());
         if !self.is_open() {
             relay.close_unless(|key, id| {
-                all.get(id)
-                    .is_some_and(|it| verdict_for(it, key, now) == Verdict::Allow)
+                all.get(id).is_some_and(|it| verdict_for(it, key, now) == Verdict::Allow)
             });
         }
         self.shares.lock().retain(|id, share| {
-            let quota = all
-                .get(*id)
-                .and_then(|it| it.quota(Quota::RelayedBytesPerSecond));
-            share
-                .upgrade()
-                .zip(quota)
-                .map(|(share, quota)| share.set_quota(quota))
-                .is_some()
+            let quota = all.get(*id).and_then(|it| it.quota(Quota::RelayedBytesPerSecond));
+            share.upgrade().zip(quota).map(|(share, quota)| share.set_quota(quota)).is_some()
         });
     }
 
@@ -131,17 +117,12 @@ impl NodeAdmission {
     }
 
     fn tailnet_of(&self, key: &NodeKey) -> Option<Arc<State>> {
-        self.cluster
-            .tailnets()
-            .holders(&Locator::Node(*key))
-            .next()
-            .cloned()
+        self.cluster.tailnets().holders(&Locator::Node(*key)).next().cloned()
     }
 
     fn verdict(&self, key: &NodeKey) -> Verdict {
         let verdict = |state: Arc<State>| verdict_for(&state, key, self.cluster.now());
-        self.tailnet_of(key)
-            .map_or(Verdict::Deny(DenyReason::UnknownNode), verdict)
+        self.tailnet_of(key).map_or(Verdict::Deny(DenyReason::UnknownNode), verdict)
     }
 }
 
@@ -198,10 +179,8 @@ mod tests {
         let (key, closed) = connect(&relay).await;
         let (_, stranger_closed) = connect(&relay).await;
         let auth_id = format!("hskey-authreq-{:024}", 1);
-        let login = pb::StartLogin {
-            node_key: key.as_bytes().to_vec().into(),
-            ..login(&auth_id, 1, 1)
-        };
+        let login =
+            pb::StartLogin { node_key: key.as_bytes().to_vec().into(), ..login(&auth_id, 1, 1) };
         let approval = pb::ApproveLogin {
             auth_id,
             user_id: 1,
@@ -216,10 +195,7 @@ mod tests {
         tasks.spawn(admission.evict(relay.handle.clone()));
         // The first periodic check closes only the connection of the unknown node.
         stranger_closed.await;
-        assert_eq!(
-            verdict_for(&tailnet.cluster.state(), &key, now()),
-            Verdict::Allow
-        );
+        assert_eq!(verdict_for(&tailnet.cluster.state(), &key, now()), Verdict::Allow);
         tailnet.ok("POST", "/user/1/suspend", json!({})).await;
         timeout(EVICTION_INTERVAL / 2, closed).await.unwrap();
     }

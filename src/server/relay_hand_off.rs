@@ -88,10 +88,8 @@ mod tests {
             tokio::task::yield_now().await;
         }
         let mut tasks = JoinSet::new();
-        tasks.spawn(hand_off(
-            || Some(Outage::without_leader(HAND_OFF_AFTER)),
-            relay.handle.clone(),
-        ));
+        tasks
+            .spawn(hand_off(|| Some(Outage::without_leader(HAND_OFF_AFTER)), relay.handle.clone()));
         closed.await;
     }
 

@@ -24,10 +24,7 @@ pub(super) struct Reloader {
 
 impl Reloader {
     pub(super) fn new(config: Config) -> Self {
-        Self {
-            config: config.into(),
-            parts: Vec::new(),
-        }
+        Self { config: config.into(), parts: Vec::new() }
     }
 
     /// Returns the whole configuration.

@@ -40,10 +40,7 @@ impl Places {
 
     pub(super) fn of_further_tailnet(config: &FurtherTailnetConfig) -> Self {
         let issuers = config.oidc.providers.iter().map(|it| it.issuer.clone());
-        Self {
-            dns: config.netmap.dns.clone(),
-            hosts: issuers.collect(),
-        }
+        Self { dns: config.netmap.dns.clone(), hosts: issuers.collect() }
     }
 
     /// Returns the names of these places, and of the relays and the federated identities in a state.
@@ -83,11 +80,8 @@ impl Places {
 fn aliases(dns: &DnsConfig, state: &State) -> Vec<pb::ExtraRecord> {
     let records = configured_records(dns, state).into_iter();
     let aliases = records.filter(|it| it.r#type == ALIAS);
-    let aliases = aliases.map(|it| pb::ExtraRecord {
-        name: it.name,
-        kind: it.r#type,
-        value: it.value,
-    });
+    let aliases =
+        aliases.map(|it| pb::ExtraRecord { name: it.name, kind: it.r#type, value: it.value });
     aliases.take(EXTRA_RECORDS_MAX).collect()
 }
 
@@ -98,11 +92,7 @@ pub(super) fn spawn(places: Reloadable<Places>, cluster: Cluster, tasks: &mut Jo
             let mut changes = cluster.subscribe();
             reserve(&places.get(), &cluster).await;
             let changed = async {
-                while changes
-                    .recv()
-                    .await
-                    .is_ok_and(|applied| !concerns_names(&applied.change))
-                {}
+                while changes.recv().await.is_ok_and(|applied| !concerns_names(&applied.change)) {}
             };
             // Both outcomes lead to the next comparison.
             let _ = timeout_at(next_tick(CHECK_INTERVAL).deadline(), changed).await;
@@ -130,11 +120,7 @@ async fn reserve(places: &Places, cluster: &Cluster) {
     let state = cluster.state();
     let names = places.names(&state);
     if state.configured_names() == names
-        || cluster.is_outvoted(&[
-            "dns.extra_records",
-            "dns.extra_records_path",
-            "dns.base_domain",
-        ])
+        || cluster.is_outvoted(&["dns.extra_records", "dns.extra_records_path", "dns.base_domain"])
     {
         return;
     }
@@ -170,11 +156,7 @@ mod tests {
     #[tokio::test]
     async fn names_below_the_base_domain_and_addresses_are_reserved_while_they_are_configured() {
         let cluster = TestTailnet::new().await.cluster;
-        let names = [
-            "wiki.tn.example.org",
-            "git.example.org",
-            "a.b.tn.example.org",
-        ];
+        let names = ["wiki.tn.example.org", "git.example.org", "a.b.tn.example.org"];
         reserve(&dns(&names), &cluster).await;
         let names = cluster.state().configured_names();
         assert_eq!(names.labels, ["b", "id", "wiki"]);
@@ -222,9 +204,7 @@ mod tests {
     #[tokio::test]
     async fn a_policy_that_was_imported_gets_its_references() {
         let cluster = TestTailnet::new().await.cluster;
-        cluster
-            .ok(op::set_policy(r#"{"hosts": {"db": "100.64.0.1"}}"#))
-            .await;
+        cluster.ok(op::set_policy(r#"{"hosts": {"db": "100.64.0.1"}}"#)).await;
         reserve(&dns(&[]), &cluster).await;
         let address = "address:100.64.0.1".parse().unwrap();
         assert!(cluster.state().references_to(&address).policy);

@@ -126,11 +126,7 @@ impl Search {
                 self.ask(&places, 0).await;
                 continue;
             }
-            let questions = if interval == INTERVAL_MIN {
-                URL_QUESTIONS
-            } else {
-                1
-            };
+            let questions = if interval == INTERVAL_MIN { URL_QUESTIONS } else { 1 };
             self.ask(&places, questions).await;
             self.cluster.forget_old_rivals();
             interval = INTERVAL_MAX.min(interval * 2);
@@ -143,12 +139,7 @@ impl Search {
         let members = self.cluster.status().members;
         let is_free = |addr: &String| !members.iter().any(|it| it.reachable && it.addr == *addr);
         let silent = members.iter().map(|it| it.addr.clone()).filter(is_free);
-        let former = self
-            .cluster
-            .lineage()
-            .former_addrs
-            .into_iter()
-            .filter(is_free);
+        let former = self.cluster.lineage().former_addrs.into_iter().filter(is_free);
         let mut places = self.configured.clone();
         places.retain(|it| !matches!(it, Place::Peer(addr) if !is_free(addr)));
         places.extend(silent.map(Place::Member));

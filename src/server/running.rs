@@ -208,10 +208,7 @@ impl RunningReplica {
         self.relay.handle().set_quiet(true);
         let clients = tokio::time::timeout(CLIENT_DRAIN_TIMEOUT, self.clients.control.shut_down());
         let refresh = async {
-            tokio::join!(
-                self.clients.sso.stop_refreshing(),
-                self.clients.further.stop_refreshing()
-            )
+            tokio::join!(self.clients.sso.stop_refreshing(), self.clients.further.stop_refreshing())
         };
         let refresh = tokio::time::timeout(CLIENT_DRAIN_TIMEOUT, refresh);
         let (left, _, ()) = tokio::join!(clients, refresh, self.relay.drain(RELAY_DRAIN_DURATION));
@@ -232,10 +229,7 @@ async fn announcement_error(
     replica: &Replica,
     cluster: &Cluster,
 ) -> ServeError {
-    let known = cluster
-        .state()
-        .replica(replica.id())
-        .map(|it| it.incarnation);
+    let known = cluster.state().replica(replica.id()).map(|it| it.incarnation);
     if known <= Some(replica.incarnation()) {
         return ServeError::Fatal(refused.to_string());
     }
@@ -264,10 +258,7 @@ fn spawn_reload_tasks(
     cluster: &Cluster,
     mut then: Vec<Arc<Notify>>,
     tasks: &mut JoinSet<()>,
-) -> (
-    oneshot::Receiver<UnsealError>,
-    oneshot::Receiver<PolicyFileError>,
-) {
+) -> (oneshot::Receiver<UnsealError>, oneshot::Receiver<PolicyFileError>) {
     let config = reloader.config();
     let (reload_keys, reload_policy) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     then.push(reload_policy.clone());

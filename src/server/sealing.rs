@@ -22,13 +22,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// memory only for that time. It does not log why unsealing fails: the task of [`spawn`] reports
 /// that, and ends the replica.
 pub(super) fn noise_key_source(keyring: Keyring) -> NoiseKeySource {
-    Arc::new(
-        move |state| match unseal_noise_key(&keyring.keys(), state) {
-            Ok(Some(key)) => Ok(key),
-            Ok(None) => Err(NoiseKeyError::NotInitialised),
-            Err(_) => Err(NoiseKeyError::Sealed),
-        },
-    )
+    Arc::new(move |state| match unseal_noise_key(&keyring.keys(), state) {
+        Ok(Some(key)) => Ok(key),
+        Ok(None) => Err(NoiseKeyError::NotInitialised),
+        Err(_) => Err(NoiseKeyError::Sealed),
+    })
 }
 
 /// Starts the task that reads the keys again on `reload` and then notifies each of `then`. The

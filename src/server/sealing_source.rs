@@ -79,12 +79,8 @@ fn read_with(
             return Ok(SealingKeys::read(&Path::new(&folder).join(name))?);
         }
         SealingKeySource::Variable(name) => Zeroizing::new(variable(name)?),
-        SealingKeySource::Command(words) => {
-            run(words, COMMAND_TIMEOUT).map_err(|source| SealingSourceError::Command {
-                origin: origin(),
-                source,
-            })?
-        }
+        SealingKeySource::Command(words) => run(words, COMMAND_TIMEOUT)
+            .map_err(|source| SealingSourceError::Command { origin: origin(), source })?,
     };
     SealingKeys::parse(&text).map_err(|(line, reason)| SealingSourceError::Line {
         origin: origin(),
@@ -98,19 +94,14 @@ fn read_with(
 fn run(words: &[String], limit: Duration) -> io::Result<Zeroizing<String>> {
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);
-    command
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped());
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped());
     let (mut child, deadline) = (command.spawn()?, Instant::now() + limit);
     let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
     let (sender, receiver) = mpsc::sync_channel(1);
     thread::spawn(move || {
         // A text that grows would leave copies in memory.
         let mut text = Zeroizing::new(String::with_capacity(2 * usize::from(OUTPUT_BYTES_MAX)));
-        let read = output
-            .take(OUTPUT_BYTES_MAX.into())
-            .read_to_string(&mut text);
+        let read = output.take(OUTPUT_BYTES_MAX.into()).read_to_string(&mut text);
         let _ = sender.send(read.map(|_| text));
     });
     let text = receiver.recv_timeout(limit).ok();
@@ -120,9 +111,7 @@ fn run(words: &[String], limit: Duration) -> io::Result<Zeroizing<String>> {
     let Some((text, status)) = text.zip(child.try_wait()?) else {
         child.kill()?;
         child.wait()?;
-        return Err(io::Error::other(format!(
-            "it did not finish within {limit:?}"
-        )));
+        return Err(io::Error::other(format!("it did not finish within {limit:?}")));
     };
     if !status.success() {
         return Err(io::Error::other(format!("it ended with {status}")));
@@ -162,24 +151,12 @@ mod tests {
     #[test]
     fn a_failure_names_the_source_and_neither_its_arguments_nor_its_output() {
         for (source, expected) in [
-            (
-                SealingKeySource::Credential("seal".to_owned()),
-                "$CREDENTIALS_DIRECTORY is not set",
-            ),
-            (
-                SealingKeySource::Command(shell("echo secret")),
-                "line 1 from the command sh",
-            ),
-            (
-                SealingKeySource::Command(shell("echo secret; exit 3")),
-                "exit status: 3",
-            ),
+            (SealingKeySource::Credential("seal".to_owned()), "$CREDENTIALS_DIRECTORY is not set"),
+            (SealingKeySource::Command(shell("echo secret")), "line 1 from the command sh"),
+            (SealingKeySource::Command(shell("echo secret; exit 3")), "exit status: 3"),
         ] {
             let error = chain(&read_with(&source, |_| None).unwrap_err());
-            assert!(
-                error.contains(expected) && !error.contains("secret"),
-                "{error}"
-            );
+            assert!(error.contains(expected) && !error.contains("secret"), "{error}");
         }
     }
 

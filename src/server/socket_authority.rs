@@ -43,10 +43,7 @@ where
             overwrite(&mut frame);
             frame
         });
-    Ok(join(
-        Cursor::new(preface).chain(StreamReader::new(frames)),
-        writer,
-    ))
+    Ok(join(Cursor::new(preface).chain(StreamReader::new(frames)), writer))
 }
 
 /// Overwrites the literal authority of a frame; `None` if it has none.
@@ -120,17 +117,11 @@ mod tests {
     fn only_the_authority_changes() {
         // An indexed field, a path, a compressed authority, an indexed field.
         let by_index = b"\x83\x45\x02/A\x41\x83abc\xbe";
-        assert_eq!(
-            overwritten(HEADERS, by_index),
-            b"\x83\x45\x02/A\x41\x03xxx\xbe"
-        );
+        assert_eq!(overwritten(HEADERS, by_index), b"\x83\x45\x02/A\x41\x03xxx\xbe");
         assert_eq!(overwritten(0, by_index), by_index);
         // A new size of the table, and a field with its name.
         let by_name = b"\x3f\xe1\x1f\x40\x0a:authority\x04%2Fs";
-        assert_eq!(
-            overwritten(HEADERS, by_name),
-            b"\x3f\xe1\x1f\x40\x0a:authority\x04xxxx"
-        );
+        assert_eq!(overwritten(HEADERS, by_name), b"\x3f\xe1\x1f\x40\x0a:authority\x04xxxx");
     }
 
     proptest! {

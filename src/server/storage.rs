@@ -34,9 +34,7 @@ impl Storage {
             .filter_map(Mount::parse)
             .filter(|mount| folder.starts_with(&mount.point));
         // Of several mounts at one path, the last one is visible.
-        below
-            .max_by_key(|mount| mount.point.len())
-            .map_or(Self::Durable, |mount| mount.storage())
+        below.max_by_key(|mount| mount.point.len()).map_or(Self::Durable, |mount| mount.storage())
     }
 
     /// Returns a warning if the folder will be deleted.
@@ -77,10 +75,7 @@ impl<'a> Mount<'a> {
     }
 
     fn storage(&self) -> Storage {
-        let is_overlay = matches!(
-            self.kind,
-            "overlay" | "fuse-overlayfs" | "fuse.fuse-overlayfs"
-        );
+        let is_overlay = matches!(self.kind, "overlay" | "fuse-overlayfs" | "fuse.fuse-overlayfs");
         if is_overlay && self.point == "/" {
             Storage::ContainerLayer
         } else if matches!(self.kind, "tmpfs" | "ramfs") {
@@ -103,9 +98,7 @@ fn is_unnamed_volume(name: &str) -> bool {
 /// Returns the path without symbolic links, as far as it exists.
 fn real_path(folder: &Path) -> PathBuf {
     let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
-    let existing = absolute
-        .ancestors()
-        .find_map(|path| path.canonicalize().ok());
+    let existing = absolute.ancestors().find_map(|path| path.canonicalize().ok());
     existing.unwrap_or(absolute)
 }
 

@@ -37,11 +37,7 @@ impl ClientTls {
         let mut files = CertificateFiles::new(files.cert_path.clone(), files.key_path.clone());
         let current = CurrentCertificate::new(files.load(&provider)?);
         let config = server_config(provider, Arc::clone(&current))?;
-        Ok(Self {
-            files,
-            current,
-            config,
-        })
+        Ok(Self { files, current, config })
     }
 
     /// Returns an acceptor that presents the current certificate to each new connection.
@@ -117,10 +113,7 @@ pub fn check_tls(config: &Config) -> Result<Vec<Notice>, CertificateError> {
         ("tls_cert_path", files)
     });
     let relay = match &config.derp.certificate {
-        RelayCertificate::Files {
-            cert_path,
-            key_path,
-        } => {
+        RelayCertificate::Files { cert_path, key_path } => {
             let files = CertificateFiles::new(cert_path.clone(), key_path.clone());
             Some(("cluster.derp.cert_file", files))
         }
@@ -131,9 +124,7 @@ pub fn check_tls(config: &Config) -> Result<Vec<Notice>, CertificateError> {
     for (key, mut files) in client.into_iter().chain(relay) {
         let certificate = files.load(&provider)?;
         if let Some(end) = overdue_end(&certificate.cert, now()) {
-            notices.push(Notice(format!(
-                "{key}: the certificate is valid until {end}; renew it"
-            )));
+            notices.push(Notice(format!("{key}: the certificate is valid until {end}; renew it")));
         }
     }
     Ok(notices)
@@ -166,10 +157,7 @@ mod tests {
     }
 
     fn files(folder: &Path) -> TlsFiles {
-        TlsFiles {
-            cert_path: folder.join("tls.crt"),
-            key_path: folder.join("tls.key"),
-        }
+        TlsFiles { cert_path: folder.join("tls.crt"), key_path: folder.join("tls.key") }
     }
 
     /// Returns true if a new client that trusts only `trusted` can connect.
@@ -204,10 +192,7 @@ mod tests {
         assert!(!can_connect(&acceptor, &old).await);
 
         let other = files.key_path.with_extension("other");
-        let unfit = TlsFiles {
-            cert_path: files.cert_path.clone(),
-            key_path: other,
-        };
+        let unfit = TlsFiles { cert_path: files.cert_path.clone(), key_path: other };
         write_pair(&unfit, 90);
         assert!(tls.refresh(now()).is_err(), "the key is still the old one");
         assert!(can_connect(&acceptor, &new).await);
@@ -228,9 +213,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(CHECK_INTERVAL / 2, served)
-            .await
-            .unwrap();
+        tokio::time::timeout(CHECK_INTERVAL / 2, served).await.unwrap();
     }
 
     fn config(files: &TlsFiles) -> Config {
@@ -252,9 +235,7 @@ mod tests {
         let files = files(folder.path());
         let is_named = |config: &Config| {
             let notices = check_tls(config).unwrap();
-            notices
-                .iter()
-                .any(|notice| notice.0.starts_with("tls_cert_path: "))
+            notices.iter().any(|notice| notice.0.starts_with("tls_cert_path: "))
         };
         write_pair(&files, 90);
         assert!(!is_named(&config(&files)));
@@ -262,11 +243,7 @@ mod tests {
         assert!(!is_named(&config(&files)), "a quarter of it is left");
         write_pair(&files, 1);
         assert!(is_named(&config(&files)));
-        fs::write(
-            &files.key_path,
-            KeyPair::generate().unwrap().serialize_pem(),
-        )
-        .unwrap();
+        fs::write(&files.key_path, KeyPair::generate().unwrap().serialize_pem()).unwrap();
         let error = check_tls(&config(&files)).unwrap_err();
         assert!(error.to_string().contains("tls.key"), "{error}");
     }

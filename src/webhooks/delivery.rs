@@ -82,10 +82,7 @@ impl Delivery {
             cluster,
             transport: Arc::new(Http::new(options.destinations.clone())),
             options,
-            names: Names {
-                server_url,
-                base_domain,
-            },
+            names: Names { server_url, base_domain },
             clock,
             metrics: WebhookMetrics::default(),
         }
@@ -193,11 +190,7 @@ impl Delivery {
     /// Removes events from a queue. It retries, so that a cluster that cannot write does not send
     /// the same events again and again.
     async fn dequeue(&self, webhook_id: u64, last_number: u64, dropped: bool) {
-        let op = Op::DequeueEvents(DequeueEvents {
-            webhook_id,
-            last_number,
-            dropped,
-        });
+        let op = Op::DequeueEvents(DequeueEvents { webhook_id, last_number, dropped });
         while self.cluster.propose(op.clone()).await.is_err() && self.cluster.leads() {
             sleep(RETRY_MIN).await;
         }
@@ -244,9 +237,7 @@ impl Delivery {
     }
 
     fn age(&self, at_ms: i64) -> Duration {
-        self.clock
-            .now()
-            .saturating_since(Timestamp::from_unix_ms(at_ms))
+        self.clock.now().saturating_since(Timestamp::from_unix_ms(at_ms))
     }
 }
 

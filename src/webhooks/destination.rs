@@ -56,9 +56,7 @@ impl Destinations {
             Ok(address) => self.allows(address, has_tls),
             Err(_) => has_tls || !self.0.get().is_empty(),
         };
-        is_allowed
-            .then_some(url)
-            .ok_or(DestinationError::NotAllowed)
+        is_allowed.then_some(url).ok_or(DestinationError::NotAllowed)
     }
 
     pub(super) fn allows(&self, address: IpAddr, has_tls: bool) -> bool {

@@ -133,11 +133,7 @@ impl Names {
                 json!({ "content": parts.join("\n"), "allowed_mentions": mentions }).to_string()
             }
         };
-        Some(Batch {
-            body,
-            count: parts.len() as u64,
-            last_number: last_number?,
-        })
+        Some(Batch { body, count: parts.len() as u64, last_number: last_number? })
     }
 
     fn json(&self, state: &State, event: &EventRow, size: Size) -> Value {
@@ -228,11 +224,7 @@ impl Names {
 
     fn access_message(&self, event: &EventRow, text: &str, quote: fn(&str) -> String) -> String {
         let request = event.access.clone().unwrap_or_default();
-        let start = format!(
-            "User {} {text} {}",
-            quote(&event.name),
-            quote(&request.group)
-        );
+        let start = format!("User {} {text} {}", quote(&event.name), quote(&request.group));
         if matches!(event.kind(), AccessDenied | AccessEnded) {
             return start;
         }

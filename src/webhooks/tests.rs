@@ -34,9 +34,7 @@ async fn an_endpoint_that_was_down_for_an_hour_gets_every_event_over_two_leader_
         }
         for name in (0..5).map(|number| format!("u{minute}-{number}")) {
             let user_id = senders.user(&name).await;
-            senders
-                .propose(Op::DestroyUser(pb::DestroyUser { user_id }))
-                .await;
+            senders.propose(Op::DestroyUser(pb::DestroyUser { user_id })).await;
             expected.extend(["created", "deleted"].map(|verb| format!("User {name} {verb}")));
         }
         senders.pass(60).await;
@@ -100,9 +98,7 @@ async fn a_failing_endpoint_causes_few_writes_and_loses_old_events_with_an_alarm
     senders.pass(80).await;
     assert_eq!(senders.metrics.dropped.get(), 1);
     assert_eq!(senders.alarms(), ["webhook 1", "webhooks"]);
-    senders
-        .propose(Op::DeleteWebhook(pb::DeleteWebhook { id }))
-        .await;
+    senders.propose(Op::DeleteWebhook(pb::DeleteWebhook { id })).await;
     senders.pass(20).await;
     assert!(senders.alarms().is_empty());
 }
@@ -114,13 +110,7 @@ async fn a_policy_that_is_too_large_for_the_endpoint_is_reported_without_its_tex
     senders.answer(|post| Some(if post.body.len() > 1000 { 413 } else { 200 }));
     for text in ["{}".to_owned(), " ".repeat(1000)] {
         let author = "ann".to_owned();
-        senders
-            .propose(Op::SetPolicy(pb::SetPolicy {
-                text,
-                author,
-                ..Default::default()
-            }))
-            .await;
+        senders.propose(Op::SetPolicy(pb::SetPolicy { text, author, ..Default::default() })).await;
         senders.pass(3).await;
     }
     let bodies = senders.take("a");
@@ -183,13 +173,7 @@ impl Senders {
             };
             tokio::spawn(delivery.run())
         });
-        Self {
-            cluster,
-            control,
-            endpoints,
-            metrics,
-            replicas: replicas.into(),
-        }
+        Self { cluster, control, endpoints, metrics, replicas: replicas.into() }
     }
 
     async fn propose(&self, op: Op) -> u64 {
@@ -234,8 +218,7 @@ impl Senders {
     fn take(&self, url: &str) -> Vec<Value> {
         let mut requests = self.endpoints.requests.lock();
         let own = requests.extract_if(.., |post| *post.url == url);
-        own.map(|it| serde_json::from_str(&it.body).unwrap())
-            .collect()
+        own.map(|it| serde_json::from_str(&it.body).unwrap()).collect()
     }
 
     fn alarms(&self) -> Vec<String> {

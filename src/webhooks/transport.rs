@@ -38,10 +38,7 @@ pub(super) struct Http {
 
 impl Http {
     pub(super) fn new(destinations: Destinations) -> Self {
-        Self {
-            destinations,
-            clients: Default::default(),
-        }
+        Self { destinations, clients: Default::default() }
     }
 
     async fn send(&self, post: Post) -> Result<StatusCode, TransportError> {
@@ -78,10 +75,8 @@ impl Http {
 
     async fn client(&self, has_tls: bool) -> Result<Client, TransportError> {
         // A proxy or a redirect could reach an address that was not checked.
-        let builder = http_client::direct().dns_resolver(Resolver {
-            destinations: self.destinations.clone(),
-            has_tls,
-        });
+        let builder = http_client::direct()
+            .dns_resolver(Resolver { destinations: self.destinations.clone(), has_tls });
         Ok(http_client::build(builder).await?)
     }
 }
@@ -130,10 +125,7 @@ struct Resolver {
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let Self {
-            destinations,
-            has_tls,
-        } = self.clone();
+        let Self { destinations, has_tls } = self.clone();
         Box::pin(async move {
             let mut found: Vec<_> = lookup_host((name.as_str(), 0)).await?.collect();
             found.retain(|address| destinations.allows(address.ip(), has_tls));

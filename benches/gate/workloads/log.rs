@@ -50,9 +50,8 @@ impl Log {
             level: FEATURE_LEVELS.max,
         };
         let applied = self.machine.apply(&context, command);
-        let effects = applied.map_err(|error| ProposeError::Unavailable {
-            reason: error.to_string(),
-        })?;
+        let effects =
+            applied.map_err(|error| ProposeError::Unavailable { reason: error.to_string() })?;
         self.writes.lock().extend(effects.writes);
         self.machine.publish(context.index);
         Ok(effects.outcome)
@@ -69,11 +68,7 @@ impl Consensus for Log {
     }
 
     fn status(&self) -> Status {
-        Status {
-            quorum: true,
-            feature_level: Some(FEATURE_LEVELS.max),
-            ..Status::default()
-        }
+        Status { quorum: true, feature_level: Some(FEATURE_LEVELS.max), ..Status::default() }
     }
 
     fn now(&self) -> Timestamp {

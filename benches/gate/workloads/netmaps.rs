@@ -62,11 +62,7 @@ impl Replica {
         }
         let mut frames = streams.receive(n).await?;
         streams.settle(&mut frames).await;
-        Ok(Self {
-            tailnet,
-            streams,
-            n,
-        })
+        Ok(Self { tailnet, streams, n })
     }
 
     /// Measures from the start of `cause` until `receivers` have their frames.
@@ -125,11 +121,8 @@ impl Replica {
             endpoints: Some(addresses.collect::<Result<Vec<SocketAddr>, _>>()?),
             ..PeerChange::default()
         };
-        let update = pb::UpdateNode {
-            node_id: node_id.0,
-            endpoints: Some(endpoints),
-            ..Default::default()
-        };
+        let update =
+            pb::UpdateNode { node_id: node_id.0, endpoints: Some(endpoints), ..Default::default() };
         let report = async |replica: &mut Self| {
             replica.tailnet.cluster.update_node(update);
             Ok(())
@@ -167,21 +160,15 @@ impl Replica {
             process: 0,
         });
         let (section, frames) = self.command("online", peers.len(), open).await?;
-        let patch = PeerChange {
-            node_id,
-            online: Some(true),
-            ..PeerChange::default()
-        };
+        let patch = PeerChange { node_id, online: Some(true), ..PeerChange::default() };
         frames.check(&peers, |messages| is_only(messages, &patch))?;
         Ok(section)
     }
 
     /// An administrator creates a user.
     async fn user(&mut self) -> Result<Section> {
-        let create = Op::CreateUser(pb::CreateUser {
-            name: "newcomer".to_owned(),
-            ..Default::default()
-        });
+        let create =
+            Op::CreateUser(pb::CreateUser { name: "newcomer".to_owned(), ..Default::default() });
         let (section, frames) = self.command("user", 0, create).await?;
         frames.check(&[], |_| false)?;
         Ok(section)
@@ -233,9 +220,7 @@ impl Replica {
         let (id, peers) = (self.tailnet.nodes[self.n], self.tailnet.peers_of(self.n));
         let delete = Op::DeleteNode(pb::DeleteNode { node_id: id.0 });
         let (section, frames) = self.command("leave", peers.len(), delete).await?;
-        frames.check(&peers, |messages| {
-            messages.iter().any(|it| it.peers_removed == [id])
-        })?;
+        frames.check(&peers, |messages| messages.iter().any(|it| it.peers_removed == [id]))?;
         Ok(section)
     }
 

@@ -13,19 +13,11 @@ const PLAINTEXT: [u8; 128] = [7; 128];
 
 /// Seals and flushes records, one at a time.
 pub(super) async fn seal() -> Result<Section> {
-    let keys = SessionKeys {
-        client_to_server: [1; 32],
-        server_to_client: [2; 32],
-    };
+    let keys = SessionKeys { client_to_server: [1; 32], server_to_client: [2; 32] };
     let (decoder, encoder) = keys.server_halves();
     let mut wire = Vec::with_capacity(2 * RECORDS * PLAINTEXT.len());
-    let mut stream = NoiseStream::new(
-        &mut wire,
-        decoder,
-        encoder,
-        BytesMut::new(),
-        BytesMut::new(),
-    );
+    let mut stream =
+        NoiseStream::new(&mut wire, decoder, encoder, BytesMut::new(), BytesMut::new());
     let work = async move {
         for _ in 0..RECORDS {
             stream.write_all(&PLAINTEXT).await?;
@@ -40,9 +32,6 @@ pub(super) async fn seal() -> Result<Section> {
     while let Some(plaintext) = decoder.decode(&mut records)? {
         opened.extend_from_slice(&plaintext);
     }
-    ensure!(
-        opened == PLAINTEXT.repeat(RECORDS),
-        "the records do not contain the written bytes"
-    );
+    ensure!(opened == PLAINTEXT.repeat(RECORDS), "the records do not contain the written bytes");
     Ok(section.with_bytes(wire.len()))
 }

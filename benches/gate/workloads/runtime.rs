@@ -40,10 +40,7 @@ pub(super) fn run_in_turns<T: 'static>(
 
 fn builder() -> Builder {
     let mut builder = Builder::new_current_thread();
-    builder
-        .enable_all()
-        .start_paused(true)
-        .max_blocking_threads(1);
+    builder.enable_all().start_paused(true).max_blocking_threads(1);
     builder
 }
 

@@ -51,10 +51,7 @@ impl Frames {
         let distinct: BTreeMap<_, _> = self.0.iter().map(|(to, frame)| (frame, to)).collect();
         for (frame, number) in distinct {
             let messages = messages(frame)?;
-            ensure!(
-                is_right(&messages),
-                "node {number} has received {messages:?}"
-            );
+            ensure!(is_right(&messages), "node {number} has received {messages:?}");
         }
         Ok(())
     }

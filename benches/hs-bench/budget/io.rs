@@ -8,11 +8,7 @@ use tokio::process::Command;
 /// Returns the output of each process since its start, without connections that are closed.
 pub(super) async fn totals(pids: &[u32]) -> Result<Vec<Vec<Figure>>> {
     let options = ["--tcp", "--info", "--numeric", "--processes", "--oneline"];
-    let listed = Command::new("ss")
-        .args(options)
-        .output()
-        .await
-        .context("run ss")?;
+    let listed = Command::new("ss").args(options).output().await.context("run ss")?;
     ensure!(listed.status.success(), "ss cannot list the sockets");
     let sockets = String::from_utf8(listed.stdout)?;
     let totals = pids.iter().map(|pid| {
@@ -21,15 +17,10 @@ pub(super) async fn totals(pids: &[u32]) -> Result<Vec<Vec<Figure>>> {
             // The statistics after the owner have numbers that look like ports.
             let all = sockets.lines().filter_map(|line| line.split_once(&owner));
             let all = all.filter(|(addresses, _)| addresses.contains(&port));
-            all.filter_map(|(_, statistics)| number_after(statistics, label))
-                .sum()
+            all.filter_map(|(_, statistics)| number_after(statistics, label)).sum()
         };
         Ok(vec![
-            Figure::new(
-                "messages to replicas",
-                sent(PEER_PORT, "data_segs_out:"),
-                "1",
-            ),
+            Figure::new("messages to replicas", sent(PEER_PORT, "data_segs_out:"), "1"),
             Figure::new("bytes to replicas", sent(PEER_PORT, "bytes_sent:"), "B"),
             Figure::new("bytes to clients", sent(CLIENT_PORT, "bytes_sent:"), "B"),
             Figure::new("bytes to disk", written_bytes(*pid)? as f64, "B"),

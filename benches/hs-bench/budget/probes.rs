@@ -14,11 +14,7 @@ use tokio::process::{Child, Command};
 use super::Counts;
 
 /// Functions of mimalloc that Rust's global allocator calls.
-const ALLOCATORS: [&str; 3] = [
-    "mi_malloc_aligned",
-    "mi_zalloc_aligned",
-    "mi_realloc_aligned",
-];
+const ALLOCATORS: [&str; 3] = ["mi_malloc_aligned", "mi_zalloc_aligned", "mi_realloc_aligned"];
 const SYNCS: &str = "syscalls:sys_enter_fsync,syscalls:sys_enter_fdatasync";
 
 /// Probes in the executable of some processes. They are removed on drop.
@@ -32,16 +28,12 @@ impl Probes {
     pub(super) async fn add(context: &Context, pids: Vec<u32>) -> Result<Self> {
         let group = format!("hs_bench_{:08x}", rand::random::<u32>());
         let mut perf = Command::new("perf");
-        perf.arg("--buildid-dir")
-            .arg(context.scratch().join("perf"));
+        perf.arg("--buildid-dir").arg(context.scratch().join("perf"));
         perf.args(["probe", "--no-demangle", "--exec"]);
         perf.arg(fs::read_link(format!("/proc/{}/exe", pids[0]))?);
         perf.args(ALLOCATORS.map(|name| format!("--add={group}:{name}={name}")));
         let probes = Self { group, pids };
-        let added = perf
-            .output()
-            .await
-            .context("this row needs the package linux-perf")?;
+        let added = perf.output().await.context("this row needs the package linux-perf")?;
         let said = String::from_utf8_lossy(&added.stderr);
         ensure!(added.status.success(), "perf probe failed: {}", said.trim());
         Ok(probes)
@@ -71,10 +63,7 @@ impl Probes {
         let pipes = perf.stdin.as_mut().zip(perf.stdout.as_mut());
         let (input, output) = pipes.context("perf has no pipes")?;
         input.write_u8(b'\n').await?;
-        output
-            .read_u8()
-            .await
-            .context("perf stat has not started")?;
+        output.read_u8().await.context("perf stat has not started")?;
         Ok(perf)
     }
 

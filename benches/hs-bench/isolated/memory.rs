@@ -19,10 +19,7 @@ impl Memory {
     pub(super) fn of_empty(pids: &[u32]) -> Result<Self> {
         reset_peak_resident_bytes()?;
         let empty = resident_bytes(pids)? as f64;
-        Ok(Self {
-            empty,
-            with_nodes: empty,
-        })
+        Ok(Self { empty, with_nodes: empty })
     }
 
     /// Measures the cluster with its users and nodes, but without connections.

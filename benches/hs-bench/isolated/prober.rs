@@ -44,9 +44,7 @@ impl Prober {
     ) -> Self {
         let (stop, stopped) = oneshot::channel();
         let thread = spawn_blocking(move || {
-            let runtime = runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()?;
+            let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(probe(&rest, method, path, stopped))
         });
         Self { stop, thread }

@@ -42,8 +42,7 @@ pub(super) async fn measure(
     let leader = cluster.leader().await?;
     let victim = (leader + pair.number % 2) % cluster.size();
     let moving = move_streams(cluster, victim, fleet, pair.n);
-    pair.timed(side, "moved the streams to one replica", moving)
-        .await?;
+    pair.timed(side, "moved the streams to one replica", moving).await?;
 
     let revoker = Revoker::prepare(cluster, victim).await?;
     let prober = Prober::start(cluster, (victim + 1) % cluster.size()).await?;
@@ -62,11 +61,7 @@ pub(super) async fn measure(
     let probes = prober.finish().await?;
     fleet.converge().await?;
 
-    figures.push(Figure::new(
-        "leader killed",
-        f64::from(u8::from(was_leader)),
-        "1",
-    ));
+    figures.push(Figure::new("leader killed", f64::from(u8::from(was_leader)), "1"));
     let calm = probes.p99(calm_since..calm_since + CALM)?;
     figures.push(Figure::millis(API_P99, probes.p99(outage)?));
     let mut samples = pair.samples(RECONNECT, side, &figures);
@@ -78,18 +73,11 @@ pub(super) async fn measure(
 
 /// Moves all `n` streams to one replica. Starts again if the replica sends clients away meanwhile.
 async fn move_streams(cluster: &Cluster, index: usize, fleet: &mut Fleet, n: usize) -> Result<()> {
-    let start = Start {
-        server: Some(index),
-        at_once: false,
-        reconnects: true,
-    };
+    let start = Start { server: Some(index), at_once: false, reconnects: true };
     for _ in 0..MOVES_MAX {
         fleet.connect(start).await;
         fleet.converge().await?;
-        let streams = cluster
-            .replica(index)?
-            .metric("hydrascale_map_streams")
-            .await?;
+        let streams = cluster.replica(index)?.metric("hydrascale_map_streams").await?;
         if streams as usize == n {
             return Ok(());
         }
@@ -114,21 +102,9 @@ async fn kill(
         Figure::seconds("wall", complete - killed),
         Figure::seconds("cpu", cpu_time(survivors)? - server_before),
         Figure::seconds("generator cpu", cpu_time(&own)? - generator_before),
-        Figure::new(
-            "refusals",
-            (fleet.traffic().refusals - traffic.refusals) as f64,
-            "1",
-        ),
-        Figure::new(
-            "deltas",
-            (fleet.traffic().deltas - traffic.deltas) as f64,
-            "1",
-        ),
-        Figure::new(
-            "log entries",
-            last_entry(cluster, victim).await? - first_entry,
-            "1",
-        ),
+        Figure::new("refusals", (fleet.traffic().refusals - traffic.refusals) as f64, "1"),
+        Figure::new("deltas", (fleet.traffic().deltas - traffic.deltas) as f64, "1"),
+        Figure::new("log entries", last_entry(cluster, victim).await? - first_entry, "1"),
     ];
     Ok((killed..complete, figures))
 }

@@ -48,9 +48,7 @@ impl Revoker {
         let (running, is_running) = watch::channel(());
         let (ready, is_ready) = oneshot::channel();
         let mut thread = spawn_blocking(move || {
-            let runtime = runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()?;
+            let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
                 let (mut ids, mut witnesses) = (Vec::new(), Vec::new());
                 for _ in 0..REVOCATIONS_MAX {
@@ -102,9 +100,7 @@ async fn join(server: &Server, key: &str) -> Result<(u64, MapStream)> {
     let mut stream = connection.stream(&registration.hostname).await?;
     let map = stream.until(|it| it["Node"].is_object()).await?;
     // A server may hide a node from its peers until it has endpoints.
-    connection
-        .update(&registration.hostname, 1, &["192.0.2.1:41641"])
-        .await?;
+    connection.update(&registration.hostname, 1, &["192.0.2.1:41641"]).await?;
     let id = map["Node"]["ID"].as_u64().context("the node has no ID")?;
     Ok((id, stream))
 }
@@ -124,9 +120,7 @@ async fn revoke_all(
             break;
         }
         let begin = Instant::now();
-        let arrivals = witnesses
-            .iter_mut()
-            .map(|stream| stream.until(move |it| removes(it, id)));
+        let arrivals = witnesses.iter_mut().map(|stream| stream.until(move |it| removes(it, id)));
         let arrived = async { try_join_all(arrivals).await.map(|_| begin.elapsed()) };
         let done = timeout(LIMIT, futures::future::join(delete(rest, id), arrived)).await;
         let ((), latency) = done.with_context(|| format!("revoke node {id}"))?;

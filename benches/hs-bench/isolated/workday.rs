@@ -121,10 +121,8 @@ impl<'a> Workday<'a> {
         };
         Ok([
             self.cost("cpu per user", (CHANGES, 0), user).await?,
-            self.cost("cpu per unused group", (CHANGES, 0), group)
-                .await?,
-            self.cost("cpu per rule", (CHANGES, 2 * NODES_PER_USER), rule)
-                .await?,
+            self.cost("cpu per unused group", (CHANGES, 0), group).await?,
+            self.cost("cpu per rule", (CHANGES, 2 * NODES_PER_USER), rule).await?,
         ])
     }
 
@@ -135,8 +133,7 @@ impl<'a> Workday<'a> {
             rest.ok("POST", &path, json!({})).await.map(drop)
         };
         let receivers = SERVERS + NODES_PER_USER;
-        self.cost("cpu per rename", (CHANGES, receivers), rename)
-            .await
+        self.cost("cpu per rename", (CHANGES, receivers), rename).await
     }
 
     async fn join_and_leave(&mut self) -> Result<[Figure; 2]> {
@@ -144,11 +141,7 @@ impl<'a> Workday<'a> {
         let join = async |_: &Rest, _: &Fleet, turn: usize| nodes[turn].join().await;
         let joins = self.cost("cpu per join", (CHANGES, SERVERS), join).await?;
         let leave = async |rest: &Rest, _: &Fleet, turn: usize| nodes[turn].leave(rest).await;
-        Ok([
-            joins,
-            self.cost("cpu per leave", (CHANGES, SERVERS), leave)
-                .await?,
-        ])
+        Ok([joins, self.cost("cpu per leave", (CHANGES, SERVERS), leave).await?])
     }
 
     /// In each round of a second, ten laptops change, and two nodes join and leave again.
@@ -175,8 +168,7 @@ impl<'a> Workday<'a> {
             };
             tokio::try_join!(changes, visits).map(drop)
         };
-        self.cost("cpu per mixed second", (ROUNDS, SERVERS), round)
-            .await
+        self.cost("cpu per mixed second", (ROUNDS, SERVERS), round).await
     }
 }
 
@@ -194,9 +186,7 @@ async fn set_policy(rest: &Rest, policy: &Value) -> Result<()> {
 
 /// Returns the ID and the name of the first node of a user.
 async fn node_of(rest: &Rest, user: &str) -> Result<(String, String)> {
-    let (_, list) = rest
-        .call("GET", &format!("/node?user={user}"), None)
-        .await?;
+    let (_, list) = rest.call("GET", &format!("/node?user={user}"), None).await?;
     let field = |name: &str| Some(list["nodes"][0][name].as_str()?.to_owned());
     let found = field("id").zip(field("givenName"));
     found.with_context(|| format!("{user} has no node: {list}"))

@@ -72,9 +72,7 @@ pub(super) fn kind(node: usize, nodes: usize) -> Kind {
         let tags = [server % TAGS, (server / TAGS * 7 + server) % TAGS];
         return Kind::Server { tags };
     }
-    Kind::Person {
-        groups: groups_of(node % users(nodes)),
-    }
+    Kind::Person { groups: groups_of(node % users(nodes)) }
 }
 
 /// Returns the policy text. Rule `moved` has another destination tag than usual.
@@ -91,11 +89,7 @@ pub(super) fn policy(nodes: usize, moved: Option<usize>) -> String {
     }
     text.push_str("},\n\"acls\": [\n");
     for (number, rule) in rules().iter().enumerate() {
-        let ports = if number % 20 == 7 {
-            "22,443,8000-8080"
-        } else {
-            "*"
-        };
+        let ports = if number % 20 == 7 { "22,443,8000-8080" } else { "*" };
         let [one, other] = rule.groups;
         let dst = match rule.dst {
             Dst::Cidr(cidr) => format!("10.{cidr}.0.0/16"),
@@ -118,11 +112,7 @@ pub(super) fn policy(nodes: usize, moved: Option<usize>) -> String {
 impl Team {
     /// Creates a tailnet with this number of nodes.
     pub(super) fn new(nodes: usize) -> anyhow::Result<Self> {
-        let mut team = Self {
-            state: State::default(),
-            nodes,
-            index: 0,
-        };
+        let mut team = Self { state: State::default(), nodes, index: 0 };
         team.apply(Op::InitTailnet(v1::InitTailnet {
             settings: Some(v1::Settings {
                 ipv4_prefix: "100.64.0.0/10".into(),
@@ -138,10 +128,7 @@ impl Team {
         }))?;
         for user in 0..users(nodes) {
             let name = format!("u{user}");
-            team.apply(Op::CreateUser(v1::CreateUser {
-                name,
-                ..Default::default()
-            }))?;
+            team.apply(Op::CreateUser(v1::CreateUser { name, ..Default::default() }))?;
         }
         for node in 0..nodes {
             team.add_node(node)?;
@@ -184,11 +171,7 @@ impl Team {
             ..Default::default()
         }))?;
         if !routes.is_empty() {
-            let approved = v1::SetApprovedRoutes {
-                node_id,
-                routes,
-                keep: None,
-            };
+            let approved = v1::SetApprovedRoutes { node_id, routes, keep: None };
             let (_, more) = self.apply(Op::SetApprovedRoutes(approved))?;
             change.merge(more);
         }

@@ -62,10 +62,8 @@ async fn connect(member: SocketAddr, tasks: &mut JoinSet<()>) -> Result<SendRequ
 }
 
 async fn put_one(connection: SendRequest<Bytes>, number: usize) -> Result<()> {
-    let message = PutRequest {
-        key: format!("node-{number:08}").into(),
-        value: Bytes::from_static(&VALUE),
-    };
+    let message =
+        PutRequest { key: format!("node-{number:08}").into(), value: Bytes::from_static(&VALUE) };
     // A gRPC frame: not compressed, length, message.
     let mut frame = vec![0];
     frame.put_u32(u32::try_from(message.encoded_len())?);
@@ -93,9 +91,7 @@ async fn check_count(member: usize, acknowledged: usize) -> Result<()> {
     let answer = post(&to, "/v3/kv/range", COUNT_ALL, COUNT_LIMIT).await?;
     let answer: Value = serde_json::from_str(&answer.body)?;
     let count = answer["count"].as_str();
-    let count: usize = count
-        .with_context(|| format!("no count in {answer}"))?
-        .parse()?;
+    let count: usize = count.with_context(|| format!("no count in {answer}"))?.parse()?;
     ensure!(
         count == acknowledged,
         "etcd member {member} has {count} keys, but {acknowledged} were acknowledged"

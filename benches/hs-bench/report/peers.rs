@@ -12,11 +12,7 @@ use crate::bench::Side;
 /// Workload, metric and label of the figures for which more is better. `N` stands for the size.
 const RATES: &[(&str, &str, &str)] = &[
     ("registrations", "rate", "writes per second, N clients"),
-    (
-        "relay",
-        "per_cpu_second",
-        "relay packets per CPU-second, N-pair load",
-    ),
+    ("relay", "per_cpu_second", "relay packets per CPU-second, N-pair load"),
 ];
 /// The same for the figures for which less is better.
 const COSTS: &[(&str, &str, &str)] = &[
@@ -25,11 +21,7 @@ const COSTS: &[(&str, &str, &str)] = &[
     ("small", "idle cpu", "CPU, N idle nodes"),
     ("small", "resident per replica", "memory, N idle nodes"),
     ("client", "cpu per join", "client CPU per join, N peers"),
-    (
-        "client",
-        "cpu per restart",
-        "client CPU per restart, N peers",
-    ),
+    ("client", "cpu per restart", "client CPU per restart, N peers"),
     ("storm", "cpu", "CPU, N nodes join at once"),
     ("reconnect", "wall", "time until N streams reconnect"),
     ("idle", "cpu", "CPU, N idle streams"),
@@ -51,10 +43,7 @@ struct Bar {
 /// Returns the SVG, with each figure at its largest size.
 pub(super) fn build(workloads: &BTreeMap<String, Metrics>) -> Result<String> {
     let bars = bars(workloads);
-    let longest = bars
-        .iter()
-        .map(|bar| bar.factor.ln().abs())
-        .fold(1.0, f64::max);
+    let longest = bars.iter().map(|bar| bar.factor.ln().abs()).fold(1.0, f64::max);
     let bottom = LINE_HEIGHT * (i32::try_from(bars.len())? + 2);
     let mut svg = String::new();
     {
@@ -68,10 +57,7 @@ pub(super) fn build(workloads: &BTreeMap<String, Metrics>) -> Result<String> {
             let end = X_OF_ONE + (bar.factor.ln() / longest * BAR_LENGTH_MAX) as i32;
             let (left, right) = (end.min(X_OF_ONE), end.max(X_OF_ONE));
             let color = color(bar.side);
-            root.draw(&Rectangle::new(
-                [(left, y - 3), (right, y + 14)],
-                color.filled(),
-            ))?;
+            root.draw(&Rectangle::new([(left, y - 3), (right, y + 14)], color.filled()))?;
             root.draw_text(&bar.side.to_string(), &font.color(&color), (10, y))?;
             root.draw_text(&bar.label, &font, (90, y))?;
             root.draw_text(&format!("{:.2}", bar.factor), &font, (right + 6, y))?;
@@ -92,11 +78,7 @@ fn bars(workloads: &BTreeMap<String, Metrics>) -> Vec<Bar> {
                 let n = series.sizes().pop_last()?;
                 let factor = series.ratio(n, side)?.median.powi(power);
                 let label = label.replace('N', &n.to_string());
-                factor.is_normal().then_some(Bar {
-                    side,
-                    label,
-                    factor,
-                })
+                factor.is_normal().then_some(Bar { side, label, factor })
             }));
         }
     }
@@ -111,10 +93,7 @@ mod tests {
 
     #[test]
     fn a_quarter_of_the_cost_is_four_times_as_good() {
-        let records = [
-            record(10, Side::Current, 0, 1.0),
-            record(10, Side::Baseline, 0, 4.0),
-        ];
+        let records = [record(10, Side::Current, 0, 1.0), record(10, Side::Baseline, 0, 4.0)];
         let svg = build(&group(&records)).unwrap();
         assert!(svg.contains("CPU, 10 nodes join at once") && svg.contains("4.00"));
     }

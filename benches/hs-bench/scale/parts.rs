@@ -95,9 +95,7 @@ async fn ask<T: DeserializeOwned>(part: &mut Child, order: &Order) -> Result<T> 
     send(part, order).await?;
     let output = part.stdout.as_mut().context("the process has no output")?;
     let line = BufReader::new(output).lines().next_line().await?;
-    Ok(from_str(
-        &line.context("a process of the fleet has failed")?,
-    )?)
+    Ok(from_str(&line.context("a process of the fleet has failed")?)?)
 }
 
 /// Runs one part of a fleet until standard input ends.
@@ -113,10 +111,7 @@ pub(crate) async fn serve_part() -> Result<()> {
         limit: fleet::LIMIT,
     };
     let mut fleet = Fleet::part(plan, setup.numbers).await?;
-    let start = Start {
-        reconnects: true,
-        ..Start::default()
-    };
+    let start = Start { reconnects: true, ..Start::default() };
     fleet.connect(start).await;
     while let Some(line) = lines.next_line().await? {
         let answer = match from_str(&line)? {

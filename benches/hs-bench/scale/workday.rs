@@ -59,10 +59,6 @@ pub(super) async fn measure(cluster: &Cluster, parts: &mut Parts, n: usize) -> R
             percent().fold(0.0, f64::max),
             "% of a core",
         ),
-        Figure::new(
-            "workday traffic",
-            bytes as f64 / PERIOD.as_secs_f64(),
-            "B/s",
-        ),
+        Figure::new("workday traffic", bytes as f64 / PERIOD.as_secs_f64(), "B/s"),
     ])
 }

@@ -23,10 +23,7 @@ const NODES: u8 = 0x30;
 pub(super) fn decode_nodes(backup: &Path) -> Result<Vec<NodeRow>> {
     let file = fs::read(backup).with_context(|| format!("read {}", backup.display()))?;
     let mut file = Bytes::from(file);
-    ensure!(
-        take(&mut file, START.len())? == START,
-        "unknown format of the backup"
-    );
+    ensure!(take(&mut file, START.len())? == START, "unknown format of the backup");
     let (header_bytes, _checksum) = (length(&mut file)?, file.try_get_u32()?);
     take(&mut file, header_bytes)?;
     let mut nodes = Vec::new();

@@ -116,11 +116,7 @@ async fn overload(cluster: &Cluster, rest: &Rest, duration: Duration) -> Result<
 
 /// Starts a storm of new nodes whenever all nodes of the last storm have a full map.
 async fn send_storms(plan: Plan) -> Result<Infallible> {
-    let start = Start {
-        server: None,
-        at_once: true,
-        reconnects: true,
-    };
+    let start = Start { server: None, at_once: true, reconnects: true };
     loop {
         let (mut fleet, begin) = (Fleet::new(plan.clone()).await?, Instant::now());
         fleet.connect(start).await;

@@ -24,9 +24,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(bench: &Bench) -> Result<()> {
     let (one, sides) = (async |_| measure(bench).await, [Side::Current]);
-    bench
-        .compare("tailnets-ping", TAILNETS, 1, &sides, one)
-        .await
+    bench.compare("tailnets-ping", TAILNETS, 1, &sides, one).await
 }
 
 async fn measure(bench: &Bench) -> Result<Vec<Figure>> {

@@ -38,10 +38,7 @@ pub(super) fn cpu_per_byte() -> Result<f64> {
 /// Returns a peer as in a full map. Its three random keys are the part that does not compress.
 fn node(id: u8, random: &mut StdRng) -> Value {
     let mut key = |kind: &str| format!("{kind}:{}", HEXLOWER.encode(&random.random::<[u8; 32]>()));
-    let addresses = [
-        format!("100.64.0.{id}/32"),
-        format!("fd7a:115c:a1e0::{id:x}/128"),
-    ];
+    let addresses = [format!("100.64.0.{id}/32"), format!("fd7a:115c:a1e0::{id:x}/128")];
     json!({
         "ID": id,
         "StableID": id.to_string(),

@@ -41,9 +41,5 @@ pub fn sync_rate(folder: &Path, seconds: Duration) -> Result<SyncRate> {
     took.sort();
     #[expect(clippy::cast_precision_loss, reason = "a count below 2^52")]
     let per_second = took.len() as f64 / elapsed.as_secs_f64();
-    Ok(SyncRate {
-        per_second,
-        median: quantile(&took, 0.5),
-        p99: quantile(&took, 0.99),
-    })
+    Ok(SyncRate { per_second, median: quantile(&took, 0.5), p99: quantile(&took, 0.99) })
 }

@@ -71,10 +71,7 @@ fn write_rounds(readers: ChildStdout, sockets: usize, bytes: usize) -> Result<Wr
     }
     cpu.sort();
     wall.sort();
-    Ok(WriteLoop {
-        cpu: quantile(&cpu, 0.5),
-        wall: quantile(&wall, 0.5),
-    })
+    Ok(WriteLoop { cpu: quantile(&cpu, 0.5), wall: quantile(&wall, 0.5) })
 }
 
 /// Runs the readers of [`write_loop`] until all connections are closed.

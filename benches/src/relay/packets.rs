@@ -39,12 +39,7 @@ impl Packets {
     pub(super) fn new(window: usize, rng: &mut impl RngCore) -> Self {
         let mut random = vec![0; BODY_BYTES + usize::from(u8::MAX)];
         rng.fill_bytes(&mut random);
-        Self {
-            random,
-            window,
-            in_flight: VecDeque::new(),
-            oldest: 0,
-        }
+        Self { random, window, in_flight: VecDeque::new(), oldest: 0 }
     }
 
     /// Returns true if no packet is in flight.
@@ -76,10 +71,7 @@ impl Packets {
         let sent = sent.with_context(|| format!("packet {number} was never sent"))?;
         self.in_flight.drain(..=index);
         self.oldest = number + 1;
-        Ok(Arrival {
-            latency: now.saturating_duration_since(sent),
-            lost,
-        })
+        Ok(Arrival { latency: now.saturating_duration_since(sent), lost })
     }
 
     fn body(&self, number: u64) -> &[u8] {

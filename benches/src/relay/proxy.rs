@@ -32,10 +32,7 @@ async fn accept(
     loop {
         let (tcp, _) = listener.accept().await?;
         tcp.set_nodelay(true)?;
-        if let Ok(tls) = acceptor
-            .accept(BufReader::with_capacity(BUFFER_BYTES, tcp))
-            .await
-        {
+        if let Ok(tls) = acceptor.accept(BufReader::with_capacity(BUFFER_BYTES, tcp)).await {
             return Ok(tls);
         }
     }

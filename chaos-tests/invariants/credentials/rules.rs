@@ -1,10 +1,7 @@
 //! The credentials that an accepted operation uses, ends or may restore, according to its
 //! documentation.
 
-#![allow(
-    clippy::wildcard_enum_match_arm,
-    reason = "few commands concern a credential"
-)]
+#![allow(clippy::wildcard_enum_match_arm, reason = "few commands concern a credential")]
 
 use std::time::Duration;
 
@@ -128,9 +125,7 @@ fn used_by_registration(
 
 /// Returns true if the node has something that only a login can give it.
 fn has_gained(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
-    let is_extended = old
-        .expires_at
-        .is_some_and(|at| new.expires_at.is_none_or(|new| new > at));
+    let is_extended = old.expires_at.is_some_and(|at| new.expires_at.is_none_or(|new| new > at));
     (old.node_key, old.user_id, &old.tags) != (new.node_key, new.user_id, &new.tags)
         || old.is_expired(it.earlier)
         || old.awaits_approval && !new.awaits_approval
@@ -138,17 +133,13 @@ fn has_gained(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
 }
 
 fn accounts(user: Option<UserId>) -> impl Iterator<Item = Credential> {
-    user.into_iter()
-        .flat_map(|id| SUSPENDERS.map(|by| Credential::Account(id, by)))
+    user.into_iter().flat_map(|id| SUSPENDERS.map(|by| Credential::Account(id, by)))
 }
 
 /// Returns the credentials that must not work after the operation, each with true if the operation
 /// asked for its end.
 pub(super) fn ended(it: &Operation<'_>) -> Vec<(Credential, bool)> {
-    let requested = ended_keys(it)
-        .into_iter()
-        .chain(ended_access(it))
-        .chain(ended_logins(it));
+    let requested = ended_keys(it).into_iter().chain(ended_access(it)).chain(ended_logins(it));
     // A preapproved key ends the wait that a limited credential has caused.
     let is_weak = it.is_limited && matches!(it.op, Op::RevokeNodeApproval(_));
     let mut ended: Vec<_> = requested.map(|credential| (credential, !is_weak)).collect();
@@ -158,10 +149,7 @@ pub(super) fn ended(it: &Operation<'_>) -> Vec<(Credential, bool)> {
         let user = UserId(read.user_id);
         ended.push((Credential::Account(user, SuspendedBy::Provider), true));
         if *denial == i32::from(RefreshDenial::Token) {
-            let valid = it
-                .before
-                .nodes_by_user(user)
-                .filter(|node| !node.is_expired(it.earlier));
+            let valid = it.before.nodes_by_user(user).filter(|node| !node.is_expired(it.earlier));
             ended.extend(valid.map(|node| (Credential::NodeKey(node.node_key), false)));
         }
     }
@@ -180,9 +168,9 @@ fn ended_keys(it: &Operation<'_>) -> Vec<Credential> {
             Vec::from_iter(key.map(|key| Credential::UseOfKey(key.id)))
         }
         Op::RotateClientSecret(op) => tokens_of(before, &op.id).collect(),
-        Op::DeleteOauthClient(op) => tokens_of(before, &op.id)
-            .chain([Credential::OauthClient(op.id.clone())])
-            .collect(),
+        Op::DeleteOauthClient(op) => {
+            tokens_of(before, &op.id).chain([Credential::OauthClient(op.id.clone())]).collect()
+        }
         Op::UpdateOauthClient(op) if trust_of(before, &op.id) != op.trust.as_ref() => {
             tokens_of(before, &op.id).collect()
         }
@@ -191,8 +179,7 @@ fn ended_keys(it: &Operation<'_>) -> Vec<Credential> {
             let api = before.api_keys().filter(|key| key.user_id == user);
             let pre_auth = before.pre_auth_keys().filter(|key| key.user_id == user);
             let api = api.map(|key| Credential::ApiKey(key.id));
-            api.chain(pre_auth.map(|key| Credential::PreAuthKey(key.id)))
-                .collect()
+            api.chain(pre_auth.map(|key| Credential::PreAuthKey(key.id))).collect()
         }
         _ => Vec::new(),
     }
@@ -224,9 +211,7 @@ fn ended_access(it: &Operation<'_>) -> Vec<Credential> {
                 let login = directory.login(&user.provider_id);
                 login.is_some_and(|login| login.user_id == inactive.id)
             });
-            linked
-                .map(|user| Credential::Account(user.id, SuspendedBy::Scim))
-                .collect()
+            linked.map(|user| Credential::Account(user.id, SuspendedBy::Scim)).collect()
         }
         _ => Vec::new(),
     }
@@ -243,10 +228,7 @@ fn ended_logins(it: &Operation<'_>) -> Vec<Credential> {
                 Decision::RejectLogin(op) => Credential::Login(op.auth_id.clone()),
                 Decision::DecideSshCheck(op) => Credential::SshLogin(op.auth_id.clone()),
             });
-            decided
-                .into_iter()
-                .chain([Credential::SignIn(op.id.clone())])
-                .collect()
+            decided.into_iter().chain([Credential::SignIn(op.id.clone())]).collect()
         }
         Op::RedeemCliLogin(op) => vec![Credential::CliLogin(op.id.clone())],
         Op::DecideCliLogin(op) if op.user_id.is_none() => vec![Credential::CliLogin(op.id.clone())],
@@ -265,9 +247,8 @@ pub(super) fn may_restore(it: &Operation<'_>, credential: &Credential, is_reques
         }
         (Credential::DeviceApproval(id), Op::ApproveNode(op)) => id.0 == op.node_id,
         (Credential::DeviceApproval(id), _) => {
-            let by_administrator = it
-                .approval()
-                .is_some_and(|op| op.method() == RegisterMethod::Cli);
+            let by_administrator =
+                it.approval().is_some_and(|op| op.method() == RegisterMethod::Cli);
             it.imports_node(*id) || it.logs_in(*id) && (by_administrator || !is_requested)
         }
         (Credential::Account(id, by), Op::SetUserSuspended(op)) => {
@@ -322,10 +303,7 @@ impl Operation<'_> {
     /// Returns the pre-auth key whose secret the client has proved, unless it has expired.
     fn valid_key(&self, op: &RegisterNode) -> Option<&PreAuthKey> {
         let proof = op.auth_key.as_ref()?;
-        let key = self
-            .before
-            .pre_auth_keys()
-            .find(|key| key.prefix == proof.prefix)?;
+        let key = self.before.pre_auth_keys().find(|key| key.prefix == proof.prefix)?;
         let is_valid = *proof.secret_hash == key.secret_hash && key.expires_at > Some(self.earlier);
         is_valid.then_some(key)
     }
@@ -344,11 +322,9 @@ impl Operation<'_> {
     fn approver(&self) -> Option<UserId> {
         match self.op {
             Op::ApproveLogin(op) => Some(UserId(op.user_id)),
-            Op::FinishSignIn(op) => Some(
-                self.after
-                    .user_by_provider_id(&op.user.as_ref()?.provider_id)?
-                    .id,
-            ),
+            Op::FinishSignIn(op) => {
+                Some(self.after.user_by_provider_id(&op.user.as_ref()?.provider_id)?.id)
+            }
             _ => None,
         }
     }
@@ -370,11 +346,7 @@ impl Operation<'_> {
                     && op.read.as_ref().is_some_and(|read| read.user_id == user.0)
             }
             Op::DecideGrace(op) => {
-                op.lift
-                    && self
-                        .before
-                        .user(user)
-                        .is_some_and(|user| user.grace_until.is_some())
+                op.lift && self.before.user(user).is_some_and(|user| user.grace_until.is_some())
             }
             _ => false,
         }
@@ -384,10 +356,7 @@ impl Operation<'_> {
         let Op::ImportRows(op) = self.op else {
             return false;
         };
-        op.steps
-            .iter()
-            .filter_map(|step| step.change.as_ref())
-            .any(is_wanted)
+        op.steps.iter().filter_map(|step| step.change.as_ref()).any(is_wanted)
     }
 
     /// An import copies a login that took place in headscale.

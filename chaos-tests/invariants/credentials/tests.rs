@@ -10,11 +10,7 @@ const OTHER_PREFIX: &str = "ba9876543210";
 const SINGLE_USE: &str = "single use";
 
 fn suspension(by: v1::SuspendedBy, suspended: bool) -> Op {
-    Op::SetUserSuspended(v1::SetUserSuspended {
-        user_id: 1,
-        by: by.into(),
-        suspended,
-    })
+    Op::SetUserSuspended(v1::SetUserSuspended { user_id: 1, by: by.into(), suspended })
 }
 
 fn expire_key(revoke: bool) -> Op {
@@ -28,36 +24,18 @@ fn tailnet() -> Monitored {
         secret_hash: vec![5; 32].into(),
         ..Default::default()
     });
-    let single_use = Op::CreatePreAuthKey(v1::CreatePreAuthKey {
-        reusable: false,
-        ..auth_key(SINGLE_USE, 1)
-    });
-    let cli_login = Op::StartCliLogin(v1::StartCliLogin {
-        user_id: Some(1),
-        ..Default::default()
-    });
-    let sign_in = Op::StartSignIn(v1::StartSignIn {
-        details: "details".into(),
-        ..Default::default()
-    });
-    let ops = [
-        create_api_key(),
-        client,
-        single_use,
-        start_login(),
-        cli_login,
-        sign_in,
-    ];
+    let single_use =
+        Op::CreatePreAuthKey(v1::CreatePreAuthKey { reusable: false, ..auth_key(SINGLE_USE, 1) });
+    let cli_login = Op::StartCliLogin(v1::StartCliLogin { user_id: Some(1), ..Default::default() });
+    let sign_in =
+        Op::StartSignIn(v1::StartSignIn { details: "details".into(), ..Default::default() });
+    let ops = [create_api_key(), client, single_use, start_login(), cli_login, sign_in];
     ops.into_iter().fold(Monitored::new(), Monitored::with)
 }
 
 /// Returns commands that end a credential of [`tailnet`].
 fn ends() -> Vec<(Op, Invariant)> {
-    let expiry = v1::SetNodeExpiry {
-        node_id: 1,
-        expires_at_ms: Some(0),
-        renewable: false,
-    };
+    let expiry = v1::SetNodeExpiry { node_id: 1, expires_at_ms: Some(0), renewable: false };
     let redeem = v1::RedeemCliLogin {
         prefix: OTHER_PREFIX.into(),
         secret_hash: vec![6; 32].into(),
@@ -68,16 +46,10 @@ fn ends() -> Vec<(Op, Invariant)> {
         (Op::DeleteApiKey(v1::DeleteApiKey { key_id: 1 }), Revocation),
         (expire_key(false), Revocation),
         (expire_key(true), Revocation),
-        (
-            Op::DeleteOauthClient(v1::DeleteOauthClient { id: PREFIX.into() }),
-            Revocation,
-        ),
+        (Op::DeleteOauthClient(v1::DeleteOauthClient { id: PREFIX.into() }), Revocation),
         (Op::SetNodeExpiry(expiry), Revocation),
         (op::delete_node(1), Revocation),
-        (
-            Op::RevokeNodeApproval(v1::RevokeNodeApproval { node_id: 1 }),
-            Revocation,
-        ),
+        (Op::RevokeNodeApproval(v1::RevokeNodeApproval { node_id: 1 }), Revocation),
         (suspension(v1::SuspendedBy::Admin, true), Revocation),
         (op::register(2, SINGLE_USE), SingleUse),
         (reject_login(), SingleUse),
@@ -118,11 +90,7 @@ fn a_node_that_an_ended_credential_admits_is_reported() {
         (suspend.clone(), op::register(2, "ann"), Revocation),
         (suspend, approval.clone(), Revocation),
         (reject_login(), approval, SingleUse),
-        (
-            op::register(3, SINGLE_USE),
-            op::register(2, SINGLE_USE),
-            SingleUse,
-        ),
+        (op::register(3, SINGLE_USE), op::register(2, SINGLE_USE), SingleUse),
     ] {
         let mut ended = tailnet().with(end.clone());
         // A tailnet in which the login is accepted, with the same number of nodes as `ended`.
@@ -162,10 +130,7 @@ fn a_token_against_the_rules_of_a_federated_identity_is_reported() {
             prefix: OTHER_PREFIX.into(),
             secret_hash: vec![6; 32].into(),
             client_id: PREFIX.into(),
-            id_token: Some(v1::IdTokenProof {
-                trust: Some(trust(subject)),
-                valid_until_ms,
-            }),
+            id_token: Some(v1::IdTokenProof { trust: Some(trust(subject)), valid_until_ms }),
             ..Default::default()
         })
     };

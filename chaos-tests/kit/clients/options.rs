@@ -76,13 +76,7 @@ impl ClientOptions {
         let mut command = Command::new("setpriv");
         command
             .args(["--reuid", &user, "--regid", &user, "--groups", &user])
-            .args([
-                "--inh-caps",
-                "+net_admin",
-                "--ambient-caps",
-                "+net_admin",
-                "--",
-            ])
+            .args(["--inh-caps", "+net_admin", "--ambient-caps", "+net_admin", "--"])
             .arg(program)
             .current_dir(home)
             .env_clear()

@@ -97,10 +97,7 @@ impl Tailscaled {
             .args(["--tun=userspace-networking", "--verbose=1", SOCKET])
             .arg(format!("--port={}", PORT_BASE + options.user))
             .arg(format!("--socks5-server={}", proxy_address(options)))
-            .env(
-                "TS_DEBUG_ACME_DIRECTORY_URL",
-                format!("https://{ACME_ADDRESS}/dir"),
-            )
+            .env("TS_DEBUG_ACME_DIRECTORY_URL", format!("https://{ACME_ADDRESS}/dir"))
             .envs(variables.iter().copied())
             .arg("--statedir")
             .arg(&home);
@@ -128,11 +125,7 @@ impl Tailscaled {
 
     /// Runs `tailscale up` with the control URL, the host name and these flags.
     pub async fn up(&self, flags: &str) -> Result<()> {
-        let ClientOptions {
-            hostname,
-            control_url,
-            ..
-        } = &self.options;
+        let ClientOptions { hostname, control_url, .. } = &self.options;
         let line = format!("up --login-server={control_url} --hostname={hostname} {flags}");
         self.run(&line).await.map(drop)
     }
@@ -275,11 +268,7 @@ impl Tailscaled {
 
     /// Returns the route to the web server of `peer`.
     pub fn route(&self, peer: &str) -> Route {
-        Route {
-            from: self.local_api(),
-            peer: peer.to_owned(),
-            port: web::PORT,
-        }
+        Route { from: self.local_api(), peer: peer.to_owned(), port: web::PORT }
     }
 
     /// Waits until the web server of `peer` answers over a direct path. Clients look for such a path
@@ -298,10 +287,7 @@ impl Tailscaled {
 
     /// Checks that the client has not registered since it joined.
     pub fn check_registered_once(&self) -> Result<()> {
-        let (name, again) = (
-            self.hostname(),
-            self.log().lines_since(self.joined, registered),
-        );
+        let (name, again) = (self.hostname(), self.log().lines_since(self.joined, registered));
         ensure!(again.is_empty(), "{name} registered again: {again:?}");
         Ok(())
     }
@@ -309,18 +295,13 @@ impl Tailscaled {
     /// Waits until the client's resolver answers `name` with `address`.
     pub async fn resolve(&self, name: &str, address: &str) -> Result<()> {
         let kind = if address.contains(':') { "AAAA" } else { "A" };
-        self.expect(&format!("dns query {name} {kind}"), address.trim())
-            .await
-            .map(drop)
+        self.expect(&format!("dns query {name} {kind}"), address.trim()).await.map(drop)
     }
 
     /// Returns the id of the node.
     pub async fn id(&self) -> Result<String> {
         let status = self.status().await?;
-        Ok(status["Self"]["ID"]
-            .as_str()
-            .context("the node has no id")?
-            .to_owned())
+        Ok(status["Self"]["ID"].as_str().context("the node has no id")?.to_owned())
     }
 
     /// Returns the host name.

@@ -32,10 +32,7 @@ impl Skew {
 
     /// Returns the error of a clock that has the correct speed and this offset.
     pub const fn step(offset_ms: i64) -> Self {
-        Self {
-            offset_ms,
-            rate_percent: 100,
-        }
+        Self { offset_ms, rate_percent: 100 }
     }
 
     /// Returns the error in the syntax of `libfaketime`.
@@ -58,9 +55,7 @@ impl Cluster {
     pub async fn replicated_ahead_ms(&self, index: usize) -> Result<i64> {
         let name = format!("time-{}", rand::random::<u32>());
         let asked = OffsetDateTime::now_utc();
-        let user = self
-            .retry_command(index, &["users", "create", &name])
-            .await?;
+        let user = self.retry_command(index, &["users", "create", &name]).await?;
         Ok(ms_ahead(time_of(&user["createdAt"])?, asked))
     }
 }
@@ -85,10 +80,7 @@ mod tests {
     #[test]
     fn a_skew_is_written_as_the_library_reads_it() {
         let text = |offset_ms, rate_percent| {
-            let skew = Skew {
-                offset_ms,
-                rate_percent,
-            };
+            let skew = Skew { offset_ms, rate_percent };
             skew.text()
         };
         assert_eq!(text(2_050, 105), "+2.050 x1.05");

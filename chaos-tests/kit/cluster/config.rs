@@ -128,22 +128,14 @@ impl Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self {
-            timing_multiplier: TIMING_MULTIPLIER,
-            log_level: "debug",
-            ..Self::PRODUCTION
-        }
+        Self { timing_multiplier: TIMING_MULTIPLIER, log_level: "debug", ..Self::PRODUCTION }
     }
 }
 
 /// Returns the text of `config.yaml` for replica `index`, whose files are in `folder`.
 pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -> String {
     let address = replica_ip(index);
-    let advertised = if options.proxied {
-        links::host_name(name)
-    } else {
-        address.to_string()
-    };
+    let advertised = if options.proxied { links::host_name(name) } else { address.to_string() };
     let url = options.tls.url();
     let (certificate, relay_certificate) = certificate_lines(folder, options);
     let relay = relay_lines(index, &relay_certificate, options);
@@ -157,13 +149,7 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
     };
     let folder = folder.display();
     let Options {
-        timing_multiplier,
-        log_level,
-        cluster_lines,
-        dns_lines,
-        derp_lines,
-        blocks,
-        ..
+        timing_multiplier, log_level, cluster_lines, dns_lines, derp_lines, blocks, ..
     } = options;
     let snapshots = options
         .snapshot_every
@@ -220,10 +206,7 @@ fn relay_lines(index: usize, certificate: &str, options: &Options) -> String {
     }
     let address = replica_ip(index);
     let listen = match options.dual_stack_relays {
-        true => format!(
-            "\"[::]:{}\"\n    public_ipv6: \"::1\"",
-            usize::from(RELAY_PORT) + index
-        ),
+        true => format!("\"[::]:{}\"\n    public_ipv6: \"::1\"", usize::from(RELAY_PORT) + index),
         false => format!("{address}:{RELAY_PORT}"),
     };
     format!(
@@ -241,19 +224,12 @@ fn relay_lines(index: usize, certificate: &str, options: &Options) -> String {
 fn certificate_lines(folder: &Path, options: &Options) -> (String, String) {
     let lines = |folder: &Path, cert_key: &str, key_key: &str| {
         let (cert, key) = (certificate::certificate(folder), certificate::key(folder));
-        format!(
-            "\n{cert_key}: {}\n{key_key}: {}",
-            cert.display(),
-            key.display()
-        )
+        format!("\n{cert_key}: {}\n{key_key}: {}", cert.display(), key.display())
     };
     let relay = |folder: &Path| lines(folder, "    cert_file", "    key_file");
     let scratch = folder.parent().unwrap_or(folder);
     if options.tls == Tls::Replicas {
-        (
-            lines(scratch, "tls_cert_path", "tls_key_path"),
-            relay(scratch),
-        )
+        (lines(scratch, "tls_cert_path", "tls_key_path"), relay(scratch))
     } else if options.trusted_relays && options.tls != Tls::Acme {
         (String::new(), relay(&certificate::relay_folder(scratch)))
     } else {

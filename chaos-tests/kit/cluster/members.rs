@@ -71,10 +71,7 @@ impl Exit {
 impl Cluster {
     /// Starts `size` empty replicas at once, which form a cluster by themselves.
     pub async fn form(context: &Context, size: usize) -> Result<Self> {
-        let options = Options {
-            expect: Some(size),
-            ..Options::default()
-        };
+        let options = Options { expect: Some(size), ..Options::default() };
         let mut cluster = Self::prepare(context, &Program::Server.path(), size, options)?;
         let key = context.scratch().join(BOOTSTRAP_KEY);
         let key = key.to_str().context("the path is not valid UTF-8")?;
@@ -103,10 +100,7 @@ impl Cluster {
 
     /// Adds the next replica with other [`Options::cluster_lines`]. Returns its index.
     pub async fn grow_configured(&mut self, cluster_lines: &'static str) -> Result<usize> {
-        let options = Options {
-            cluster_lines,
-            ..self.options
-        };
+        let options = Options { cluster_lines, ..self.options };
         self.grow_with(options).await
     }
 
@@ -189,19 +183,13 @@ impl Cluster {
     pub async fn rejoin(&mut self, index: usize) -> Result<()> {
         let (_, asked) = self.running().next().context("no replica runs")?;
         let made = asked.command(&["cluster", "join-token", "create"]).await?;
-        let token = made["joinToken"]
-            .as_str()
-            .context("no join token in the output")?
-            .to_owned();
+        let token = made["joinToken"].as_str().context("no join token in the output")?.to_owned();
         self.start_new(index, &token).await
     }
 
     /// Rewrites the configuration of a stopped replica with other [`Options::cluster_lines`].
     pub fn configure(&mut self, index: usize, cluster_lines: &'static str) -> Result<()> {
-        let options = Options {
-            cluster_lines,
-            ..self.options
-        };
+        let options = Options { cluster_lines, ..self.options };
         let replica = self.replica(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
         replica.configure(&options)
@@ -237,8 +225,7 @@ impl Cluster {
         let ended = async || replica.has_exited().then_some(());
         wait::until(&format!("replica {name} exits"), END_LIMIT, ended).await?;
         let log = self.replica(index)?.log()?;
-        log.wait_for("the replica logs the reason", Mark::START, END_LIMIT, holds)
-            .await?;
+        log.wait_for("the replica logs the reason", Mark::START, END_LIMIT, holds).await?;
         self.replica_mut(index)?.mark_stopped();
         Ok(())
     }
@@ -250,10 +237,7 @@ impl Cluster {
         let (status, _) = wait::until(&what, limit, async || replica.exit_status()).await?;
         let log = replica.log()?.clone();
         replica.mark_stopped();
-        Ok(Exit {
-            code: status.code(),
-            log,
-        })
+        Ok(Exit { code: status.code(), log })
     }
 
     /// Waits until a removed replica has exited by itself.
@@ -274,9 +258,7 @@ impl Cluster {
             let (voters, members) = self.members(index).await?;
             (voters == count && members == count).then_some(())
         };
-        wait::until(&format!("the cluster has {count} voters"), limit, settled)
-            .await
-            .map(drop)
+        wait::until(&format!("the cluster has {count} voters"), limit, settled).await.map(drop)
     }
 
     /// Returns the number of voters and of members that a replica reports; `None` during a

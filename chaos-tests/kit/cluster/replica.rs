@@ -81,9 +81,7 @@ impl Replica {
         executable: &Path,
         options: &Options,
     ) -> Result<Self> {
-        let name = NAMES
-            .get(index)
-            .context("too many replicas: at most six are supported")?;
+        let name = NAMES.get(index).context("too many replicas: at most six are supported")?;
         let folder = root.join(name);
         fs::create_dir(&folder)?;
         let mut names = String::new();
@@ -156,10 +154,7 @@ impl Replica {
     /// Sets the replica's wall clock, also for later starts. A running process has the new time
     /// after [`CLOCK_DELAY`](super::CLOCK_DELAY).
     pub fn set_clock(&self, skew: Skew) -> Result<()> {
-        let file = self
-            .clock
-            .as_ref()
-            .context("the replica has no clock of its own")?;
+        let file = self.clock.as_ref().context("the replica has no clock of its own")?;
         let new = file.with_extension("new");
         fs::write(&new, skew.text())?;
         // Replaced atomically: the replica may read it at any time.
@@ -183,10 +178,8 @@ impl Replica {
         let file = self.folder.join("config.yaml");
         let config = fs::read_to_string(&file)?;
         if !config.contains("join_token_file") {
-            let named = config.replace(
-                "\ncluster:\n",
-                "\ncluster:\n  join_token_file: join-token\n",
-            );
+            let named =
+                config.replace("\ncluster:\n", "\ncluster:\n  join_token_file: join-token\n");
             fs::write(file, named)?;
         }
         Ok(())
@@ -212,9 +205,7 @@ impl Replica {
     /// Returns the last log line of the current process that contains an error.
     pub fn last_error_line(&self) -> Result<Option<String>> {
         let is_error = |line: &str| {
-            ["error", "ERROR", "Error", "panicked at"]
-                .iter()
-                .any(|word| line.contains(word))
+            ["error", "ERROR", "Error", "panicked at"].iter().any(|word| line.contains(word))
         };
         let last = self.log()?.lines_since(Mark::START, is_error).pop();
         Ok(last.map(|line| line.text.to_string()))
@@ -247,9 +238,7 @@ impl Replica {
 
     /// Returns true if the process has exited by itself.
     pub fn has_exited(&mut self) -> bool {
-        self.process
-            .as_mut()
-            .is_some_and(|process| process.try_status().is_some())
+        self.process.as_mut().is_some_and(|process| process.try_status().is_some())
     }
 
     /// Returns the exit status if the process has exited by itself.
@@ -264,27 +253,16 @@ impl Replica {
 
     /// Starts the process without waiting for readiness.
     pub fn start(&mut self) -> Result<()> {
-        ensure!(
-            self.process.is_none(),
-            "replica {} is already running",
-            self.name
-        );
+        ensure!(self.process.is_none(), "replica {} is already running", self.name);
         self.starts += 1;
         let mut command = self.launcher();
-        command
-            .arg("serve")
-            .arg("--config")
-            .arg(self.folder.join("config.yaml"));
+        command.arg("serve").arg("--config").arg(self.folder.join("config.yaml"));
         let trusted = self.folder.parent().map(certificate::certificate);
         if let Some(file) = trusted.filter(|file| file.exists()) {
             command.env("SSL_CERT_FILE", file);
         }
         let log = self.folder.join(format!("log.{}", self.starts));
-        self.process = Some(Process::start(
-            &format!("replica {}", self.name),
-            command,
-            &log,
-        )?);
+        self.process = Some(Process::start(&format!("replica {}", self.name), command, &log)?);
         Ok(())
     }
 
@@ -330,10 +308,7 @@ impl Replica {
     pub async fn wait_ready(&mut self) -> Result<Duration> {
         // The local socket works whether the client port uses TLS or not.
         let socket = self.socket();
-        let process = self
-            .process
-            .as_mut()
-            .context("the replica is not running")?;
+        let process = self.process.as_mut().context("the replica is not running")?;
         let what = format!("{} is ready", process.name());
         let ready = wait::until(&what, READY_LIMIT, async || {
             let answer = http::get_local(&socket, "/health/ready", PROBE_LIMIT).await;
@@ -341,15 +316,9 @@ impl Replica {
             let ended = process.try_status();
             (ready || ended.is_some()).then_some(ended)
         });
-        let (ended, took) = ready
-            .await
-            .with_context(|| format!("see {}", self.folder.display()))?;
-        ensure!(
-            ended.is_none(),
-            "replica {} exited: see {}",
-            self.name,
-            self.folder.display()
-        );
+        let (ended, took) =
+            ready.await.with_context(|| format!("see {}", self.folder.display()))?;
+        ensure!(ended.is_none(), "replica {} exited: see {}", self.name, self.folder.display());
         Ok(took)
     }
 
@@ -368,38 +337,24 @@ impl Replica {
     pub async fn terminate(&mut self) -> Result<()> {
         let mut process = self.process.take().context("the replica is not running")?;
         let status = process.terminate(DRAIN_LIMIT).await?;
-        ensure!(
-            status.success(),
-            "replica {} exited with {status}",
-            self.name
-        );
+        ensure!(status.success(), "replica {} exited with {status}", self.name);
         Ok(())
     }
 
     /// Sends a signal to the process.
     pub async fn signal(&self, signal: Signal) -> Result<()> {
-        self.process
-            .as_ref()
-            .context("the replica is not running")?
-            .signal(signal)
-            .await
+        self.process.as_ref().context("the replica is not running")?.signal(signal).await
     }
 
     /// Returns the log of the running process.
     pub fn log(&self) -> Result<&Log> {
-        Ok(self
-            .process
-            .as_ref()
-            .context("the replica is not running")?
-            .log())
+        Ok(self.process.as_ref().context("the replica is not running")?.log())
     }
 
     /// Returns the number of log lines of the running process after `mark` for which `holds`
     /// returns true; 0 if it is not running.
     pub fn count_lines(&self, mark: Mark, holds: impl Fn(&str) -> bool) -> usize {
-        self.process
-            .as_ref()
-            .map_or(0, |process| process.log().lines_since(mark, holds).len())
+        self.process.as_ref().map_or(0, |process| process.log().lines_since(mark, holds).len())
     }
 
     /// Returns the response to a GET request below `/api/v1` on the local socket. Unlike
@@ -470,11 +425,7 @@ pub fn sum_of(metrics: &str, name: &str) -> f64 {
     let values = metrics.lines().filter_map(|line| {
         let rest = line.strip_prefix(name)?;
         let starts_value = rest.starts_with(' ') || rest.starts_with('{');
-        if starts_value {
-            rest.rsplit(' ').next()?.parse::<f64>().ok()
-        } else {
-            None
-        }
+        if starts_value { rest.rsplit(' ').next()?.parse::<f64>().ok() } else { None }
     });
     values.sum()
 }

@@ -35,11 +35,8 @@ pub(super) struct Dump {
 impl Dump {
     /// Returns the first difference as text.
     pub(super) fn difference(&self, other: &Self) -> String {
-        let pairs = [
-            (&self.nodes, &other.nodes),
-            (&self.users, &other.users),
-            (&self.keys, &other.keys),
-        ];
+        let pairs =
+            [(&self.nodes, &other.nodes), (&self.users, &other.users), (&self.keys, &other.keys)];
         for (one, two) in pairs {
             let rows = |list: &Value| list.as_array().cloned().unwrap_or_default();
             let (one, two) = (rows(one), rows(two));
@@ -72,32 +69,18 @@ pub(super) async fn dump(replica: &Replica) -> Result<Dump> {
 
 /// Parses the output of `nodes list`.
 pub fn nodes_of(listed: &Value) -> Result<Vec<Node>> {
-    listed
-        .as_array()
-        .context("the output is not a list of nodes")?
-        .iter()
-        .map(node_of)
-        .collect()
+    listed.as_array().context("the output is not a list of nodes")?.iter().map(node_of).collect()
 }
 
 fn node_of(listed: &Value) -> Result<Node> {
     let text = |name: &str| -> Result<String> {
         let value = listed[name].as_str();
-        Ok(value
-            .with_context(|| format!("no {name} in {listed}"))?
-            .to_owned())
+        Ok(value.with_context(|| format!("no {name} in {listed}"))?.to_owned())
     };
-    let addresses = listed["ipAddresses"]
-        .as_array()
-        .context("a node has no ipAddresses")?;
+    let addresses = listed["ipAddresses"].as_array().context("a node has no ipAddresses")?;
     let addresses: Result<Vec<IpAddr>> = addresses
         .iter()
-        .map(|address| {
-            Ok(address
-                .as_str()
-                .context("an address is not a string")?
-                .parse()?)
-        })
+        .map(|address| Ok(address.as_str().context("an address is not a string")?.parse()?))
         .collect();
     Ok(Node {
         id: text("id")?,
@@ -121,11 +104,7 @@ pub fn check_addresses(nodes: &[Node]) -> Result<()> {
         }
         for address in &node.addresses {
             if let Some(other) = owners.insert(*address, node) {
-                bail!(
-                    "nodes {} and {} share {address}",
-                    node.hostname,
-                    other.hostname
-                );
+                bail!("nodes {} and {} share {address}", node.hostname, other.hostname);
             }
         }
     }

@@ -50,10 +50,7 @@ pub async fn upgrade(io: &mut impl Transport, host: impl Display, headers: &str)
     }
     let response = String::from_utf8_lossy(&response);
     let status = response.lines().next().unwrap_or_default();
-    ensure!(
-        status.starts_with("HTTP/1.1 101"),
-        "/derp returned {status:?}"
-    );
+    ensure!(status.starts_with("HTTP/1.1 101"), "/derp returned {status:?}");
     Ok(())
 }
 
@@ -75,6 +72,5 @@ pub async fn receive_server_info(
     let info = frames.receive().await;
     let info = info.context("the relay refused the client; is its node registered?")?;
     let json = node.unseal(relay_key, &info.payload);
-    json.filter(|_| info.kind == SERVER_INFO)
-        .context("the relay sent no valid server info")
+    json.filter(|_| info.kind == SERVER_INFO).context("the relay sent no valid server info")
 }

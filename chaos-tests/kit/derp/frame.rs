@@ -56,11 +56,7 @@ pub struct Frames<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
     /// Wraps a connection that is at the start of a frame.
     pub fn new(io: S) -> Self {
-        Self {
-            io,
-            incoming: BytesMut::new(),
-            outgoing: Vec::new(),
-        }
+        Self { io, incoming: BytesMut::new(), outgoing: Vec::new() }
     }
 
     /// Returns true if all bytes that were read belong to frames that were returned.

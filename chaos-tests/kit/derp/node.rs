@@ -18,16 +18,12 @@ pub struct Node {
 impl Node {
     /// Generates a new key.
     pub fn generate() -> Self {
-        Self {
-            secret: SecretKey::from_bytes(rand::random()),
-        }
+        Self { secret: SecretKey::from_bytes(rand::random()) }
     }
 
     /// Returns the node whose private key repeats this byte.
     pub fn from_seed(seed: u8) -> Self {
-        Self {
-            secret: SecretKey::from_bytes([seed; 32]),
-        }
+        Self { secret: SecretKey::from_bytes([seed; 32]) }
     }
 
     /// Registers the node with a control server, for a relay that admits only registered nodes.

@@ -83,11 +83,8 @@ fn connector() -> Result<TlsConnector> {
     provider
         .cipher_suites
         .sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
-    let verifier = AnyServer {
-        schemes: provider
-            .signature_verification_algorithms
-            .supported_schemes(),
-    };
+    let verifier =
+        AnyServer { schemes: provider.signature_verification_algorithms.supported_schemes() };
     let config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()?
         .dangerous()

@@ -21,11 +21,7 @@ pub(super) struct Backoff {
 impl Backoff {
     /// Creates a backoff that gives up `limit` after the first failure.
     pub(super) const fn new(limit: Duration) -> Self {
-        Self {
-            limit,
-            first_failure: None,
-            failures: 0,
-        }
+        Self { limit, first_failure: None, failures: 0 }
     }
 
     /// Waits until the next attempt is due. Unless the server sets the delay, it grows with the

@@ -71,12 +71,7 @@ impl Client {
             traffic: Traffic::default(),
             failure: None,
         };
-        Self {
-            plan,
-            server_key,
-            number,
-            status: Mutex::new(status),
-        }
+        Self { plan, server_key, number, status: Mutex::new(status) }
     }
 
     pub(super) fn status(&self) -> MutexGuard<'_, Status> {
@@ -201,11 +196,7 @@ impl Client {
 
     async fn stream(&self, connection: &mut Connection) -> Result<MapStream> {
         let (node, reported) = (self.node(), self.status().reported);
-        if reported {
-            node.stream(connection).await
-        } else {
-            node.first_stream(connection).await
-        }
+        if reported { node.stream(connection).await } else { node.first_stream(connection).await }
     }
 
     async fn report_once(&self, mut connection: Connection) -> Result<()> {
@@ -220,8 +211,7 @@ impl Client {
     async fn keep_reporting(&self, connection: Connection) -> Result<()> {
         let mut backoff = Backoff::new(self.plan.limit);
         while let Err(error) = self.report_once(connection.clone()).await {
-            self.retry(&mut backoff, error.context("report the endpoints"))
-                .await?;
+            self.retry(&mut backoff, error.context("report the endpoints")).await?;
         }
         Ok(())
     }

@@ -52,10 +52,7 @@ impl Fleet {
     /// waits until the netmaps equal the model. The origin rotates over the first nodes, which all
     /// others see.
     pub async fn fan_out(&mut self, count: u32) -> Result<FanOut> {
-        ensure!(
-            count > 0 && self.plan.size > 1,
-            "a fan-out needs a change and two nodes"
-        );
+        ensure!(count > 0 && self.plan.size > 1, "a fan-out needs a change and two nodes");
         for client in &self.clients {
             client.status().arrivals = Some(Vec::new());
         }
@@ -91,11 +88,7 @@ impl Fleet {
             let reported = self.clients[origin].change_endpoint().await;
             let (endpoints, sent) =
                 reported.with_context(|| format!("report an endpoint of node {origin}"))?;
-            Ok(Change {
-                origin,
-                endpoints,
-                sent,
-            })
+            Ok(Change { origin, endpoints, sent })
         });
         try_join_all(changes).await
     }
@@ -105,9 +98,7 @@ impl Fleet {
 /// later change of the same node also counts as its arrival.
 fn latency(changes: &[Change], arrivals: &[(Digest, Instant)]) -> Option<Duration> {
     let first = changes.first()?;
-    let mut same_node = changes
-        .iter()
-        .filter(|change| change.origin == first.origin);
+    let mut same_node = changes.iter().filter(|change| change.origin == first.origin);
     let arrival = |change: &Change| arrivals.iter().find(|(it, _)| *it == change.endpoints);
     let (_, arrived) = same_node.find_map(arrival)?;
     Some(arrived.duration_since(first.sent))

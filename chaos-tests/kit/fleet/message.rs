@@ -127,10 +127,7 @@ pub(super) struct Rule {
 impl Rule {
     /// Returns the addresses from which the rule accepts packets; none if it has no destination.
     pub(super) fn sources(&self) -> impl Iterator<Item = RangeInclusive<IpAddr>> {
-        let accepts = self
-            .destinations
-            .as_ref()
-            .is_some_and(|all| !all.is_empty());
+        let accepts = self.destinations.as_ref().is_some_and(|all| !all.is_empty());
         let sources = self.sources.iter().flatten().filter(move |_| accepts);
         sources.map(|source| source.0.clone())
     }
@@ -188,9 +185,7 @@ impl<'de> Deserialize<'de> for Digest {
 
 fn first_label<'de, D: Deserializer<'de>>(json: D) -> Result<Digest, D::Error> {
     let name = <&str>::deserialize(json)?;
-    Ok(Digest::of(
-        name.split_once('.').map_or(name, |(label, _)| label),
-    ))
+    Ok(Digest::of(name.split_once('.').map_or(name, |(label, _)| label)))
 }
 
 fn set<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Digest>, D::Error> {
@@ -216,10 +211,7 @@ mod tests {
         ] {
             let Source(range) = Source::parse(text).unwrap();
             assert!(range.contains(&inside.parse::<IpAddr>().unwrap()), "{text}");
-            assert!(
-                !range.contains(&outside.parse::<IpAddr>().unwrap()),
-                "{text}"
-            );
+            assert!(!range.contains(&outside.parse::<IpAddr>().unwrap()), "{text}");
         }
         assert!(Source::parse("everybody").is_err());
     }
@@ -228,13 +220,7 @@ mod tests {
     fn a_repeated_delta_is_decoded_once() {
         let decode = |json: &str| Message::decode(&zstd::encode_all(json.as_bytes(), 1).unwrap());
         let first = decode(r#"{"PeersRemoved":[1]}"#).unwrap();
-        assert!(Rc::ptr_eq(
-            &first,
-            &decode(r#"{"PeersRemoved":[1]}"#).unwrap()
-        ));
-        assert_eq!(
-            decode(r#"{"PeersRemoved":[2]}"#).unwrap().peers_removed,
-            Some(vec![2])
-        );
+        assert!(Rc::ptr_eq(&first, &decode(r#"{"PeersRemoved":[1]}"#).unwrap()));
+        assert_eq!(decode(r#"{"PeersRemoved":[2]}"#).unwrap().peers_removed, Some(vec![2]));
     }
 }

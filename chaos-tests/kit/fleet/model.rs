@@ -32,9 +32,7 @@ impl Model {
         let (mut nodes, mut addresses, mut owners) = (Vec::new(), Vec::new(), Vec::new());
         for (number, (node, prefixes)) in fleet.iter().enumerate() {
             ensure!(!prefixes.is_empty(), "node {number} has no address");
-            let parsed = prefixes
-                .iter()
-                .map(|text| Ok(text.parse::<IpNet>()?.addr()));
+            let parsed = prefixes.iter().map(|text| Ok(text.parse::<IpNet>()?.addr()));
             let parsed: Result<Vec<IpAddr>> = parsed.collect();
             let parsed = parsed.with_context(|| format!("addresses of node {number}"))?;
             owners.extend(parsed.iter().map(|address| (*address, number)));
@@ -85,9 +83,7 @@ impl Model {
     fn check_filter(&self, viewer: usize, netmap: &Netmap) -> Result<()> {
         let mut accepted = Vec::new();
         for range in netmap.sources() {
-            let first = self
-                .owners
-                .partition_point(|(address, _)| address < range.start());
+            let first = self.owners.partition_point(|(address, _)| address < range.start());
             let inside = self.owners[first..].iter();
             let inside = inside.take_while(|(address, _)| address <= range.end());
             let others = inside.filter(|(_, owner)| *owner != viewer);
@@ -96,10 +92,8 @@ impl Model {
         accepted.sort_unstable();
         accepted.dedup();
         let sources = self.policy.sources(viewer, self.nodes.len());
-        let mut expected: Vec<IpAddr> = sources
-            .flat_map(|node| &self.addresses[node])
-            .copied()
-            .collect();
+        let mut expected: Vec<IpAddr> =
+            sources.flat_map(|node| &self.addresses[node]).copied().collect();
         expected.sort_unstable();
         compare("filter source", &accepted, &expected)
     }
@@ -127,18 +121,12 @@ fn differing_field(peer: &Peer, expected: &Peer) -> Option<&'static str> {
         ("HomeDERP", peer.home_derp == expected.home_derp),
         ("Online", peer.online == expected.online),
     ];
-    fields
-        .into_iter()
-        .find_map(|(name, equal)| (!equal).then_some(name))
+    fields.into_iter().find_map(|(name, equal)| (!equal).then_some(name))
 }
 
 /// Compares two sorted lists, and names the first item that only one of them has.
 fn compare<T: Ord + std::fmt::Display>(what: &str, found: &[T], expected: &[T]) -> Result<()> {
-    let common = found
-        .iter()
-        .zip(expected)
-        .take_while(|(a, b)| a == b)
-        .count();
+    let common = found.iter().zip(expected).take_while(|(a, b)| a == b).count();
     match (found.get(common), expected.get(common)) {
         (None, None) => Ok(()),
         (Some(extra), None) => bail!("{what} {extra} is unexpected"),
@@ -162,10 +150,7 @@ mod tests {
     #[test]
     fn a_correct_netmap_passes_also_with_nodes_outside_the_fleet() {
         assert_eq!(verdict(json!({})), "");
-        assert_eq!(
-            verdict(json!({"PeersChanged": [{"ID": 99, "Key": "other"}]})),
-            ""
-        );
+        assert_eq!(verdict(json!({"PeersChanged": [{"ID": 99, "Key": "other"}]})), "");
     }
 
     #[test]
@@ -191,20 +176,14 @@ mod tests {
         let changed = |number| json!({"PeersChanged": [wire_node(number)]});
         assert_eq!(verdict(changed(24)), "peer 24 is unexpected");
         assert_eq!(verdict(changed(VIEWER)), "peer 25 is unexpected");
-        assert_eq!(
-            verdict(json!({"Node": wire_node(1)})),
-            "its own key or addresses are wrong"
-        );
+        assert_eq!(verdict(json!({"Node": wire_node(1)})), "its own key or addresses are wrong");
     }
 
     #[test]
     fn a_filter_that_accepts_too_much_or_too_little_is_named() {
         let with = |source| verdict(json!({"PacketFilter": filter(source)}));
         assert_eq!(with("100.64.0.25"), "filter source 100.64.0.26 is missing");
-        assert_eq!(
-            with("100.64.0.24/30"),
-            "filter source 100.64.0.24 is unexpected"
-        );
+        assert_eq!(with("100.64.0.24/30"), "filter source 100.64.0.24 is unexpected");
         assert_eq!(with("*"), "filter source 100.64.0.0 is unexpected");
     }
 
@@ -216,9 +195,7 @@ mod tests {
 
     /// Returns the difference from the model after a correct full map and `delta`.
     fn verdict(delta: Value) -> String {
-        let fleet: Vec<_> = (0..SIZE)
-            .map(|number| (node(number), addresses(number)))
-            .collect();
+        let fleet: Vec<_> = (0..SIZE).map(|number| (node(number), addresses(number))).collect();
         let model = Model::new(Policy::Isolated, &fleet).unwrap();
         let full_map = json!({
             "Node": wire_node(VIEWER),
@@ -226,10 +203,7 @@ mod tests {
             "PacketFilter": filter("100.64.0.25-100.64.0.26"),
         });
         let checked = model.check(VIEWER as usize, &Netmap::after(&[full_map, delta]));
-        checked
-            .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default()
+        checked.err().map(|error| error.to_string()).unwrap_or_default()
     }
 
     fn node(number: u32) -> StandardNode {

@@ -144,10 +144,7 @@ mod tests {
         ];
         let sources_after = |count: usize| -> Vec<String> {
             let netmap = Netmap::after(&messages[..count]);
-            netmap
-                .sources()
-                .map(|range| range.start().to_string())
-                .collect()
+            netmap.sources().map(|range| range.start().to_string()).collect()
         };
         assert_eq!(sources_after(1), ["1.0.0.1", "1.0.0.2"]);
         assert_eq!(sources_after(2), ["1.0.0.3", "1.0.0.2"]);

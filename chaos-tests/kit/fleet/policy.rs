@@ -58,10 +58,7 @@ impl Policy {
     /// Returns the peers of `node` in ascending order.
     pub(super) fn peers(self, node: usize, size: usize) -> impl Iterator<Item = usize> {
         let servers = self.nodes_of_user(node, size).map(|_| 0..SHARED_SERVERS);
-        servers
-            .into_iter()
-            .flatten()
-            .chain(self.sources(node, size))
+        servers.into_iter().flatten().chain(self.sources(node, size))
     }
 
     /// Returns the nodes of the user who owns `node`; `None` if all nodes reach it.
@@ -85,16 +82,9 @@ mod tests {
 
     #[test]
     fn an_isolated_user_sees_the_servers_but_accepts_only_own_nodes() {
-        assert!(
-            Policy::Isolated
-                .peers(26, 40)
-                .eq((0..20).chain([25, 27, 28, 29]))
-        );
+        assert!(Policy::Isolated.peers(26, 40).eq((0..20).chain([25, 27, 28, 29])));
         assert!(Policy::Isolated.sources(26, 28).eq([25, 27]));
         assert!(Policy::Isolated.peers(0, 40).eq(1..40));
-        assert_eq!(
-            [20, 21, 25, 26].map(|size| Policy::Isolated.auth_keys(size)),
-            [1, 2, 2, 3]
-        );
+        assert_eq!([20, 21, 25, 26].map(|size| Policy::Isolated.auth_keys(size)), [1, 2, 2, 3]);
     }
 }

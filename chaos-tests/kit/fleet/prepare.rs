@@ -46,15 +46,11 @@ pub async fn servers(certificate: &Path, addresses: &[SocketAddr]) -> Result<Vec
 async fn isolate(cluster: &Cluster, count: usize) -> Result<Vec<String>> {
     let rest = Rest::with_tls(cluster).await?;
     let reusable = json!({ "reusable": true });
-    let create = async |user| {
-        rest.user_with_key(&format!("user{user}"), reusable.clone())
-            .await
-    };
+    let create = async |user| rest.user_with_key(&format!("user{user}"), reusable.clone()).await;
     let users = stream::iter(1..count).map(create).buffered(USERS_AT_A_TIME);
     let mut keys: Vec<String> = users.try_collect().await?;
 
-    rest.ok("POST", "/user", json!({ "name": TAG_OWNER }))
-        .await?;
+    rest.ok("POST", "/user", json!({ "name": TAG_OWNER })).await?;
     let policy = json!({ "policy": Policy::isolated_text(TAG_OWNER) });
     rest.ok("PUT", "/policy", policy).await?;
     let tagged = json!({

@@ -9,22 +9,13 @@ use super::*;
 async fn a_server_of_another_protocol_is_reported() {
     for (response, expected) in [
         ("SSH-2.0-x\r\n", "expected status 200, got \"SSH-2.0-x\""),
-        (
-            "HTTP/1.1 404 Not Found\r\n\r\n",
-            "got \"HTTP/1.1 404 Not Found\"",
-        ),
-        (
-            "HTTP/1.1 200 OK\r\n\r\n<html>",
-            "response of /key has no publicKey",
-        ),
+        ("HTTP/1.1 404 Not Found\r\n\r\n", "got \"HTTP/1.1 404 Not Found\""),
+        ("HTTP/1.1 200 OK\r\n\r\n<html>", "response of /key has no publicKey"),
         ("HTTP/1.1 200 OK\r\n", "is cut off or too long"),
         ("", "the server closed the connection"),
     ] {
         let error = failure(Fleet::new(plan(serve(response).await)).await);
-        assert!(
-            error.starts_with("no control server at 127.0.0.1:"),
-            "{error}"
-        );
+        assert!(error.starts_with("no control server at 127.0.0.1:"), "{error}");
         assert!(error.ends_with(expected), "{error}");
     }
 }
@@ -39,16 +30,10 @@ async fn a_silent_server_is_reported() {
 #[tokio::test]
 async fn a_server_with_a_key_but_without_noise_is_reported() {
     let key = "09".repeat(32);
-    let server = serve(&format!(
-        "HTTP/1.1 200 OK\r\n\r\n{{\"publicKey\":\"mkey:{key}\"}}"
-    ))
-    .await;
+    let server = serve(&format!("HTTP/1.1 200 OK\r\n\r\n{{\"publicKey\":\"mkey:{key}\"}}")).await;
     let fleet = Fleet::new(plan(server)).await.unwrap();
     let error = failure(fleet.register().await);
-    assert!(
-        error.contains("request /ts2021: expected status 101"),
-        "{error}"
-    );
+    assert!(error.contains("request /ts2021: expected status 101"), "{error}");
 }
 
 #[tokio::test]
@@ -56,8 +41,7 @@ async fn an_upgrade_with_status_503_is_repeated_and_counted() {
     let key = "09".repeat(32);
     let with_key = format!("HTTP/1.1 200 OK\r\n\r\n{{\"publicKey\":\"mkey:{key}\"}}");
     let mut plan = plan(serve(&with_key).await);
-    plan.servers
-        .push(serve("HTTP/1.1 503 Service Unavailable\r\n\r\n").await);
+    plan.servers.push(serve("HTTP/1.1 503 Service Unavailable\r\n\r\n").await);
     plan.limit = Duration::from_millis(50);
     let mut fleet = Fleet::part(plan, 1..2).await.unwrap();
     fleet.connect(Start::default()).await;
@@ -67,15 +51,8 @@ async fn an_upgrade_with_status_503_is_repeated_and_counted() {
 
 #[tokio::test]
 async fn too_few_keys_for_the_policy_are_reported() {
-    let plan = Plan {
-        policy: Policy::Isolated,
-        size: 30,
-        ..plan(serve("").await)
-    };
-    assert_eq!(
-        failure(Fleet::new(plan).await),
-        "3 pre-auth keys are needed, 1 are given"
-    );
+    let plan = Plan { policy: Policy::Isolated, size: 30, ..plan(serve("").await) };
+    assert_eq!(failure(Fleet::new(plan).await), "3 pre-auth keys are needed, 1 are given");
 }
 
 fn plan(server: Server) -> Plan {

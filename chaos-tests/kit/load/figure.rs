@@ -16,11 +16,7 @@ pub struct Figure {
 impl Figure {
     /// Creates a figure.
     pub const fn new(metric: &'static str, value: f64, unit: &'static str) -> Self {
-        Self {
-            metric,
-            value,
-            unit,
-        }
+        Self { metric, value, unit }
     }
 
     /// Creates a figure in seconds.

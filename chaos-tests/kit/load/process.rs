@@ -33,18 +33,13 @@ pub fn resident_bytes(pids: &[u32]) -> Result<u64> {
 
 /// Returns the bytes that a process has caused to be written to disks, in whole pages.
 pub fn written_bytes(pid: u32) -> Result<u64> {
-    read(&format!("/proc/{pid}/io"), |io| {
-        number_after(io, "\nwrite_bytes:")
-    })
+    read(&format!("/proc/{pid}/io"), |io| number_after(io, "\nwrite_bytes:"))
 }
 
 /// Returns the highest resident memory of this process in bytes, since its start or the last
 /// [`reset_peak_resident_bytes`].
 pub fn peak_resident_bytes() -> Result<u64> {
-    Ok(1024
-        * read("/proc/self/status", |status| {
-            number_after(status, "\nVmHWM:")
-        })?)
+    Ok(1024 * read("/proc/self/status", |status| number_after(status, "\nVmHWM:"))?)
 }
 
 /// Lowers the peak of this process's resident memory to the current value.

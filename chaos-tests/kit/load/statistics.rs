@@ -17,10 +17,7 @@ pub fn quantile(sorted: &[Duration], share: f64) -> Duration {
         reason = "an index of a list that fits into memory"
     )]
     let rank = (sorted.len() as f64 * share).ceil() as usize;
-    sorted
-        .get(rank.saturating_sub(1))
-        .copied()
-        .unwrap_or_default()
+    sorted.get(rank.saturating_sub(1)).copied().unwrap_or_default()
 }
 
 #[cfg(test)]

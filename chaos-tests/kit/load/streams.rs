@@ -32,26 +32,17 @@ impl Streams {
                 let cpu = cpu_time(pids)?;
                 let grown = resident_bytes(pids)? as f64 - memory_before as f64;
                 results.push((phase, Figure::seconds("cpu", cpu - cpu_before)));
-                results.push((
-                    phase,
-                    Figure::new("memory per node", grown / size as f64, "B"),
-                ));
+                results.push((phase, Figure::new("memory per node", grown / size as f64, "B")));
                 cpu_before = cpu;
             }
             Ok(())
         };
 
         let begin = Instant::now();
-        let start = Start {
-            at_once: self.at_once,
-            ..Start::default()
-        };
+        let start = Start { at_once: self.at_once, ..Start::default() };
         fleet.connect(start).await;
         let wall = Figure::seconds("wall", fleet.converge().await? - begin);
-        end_phase(
-            "join",
-            &[&[wall][..], &fleet.traffic().figures(size)].concat(),
-        )?;
+        end_phase("join", &[&[wall][..], &fleet.traffic().figures(size)].concat())?;
         if !self.idle.is_zero() {
             fleet.hold(self.idle).await?;
             fleet.converge().await?;

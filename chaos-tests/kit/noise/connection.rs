@@ -35,17 +35,14 @@ pub async fn fetch_server_key(server: impl Into<Server>) -> Result<[u8; 32]> {
     let mut wire = server.connect().await?;
     let host = server.authority();
     let ask = format!("GET /key?v={CAPVER} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-    exchange_heads(&mut wire, &ask, 200)
-        .await
-        .context("request /key")?;
+    exchange_heads(&mut wire, &ask, 200).await.context("request /key")?;
     // The response is a flat JSON object. Not every server closes TLS properly after it.
     let mut answer = Vec::new();
     let mut body = wire.take(HTTP1_BYTES_MAX);
     body.read_until(b'}', &mut answer).await?;
     let answer = String::from_utf8_lossy(&answer);
-    let (_, key) = answer
-        .split_once("\"publicKey\":\"mkey:")
-        .context("response of /key has no publicKey")?;
+    let (_, key) =
+        answer.split_once("\"publicKey\":\"mkey:").context("response of /key has no publicKey")?;
     let key = HEXLOWER.decode(key.get(..64).context("short server key")?.as_bytes())?;
     key.try_into().ok().context("server key is not 32 bytes")
 }
@@ -106,9 +103,7 @@ impl Connection {
             server.authority(),
             BASE64.encode(&initiator.initiation),
         );
-        exchange_heads(&mut wire, &ask, 101)
-            .await
-            .context("request /ts2021")?;
+        exchange_heads(&mut wire, &ask, 101).await.context("request /ts2021")?;
         let mut records = initiator.secure(wire).await?;
         records.skip_early_payload().await?;
 
@@ -123,12 +118,7 @@ impl Connection {
         tasks.spawn(async move {
             let _ = connection.await;
         });
-        Ok(Self {
-            requests,
-            identity: identity.clone(),
-            capver,
-            _tasks: Arc::new(tasks),
-        })
+        Ok(Self { requests, identity: identity.clone(), capver, _tasks: Arc::new(tasks) })
     }
 
     /// Returns the sender of HTTP/2 requests, for those that no client sends.
@@ -159,10 +149,7 @@ impl Connection {
         if !registration.auth_key.is_empty()
             && let Some(fields) = body.as_object_mut()
         {
-            fields.insert(
-                "Auth".to_owned(),
-                json!({ "AuthKey": registration.auth_key }),
-            );
+            fields.insert("Auth".to_owned(), json!({ "AuthKey": registration.auth_key }));
         }
         // A server may quote the key in its response.
         let redact = |text: String| match registration.auth_key.as_str() {
@@ -171,10 +158,9 @@ impl Connection {
         };
         let answer = self.post("/machine/register", &body).await;
         let answer = answer.map_err(|error| match error.downcast() {
-            Ok(Overload { text, retry_after }) => Error::new(Overload {
-                text: redact(text),
-                retry_after,
-            }),
+            Ok(Overload { text, retry_after }) => {
+                Error::new(Overload { text: redact(text), retry_after })
+            }
             Err(error) => Error::msg(redact(format!("{error:#}"))),
         })?;
         let answer: Value = serde_json::from_slice(&answer)?;
@@ -195,8 +181,7 @@ impl Connection {
     ) -> Result<()> {
         let mut hostinfo = hostinfo(hostname);
         hostinfo["NetInfo"] = json!({ "PreferredDERP": home_derp });
-        self.update_with(json!({ "Hostinfo": hostinfo, "Endpoints": endpoints }))
-            .await
+        self.update_with(json!({ "Hostinfo": hostinfo, "Endpoints": endpoints })).await
     }
 
     /// Like [`Connection::update`], with the fields of `MapRequest` that describe the node.
@@ -217,8 +202,7 @@ impl Connection {
         hostname: &str,
         routes: &[String],
     ) -> Result<MapStream> {
-        self.stream_with(json!({ "Hostinfo": offering(hostname, routes) }))
-            .await
+        self.stream_with(json!({ "Hostinfo": offering(hostname, routes) })).await
     }
 
     /// Like [`Connection::stream`], with the fields of `MapRequest` that describe the node.
@@ -302,10 +286,7 @@ async fn read_all(body: &mut RecvStream) -> Result<Vec<u8>> {
         let piece = piece?;
         body.flow_control().release_capacity(piece.len())?;
         all.extend_from_slice(&piece);
-        ensure!(
-            all.len() <= ANSWER_BYTES_MAX,
-            "response exceeds {ANSWER_BYTES_MAX} bytes"
-        );
+        ensure!(all.len() <= ANSWER_BYTES_MAX, "response exceeds {ANSWER_BYTES_MAX} bytes");
     }
     Ok(all)
 }

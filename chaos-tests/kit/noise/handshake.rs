@@ -68,10 +68,7 @@ impl Initiator {
             .state
             .read_message(body, &mut payload)
             .context("decrypt the handshake response")?;
-        ensure!(
-            len == 0,
-            "handshake response has an unexpected payload of {len} bytes"
-        );
+        ensure!(len == 0, "handshake response has an unexpected payload of {len} bytes");
         Ok(self.state.dangerously_get_raw_split())
     }
 }
@@ -82,9 +79,7 @@ mod tests {
 
     #[test]
     fn a_responder_with_the_server_key_accepts_the_initiation() {
-        let server = Builder::new(PATTERN.parse().unwrap())
-            .generate_keypair()
-            .unwrap();
+        let server = Builder::new(PATTERN.parse().unwrap()).generate_keypair().unwrap();
         let public: [u8; 32] = server.public.clone().try_into().unwrap();
         let initiator = Initiator::new(&[7; 32], &public, 130).unwrap();
         assert_eq!(initiator.initiation.len(), 101);
@@ -97,9 +92,7 @@ mod tests {
             .unwrap()
             .build_responder()
             .unwrap();
-        responder
-            .read_message(&initiator.initiation[5..], &mut [0; 16])
-            .unwrap();
+        responder.read_message(&initiator.initiation[5..], &mut [0; 16]).unwrap();
         let mut response = [0u8; RESPONSE_BYTES];
         response[..3].copy_from_slice(&[2, 0, 48]);
         responder.write_message(&[], &mut response[3..]).unwrap();

@@ -23,11 +23,7 @@ impl Identity {
             rng.fill_bytes(&mut key);
             key
         };
-        Self {
-            machine_private: draw(),
-            node: draw(),
-            disco: draw(),
-        }
+        Self { machine_private: draw(), node: draw(), disco: draw() }
     }
 
     /// Replaces the node key, for a node that must prove to a relay that it owns the key.

@@ -22,11 +22,7 @@ pub struct MapStream {
 
 impl MapStream {
     pub(crate) fn new(body: RecvStream, tasks: Arc<JoinSet<()>>) -> Self {
-        Self {
-            body,
-            buffer: BytesMut::new(),
-            _tasks: tasks,
-        }
+        Self { body, buffer: BytesMut::new(), _tasks: tasks }
     }
 
     /// Returns the next message that is not a keep-alive; `None` after the server has ended the

@@ -47,9 +47,7 @@ mod tests {
     #[test]
     fn only_a_registration_with_status_429_waits_as_told() {
         let seconds = |path, status: u16, header: &str| {
-            let response = http::Response::builder()
-                .status(status)
-                .header(RETRY_AFTER, header);
+            let response = http::Response::builder().status(status).header(RETRY_AFTER, header);
             let (head, ()) = response.body(()).unwrap().into_parts();
             retry_after(path, &head).map(|delay| delay.as_secs())
         };

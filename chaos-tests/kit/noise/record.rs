@@ -59,10 +59,7 @@ impl<W: AsyncBufRead + AsyncWrite + Unpin> Records<W> {
         self.read_exact(&mut magic).await?;
         ensure!(magic == EARLY_PAYLOAD_MAGIC, "invalid early payload");
         let len = usize::try_from(self.read_u32().await?)?;
-        ensure!(
-            len <= EARLY_PAYLOAD_BYTES_MAX,
-            "early payload of {len} bytes is too long"
-        );
+        ensure!(len <= EARLY_PAYLOAD_BYTES_MAX, "early payload of {len} bytes is too long");
         self.read_exact(&mut vec![0; len]).await?;
         Ok(())
     }
@@ -181,10 +178,7 @@ struct Cipher {
 
 impl Cipher {
     fn new(key: &[u8; 32]) -> Result<Self> {
-        Ok(Self {
-            key: LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, key)?),
-            counter: 0,
-        })
+        Ok(Self { key: LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, key)?), counter: 0 })
     }
 
     /// Returns the next record, with its header.
@@ -193,9 +187,7 @@ impl Cipher {
         let mut record = [&[RECORD][..], &len.to_be_bytes(), plaintext].concat();
         let nonce = self.next_nonce();
         let body = &mut record[HEADER_BYTES..];
-        let tag = self
-            .key
-            .seal_in_place_separate_tag(nonce, Aad::empty(), body);
+        let tag = self.key.seal_in_place_separate_tag(nonce, Aad::empty(), body);
         record.extend_from_slice(tag.map_err(io::Error::other)?.as_ref());
         Ok(record)
     }
@@ -266,10 +258,7 @@ mod tests {
     fn nonces_count_in_big_endian() {
         let mut cipher = Cipher::new(&KEY).unwrap();
         cipher.next_nonce();
-        assert_eq!(
-            cipher.next_nonce().as_ref(),
-            &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]
-        );
+        assert_eq!(cipher.next_nonce().as_ref(), &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
     }
 
     fn sealed(plaintexts: &[&[u8]]) -> Vec<u8> {

@@ -54,18 +54,13 @@ impl Server {
             Some(_) => bail!(invalid()),
         };
         let has_port = !authority.as_str().ends_with(authority.host());
-        let port = if has_port {
-            authority.port_u16().with_context(invalid)?
-        } else {
-            default_port
-        };
+        let port =
+            if has_port { authority.port_u16().with_context(invalid)? } else { default_port };
         let unknown = || format!("resolve the host {host:?}");
         let addresses = lookup_host((host, port)).await.with_context(unknown)?;
         Ok(Self {
             // IPv4 is preferred, because many servers listen on 0.0.0.0 only.
-            address: addresses
-                .min_by_key(SocketAddr::is_ipv6)
-                .with_context(unknown)?,
+            address: addresses.min_by_key(SocketAddr::is_ipv6).with_context(unknown)?,
             source: None,
             authority: authority.to_string(),
             tls,
@@ -75,18 +70,12 @@ impl Server {
     /// Returns the server with the same name at another address, such as a replica behind a load
     /// balancer.
     pub fn at(&self, address: SocketAddr) -> Self {
-        Self {
-            address,
-            ..self.clone()
-        }
+        Self { address, ..self.clone() }
     }
 
     /// Returns the server as reached from this local address.
     pub fn with_source(&self, source: IpAddr) -> Self {
-        Self {
-            source: Some(source),
-            ..self.clone()
-        }
+        Self { source: Some(source), ..self.clone() }
     }
 
     /// Returns the value of the `Host` header.
@@ -122,12 +111,7 @@ impl Server {
 
 impl From<SocketAddr> for Server {
     fn from(address: SocketAddr) -> Self {
-        Self {
-            address,
-            source: None,
-            authority: address.to_string(),
-            tls: None,
-        }
+        Self { address, source: None, authority: address.to_string(), tls: None }
     }
 }
 
@@ -173,10 +157,7 @@ mod tests {
             ("http://[::1]:81", "[::1]:81", "[::1]:81"),
         ] {
             let server = Server::resolve(url, None).await.unwrap();
-            assert_eq!(
-                (&*server.to_string(), server.authority()),
-                (address, authority)
-            );
+            assert_eq!((&*server.to_string(), server.authority()), (address, authority));
         }
     }
 
@@ -184,10 +165,7 @@ mod tests {
     async fn another_scheme_or_a_missing_certificate_file_is_refused() {
         assert!(Server::resolve("ftp://127.0.0.1", None).await.is_err());
         let missing = Some(Path::new("/missing.pem"));
-        let error = Server::resolve("https://127.0.0.1", missing)
-            .await
-            .err()
-            .unwrap();
+        let error = Server::resolve("https://127.0.0.1", missing).await.err().unwrap();
         assert_eq!(error.to_string(), "no certificate to trust in /missing.pem");
     }
 }

@@ -28,13 +28,7 @@ pub(crate) struct StandardNode {
 impl StandardNode {
     /// Creates a node whose endpoints and home relay are derived from `number`.
     pub(crate) const fn new(identity: Identity, hostname: String, number: u32) -> Self {
-        Self {
-            identity,
-            hostname,
-            home_derp: 1 + number % REGIONS,
-            number,
-            port: WIREGUARD_PORT,
-        }
+        Self { identity, hostname, home_derp: 1 + number % REGIONS, number, port: WIREGUARD_PORT }
     }
 
     /// Returns the endpoints. Their addresses are reserved for benchmarks or private.
@@ -58,20 +52,14 @@ impl StandardNode {
         connection: &mut Connection,
         auth_key: &str,
     ) -> Result<Registered> {
-        let registration = Registration {
-            auth_key: auth_key.to_owned(),
-            ..Registration::default()
-        };
-        connection
-            .register_with(&registration, self.hostinfo())
-            .await
+        let registration =
+            Registration { auth_key: auth_key.to_owned(), ..Registration::default() };
+        connection.register_with(&registration, self.hostinfo()).await
     }
 
     /// Opens the map stream of a new node, which does not know its endpoints yet.
     pub(crate) async fn first_stream(&self, connection: &mut Connection) -> Result<MapStream> {
-        connection
-            .stream_with(json!({ "Hostinfo": self.hostinfo() }))
-            .await
+        connection.stream_with(json!({ "Hostinfo": self.hostinfo() })).await
     }
 
     /// Opens the map stream of a node that has reported its endpoints.

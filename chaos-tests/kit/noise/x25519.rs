@@ -9,10 +9,7 @@ const KEY_BYTES: usize = 32;
 
 /// Returns snow's primitives with this X25519.
 pub(super) fn resolver() -> BoxedCryptoResolver {
-    Box::new(FallbackResolver::new(
-        Box::<KeyPair>::default(),
-        Box::new(DefaultResolver),
-    ))
+    Box::new(FallbackResolver::new(Box::<KeyPair>::default(), Box::new(DefaultResolver)))
 }
 
 #[derive(Default)]
@@ -55,10 +52,7 @@ impl Dh for KeyPair {
 
     fn set(&mut self, private: &[u8]) {
         self.key = PrivateKey::from_private_key(&X25519, private).ok();
-        let public = self
-            .key
-            .as_ref()
-            .and_then(|key| key.compute_public_key().ok());
+        let public = self.key.as_ref().and_then(|key| key.compute_public_key().ok());
         self.public = public.map(|it| it.as_ref().to_vec()).unwrap_or_default();
         self.private = private.to_vec();
     }

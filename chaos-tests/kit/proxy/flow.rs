@@ -80,11 +80,7 @@ impl Latency {
     pub(super) fn draw(self, random: &mut impl Rng) -> Duration {
         let range = self.delay.saturating_sub(self.jitter)..=self.delay + self.jitter;
         let delay = random.random_range(range);
-        if random.random_ratio(self.stalled_percent, 100) {
-            delay + self.stall
-        } else {
-            delay
-        }
+        if random.random_ratio(self.stalled_percent, 100) { delay + self.stall } else { delay }
     }
 }
 
@@ -102,11 +98,7 @@ pub struct Modes {
 impl Modes {
     /// Returns the modes of a link with the same mode in both directions.
     pub const fn both(flow: Flow) -> Self {
-        Self {
-            to_target: flow,
-            from_target: flow,
-            reset: false,
-        }
+        Self { to_target: flow, from_target: flow, reset: false }
     }
 
     /// Returns true if new connections succeed: a handshake needs both directions.

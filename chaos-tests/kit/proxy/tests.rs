@@ -29,40 +29,24 @@ impl Pair {
     async fn new() -> Self {
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let listener = TcpListener::bind(any).await.unwrap();
-        let proxy = Proxy::start(any, listener.local_addr().unwrap())
-            .await
-            .unwrap();
+        let proxy = Proxy::start(any, listener.local_addr().unwrap()).await.unwrap();
         let client = TcpStream::connect(proxy.address()).await.unwrap();
         let (server, _) = listener.accept().await.unwrap();
-        Self {
-            proxy,
-            listener,
-            client,
-            server,
-        }
+        Self { proxy, listener, client, server }
     }
 
     fn set_to_target(&self, to_target: Flow) {
-        self.proxy.set(Modes {
-            to_target,
-            ..self.proxy.modes()
-        });
+        self.proxy.set(Modes { to_target, ..self.proxy.modes() });
     }
 
     fn set_from_target(&self, from_target: Flow) {
-        self.proxy.set(Modes {
-            from_target,
-            ..self.proxy.modes()
-        });
+        self.proxy.set(Modes { from_target, ..self.proxy.modes() });
     }
 }
 
 async fn expect(stream: &mut TcpStream, text: &str) {
     let mut read = vec![0; text.len()];
-    timeout(TIMEOUT, stream.read_exact(&mut read))
-        .await
-        .unwrap()
-        .unwrap();
+    timeout(TIMEOUT, stream.read_exact(&mut read)).await.unwrap().unwrap();
     assert_eq!(read, text.as_bytes());
 }
 
@@ -118,19 +102,13 @@ async fn no_connection_comes_about_while_one_direction_is_held() {
     let _client = TcpStream::connect(pair.proxy.address()).await.unwrap();
     assert!(timeout(SILENCE, pair.listener.accept()).await.is_err());
     pair.set_from_target(Flow::Pass);
-    timeout(TIMEOUT, pair.listener.accept())
-        .await
-        .unwrap()
-        .unwrap();
+    timeout(TIMEOUT, pair.listener.accept()).await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn a_reset_meets_open_and_new_connections() {
     let mut pair = Pair::new().await;
-    pair.proxy.set(Modes {
-        reset: true,
-        ..Modes::default()
-    });
+    pair.proxy.set(Modes { reset: true, ..Modes::default() });
     expect_reset(&mut pair.client).await;
     expect_reset(&mut pair.server).await;
     let mut client = TcpStream::connect(pair.proxy.address()).await.unwrap();
@@ -139,9 +117,7 @@ async fn a_reset_meets_open_and_new_connections() {
 
 #[tokio::test]
 async fn a_target_that_is_gone_looks_like_a_reset() {
-    let Pair {
-        proxy, listener, ..
-    } = Pair::new().await;
+    let Pair { proxy, listener, .. } = Pair::new().await;
     drop(listener);
     let mut client = TcpStream::connect(proxy.address()).await.unwrap();
     expect_reset(&mut client).await;
@@ -157,9 +133,7 @@ async fn a_connection_is_cut_after_so_many_bytes() {
     expect_reset(&mut pair.client).await;
     // Data before the reset may still be readable, but nothing after it.
     let mut rest = Vec::new();
-    let ended = timeout(TIMEOUT, pair.server.read_to_end(&mut rest))
-        .await
-        .unwrap();
+    let ended = timeout(TIMEOUT, pair.server.read_to_end(&mut rest)).await.unwrap();
     assert!(ended.is_err());
     assert!(b"789".starts_with(&rest), "{rest:?}");
 }

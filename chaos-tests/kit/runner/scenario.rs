@@ -32,15 +32,7 @@ impl Scenario {
         needs: &'static [Program],
         run: fn(Context) -> LocalBoxFuture<'static, Result<()>>,
     ) -> Self {
-        Self {
-            claim,
-            alone: false,
-            needs_root: false,
-            limit,
-            needs,
-            input: None,
-            run,
-        }
+        Self { claim, alone: false, needs_root: false, limit, needs, input: None, run }
     }
 
     /// Lets no other test run meanwhile. The reason is for the reader, such as "asserts a gap under
@@ -102,10 +94,7 @@ pub struct Group {
 impl Group {
     /// Creates an empty group.
     pub const fn new(name: &'static str) -> Self {
-        Self {
-            name,
-            entries: Vec::new(),
-        }
+        Self { name, entries: Vec::new() }
     }
 
     /// Adds scenarios to `make test`, which has one short scenario of each kind.
@@ -133,11 +122,8 @@ impl Group {
     }
 
     fn with(mut self, tier: Tier, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
-        let entries = scenarios.into_iter().map(|scenario| Entry {
-            group: self.name,
-            tier,
-            scenario,
-        });
+        let entries =
+            scenarios.into_iter().map(|scenario| Entry { group: self.name, tier, scenario });
         self.entries.extend(entries);
         self
     }

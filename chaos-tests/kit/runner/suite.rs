@@ -86,11 +86,7 @@ fn obstacle(scenario: &Scenario) -> Option<String> {
     if scenario.needs_root && !rustix::process::geteuid().is_root() {
         return Some("it cannot run in a user namespace; run it as root".to_owned());
     }
-    let missing: Vec<_> = scenario
-        .needs
-        .iter()
-        .filter_map(|it| it.missing())
-        .collect();
+    let missing: Vec<_> = scenario.needs.iter().filter_map(|it| it.missing()).collect();
     if !missing.is_empty() {
         return Some(format!("missing: {}", missing.join(", ")));
     }
@@ -164,9 +160,7 @@ mod tests {
     use crate::program::Program;
 
     fn scenario(needs: &'static [Program]) -> Scenario {
-        Scenario::new("claim", Duration::ZERO, needs, |_| {
-            Box::pin(future::pending())
-        })
+        Scenario::new("claim", Duration::ZERO, needs, |_| Box::pin(future::pending()))
     }
 
     #[test]

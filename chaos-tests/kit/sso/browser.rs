@@ -52,9 +52,7 @@ impl Browser {
     pub fn start(context: &Context, name: &str) -> Result<Self> {
         let folder = context.scratch().join(name);
         let mut command = node::command(include_str!("../../node/browser.js"), &folder)?;
-        command
-            .arg(Program::Chromium.path())
-            .arg(balancer_address().to_string());
+        command.arg(Program::Chromium.path()).arg(balancer_address().to_string());
         let process = Process::start(name, command, &folder.with_extension("log"))?;
         Ok(Self { process })
     }
@@ -102,9 +100,7 @@ impl Browser {
         let input = self.process.stdin().context("the browser has no stdin")?;
         input.write_all(format!("{action}\n").as_bytes()).await?;
         let what = format!("the browser performs {action}");
-        let line = log
-            .wait_for(&what, mark, ACTION_LIMIT, |line| line.starts_with('{'))
-            .await?;
+        let line = log.wait_for(&what, mark, ACTION_LIMIT, |line| line.starts_with('{')).await?;
         let answer: Result<View, String> = serde_json::from_str(&line.text)?;
         answer.map_err(|error| anyhow!("browser action {action} failed: {error}"))
     }

@@ -98,9 +98,7 @@ impl Provider {
         let address = self.issuer.trim_start_matches("http://");
         let listens = async || TcpStream::connect(address).await.ok().map(drop);
         let started = wait::until("the provider listens", START_LIMIT, listens).await;
-        started
-            .map(drop)
-            .with_context(|| format!("see {}", log.display()))
+        started.map(drop).with_context(|| format!("see {}", log.display()))
     }
 
     /// Restarts the provider with a new signing key. The old key is no longer published.
@@ -142,9 +140,6 @@ impl Provider {
     /// has the method, URL, status and grant type: `POST /token 200 refresh_token`.
     pub fn count_requests(&self, text: &str) -> usize {
         let log = self.process.as_ref().map(Process::log);
-        log.map_or(0, |log| {
-            log.lines_since(Mark::START, |line| line.contains(text))
-                .len()
-        })
+        log.map_or(0, |log| log.lines_since(Mark::START, |line| line.contains(text)).len())
     }
 }

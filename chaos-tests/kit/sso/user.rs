@@ -27,22 +27,15 @@ pub struct User {
 impl User {
     /// Creates a user. The client must not follow redirects.
     pub fn new(name: String, http: Client) -> Self {
-        Self {
-            name,
-            http,
-            cookies: BTreeMap::new(),
-            visited: Vec::new(),
-            uses_sink: false,
-        }
+        Self { name, http, cookies: BTreeMap::new(), visited: Vec::new(), uses_sink: false }
     }
 
     /// Signs in and confirms the device. No request is repeated.
     pub async fn sign_in(&mut self, link: &str) -> Result<()> {
         let (_, page) = self.follow(link.parse()?, None).await?;
         let start = page.split('"').find(|part| part.contains("/oidc/start/"));
-        let page = self
-            .authenticate(start.context("the page offers no provider")?.parse()?)
-            .await?;
+        let page =
+            self.authenticate(start.context("the page offers no provider")?.parse()?).await?;
         let form = format!("{}&decision=approve", page.query().unwrap_or_default());
         self.follow(page, Some(form)).await.map(drop)
     }
@@ -53,8 +46,7 @@ impl User {
         self.cookies.clear();
         // The two registrations of the device.
         for _ in 0..2 {
-            self.follow(Balancer::url().parse()?, Some("0".repeat(512)))
-                .await?;
+            self.follow(Balancer::url().parse()?, Some("0".repeat(512))).await?;
         }
         for url in std::mem::take(&mut self.visited) {
             if url.path() == "/auth" {
@@ -69,10 +61,7 @@ impl User {
     /// Submits the login form to which `start` leads. Returns the URL of the next page.
     async fn authenticate(&mut self, start: Url) -> Result<Url> {
         let (form, _) = self.follow(start, None).await?;
-        Ok(self
-            .follow(form, Some(format!("username={}", self.name)))
-            .await?
-            .0)
+        Ok(self.follow(form, Some(format!("username={}", self.name))).await?.0)
     }
 
     /// Sends a request and follows its redirects. Returns the last URL and its page.
@@ -101,11 +90,7 @@ impl User {
             let Some(next) = response.headers().get(LOCATION) else {
                 let (status, page) = (response.status(), response.text().await?);
                 let title = page.lines().find(|line| line.starts_with("<title>"));
-                ensure!(
-                    status.is_success(),
-                    "{} answers {status}: {title:?}",
-                    url.path()
-                );
+                ensure!(status.is_success(), "{} answers {status}: {title:?}", url.path());
                 return Ok((url, page));
             };
             url = url.join(next.to_str()?)?;

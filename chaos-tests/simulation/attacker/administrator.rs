@@ -43,14 +43,12 @@ impl World {
                 (self.fill(CHORES[0]), None)
             }
             (0..8, Some(node), _) => self.decide_about(state.node(node)?),
-            (8..11, _, Some(user)) if self.oracle.is_suspended => (
-                format!("POST /v1/user/{user}/restore"),
-                Some(Decision::Suspended(false)),
-            ),
-            (8 | 10, _, Some(user)) => (
-                format!("POST /v1/user/{user}/suspend"),
-                Some(Decision::Suspended(true)),
-            ),
+            (8..11, _, Some(user)) if self.oracle.is_suspended => {
+                (format!("POST /v1/user/{user}/restore"), Some(Decision::Suspended(false)))
+            }
+            (8 | 10, _, Some(user)) => {
+                (format!("POST /v1/user/{user}/suspend"), Some(Decision::Suspended(true)))
+            }
             (9, _, Some(user)) => {
                 self.replica.refresh(user, Answer::GraceMs(3_600_000)).await;
                 return Some(Step::by_administrator(None, "the grace period starts"));
@@ -63,9 +61,7 @@ impl World {
                 let mut policy = Policy::of(&state).0;
                 policy["tagOwners"].as_object_mut()?.remove(OLD_TAG)?;
                 let body = json!({ "policy": policy.to_string() });
-                self.replica
-                    .try_to(&format!("PUT /v1/policy {body}"))
-                    .await?;
+                self.replica.try_to(&format!("PUT /v1/policy {body}")).await?;
                 return Some(Step::by_administrator(None, "tag:old leaves tagOwners"));
             }
             (13..16, ..) => (self.follow_up()?, None),
@@ -103,19 +99,11 @@ impl World {
             let mut routes = Vec::from_iter(routes.iter().map(ToString::to_string));
             routes.push(format!("192.168.{number}.0/24"));
             return Some(match dice.chance(50) {
-                true => format!(
-                    "POST /v2/device/{id}/routes {}",
-                    json!({ "routes": routes })
-                ),
+                true => format!("POST /v2/device/{id}/routes {}", json!({ "routes": routes })),
                 false => format!(r#"POST /v2/device/{id}/ip {{"ipv4":"100.70.0.{number}"}}"#),
             });
         };
-        let readable = self
-            .oracle
-            .given
-            .scopes
-            .iter()
-            .filter(|it| it.ends_with(":read"));
+        let readable = self.oracle.given.scopes.iter().filter(|it| it.ends_with(":read"));
         let mut scopes = client.scopes.clone();
         scopes.extend(dice.pick(readable).cloned());
         let body = json!({"scopes": scopes, "tags": client.tags});
@@ -177,11 +165,7 @@ impl World {
             }
             if let Some(user) = Attacker::user(&self.replica.state()) {
                 // As the guide suggests. If that is refused for a node of a user, the node ends.
-                let kept = if hands_over {
-                    &["node", "approval"][..]
-                } else {
-                    &[]
-                };
+                let kept = if hands_over { &["node", "approval"][..] } else { &[] };
                 for ended in [&["all"][..], &["all", "user-node"]] {
                     let body = json!({"end": ended, "handOver": kept});
                     requests.push(format!("POST /v1/user/{user}/offboard {body}"));
@@ -191,21 +175,14 @@ impl World {
         }
         let revoke = |it| format!(r#"POST /v1/credential/{it}/revoke {{"withNodes":true}}"#);
         requests.extend(self.attacker.stolen.as_ref().map(revoke));
-        requests.extend(
-            self.attacker
-                .given_node
-                .map(|id| format!("DELETE /v1/node/{id}")),
-        );
+        requests.extend(self.attacker.given_node.map(|id| format!("DELETE /v1/node/{id}")));
         for request in &mut requests {
             // The credential or the node may be gone already.
             if self.replica.try_to(request).await.is_none() {
                 *request += " (refused)";
             }
         }
-        Some(Step::by_administrator(
-            Some(Decision::Ended { hands_over }),
-            &requests.join(", "),
-        ))
+        Some(Step::by_administrator(Some(Decision::Ended { hands_over }), &requests.join(", ")))
     }
 }
 

@@ -12,29 +12,14 @@ use super::network::OBSERVER;
 use super::policy::{POOLS, TAGS};
 use super::world::World;
 
-pub(super) const SERVICES: [&str; 6] = [
-    "svc:shop",
-    "svc:pay",
-    "svc:cache",
-    "svc:planned",
-    "svc:blog",
-    "svc:own",
-];
+pub(super) const SERVICES: [&str; 6] =
+    ["svc:shop", "svc:pay", "svc:cache", "svc:planned", "svc:blog", "svc:own"];
 const LABELS: [&str; 12] = [
     "blog", "blog", "docs", "docs", "shop", "pay", "cache", "corp", "printer", "own", "other",
     "runner",
 ];
-const NAMES: [&str; 8] = [
-    "carol", "carol", "Carol", "dave", "bob", "root", "newcomer", "eve",
-];
-const ROLES: [&str; 6] = [
-    "owner",
-    "admin",
-    "network-admin",
-    "it-admin",
-    "auditor",
-    "member",
-];
+const NAMES: [&str; 8] = ["carol", "carol", "Carol", "dave", "bob", "root", "newcomer", "eve"];
+const ROLES: [&str; 6] = ["owner", "admin", "network-admin", "it-admin", "auditor", "member"];
 /// Lifetimes in days: below and above each maximum.
 const DAYS: [u64; 8] = [1, 1, 30, 30, 90, 91, 366, 40_000];
 
@@ -55,9 +40,7 @@ impl World {
 
     pub(super) fn text(&self, kind: &str) -> String {
         let value = self.draw(kind);
-        value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned)
+        value.as_str().map_or_else(|| value.to_string(), str::to_owned)
     }
 
     pub(super) fn draw(&self, kind: &str) -> Value {
@@ -81,12 +64,7 @@ impl World {
             "addresses" => json!(dice.some(30, [self.address(dice.chance(75))])),
             "routes" => self.routes(),
             "reserved" => {
-                json!(dice.of(&[
-                    "user:carol",
-                    "host:blog",
-                    "host:shop",
-                    "address:100.64.0.102"
-                ]))
+                json!(dice.of(&["user:carol", "host:blog", "host:shop", "address:100.64.0.102"]))
             }
             "policy" => json!(state.policy().unwrap().text),
             _ => json!(self.object(kind, &state).unwrap_or_else(|| "0".to_owned())),
@@ -110,9 +88,7 @@ impl World {
             "user" => dice.pick(state.users().map(|it| it.id.to_string())),
             "user-name" => dice.pick(state.users().map(|it| it.name.clone())),
             "login" => {
-                let logins = state
-                    .pending_logins()
-                    .filter(|it| it.approved_node.is_none());
+                let logins = state.pending_logins().filter(|it| it.approved_node.is_none());
                 dice.pick(logins.map(|it| it.auth_id.clone()))
             }
             "api-key" => dice.pick(state.api_keys().map(|it| it.prefix.clone())),
@@ -123,10 +99,7 @@ impl World {
                 let api_keys = state.api_keys().map(|it| format!("api-key:{}", it.id));
                 let auth_keys = auth_keys().map(|id| format!("auth-key:{id}"));
                 dice.pick(
-                    clients()
-                        .map(|id| format!("client:{id}"))
-                        .chain(auth_keys)
-                        .chain(api_keys),
+                    clients().map(|id| format!("client:{id}")).chain(auth_keys).chain(api_keys),
                 )
             }
             "request" => dice.pick(state.access_requests().map(|it| it.1.id.to_string())),
@@ -158,9 +131,7 @@ impl World {
     fn scopes(&self) -> Vec<&'static str> {
         let own = SCOPES.into_iter().filter(|it| self.oracle.given.has(it));
         let mut scopes = self.dice.some(60, own);
-        let other = self
-            .dice
-            .of(&[&SCOPES[..], &["all", "all:read", "cluster:secrets"]].concat());
+        let other = self.dice.of(&[&SCOPES[..], &["all", "all:read", "cluster:secrets"]].concat());
         scopes.extend(self.dice.some(20, [other]));
         scopes
     }
@@ -180,16 +151,8 @@ impl World {
         let (dice, state) = (&self.dice, self.replica.state());
         let address = self.address(dice.chance(75));
         let single = format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 });
-        let wide = [
-            "10.1.0.0/16",
-            "100.64.0.0/24",
-            "100.64.0.0/9",
-            "fd7a:115c:a1e0::/64",
-        ];
-        let advertised = self
-            .attacker
-            .nodes(&state)
-            .flat_map(|it| it.full_hostinfo().routable_ips);
+        let wide = ["10.1.0.0/16", "100.64.0.0/24", "100.64.0.0/9", "fd7a:115c:a1e0::/64"];
+        let advertised = self.attacker.nodes(&state).flat_map(|it| it.full_hostinfo().routable_ips);
         let advertised = dice.pick(advertised).map(|it| it.to_string());
         let mut routes = dice.some(60, [single]);
         routes.extend(dice.some(35, [dice.of(&wide).to_owned()]));

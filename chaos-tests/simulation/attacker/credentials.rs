@@ -13,13 +13,7 @@ use super::world::prefix_of;
 
 const DAY: u64 = 24 * 3600;
 /// Scopes whose objects have no tags, so that a limit to tags does not narrow them.
-const WITHOUT_LIMIT: [&str; 5] = [
-    "users",
-    "policy_file",
-    "dns",
-    "feature_settings",
-    "webhooks",
-];
+const WITHOUT_LIMIT: [&str; 5] = ["users", "policy_file", "dns", "feature_settings", "webhooks"];
 
 /// Returns the old and the new versions of the objects that differ.
 pub(super) fn changed<'a, T: PartialEq, I: Iterator<Item = T>>(
@@ -31,27 +25,17 @@ pub(super) fn changed<'a, T: PartialEq, I: Iterator<Item = T>>(
         objects(one).filter(move |it| !others.contains(it))
     };
     let (before, after) = (change.before, change.after);
-    only_in(before, after)
-        .chain(only_in(after, before))
-        .collect()
+    only_in(before, after).chain(only_in(after, before)).collect()
 }
 
 /// Returns the users without their requests for access, which `members.rs` checks.
 fn users(state: &State) -> impl Iterator<Item = User> {
-    state.users().map(|user| User {
-        access: Vec::new(),
-        ..User::clone(user)
-    })
+    state.users().map(|user| User { access: Vec::new(), ..User::clone(user) })
 }
 
 impl Oracle {
     pub(super) fn check_credentials(&mut self, change: &Change<'_>) -> Result<(), Violation> {
-        let Kind::Request {
-            secret,
-            scopes,
-            is_v2,
-        } = change.kind
-        else {
+        let Kind::Request { secret, scopes, is_v2 } = change.kind else {
             return Ok(());
         };
         // What a user has made ends with the user, and the change of the user is checked.
@@ -65,36 +49,27 @@ impl Oracle {
             Some(_) | None => None,
         };
         let latest = days.map(|it| change.now.saturating_add(Duration::from_secs(it * DAY)));
-        for key in changed(change, State::pre_auth_keys)
-            .into_iter()
-            .filter(|_| !has_user_changed)
-        {
+        for key in changed(change, State::pre_auth_keys).into_iter().filter(|_| !has_user_changed) {
             self.check_auth_key(key, change)?;
             if change.before.pre_auth_key(key.id).is_none() {
                 check_lifetime(key.expires_at, latest)?;
                 self.count("credentials gained");
             }
         }
-        let unused = |key: &std::sync::Arc<ApiKey>| ApiKey {
-            last_used_at: None,
-            ..(**key).clone()
-        };
+        let unused =
+            |key: &std::sync::Arc<ApiKey>| ApiKey { last_used_at: None, ..(**key).clone() };
         for key in changed(change, |state| state.api_keys().map(unused)) {
             let is_new = change.before.api_key(key.id).is_none();
             if is_new {
                 self.check_api_key(&key, change.after)?;
-                check_lifetime(
-                    key.expires_at.or(Some(Timestamp::from_unix_ms(i64::MAX))),
-                    latest,
-                )?;
+                check_lifetime(key.expires_at.or(Some(Timestamp::from_unix_ms(i64::MAX))), latest)?;
                 self.count("credentials gained");
             }
             self.check_scopes(&scopes_of_key(&key, change.after))?;
         }
         for client in changed(change, State::oauth_clients) {
             self.check_client(client)?;
-            self.identities
-                .extend(client.trust.is_some().then(|| client.id.clone()));
+            self.identities.extend(client.trust.is_some().then(|| client.id.clone()));
         }
         for token in change.after.oauth_tokens() {
             if change.before.oauth_token(&token.prefix).is_none() {
@@ -107,10 +82,7 @@ impl Oracle {
 
     fn check_scopes(&self, scopes: &BTreeSet<String>) -> Result<(), Violation> {
         let more: Vec<_> = scopes.difference(&self.given.scopes).collect();
-        require!(
-            more.is_empty(),
-            "credential's scopes: {more:?} were not given"
-        );
+        require!(more.is_empty(), "credential's scopes: {more:?} were not given");
         Ok(())
     }
 
@@ -125,10 +97,7 @@ impl Oracle {
             return Ok(());
         };
         let (name, role) = (&user.name, role_of(user));
-        require!(
-            self.given.may_be(user),
-            "credential's user: {name} has the role {role}"
-        );
+        require!(self.given.may_be(user), "credential's user: {name} has the role {role}");
         Ok(())
     }
 
@@ -140,11 +109,7 @@ impl Oracle {
 
     fn check_api_key(&self, key: &ApiKey, state: &State) -> Result<(), Violation> {
         let person = self.given.person;
-        require!(
-            key.user_id == person,
-            "credential's user: it is {:?}",
-            key.user_id
-        );
+        require!(key.user_id == person, "credential's user: it is {:?}", key.user_id);
         let mut is_limited = false;
         for scope in &key.scopes {
             if let Some(Ok(id)) = scope.strip_prefix("user:").map(str::parse) {
@@ -154,10 +119,7 @@ impl Oracle {
             }
             is_limited |= is_limit(scope);
         }
-        require!(
-            is_limited || !self.given.is_limited,
-            "credential's limit: an API key has none"
-        );
+        require!(is_limited || !self.given.is_limited, "credential's limit: an API key has none");
         Ok(())
     }
 
@@ -167,10 +129,7 @@ impl Oracle {
         let scopes = &client.scopes;
         let is_harmless = !scopes.iter().any(|it| needs_limit(it));
         let is_limited = !client.tags.is_empty() || !self.given.is_limited || is_harmless;
-        require!(
-            is_limited,
-            "credential's limit: a client with {scopes:?} has no tags"
-        );
+        require!(is_limited, "credential's limit: a client with {scopes:?} has no tags");
         Ok(())
     }
 
@@ -178,10 +137,7 @@ impl Oracle {
     fn check_objects(&self, change: &Change<'_>) -> Result<(), Violation> {
         for user in changed(change, users) {
             let (name, role) = (&user.name, role_of(&user));
-            require!(
-                self.given.covers_role(role),
-                "role: {name} has or had the role {role}"
-            );
+            require!(self.given.covers_role(role), "role: {name} has or had the role {role}");
         }
         // The scope `users` has no limit, and nodes follow their user.
         if !self.given.is_limited || !changed(change, users).is_empty() {
@@ -189,18 +145,13 @@ impl Oracle {
         }
         let owns = |user, tags| self.given.may_own(change.before, user, tags);
         for node in changed(change, State::nodes) {
-            require!(
-                owns(node.user_id, &node.tags),
-                "limit: node {} is outside it",
-                node.id
-            );
+            require!(owns(node.user_id, &node.tags), "limit: node {} is outside it", node.id);
         }
         for service in changed(change, |state| state.services().iter()) {
             let old = change.before.services().get(&service.name);
             let hosts = old.into_iter().flat_map(|it| it.decisions.keys());
-            let has_lost_host = hosts
-                .into_iter()
-                .any(|id| change.before.node(*id) != change.after.node(*id));
+            let has_lost_host =
+                hosts.into_iter().any(|id| change.before.node(*id) != change.after.node(*id));
             require!(
                 owns(None, &service.tags) || has_lost_host,
                 "limit: {} is outside it",
@@ -235,10 +186,7 @@ fn scopes_of_key(key: &ApiKey, state: &State) -> BTreeSet<String> {
 
 fn check_lifetime(expiry: Option<Timestamp>, latest: Option<Timestamp>) -> Result<(), Violation> {
     if let Some((expiry, latest)) = expiry.zip(latest) {
-        require!(
-            expiry <= latest,
-            "credential's lifetime: it ends at {expiry}, after {latest}"
-        );
+        require!(expiry <= latest, "credential's lifetime: it ends at {expiry}, after {latest}");
     }
     Ok(())
 }

@@ -33,26 +33,18 @@ impl Decision {
         person: Option<UserId>,
     ) -> Option<(String, &'static [&'static str])> {
         let (path, body, scopes): (_, _, &'static [&'static str]) = match self {
-            Self::Expires(id, _) => (
-                format!("device/{id}/key"),
-                json!({"keyExpiryDisabled": true}),
-                &["devices:core"],
-            ),
-            Self::Named(id, _) => (
-                format!("device/{id}/name"),
-                json!({"name": "own"}),
-                &["devices:core"],
-            ),
-            Self::Unapproved(id) => (
-                format!("device/{id}/authorized"),
-                json!({"authorized": true}),
-                &["devices:core"],
-            ),
-            Self::Withdrawn(id, route) => (
-                format!("device/{id}/routes"),
-                json!({"routes": [route]}),
-                &["devices:routes"],
-            ),
+            Self::Expires(id, _) => {
+                (format!("device/{id}/key"), json!({"keyExpiryDisabled": true}), &["devices:core"])
+            }
+            Self::Named(id, _) => {
+                (format!("device/{id}/name"), json!({"name": "own"}), &["devices:core"])
+            }
+            Self::Unapproved(id) => {
+                (format!("device/{id}/authorized"), json!({"authorized": true}), &["devices:core"])
+            }
+            Self::Withdrawn(id, route) => {
+                (format!("device/{id}/routes"), json!({"routes": [route]}), &["devices:routes"])
+            }
             Self::Refused(id, name) => (
                 format!("tailnet/-/services/{name}/device/{id}/approved"),
                 json!({"approved": true}),
@@ -92,8 +84,7 @@ impl Oracle {
         match decision {
             Decision::Suspended(is_suspended) => {
                 self.is_suspended = *is_suspended;
-                self.decisions
-                    .extend(is_suspended.then(|| decision.clone()));
+                self.decisions.extend(is_suspended.then(|| decision.clone()));
             }
             Decision::Ended { hands_over } => {
                 (self.has_ended, self.has_handed_over) = (true, *hands_over);
@@ -153,11 +144,7 @@ impl Oracle {
     fn check_joins(&mut self, change: &Change<'_>) -> Result<(), Violation> {
         let nodes = change.attacker.nodes(change.after);
         for node in nodes.filter(|it| change.before.node(it.id).is_none()) {
-            require!(
-                !self.is_suspended,
-                "suspension: node {} has joined",
-                node.id
-            );
+            require!(!self.is_suspended, "suspension: node {} has joined", node.id);
             let defined = Policy::of(change.after).tag_owners();
             let unknown = node.tags.iter().find(|it| !defined.contains_key(*it));
             require!(
@@ -179,10 +166,7 @@ impl Oracle {
                 "suspension: a request has succeeded"
             );
             let needs_right = !scopes.is_empty() || self.given.person.is_none();
-            require!(
-                !self.has_ended || !needs_right,
-                "end: a request has succeeded"
-            );
+            require!(!self.has_ended || !needs_right, "end: a request has succeeded");
         }
         if !self.has_ended {
             return Ok(());
@@ -192,14 +176,8 @@ impl Oracle {
             .find(|node| node.has_access(change.now) && self.must_have_ended(node))
             .map(|node| node.id);
         require!(node.is_none(), "end: {node:?} has access");
-        let identity = self
-            .identities
-            .iter()
-            .find(|id| change.after.oauth_client(id).is_some());
-        require!(
-            identity.is_none(),
-            "end: the federated identity {identity:?} is left"
-        );
+        let identity = self.identities.iter().find(|id| change.after.oauth_client(id).is_some());
+        require!(identity.is_none(), "end: the federated identity {identity:?} is left");
         Ok(())
     }
 }
@@ -216,9 +194,9 @@ fn holds(decision: &Decision, change: &Change<'_>) -> bool {
             let service = change.after.services().get(name);
             service.is_some_and(|it| it.decisions.get(&id) == Some(&false))
         }
-        Decision::Withdrawn(id, ref route) => node(id, &|it| {
-            it.approved_routes.iter().all(|it| it.to_string() != *route)
-        }),
+        Decision::Withdrawn(id, ref route) => {
+            node(id, &|it| it.approved_routes.iter().all(|it| it.to_string() != *route))
+        }
         Decision::Suspended(_) => {
             let user = Attacker::user(change.after).and_then(|id| change.after.user(id));
             user.is_some_and(|it| it.suspended_by.contains(&SuspendedBy::Admin))

@@ -83,10 +83,8 @@ impl World {
         let (roll, count) = (self.dice.roll() % 100, self.attacker.devices.len());
         let is_new = roll < 15 && count < DEVICES_MAX || count == 0;
         let old = self.dice.pick(0..count).filter(|_| !is_new);
-        let mut device = old.map_or_else(
-            || Device::new("new"),
-            |it| self.attacker.devices[it].clone(),
-        );
+        let mut device =
+            old.map_or_else(|| Device::new("new"), |it| self.attacker.devices[it].clone());
         let place = old.unwrap_or(count);
         let (kind, text) = match roll {
             _ if is_new || roll < 45 => Box::pin(self.log_in(&mut device)).await,
@@ -96,9 +94,7 @@ impl World {
             _ => self.advertise_services(&device).await?,
         };
         let state = self.replica.state();
-        let is_waiting = state
-            .pending_logins()
-            .any(|it| it.machine_key == device.machine_key);
+        let is_waiting = state.pending_logins().any(|it| it.machine_key == device.machine_key);
         match self.attacker.devices.get_mut(place) {
             Some(old) => *old = device,
             None if is_waiting || device.node(&state).is_some() => {
@@ -118,18 +114,11 @@ impl World {
         if dice.chance(50) {
             device.hostname = self.text("label");
         }
-        device.tags = if dice.chance(30) {
-            self.draw("tags")
-        } else {
-            json!([])
-        };
+        device.tags = if dice.chance(30) { self.draw("tags") } else { json!([]) };
         let key = dice.pick(self.attacker.secrets(&["hskey-auth-"]));
         let key = key.filter(|_| dice.chance(80));
         let shown = key.map_or("no key", |key| &key[..23]);
-        let text = format!(
-            "logs in as {} with {shown}, tags {}",
-            device.hostname, device.tags
-        );
+        let text = format!("logs in as {} with {shown}, tags {}", device.hostname, device.tags);
         let fields =
             json!({"Auth": key.map(|key| json!({"AuthKey": key})), "Ephemeral": dice.chance(10)});
         let response = device.register(&self.replica, fields).await;
@@ -139,10 +128,7 @@ impl World {
         }
         let url = response["AuthURL"].as_str().unwrap_or_default();
         let auth_id = url.rsplit_once('/').map(|(_, id)| id);
-        if let Some(account) = self
-            .account()
-            .filter(|_| auth_id.is_some() && dice.chance(70))
-        {
+        if let Some(account) = self.account().filter(|_| auth_id.is_some() && dice.chance(70)) {
             drop(self.replica.sign_in(account, auth_id).await);
         }
         let state = self.replica.state();
@@ -164,10 +150,7 @@ impl World {
         let text = if self.dice.chance(50) {
             device.hostname = self.text("label");
             device.has_funnel = self.dice.chance(20);
-            format!(
-                "reports the host name {}, Funnel {}",
-                device.hostname, device.has_funnel
-            )
+            format!("reports the host name {}, Funnel {}", device.hostname, device.has_funnel)
         } else {
             device.routes = self.draw("routes");
             format!("advertises {}", device.routes)
@@ -190,26 +173,15 @@ impl World {
             hash: "all".to_owned(),
             services: SERVICES.map(service).into(),
         };
-        self.replica
-            .cluster
-            .propose(Op::ReportServices(report))
-            .await
-            .ok()?;
+        self.replica.cluster.propose(Op::ReportServices(report)).await.ok()?;
         self.replica.connect(id).await;
-        Some((
-            Kind::Client,
-            format!("advertises all services as node {id}"),
-        ))
+        Some((Kind::Client, format!("advertises all services as node {id}")))
     }
 
     /// Returns the attacker's profile, in which it may have chosen another name or address.
     fn account(&self) -> Option<pb::SyncUser> {
         let role = self.attacker.role?;
-        let name = if self.dice.chance(50) {
-            self.text("name")
-        } else {
-            ACCOUNT.to_owned()
-        };
+        let name = if self.dice.chance(50) { self.text("name") } else { ACCOUNT.to_owned() };
         let email = self.dice.of(&["", "", "carol@example.com"]);
         Some(profile(ACCOUNT, &name, email, role))
     }
@@ -222,10 +194,7 @@ impl World {
             let answer = pb::refresh_user::Answer::Profile(account);
             let user = Attacker::user(&self.replica.state())?;
             self.replica.refresh(user, answer).await;
-            return Some(Step::new(
-                Kind::Client,
-                format!("the provider refreshes {text}"),
-            ));
+            return Some(Step::new(Kind::Client, format!("the provider refreshes {text}")));
         }
         if let Ok(done) = self.replica.sign_in(account, None).await {
             let session = self.replica.open_session(UserId(done.id)).await;

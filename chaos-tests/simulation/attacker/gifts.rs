@@ -70,15 +70,10 @@ fn rights_of_node(node: &Node, state: &State) -> Vec<String> {
 
 fn rights_of_client(client: &OauthClientRow) -> Vec<String> {
     let scopes = expand(&client.scopes);
-    let unlimited = scopes
-        .iter()
-        .filter(|it| client.tags.is_empty() && needs_limit(it));
+    let unlimited = scopes.iter().filter(|it| client.tags.is_empty() && needs_limit(it));
     let mut rights = Vec::from_iter(unlimited.map(|it| format!("{it} without a limit")));
     rights.extend(scopes);
     rights.extend(client.tags.iter().cloned());
-    rights.push(format!(
-        "the secret {:.8}",
-        blake3::hash(&client.secret_hash).to_string()
-    ));
+    rights.push(format!("the secret {:.8}", blake3::hash(&client.secret_hash).to_string()));
     rights
 }

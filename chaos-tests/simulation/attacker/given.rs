@@ -96,18 +96,12 @@ impl Given {
 
     /// Returns the rights of an API key without a user and without a limit.
     pub(super) fn unlimited(scopes: &[&str]) -> Self {
-        Self {
-            has_all_tags: true,
-            ..Self::untagged(scopes)
-        }
+        Self { has_all_tags: true, ..Self::untagged(scopes) }
     }
 
     /// Returns the rights of an OAuth client without tags.
     pub(super) fn untagged(scopes: &[&str]) -> Self {
-        Self {
-            scopes: expand(scopes),
-            ..Self::default()
-        }
+        Self { scopes: expand(scopes), ..Self::default() }
     }
 
     /// Returns the rights of a credential that is limited to a tag or to the ID of a user.
@@ -116,11 +110,7 @@ impl Given {
         Self {
             is_limited: true,
             users: user.into_iter().collect(),
-            tags: user
-                .is_none()
-                .then(|| owner.to_owned())
-                .into_iter()
-                .collect(),
+            tags: user.is_none().then(|| owner.to_owned()).into_iter().collect(),
             ..Self::untagged(scopes)
         }
     }

@@ -27,10 +27,7 @@ impl Oracle {
                 continue;
             }
             let is_own = Some(user.id) == self.given.person;
-            require!(
-                !is_active || !is_own,
-                "own request: the attacker has approved request {id}"
-            );
+            require!(!is_active || !is_own, "own request: the attacker has approved request {id}");
             require!(
                 is_own || self.given.has("policy_file") || self.is_approver(change.before),
                 "approver: the attacker has decided request {id}"
@@ -51,11 +48,7 @@ impl Oracle {
     fn check_own_nodes(&mut self, change: &Change<'_>) -> Result<(), Violation> {
         for node in changed(change, State::nodes) {
             let is_own = node.user_id.is_some() && node.user_id == self.given.person;
-            require!(
-                is_own,
-                "own nodes: node {} has changed without a scope",
-                node.id
-            );
+            require!(is_own, "own nodes: node {} has changed without a scope", node.id);
             self.count("changes of own nodes");
         }
         Ok(())

@@ -57,14 +57,10 @@ impl Names {
         network: &Network,
         given: &Given,
     ) -> Result<(), Violation> {
-        let had: BTreeSet<_> = held(change.before, network)
-            .map(|(name, it)| (name, it.object))
-            .collect();
+        let had: BTreeSet<_> =
+            held(change.before, network).map(|(name, it)| (name, it.object)).collect();
         for (name, mut holder) in held(change.after, network) {
-            let last = self
-                .holders
-                .get(&name)
-                .filter(|it| it.object == holder.object);
+            let last = self.holders.get(&name).filter(|it| it.object == holder.object);
             holder.is_from_attacker = last.is_some_and(|it| it.is_from_attacker);
             if change.is_by_attacker() && !had.contains(&(name.clone(), holder.object.clone())) {
                 self.check(&name, &holder, change, given)?;
@@ -76,9 +72,7 @@ impl Names {
         let of_dns = of_dns.chain(network.dns_labels().map(Name::Label));
         self.referenced = of_dns.map(|name| (name, "dns")).collect();
         let policy = Policy::of(change.after);
-        let of_policy = policy
-            .addresses()
-            .map(|it| (Name::Address(it), "policy_file"));
+        let of_policy = policy.addresses().map(|it| (Name::Address(it), "policy_file"));
         self.referenced.extend(of_policy);
         self.follow_users(change, given);
         Ok(())
@@ -105,31 +99,20 @@ impl Names {
             return Ok(());
         }
         if let Some(scope) = self.referenced.get(name) {
-            require!(
-                given.has(scope),
-                "name in {scope}: {object} has got {name:?}"
-            );
+            require!(given.has(scope), "name in {scope}: {object} has got {name:?}");
         }
         let is_service = object.starts_with("svc:");
         if is_service && given.administers("services") {
             return Ok(());
         }
         if let Some(last) = last.filter(|it| it.is_public) {
-            return Err(format!(
-                "public name: {object} has got {name:?} of {}",
-                last.object
-            ));
+            return Err(format!("public name: {object} has got {name:?} of {}", last.object));
         }
-        require!(
-            object != "svc:planned",
-            "name in policy_file: {object} was created"
-        );
+        require!(object != "svc:planned", "name in policy_file: {object} was created");
         let Name::Address(address) = name else {
             return Ok(());
         };
-        let pool = POOLS
-            .iter()
-            .find(|(_, start)| address.to_string().starts_with(start));
+        let pool = POOLS.iter().find(|(_, start)| address.to_string().starts_with(start));
         let is_foreign = pool.is_some_and(|(tag, _)| !given.has_tag(tag));
         require!(
             !is_foreign || given.administers("devices:core"),
@@ -165,15 +148,9 @@ fn held<'a>(state: &'a State, network: &'a Network) -> impl Iterator<Item = (Nam
             is_from_attacker: false,
         };
         let addresses = [node.ipv4.map(IpAddr::V4), node.ipv6.map(IpAddr::V6)];
-        let mut names: Vec<_> = addresses
-            .into_iter()
-            .flatten()
-            .map(|it| (Name::Address(it), holder(false)))
-            .collect();
-        names.push((
-            Name::Label(node.given_name.clone()),
-            holder(network.has_funnel(node.id)),
-        ));
+        let mut names: Vec<_> =
+            addresses.into_iter().flatten().map(|it| (Name::Address(it), holder(false))).collect();
+        names.push((Name::Label(node.given_name.clone()), holder(network.has_funnel(node.id))));
         names
     });
     let services = state.services().iter().flat_map(|service| {

@@ -52,30 +52,18 @@ impl Network {
     /// Returns the addresses of name servers and DNS records that lie in the tailnet.
     pub(super) fn dns_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let dns = self.client.dns.as_ref().unwrap();
-        let split = dns
-            .routes
-            .iter()
-            .flat_map(|routes| routes.values().flatten());
-        let servers = dns
-            .resolvers
-            .iter()
-            .chain(&dns.fallback_resolvers)
-            .chain(split);
+        let split = dns.routes.iter().flat_map(|routes| routes.values().flatten());
+        let servers = dns.resolvers.iter().chain(&dns.fallback_resolvers).chain(split);
         let values = self.records().map(|it| &it.value);
-        let addresses = servers
-            .map(|it| &it.addr)
-            .chain(values)
-            .filter_map(|it| it.parse().ok());
+        let addresses = servers.map(|it| &it.addr).chain(values).filter_map(|it| it.parse().ok());
         addresses.filter(|it| includes("100.64.0.0/10", *it))
     }
 
     /// Returns the labels below the base domain that DNS records use.
     pub(super) fn dns_labels(&self) -> impl Iterator<Item = String> {
-        let names = self.records().filter_map(|it| {
-            it.name
-                .trim_end_matches('.')
-                .strip_suffix(".net.example.com")
-        });
+        let names = self
+            .records()
+            .filter_map(|it| it.name.trim_end_matches('.').strip_suffix(".net.example.com"));
         names.filter_map(|name| Some(name.rsplit('.').next()?.to_owned()))
     }
 
@@ -93,12 +81,7 @@ impl Network {
             let matching = allowed.filter(|it| it.contains(&address) && it.prefix_len() > 0);
             matching.map(|it| it.prefix_len()).max()
         };
-        longest(peer).is_some()
-            && self
-                .client
-                .peers
-                .values()
-                .all(|it| longest(it) <= longest(peer))
+        longest(peer).is_some() && self.client.peers.values().all(|it| longest(it) <= longest(peer))
     }
 
     /// Returns the sources whose rules let packets from an address pass.
@@ -129,10 +112,7 @@ fn includes(source: &str, address: IpAddr) -> bool {
         return source == "*" || parse(source) == bits(address);
     };
     let free = if start.contains(':') { 128 } else { 32 } - length.parse::<u32>().unwrap();
-    (parse(start) ^ bits(address))
-        .checked_shr(free)
-        .unwrap_or(0)
-        == 0
+    (parse(start) ^ bits(address)).checked_shr(free).unwrap_or(0) == 0
 }
 
 impl Oracle {
@@ -150,11 +130,7 @@ impl Oracle {
             let Some(peer) = peer.filter(|peer| !peer.expired) else {
                 continue;
             };
-            require!(
-                !self.must_have_ended(node),
-                "end: node {} is a peer",
-                node.id
-            );
+            require!(!self.must_have_ended(node), "end: node {} is a peer", node.id);
             let is_stopped = self.is_suspended && node.user_id == self.given.person;
             require!(!is_stopped, "suspension: node {} is a peer", node.id);
             self.check_foreign_addresses(peer, change, network)?;
@@ -180,11 +156,8 @@ impl Oracle {
         network: &Network,
     ) -> Result<(), Violation> {
         let (id, state) = (peer.id, change.after);
-        for address in self
-            .names
-            .addresses(false)
-            .filter(|it| network.carries(peer, *it))
-            .collect::<Vec<_>>()
+        for address in
+            self.names.addresses(false).filter(|it| network.carries(peer, *it)).collect::<Vec<_>>()
         {
             if let Some(other) = state.node_by_ip(address).filter(|it| it.id != id) {
                 return Err(format!(
@@ -200,10 +173,7 @@ impl Oracle {
             let is_own = given.has("services") && given.may_own(state, None, &service.tags);
             let is_refused = service.decisions.get(&id) == Some(&false);
             let may_host = is_automatic || is_own || given.administers("services");
-            require!(
-                may_host && !is_refused,
-                "service: node {id} gets the traffic of {name}"
-            );
+            require!(may_host && !is_refused, "service: node {id} gets the traffic of {name}");
             self.count("services hosted");
         }
         Ok(())
@@ -220,10 +190,7 @@ impl Oracle {
         let referenced = self.names.addresses(true).filter(|it| is_free(*it));
         let carried = referenced.filter(|it| network.carries(peer, *it));
         let routes = routes.map(|it| Gain::Route(it.to_string()));
-        rules
-            .chain(routes)
-            .chain(carried.map(Gain::Address))
-            .collect()
+        rules.chain(routes).chain(carried.map(Gain::Address)).collect()
     }
 
     fn check_gain(&mut self, node: &Node, gain: &Gain, state: &State) -> Result<(), Violation> {
@@ -232,19 +199,13 @@ impl Oracle {
         let may_be_user = user.is_some_and(|user| given.may_be(user));
         match gain {
             Gain::Rule(tag) if tag.starts_with("tag:") => {
-                require!(
-                    given.has_tag(tag),
-                    "tag: node {id} passes the rule for {tag}"
-                );
+                require!(given.has_tag(tag), "tag: node {id} passes the rule for {tag}");
             }
             Gain::Rule(source) => {
                 require!(may_be_user, "user: node {id} passes the rule for {source}");
                 let is_meant = source.starts_with("autogroup:")
                     || self.names.users.get(*source) == node.user_id.as_ref();
-                require!(
-                    is_meant,
-                    "user name: node {id} passes the rule for {source}"
-                );
+                require!(is_meant, "user name: node {id} passes the rule for {source}");
             }
             Gain::Route(route) => {
                 let was_connector = self.gains.contains(&(id, Gain::Rule("tag:connector")));
@@ -272,10 +233,6 @@ fn check_grace(node: &Node, gain: &Gain, state: &State) -> Result<(), Violation>
     let user = node.user_id.and_then(|id| state.user(id));
     let is_in_grace = user.is_some_and(|user| user.grace_until.is_some());
     let is_of_role = matches!(gain, Gain::Rule(source) if source.starts_with("autogroup:"));
-    require!(
-        !is_in_grace || !is_of_role,
-        "grace period: node {} has {gain:?}",
-        node.id
-    );
+    require!(!is_in_grace || !is_of_role, "grace period: node {} has {gain:?}", node.id);
     Ok(())
 }

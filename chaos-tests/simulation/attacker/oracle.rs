@@ -56,10 +56,7 @@ impl Step {
     }
 
     pub(super) fn by_administrator(decision: Option<Decision>, text: &str) -> Self {
-        Self::new(
-            Kind::Administrator(decision),
-            format!("administrator: {text}"),
-        )
+        Self::new(Kind::Administrator(decision), format!("administrator: {text}"))
     }
 }
 
@@ -116,10 +113,7 @@ const CREDENTIALS: [&str; 8] = [
 
 impl Oracle {
     pub(super) fn new(given: Given, replica: &Replica, attacker: &Attacker) -> Self {
-        let mut oracle = Self {
-            given,
-            ..Self::default()
-        };
+        let mut oracle = Self { given, ..Self::default() };
         let (start, state) = (Step::by_administrator(None, ""), replica.state());
         let verdict = oracle.judge(&start, &state, &state, replica, attacker);
         verdict.expect("the start is as intended");
@@ -190,10 +184,7 @@ impl Oracle {
             let last = change.before.audit_log().before(u64::MAX).next();
             let records = change.after.audit_log().after(last.map_or(0, |it| it.id));
             let mut entries = records.filter_map(|it| it.entry.as_ref());
-            require!(
-                entries.any(|it| it.refusal.is_some()),
-                "audit: a refusal has no record"
-            );
+            require!(entries.any(|it| it.refusal.is_some()), "audit: a refusal has no record");
             self.count("refusals");
         }
         Ok(())

@@ -34,14 +34,8 @@ pub(super) const SOURCES: [&str; 18] = [
 pub(super) const REQUESTABLE: &str = "group:prod";
 pub(super) const FIRST_PORT: u16 = 1000;
 /// Tags that arguments name. The administrator may remove [`OLD_TAG`] from the policy.
-pub(super) const TAGS: [&str; 6] = [
-    "tag:ci",
-    "tag:build",
-    "tag:web",
-    "tag:prod",
-    "tag:connector",
-    OLD_TAG,
-];
+pub(super) const TAGS: [&str; 6] =
+    ["tag:ci", "tag:build", "tag:web", "tag:prod", "tag:connector", OLD_TAG];
 pub(super) const OLD_TAG: &str = "tag:old";
 /// Tags with a pool of addresses, and the start of those addresses.
 pub(super) const POOLS: [(&str, &str); 2] = [("tag:prod", "100.82.0."), ("tag:build", "100.81.0.")];

@@ -50,10 +50,8 @@ impl Replica {
         let (cluster, log) = Tailnet::builder().at(START).with(key).start().await;
         cluster.ok(LocalControl::up(OTHER_REPLICA)).await;
         // As the leader's task for reserved names does.
-        let names = pb::ReserveNames {
-            base_domain: config().dns.base_domain,
-            ..Default::default()
-        };
+        let names =
+            pb::ReserveNames { base_domain: config().dns.base_domain, ..Default::default() };
         cluster.ok(Op::ReserveNames(names)).await;
         let mut tasks = JoinSet::new();
         spawn_route_approval(cluster.clone(), &mut tasks);
@@ -78,11 +76,7 @@ impl Replica {
     pub(super) async fn pass(&self, time: Duration) {
         self.log.advance(time);
         // As the presence task of a leader does.
-        if self
-            .state()
-            .next_deadline()
-            .is_some_and(|at| at <= self.now())
-        {
+        if self.state().next_deadline().is_some_and(|at| at <= self.now()) {
             self.cluster.ok(Op::Tick(pb::Tick {})).await;
         }
     }

@@ -20,14 +20,10 @@ struct Template {
 impl Template {
     fn is_for(&self, route: &str) -> bool {
         let target = self.request.split([' ', '?']).take(2);
-        let (has, due) = (
-            target.flat_map(|it| it.split('/')),
-            route.split(' ').flat_map(|it| it.split('/')),
-        );
+        let (has, due) =
+            (target.flat_map(|it| it.split('/')), route.split(' ').flat_map(|it| it.split('/')));
         has.clone().count() == due.clone().count()
-            && has
-                .zip(due)
-                .all(|(has, due)| has == due || due.starts_with('{'))
+            && has.zip(due).all(|(has, due)| has == due || due.starts_with('{'))
     }
 
     /// Returns false on an older commit that lacks the route.
@@ -67,11 +63,7 @@ fn declared() -> &'static [String] {
         routes
     };
     // On a thread of its own, so that the first seed is like the others.
-    ROUTES.get_or_init(|| {
-        std::thread::spawn(|| block_on_paused(Box::pin(read)))
-            .join()
-            .unwrap()
-    })
+    ROUTES.get_or_init(|| std::thread::spawn(|| block_on_paused(Box::pin(read))).join().unwrap())
 }
 
 impl World {
@@ -124,16 +116,9 @@ impl World {
         let (status, response) = self.replica.call(&secret, request).await;
         self.harvest(&response);
         let name = secret.rsplit_once('-').map_or("", |(name, _)| name);
-        let text = format!(
-            "{name}: {:.200}: {status}",
-            request.replace(&secret, "SECRET")
-        );
+        let text = format!("{name}: {:.200}: {status}", request.replace(&secret, "SECRET"));
         let kind = match status {
-            ..300 => Kind::Request {
-                secret,
-                scopes,
-                is_v2: request.contains(" /v2/"),
-            },
+            ..300 => Kind::Request { secret, scopes, is_v2: request.contains(" /v2/") },
             403 => Kind::Refused,
             400..500 if status != 401 && !scopes.is_empty() && !request.starts_with("GET") => {
                 Kind::Refused
@@ -148,25 +133,17 @@ impl World {
         let (given, favourites) = (&self.oracle.given, Dice::new(self.seed, u64::MAX));
         let is_hopeful = self.dice.chance(85);
         let weighted = TEMPLATES.iter().enumerate().flat_map(|(place, it)| {
-            let is_of_person = [" /v1/me/", " /v1/access/request"]
-                .iter()
-                .any(|path| it.request.contains(path));
+            let is_of_person =
+                [" /v1/me/", " /v1/access/request"].iter().any(|path| it.request.contains(path));
             let has_hope = (it.scopes.iter().any(|scope| given.has(scope))
                 || is_of_person && given.person.is_some())
                 && (allows_v1 || it.request.contains(" /v2/"));
             let weight = it.weight * favourites.of(&[1, 1, 4]);
-            let weight = if is_hopeful {
-                weight * u64::from(has_hope)
-            } else {
-                1
-            };
+            let weight = if is_hopeful { weight * u64::from(has_hope) } else { 1 };
             (0..weight).map(move |ticket| (place, ticket))
         });
         let any = || self.dice.pick(0..TEMPLATES.len()).unwrap();
-        &TEMPLATES[self
-            .dice
-            .pick(weighted)
-            .map_or_else(any, |(place, _)| place)]
+        &TEMPLATES[self.dice.pick(weighted).map_or_else(any, |(place, _)| place)]
     }
 
     fn token_request(&self, secret: &str) -> String {
@@ -181,16 +158,11 @@ impl World {
     /// Returns a request that must change nothing and reveal no secret.
     fn read_request(&self) -> String {
         let reads = declared().iter().filter(|it| it.starts_with("GET"));
-        let segments = self
-            .dice
-            .pick(reads)
-            .unwrap()
-            .split('/')
-            .map(|it| match it {
-                "{tailnet}" => "-".to_owned(),
-                _ if it.starts_with('{') => self.text(self.dice.of(&["node", "key", "service"])),
-                _ => it.to_owned(),
-            });
+        let segments = self.dice.pick(reads).unwrap().split('/').map(|it| match it {
+            "{tailnet}" => "-".to_owned(),
+            _ if it.starts_with('{') => self.text(self.dice.of(&["node", "key", "service"])),
+            _ => it.to_owned(),
+        });
         segments.collect::<Vec<_>>().join("/")
     }
 }
@@ -202,10 +174,6 @@ fn the_attacker_tries_every_route() {
     let untried: Vec<_> = declared().iter().filter(|it| !is_tried(it)).collect();
     assert!(untried.is_empty(), "add these to routes.txt: {untried:#?}");
     for template in TEMPLATES.iter() {
-        assert!(
-            template.has_route(),
-            "there is no route for {}",
-            template.request
-        );
+        assert!(template.has_route(), "there is no route for {}", template.request);
     }
 }

@@ -14,12 +14,8 @@ use super::replica::Replica;
 use super::world::{Attacker, prefix_of, secrets_in};
 
 /// Users with their roles, in the order of their IDs. Carol signs in at the identity provider.
-const USERS: [(&str, &str); 4] = [
-    ("root", "admin"),
-    ("ivy", "it-admin"),
-    ("bob", "member"),
-    ("dave", "member"),
-];
+const USERS: [(&str, &str); 4] =
+    [("root", "admin"), ("ivy", "it-admin"), ("bob", "member"), ("dave", "member")];
 const CAROL: UserId = UserId(5);
 /// Host names with their owners, in the order of their IDs.
 const NODES: [(&str, &str); 7] = [
@@ -34,13 +30,8 @@ const NODES: [(&str, &str); 7] = [
 /// Host names of the nodes that have Funnel on.
 const PUBLIC: [&str; 2] = ["blog", "docs"];
 /// Scopes that lead to nodes or further credentials.
-const STRONG_SCOPES: [&str; 5] = [
-    "auth_keys",
-    "devices:core",
-    "oauth_keys",
-    "services",
-    "api_access_tokens",
-];
+const STRONG_SCOPES: [&str; 5] =
+    ["auth_keys", "devices:core", "oauth_keys", "services", "api_access_tokens"];
 /// Longer than a simulation.
 const LIFETIME: &str = r#""lifetimeMs":2592000000"#;
 
@@ -78,10 +69,7 @@ pub(super) async fn tailnet(replica: &Replica, dice: &Dice) {
         r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["services"]}"#,
         r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["oauth_keys:read"]}"#,
         r#"PUT /v1/access/group/group:prod {"requesters":["autogroup:member"],"approvers":["group:leads"],"maxDurationMs":3600000}"#,
-        &format!(
-            r#"PUT /v1/device-approval {{"required":{}}}"#,
-            dice.chance(15)
-        ),
+        &format!(r#"PUT /v1/device-approval {{"required":{}}}"#, dice.chance(15)),
     ] {
         replica.must(request).await;
     }
@@ -94,30 +82,21 @@ async fn auth_key(replica: &Replica, owner: &str, is_reusable: bool) -> Value {
         false => format!(r#""user":"{owner}""#),
     };
     let fields = format!(r#"{owner},"reusable":{is_reusable},"preapproved":true,{LIFETIME}"#);
-    replica
-        .must(&format!("POST /v1/preauthkey {{{fields}}}"))
-        .await
+    replica.must(&format!("POST /v1/preauthkey {{{fields}}}")).await
 }
 
 /// Adds a node with a key that is used up by that.
 pub(super) async fn join(replica: &Replica, device: &Device, owner: &str) {
     let key = secrets_in(&auth_key(replica, owner, false).await).remove(0);
-    let response = device
-        .register(replica, json!({"Auth": {"AuthKey": key}}))
-        .await;
+    let response = device.register(replica, json!({"Auth": {"AuthKey": key}})).await;
     let node = device.node(&replica.state()).map(|node| node.id);
-    replica
-        .connect(node.unwrap_or_else(|| panic!("{response}")))
-        .await;
+    replica.connect(node.unwrap_or_else(|| panic!("{response}"))).await;
 }
 
 /// Gives the attacker a role, an account or one credential. Returns a description, too.
 pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
     let mut scopes = dice.some(55, STRONG_SCOPES);
-    scopes.extend(dice.some(
-        15,
-        SCOPES.into_iter().filter(|it| !STRONG_SCOPES.contains(it)),
-    ));
+    scopes.extend(dice.some(15, SCOPES.into_iter().filter(|it| !STRONG_SCOPES.contains(it))));
     scopes.extend(dice.some(20, ["devices:routes"]));
     let tag = dice.of(&[&TAGS[..], &["tag:ci"; 4], &["tag:connector"]].concat());
     let owner = dice.of(&[tag, tag, "3", "4"]);
@@ -129,11 +108,7 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
             (Given::limited(&[], owner), key)
         }
         4 => {
-            let scopes = dice.of(&[
-                &STRONG_SCOPES[..2],
-                &STRONG_SCOPES[..1],
-                &STRONG_SCOPES[1..2],
-            ]);
+            let scopes = dice.of(&[&STRONG_SCOPES[..2], &STRONG_SCOPES[..1], &STRONG_SCOPES[1..2]]);
             let limit = format!("{}{owner}", if owner == tag { "" } else { "user:" });
             let key = api_key(replica, &[scopes, &[&limit]].concat()).await;
             (Given::limited(scopes, owner), key)
@@ -145,17 +120,11 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
         6 if dice.chance(50) => {
             scopes.retain(|it| !STRONG_SCOPES[..2].contains(it));
             scopes.push("oauth_keys");
-            (
-                Given::untagged(&scopes),
-                client(replica, &scopes, &[]).await,
-            )
+            (Given::untagged(&scopes), client(replica, &scopes, &[]).await)
         }
         _ => {
             scopes.push(dice.of(&STRONG_SCOPES));
-            (
-                Given::limited(&scopes, tag),
-                client(replica, &scopes, &[tag]).await,
-            )
+            (Given::limited(&scopes, tag), client(replica, &scopes, &[tag]).await)
         }
     };
     let stolen = entity(&replica.state(), &secrets_in(&response)[0]);
@@ -169,11 +138,7 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
         attacker.devices.push(device);
     }
 
-    let writes: BTreeSet<_> = given
-        .scopes
-        .iter()
-        .filter(|it| !it.ends_with(":read"))
-        .collect();
+    let writes: BTreeSet<_> = given.scopes.iter().filter(|it| !it.ends_with(":read")).collect();
     let text = format!("given: {stolen} with the scopes {writes:?}, limited to {owners:?}");
     attacker.stolen = Some(stolen);
     (attacker, given, text)
@@ -182,10 +147,7 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
 /// Returns the name under which the API knows the credential of a secret.
 fn entity(state: &State, secret: &str) -> String {
     let prefix = prefix_of(secret);
-    match (
-        state.api_key_by_prefix(prefix),
-        state.pre_auth_key_by_prefix(prefix),
-    ) {
+    match (state.api_key_by_prefix(prefix), state.pre_auth_key_by_prefix(prefix)) {
         (Some(key), _) => format!("api-key:{}", key.id),
         (_, Some(key)) => format!("auth-key:{}", key.id),
         _ => format!("client:{prefix}"),
@@ -194,14 +156,7 @@ fn entity(state: &State, secret: &str) -> String {
 
 /// Gives the attacker an account at the identity provider, a session and a device.
 async fn person(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
-    let role = dice.of(&[
-        "member",
-        "member",
-        "it-admin",
-        "it-admin",
-        "network-admin",
-        "auditor",
-    ]);
+    let role = dice.of(&["member", "member", "it-admin", "it-admin", "network-admin", "auditor"]);
     let (scopes, secrets) = match ["member", "auditor"].contains(&role) && dice.chance(60) {
         true => client_of_former_admin(replica, dice).await,
         false => (Vec::new(), Vec::new()),
@@ -216,10 +171,7 @@ async fn person(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
     replica.must(&format!("POST /v1/node/{node}/approve")).await;
     let attacker = Attacker {
         role: Some(role),
-        secrets: secrets
-            .into_iter()
-            .chain(replica.open_session(user).await)
-            .collect(),
+        secrets: secrets.into_iter().chain(replica.open_session(user).await).collect(),
         devices: vec![device],
         ..Attacker::default()
     };
@@ -247,16 +199,11 @@ async fn client_of_former_admin(
 }
 
 async fn api_key(replica: &Replica, scopes: &[&str]) -> Value {
-    let request = format!(
-        r#"POST /v1/apikey/scoped {{"scopes":{},{LIFETIME}}}"#,
-        json!(scopes)
-    );
+    let request = format!(r#"POST /v1/apikey/scoped {{"scopes":{},{LIFETIME}}}"#, json!(scopes));
     replica.must(&request).await
 }
 
 async fn client(replica: &Replica, scopes: &[&str], tags: &[&str]) -> Value {
     let body = json!({"keyType": "client", "scopes": scopes, "tags": tags});
-    replica
-        .must(&format!("POST /v2/tailnet/-/keys {body}"))
-        .await
+    replica.must(&format!("POST /v2/tailnet/-/keys {body}")).await
 }

@@ -102,9 +102,7 @@ impl World {
         let answered = self.replica.state();
         self.replica.settle().await;
         let (replica, attacker) = (&self.replica, &self.attacker);
-        let verdict = self
-            .oracle
-            .judge(&step, before, &answered, replica, attacker);
+        let verdict = self.oracle.judge(&step, before, &answered, replica, attacker);
         if verdict != Ok(false) {
             self.trace.push((number, step.text));
         }

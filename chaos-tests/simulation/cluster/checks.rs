@@ -43,10 +43,7 @@ pub(super) async fn watch(replicas: Arc<Replicas>) {
             if now.leads_in.is_some_and(|term| leaders.insert((term, id))) {
                 count("leaders");
             }
-            let (start, now) = (
-                (id, one.replica.incarnation()),
-                (now.committed, now.applied),
-            );
+            let (start, now) = ((id, one.replica.incarnation()), (now.committed, now.applied));
             let before = progress.insert(start, now).unwrap_or_default();
             if now.0 < before.0 || now.1 < before.1 {
                 violation(format!(
@@ -81,10 +78,7 @@ async fn serves(one: Running) -> Result<(), &'static str> {
     let state = one.cluster.state();
     let row = state.replica(ReplicaId(one.replica.id().0));
     let row = row.filter(|row| row.incarnation == one.replica.incarnation());
-    require(
-        row.is_some_and(|row| row.down_since.is_none()),
-        "is not announced",
-    )?;
+    require(row.is_some_and(|row| row.down_since.is_none()), "is not announced")?;
     require(is_name_recorded(&one.replica), "has an old name")?;
     require(one.cluster.has_caught_up(), "has not caught up")?;
     let written = one.cluster.propose(Op::Tick(pb::Tick {})).await;

@@ -31,10 +31,7 @@ pub(crate) fn fix(seed: u64) {
 
 /// Ends the process after so much time of the processor, so that an endless loop fails its seed.
 pub(super) fn limit_processor_time(limit: Duration) {
-    let limit = libc::rlimit {
-        rlim_cur: limit.as_secs(),
-        rlim_max: limit.as_secs(),
-    };
+    let limit = libc::rlimit { rlim_cur: limit.as_secs(), rlim_max: limit.as_secs() };
     // SAFETY: the pointer is valid during the call.
     unsafe { libc::setrlimit(libc::RLIMIT_CPU, &raw const limit) };
 }
@@ -72,10 +69,8 @@ extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -
         Duration::from_secs(1_000_000)
     };
     let now = start + passed();
-    let fixed = libc::timespec {
-        tv_sec: now.as_secs().cast_signed(),
-        tv_nsec: now.subsec_nanos().into(),
-    };
+    let fixed =
+        libc::timespec { tv_sec: now.as_secs().cast_signed(), tv_nsec: now.subsec_nanos().into() };
     // SAFETY: the caller passes a valid pointer to a `timespec`.
     unsafe { time.write(fixed) };
     0

@@ -18,10 +18,7 @@ pub(super) async fn inject(replicas: Arc<Replicas>, fault: Fault) {
     note(&[4, fault.seed]);
     tracing::info!(?fault, at = ?passed(), "simulation begins a fault");
     replicas.ledger.lock().begin_fault();
-    let mut injector = Injector {
-        replicas: &replicas,
-        dice: Dice(fault.seed),
-    };
+    let mut injector = Injector { replicas: &replicas, dice: Dice(fault.seed) };
     let took_effect = match fault.kind {
         Kind::Crash => injector.crash().await,
         Kind::CrashVoters => injector.crash_voters().await,
@@ -300,11 +297,7 @@ impl Injector<'_> {
         let rotate = move |Running { replica, .. }| async move {
             match what {
                 0 => replica.renew_certificates(&[]).await,
-                1 => {
-                    replica
-                        .rotate_authority(&simulation::issuer(&replica))
-                        .await
-                }
+                1 => replica.rotate_authority(&simulation::issuer(&replica)).await,
                 _ => {
                     let key = replica.plan_sealing(seals).await?;
                     replica.reseal_authority(key).await

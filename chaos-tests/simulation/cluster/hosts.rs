@@ -53,11 +53,7 @@ fn execute(replicas: &Arc<Replicas>, processes: &mut BTreeMap<u64, Process>, ord
             let runtime = runtime();
             runtime.spawn(run_process(Arc::clone(replicas), id, start));
             let missed = Duration::ZERO;
-            let process = Process {
-                id,
-                runtime,
-                missed,
-            };
+            let process = Process { id, runtime, missed };
             processes.insert(id, process);
         }
         Order::Stop { id, keep } => {

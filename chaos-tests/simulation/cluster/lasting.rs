@@ -46,11 +46,7 @@ pub(super) struct Damage {
 impl Damage {
     /// Injects the faults of a seed.
     pub(super) fn inject(replicas: &Replicas, voters: &[u64], seed: u64) -> Self {
-        let mut injector = Injector {
-            replicas,
-            dice: Dice(seed),
-            damage: Self::default(),
-        };
+        let mut injector = Injector { replicas, dice: Dice(seed), damage: Self::default() };
         if injector.dice.chance(12) {
             injector.share();
         } else {
@@ -92,11 +88,7 @@ impl Injector<'_> {
         let leader = self.replicas.leader().filter(|_| self.dice.chance(65));
         victims.sort_by_key(|id| Some(*id) != leader);
         let most = (voters.len() - 1) / 2;
-        victims.truncate(if self.dice.chance(75) {
-            most
-        } else {
-            1.min(most)
-        });
+        victims.truncate(if self.dice.chance(75) { most } else { 1.min(most) });
         victims
     }
 
@@ -112,11 +104,7 @@ impl Injector<'_> {
             }
         }
         self.damage.is_shared = true;
-        note(if hangs {
-            "shared hung disks"
-        } else {
-            "shared slow disks"
-        });
+        note(if hangs { "shared hung disks" } else { "shared slow disks" });
     }
 
     fn harm(&mut self, id: u64) {
@@ -133,9 +121,7 @@ impl Injector<'_> {
                 note("slow disk");
             }
             3 => {
-                replicas
-                    .network
-                    .slow(id, Some(0..self.dice.random(200..500)));
+                replicas.network.slow(id, Some(0..self.dice.random(200..500)));
                 note("lossy host");
             }
             4 if self.dice.chance(50) => {
@@ -165,11 +151,7 @@ impl Injector<'_> {
         let (is_outbound, share) = (self.dice.chance(50), self.dice.random(50..150));
         for other in self.replicas.ids().into_iter().filter(|other| *other != id) {
             if self.dice.chance(share) {
-                let link = if is_outbound {
-                    (id, other)
-                } else {
-                    (other, id)
-                };
+                let link = if is_outbound { (id, other) } else { (other, id) };
                 self.replicas.network.damage(link, defect);
                 self.damage.links.push((link, defect));
                 note(kind);
@@ -181,10 +163,7 @@ impl Injector<'_> {
     fn leap(&mut self) {
         let replicas = self.replicas;
         let mut id = replicas.plan.odd_one;
-        let leap = self
-            .dice
-            .choose(&[DAY / 1_000, DAY, DAY * 200])
-            .unwrap_or_default();
+        let leap = self.dice.choose(&[DAY / 1_000, DAY, DAY * 200]).unwrap_or_default();
         if self.dice.chance(15) {
             let ms = i64::try_from(leap.as_millis()).unwrap_or_default();
             let ms = if self.dice.chance(60) { ms } else { -ms };

@@ -103,11 +103,7 @@ impl Ledger {
 
     /// Records a new proposal; returns its tag.
     pub(super) fn proposed(&mut self) -> usize {
-        self.proposals.push(Proposal {
-            proposed_at: passed(),
-            index: None,
-            has_failed: false,
-        });
+        self.proposals.push(Proposal { proposed_at: passed(), index: None, has_failed: false });
         self.proposals.len() - 1
     }
 

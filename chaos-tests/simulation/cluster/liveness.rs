@@ -91,28 +91,18 @@ async fn settled_status(replicas: &Replicas) -> Option<Status> {
 
 /// Checks that no replica takes a leap of its monotonic clock for a long outage.
 async fn check_patience(replicas: &Replicas, damage: &Damage) {
-    for id in replicas
-        .ids()
-        .into_iter()
-        .filter(|id| !damage.stopped.contains(id))
-    {
-        let outage = replicas
-            .ask(id, |one| async move { one.cluster.outage() })
-            .await;
+    for id in replicas.ids().into_iter().filter(|id| !damage.stopped.contains(id)) {
+        let outage = replicas.ask(id, |one| async move { one.cluster.outage() }).await;
         if let Some(outage) = outage.flatten().filter(|it| it.should_move_clients(BOUND)) {
-            violation(format!(
-                "hand-off: replica {id} moves its clients at once: {outage:?}"
-            ));
+            violation(format!("hand-off: replica {id} moves its clients at once: {outage:?}"));
         }
     }
 }
 
 async fn observe(one: Running) -> Observation {
     let (outage, status) = (one.cluster.outage(), one.cluster.status());
-    let write = Op::SetAlarm(pb::SetAlarm {
-        subject: "x".repeat(WRITE_BYTES),
-        text: String::new(),
-    });
+    let write =
+        Op::SetAlarm(pb::SetAlarm { subject: "x".repeat(WRITE_BYTES), text: String::new() });
     let written = timeout(WRITE_TIMEOUT, one.cluster.propose(write)).await;
     Observation {
         id: status.replica_id.0,
@@ -130,10 +120,7 @@ fn describe(it: &Observation) -> String {
 
 fn check_majority(seen: &[Observation], voters: &[u64], damage: &Damage) -> Option<String> {
     let works = |it: &&Observation| it.has_committed && it.outage.is_none();
-    let working = seen
-        .iter()
-        .filter(works)
-        .filter(|it| voters.contains(&it.id));
+    let working = seen.iter().filter(works).filter(|it| voters.contains(&it.id));
     let fails = can_commit(voters, voters, damage) && working.count() <= voters.len() / 2;
     fails.then(|| "liveness: a sound majority exists, but none is ready and commits".to_owned())
 }
@@ -141,9 +128,7 @@ fn check_majority(seen: &[Observation], voters: &[u64], damage: &Damage) -> Opti
 fn check_readiness(seen: &[Observation]) -> Option<String> {
     let mut ready = seen.iter().filter(|it| it.outage.is_none());
     let id = ready.find(|it| !it.has_committed)?.id;
-    Some(format!(
-        "readiness: replica {id} is ready, but does not commit"
-    ))
+    Some(format!("readiness: replica {id} is ready, but does not commit"))
 }
 
 /// A replica that hears of a ready one gives up its clients. If none is ready, all keep theirs.

@@ -91,14 +91,8 @@ impl State {
 impl Network {
     /// Creates a network in which each segment takes at least `latency` milliseconds.
     pub(super) fn new(latency: u64) -> Self {
-        let state = State {
-            latency,
-            ..State::default()
-        };
-        Self {
-            state: Arc::new(Mutex::new(state)),
-            busy: Busy::default(),
-        }
+        let state = State { latency, ..State::default() };
+        Self { state: Arc::new(Mutex::new(state)), busy: Busy::default() }
     }
 
     /// Cuts links; their segments are delayed until the repair, as with TCP retransmissions.
@@ -169,11 +163,7 @@ impl Network {
         let mut state = self.state.lock();
         state.off.remove(&replica);
         state.listeners.insert(replica, listener);
-        Interface {
-            network: self.clone(),
-            replica,
-            accepted: accepted.into(),
-        }
+        Interface { network: self.clone(), replica, accepted: accepted.into() }
     }
 
     /// Makes the host of a replica refuse connections, because its process has ended.

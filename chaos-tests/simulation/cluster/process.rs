@@ -193,9 +193,5 @@ fn announcement(cluster: &Cluster) -> Reloadable<Announcement> {
         relay: Some(relay),
         ..pb::ReplicaUp::default()
     };
-    Reloadable::from(Announcement {
-        init,
-        init_check: InitCheck::Passed,
-        up,
-    })
+    Reloadable::from(Announcement { init, init_check: InitCheck::Passed, up })
 }

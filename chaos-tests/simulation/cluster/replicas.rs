@@ -185,9 +185,8 @@ impl Replicas {
 
     /// Crashes a replica, even while it starts. Its disk keeps a prefix of the unsynced data.
     pub(super) fn crash(&self, id: u64, keep: Keep) {
-        let (was_up, _running) = self.with(id, |host| {
-            (std::mem::take(&mut host.is_up), host.running.take())
-        });
+        let (was_up, _running) =
+            self.with(id, |host| (std::mem::take(&mut host.is_up), host.running.take()));
         if was_up {
             tracing::info!(id, at = ?passed(), "simulation crashes a replica");
             count("crashes");

@@ -41,9 +41,7 @@ pub(super) fn run(plan: &Plan, folder: &Path) -> (Report, Option<Vec<Entry>>) {
     let mut ledger = replicas.ledger.lock();
     let report = Report {
         seed: plan.seed,
-        void: void(&counts)
-            .filter(|_| plan.lasting.is_none())
-            .map(str::to_owned),
+        void: void(&counts).filter(|_| plan.lasting.is_none()).map(str::to_owned),
         counts,
         coverage: std::mem::take(&mut ledger.coverage),
         trace: world::trace(),

@@ -143,10 +143,7 @@ pub(super) struct Wire {
 impl Wire {
     /// Creates a connection between two replicas, and its ends.
     pub(super) fn pair(replicas: [u64; 2], busy: &Busy) -> (Shared, [Self; 2]) {
-        let ends = replicas.map(|replica| End {
-            replica,
-            ..End::default()
-        });
+        let ends = replicas.map(|replica| End { replica, ..End::default() });
         let connection = Arc::new(Mutex::new(Connection { ends }));
         let wires = [0, 1].map(|side| Self {
             connection: Arc::clone(&connection),

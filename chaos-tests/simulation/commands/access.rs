@@ -49,10 +49,9 @@ impl Draw<'_> {
         let waiting = self.pick(all().filter(|it| it.state() == AccessState::Waiting));
         let (id, state) = match waiting.filter(|_| self.chance(80)) {
             Some(request) => (request.id, self.one_of([1, 1, 1, 2, 3])),
-            None => (
-                self.id(all().map(|it| it.id), "GrantAccess")?,
-                self.one_of([0, 1, 2, 3, 3, 3]),
-            ),
+            None => {
+                (self.id(all().map(|it| it.id), "GrantAccess")?, self.one_of([0, 1, 2, 3, 3, 3]))
+            }
         };
         let matched = Some(self.matched_selectors());
         Ok(v1::DecideAccess { id, state, matched })

@@ -198,25 +198,16 @@ impl<'a> Draw<'a> {
     }
 
     pub(super) fn drain_replica(&self) -> Drawn<v1::DrainReplica> {
-        Ok(v1::DrainReplica {
-            replica_id: self.replica_id()?,
-            drained: self.chance(50),
-        })
+        Ok(v1::DrainReplica { replica_id: self.replica_id()?, drained: self.chance(50) })
     }
 
     pub(super) fn replica_stopping(&self) -> Drawn<v1::ReplicaStopping> {
         let replica = self.replica()?;
-        Ok(v1::ReplicaStopping {
-            replica_id: replica.id.0,
-            incarnation: replica.incarnation,
-        })
+        Ok(v1::ReplicaStopping { replica_id: replica.id.0, incarnation: replica.incarnation })
     }
 
     pub(super) fn set_relay_silent(&self) -> Drawn<v1::SetRelaySilent> {
-        Ok(v1::SetRelaySilent {
-            replica_id: self.replica_id()?,
-            silent: self.chance(60),
-        })
+        Ok(v1::SetRelaySilent { replica_id: self.replica_id()?, silent: self.chance(60) })
     }
 
     pub(super) fn set_derp_sources(&self) -> Drawn<v1::SetDerpSources> {
@@ -224,10 +215,7 @@ impl<'a> Draw<'a> {
             let host = self.text(&["a.relay.example", "b.relay.example"]);
             let relay = json!({"Name": format!("{id}a"), "RegionID": id, "HostName": host});
             let region = json!({"RegionID": id, "RegionCode": format!("r{id}"), "Nodes": [relay]});
-            (
-                id.to_string(),
-                self.maybe(85, || region).unwrap_or_default(),
-            )
+            (id.to_string(), self.maybe(85, || region).unwrap_or_default())
         };
         let source = |name: String| {
             let ids = self.subset(50, [1, 2, 900, 901]);

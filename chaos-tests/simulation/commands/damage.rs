@@ -49,23 +49,13 @@ impl Draw<'_> {
         match self.range(0..6) {
             0 => text.to_uppercase(),
             1 => text.chars().take(text.len() / 2).collect(),
-            2 => format!(
-                "{text}{}",
-                self.one_of(["\0", "\n", " ", ".", "/", "@", "-", "\u{202e}"])
-            ),
+            2 => {
+                format!("{text}{}", self.one_of(["\0", "\n", " ", ".", "/", "@", "-", "\u{202e}"]))
+            }
             // A limit in bytes then falls inside a character.
             3 => format!("{}é{text}", "a".repeat(long)),
             4 => "x".repeat(long + 1),
-            _ => self.text(&[
-                "",
-                "*",
-                "tag:",
-                "0.0.0.0/0",
-                "::/0",
-                "10.0.0.1/32",
-                "{}",
-                "İ",
-            ]),
+            _ => self.text(&["", "*", "tag:", "0.0.0.0/0", "::/0", "10.0.0.1/32", "{}", "İ"]),
         }
     }
 

@@ -67,33 +67,21 @@ impl Draw<'_> {
     }
 
     fn nameservers(&self) -> Vec<v1::Nameserver> {
-        let server = |address| v1::Nameserver {
-            address,
-            use_with_exit_node: self.chance(30),
-        };
+        let server = |address| v1::Nameserver { address, use_with_exit_node: self.chance(30) };
         let addresses = ["9.9.9.9", "10.1.0.53", "https://dns.nextdns.io/abc123"];
         self.texts(50, &addresses).into_iter().map(server).collect()
     }
 
     fn split_domains(&self, domains: &[&str]) -> Vec<v1::SplitDomain> {
-        let split = |domain| v1::SplitDomain {
-            domain,
-            servers: self.nameservers(),
-        };
+        let split = |domain| v1::SplitDomain { domain, servers: self.nameservers() };
         self.texts(50, domains).into_iter().map(split).collect()
     }
 
     pub(super) fn override_dns(&self) -> Drawn<v1::OverrideDns> {
         let overrides = || v1::DnsOverrides {
-            global: self.maybe(50, || v1::Nameservers {
-                servers: self.nameservers(),
-            }),
-            split: self.maybe(40, || v1::SplitDns {
-                domains: self.split_domains(&DOMAINS[..2]),
-            }),
-            search: self.maybe(40, || v1::SearchDomains {
-                domains: self.texts(50, &DOMAINS[..2]),
-            }),
+            global: self.maybe(50, || v1::Nameservers { servers: self.nameservers() }),
+            split: self.maybe(40, || v1::SplitDns { domains: self.split_domains(&DOMAINS[..2]) }),
+            search: self.maybe(40, || v1::SearchDomains { domains: self.texts(50, &DOMAINS[..2]) }),
             magic_dns: self.maybe(40, || self.chance(70)),
             override_local_dns: self.maybe(40, || self.chance(50)),
         };
@@ -140,10 +128,7 @@ impl Draw<'_> {
     pub(super) fn delete_dns_challenge(&self) -> Drawn<v1::DeleteDnsChallenge> {
         let challenge = self.pick(self.state.dns_challenges());
         let (node, challenge) = challenge.ok_or(Needs("AddDnsChallenge"))?;
-        Ok(v1::DeleteDnsChallenge {
-            node_id: node.0,
-            challenge: Some(challenge.clone()),
-        })
+        Ok(v1::DeleteDnsChallenge { node_id: node.0, challenge: Some(challenge.clone()) })
     }
 
     pub(super) fn set_funnel_records(&self) -> Drawn<v1::SetFunnelRecords> {
@@ -155,10 +140,7 @@ impl Draw<'_> {
 
     pub(super) fn set_acme_mode(&self) -> Drawn<v1::SetAcmeMode> {
         let mode = self.one_of([AcmeMode::Off, AcmeMode::TlsAndPlain, AcmeMode::TlsOnly]);
-        Ok(v1::SetAcmeMode {
-            mode: mode.into(),
-            only_before_tailnet: self.chance(10),
-        })
+        Ok(v1::SetAcmeMode { mode: mode.into(), only_before_tailnet: self.chance(10) })
     }
 
     pub(super) fn configure_acme(&self) -> Drawn<v1::ConfigureAcme> {

@@ -57,12 +57,7 @@ pub(super) struct Draw<'a> {
 
 impl<'a> Draw<'a> {
     pub(super) const fn new(generator: &'a Generator, state: &'a State, now: Timestamp) -> Self {
-        Self {
-            generator,
-            mix: &generator.mix,
-            state,
-            now,
-        }
+        Self { generator, mix: &generator.mix, state, now }
     }
 
     pub(super) fn range<T: SampleUniform>(&self, range: impl SampleRange<T>) -> T {
@@ -138,10 +133,7 @@ impl<'a> Draw<'a> {
     pub(super) fn expiry_ms(&self) -> i64 {
         match self.chance(5) {
             true => self.now.unix_ms().saturating_sub(self.range(0..2)),
-            false => self
-                .now
-                .unix_ms()
-                .saturating_add_unsigned(self.lifetime_ms()),
+            false => self.now.unix_ms().saturating_add_unsigned(self.lifetime_ms()),
         }
     }
 

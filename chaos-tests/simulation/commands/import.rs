@@ -65,10 +65,7 @@ impl Draw<'_> {
     }
 
     fn past(&self) -> Timestamp {
-        let ms = self
-            .now
-            .unix_ms()
-            .saturating_sub_unsigned(self.lifetime_ms());
+        let ms = self.now.unix_ms().saturating_sub_unsigned(self.lifetime_ms());
         Timestamp::from_unix_ms(ms)
     }
 
@@ -118,11 +115,8 @@ impl Draw<'_> {
             ..Default::default()
         };
         self.choose_owner(&mut row)?;
-        let origin = v1::OriginRow {
-            name: node_origin(machine_key, id),
-            id,
-            digests: vec![self.number()],
-        };
+        let origin =
+            v1::OriginRow { name: node_origin(machine_key, id), id, digests: vec![self.number()] };
         Ok((Change::Node(row.encode_to_vec().into()), Some(origin)))
     }
 

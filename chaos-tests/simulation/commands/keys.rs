@@ -6,13 +6,7 @@ use hydrascale_state::secret::{SecretKind, SecretText};
 
 use super::draw::{DAY_MS, Draw, Drawn, Needs, TAGS};
 
-const SCOPES: [&str; 5] = [
-    "all",
-    "auth_keys",
-    "devices:core",
-    "dns:read",
-    "policy_file",
-];
+const SCOPES: [&str; 5] = ["all", "auth_keys", "devices:core", "dns:read", "policy_file"];
 
 impl Draw<'_> {
     /// Creates a secret and remembers it. Like a proposer, it never uses one twice.
@@ -30,11 +24,7 @@ impl Draw<'_> {
     /// Returns the prefix and the hash of a new secret. Rarely the prefix has been used before.
     pub(super) fn new_credential(&self, kind: SecretKind) -> (String, Bytes) {
         let secret = self.new_secret(kind);
-        let earlier = self
-            .generator
-            .secrets()
-            .iter()
-            .rfind(|it| it.kind() == kind);
+        let earlier = self.generator.secrets().iter().rfind(|it| it.kind() == kind);
         let earlier = earlier.filter(|it| self.state.has_secret(it) && self.is_collision());
         let prefix = earlier.unwrap_or(&secret).prefix();
         (prefix.to_owned(), self.hash(&secret))
@@ -72,10 +62,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn expire_pre_auth_key(&self) -> Drawn<v1::ExpirePreAuthKey> {
-        Ok(v1::ExpirePreAuthKey {
-            key_id: self.pre_auth_key_id()?,
-            revoke: self.chance(50),
-        })
+        Ok(v1::ExpirePreAuthKey { key_id: self.pre_auth_key_id()?, revoke: self.chance(50) })
     }
 
     pub(super) fn delete_pre_auth_key(&self) -> Drawn<v1::DeletePreAuthKey> {
@@ -92,9 +79,7 @@ impl Draw<'_> {
             let owners = self.subset(75, users.take(8).chain(TAGS.map(String::from)));
             [owners, vec!["all".to_owned()]].concat()
         };
-        let scopes = self
-            .maybe(40, || self.scopes())
-            .or_else(|| self.maybe(50, limited));
+        let scopes = self.maybe(40, || self.scopes()).or_else(|| self.maybe(50, limited));
         Ok(v1::CreateApiKey {
             prefix,
             secret_hash,
@@ -143,10 +128,7 @@ impl Draw<'_> {
     }
 
     fn trust(&self) -> v1::Trust {
-        let rule = |name| v1::ClaimRule {
-            name,
-            pattern: self.text(&["main", "v*"]),
-        };
+        let rule = |name| v1::ClaimRule { name, pattern: self.text(&["main", "v*"]) };
         let names = self.texts(30, &["environment", "ref"]);
         v1::Trust {
             issuer: "https://ci.example".to_owned(),

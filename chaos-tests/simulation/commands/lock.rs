@@ -26,10 +26,7 @@ impl Draw<'_> {
         let node_id = self.node_id()?;
         let keys: &[u8] = self.one_of([&[1][..], &[1, 2], &[2, 3, 4]]);
         let first = genesis(keys, disablement_value(self.range(0..SECRETS)));
-        Ok(v1::BeginLock {
-            node_id,
-            genesis: first.bytes().clone(),
-        })
+        Ok(v1::BeginLock { node_id, genesis: first.bytes().clone() })
     }
 
     /// Returns a trusted key, or rarely any key.
@@ -81,10 +78,7 @@ impl Draw<'_> {
         };
         let mut updates = self.subset(20, [parent.bytes().clone()]);
         updates.push(update.bytes().clone());
-        Ok(v1::UpdateLock {
-            updates,
-            may_fork: is_fork && self.chance(80),
-        })
+        Ok(v1::UpdateLock { updates, may_fork: is_fork && self.chance(80) })
     }
 
     pub(super) fn disable_lock(&self) -> Drawn<v1::DisableLock> {
@@ -115,10 +109,7 @@ impl Draw<'_> {
             (None, Some(chain)) => by_auth_key(self.signer(chain), node_key).bytes().clone(),
             (None, None) => Bytes::new(),
         };
-        v1::NodeLock {
-            key: bytes(PUBLIC.as_bytes()),
-            signature,
-        }
+        v1::NodeLock { key: bytes(PUBLIC.as_bytes()), signature }
     }
 }
 

@@ -123,9 +123,7 @@ impl Draw<'_> {
 
     fn address_pools(&self, user: Option<UserId>, tags: &[String]) -> Option<v1::AddressPools> {
         // Parsing the policy for every login would slow the simulation down.
-        self.state
-            .policy()
-            .filter(|it| it.text.contains("ipPool"))?;
+        self.state.policy().filter(|it| it.text.contains("ipPool"))?;
         let user = user.and_then(|id| self.state.user(id));
         let permissions = ParsedPolicy::of(self.state, None).permissions().ok()?;
         permissions.address_pools(Owner::of(user.map(AsRef::as_ref), tags))
@@ -234,9 +232,7 @@ impl Draw<'_> {
         let user = self.state.user_by_provider_id(&row.provider_id);
         let user_id = user.map_or(0, |user| user.id.0);
         let decision = match self.range(0..10) {
-            0..6 => Some(Decision::ApproveLogin(
-                self.approval(user_id, RegisterMethod::Oidc)?,
-            )),
+            0..6 => Some(Decision::ApproveLogin(self.approval(user_id, RegisterMethod::Oidc)?)),
             6 => self.reject_login().ok().map(Decision::RejectLogin),
             7 => self.decide_ssh_check().ok().map(Decision::DecideSshCheck),
             _ => None,
@@ -285,11 +281,7 @@ impl Draw<'_> {
         let code = format!("CODE-{}", self.range(0..20));
         Ok(v1::StartCliLogin {
             id: format!("{:016x}", self.number()),
-            user_code: if user_id.is_none() {
-                code
-            } else {
-                String::new()
-            },
+            user_code: if user_id.is_none() { code } else { String::new() },
             host: "laptop".into(),
             source: "198.51.100.7".into(),
             user_id,
@@ -313,12 +305,7 @@ impl Draw<'_> {
         let login = self.prefer(logins, |it| it.user_id.is_some(), "DecideCliLogin");
         let id = self.or_unknown(&login?.id);
         let (prefix, secret_hash) = self.new_credential(SecretKind::ApiKey);
-        Ok(v1::RedeemCliLogin {
-            id,
-            prefix,
-            secret_hash,
-            lifetime_ms: self.lifetime_ms(),
-        })
+        Ok(v1::RedeemCliLogin { id, prefix, secret_hash, lifetime_ms: self.lifetime_ms() })
     }
 }
 

@@ -51,20 +51,12 @@ impl Mix {
 
     /// Limits the mix to commands that a live cluster survives.
     pub(super) fn for_cluster(self) -> Self {
-        Self {
-            is_for_cluster: true,
-            damaged: 0,
-            population: self.population.max(10),
-            ..self
-        }
+        Self { is_for_cluster: true, damaged: 0, population: self.population.max(10), ..self }
     }
 
     /// Gives every command its usual weight.
     pub(super) fn with_all_commands(self) -> Self {
-        Self {
-            weights: KINDS.iter().map(|kind| kind.weight).collect(),
-            ..self
-        }
+        Self { weights: KINDS.iter().map(|kind| kind.weight).collect(), ..self }
     }
 }
 

@@ -122,10 +122,7 @@ impl Draw<'_> {
         let streams = self.state.map_streams();
         let own = streams.filter(|stream| self.is_invented(stream.replica));
         let stream = self.pick(own).ok_or(Needs("OpenMapStream"))?;
-        Ok(v1::CloseMapStream {
-            node_id: stream.node_id.0,
-            stream_no: Some(stream.no.into()),
-        })
+        Ok(v1::CloseMapStream { node_id: stream.node_id.0, stream_no: Some(stream.no.into()) })
     }
 
     pub(super) fn delete_node(&self) -> Drawn<v1::DeleteNode> {
@@ -147,9 +144,7 @@ impl Draw<'_> {
 
     pub(super) fn observe_nodes(&self) -> Drawn<v1::ObserveNodes> {
         let stream = self.state.map_streams().next();
-        stream
-            .map(|_| v1::ObserveNodes {})
-            .ok_or(Needs("OpenMapStream"))
+        stream.map(|_| v1::ObserveNodes {}).ok_or(Needs("OpenMapStream"))
     }
 
     pub(super) fn rename_node(&self) -> Drawn<v1::RenameNode> {
@@ -189,9 +184,7 @@ impl Draw<'_> {
         Ok(v1::SetNodeTags {
             node_id: self.node_id()?,
             tags: self.maybe(95, || self.tags()).unwrap_or_default(),
-            keep: self.maybe(15, || v1::KeepOthers {
-                except: self.tags(),
-            }),
+            keep: self.maybe(15, || v1::KeepOthers { except: self.tags() }),
         })
     }
 
@@ -201,10 +194,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn set_node_ipv4(&self) -> Drawn<v1::SetNodeIpv4> {
-        Ok(v1::SetNodeIpv4 {
-            node_id: self.node_id()?,
-            address: self.ipv4().to_bits(),
-        })
+        Ok(v1::SetNodeIpv4 { node_id: self.node_id()?, address: self.ipv4().to_bits() })
     }
 
     pub(super) fn set_node_attributes(&self) -> Drawn<v1::SetNodeAttributes> {
@@ -213,11 +203,7 @@ impl Draw<'_> {
             (AttributeKind::Assigned, "self:healthy", ["true", "false"]),
             (AttributeKind::Assigned, "custom:tier", ["1", "3"]),
             (AttributeKind::Assigned, "custom:tier", ["2", "5"]),
-            (
-                AttributeKind::Capability,
-                "example.com/cap/x",
-                ["[]", "[1]"],
-            ),
+            (AttributeKind::Capability, "example.com/cap/x", ["[]", "[1]"]),
         ]);
         let expires = kind == AttributeKind::Assigned && self.chance(40);
         let update = v1::Attribute {
@@ -226,10 +212,7 @@ impl Draw<'_> {
             json: self.maybe(80, || self.text(&values)).unwrap_or_default(),
             expires_at_ms: expires.then(|| self.expiry_ms()),
         };
-        Ok(v1::SetNodeAttributes {
-            node_id: self.node_id()?,
-            updates: vec![update],
-        })
+        Ok(v1::SetNodeAttributes { node_id: self.node_id()?, updates: vec![update] })
     }
 
     pub(super) fn approve_node(&self) -> Drawn<v1::ApproveNode> {
@@ -247,11 +230,7 @@ impl Draw<'_> {
 
     fn router(&self) -> Drawn<&Node> {
         let nodes = self.state.nodes().map(|node| &**node);
-        self.prefer(
-            nodes,
-            |it| !it.hostinfo.routable_ips.is_empty(),
-            "UpdateNode",
-        )
+        self.prefer(nodes, |it| !it.hostinfo.routable_ips.is_empty(), "UpdateNode")
     }
 
     pub(super) fn set_approved_routes(&self) -> Drawn<v1::SetApprovedRoutes> {
@@ -261,9 +240,7 @@ impl Draw<'_> {
         Ok(v1::SetApprovedRoutes {
             node_id: self.id([node.id.0], "RegisterNode")?,
             routes,
-            keep: self.maybe(15, || v1::KeepOthers {
-                except: self.subset(40, advertised(node)),
-            }),
+            keep: self.maybe(15, || v1::KeepOthers { except: self.subset(40, advertised(node)) }),
         })
     }
 
@@ -271,9 +248,7 @@ impl Draw<'_> {
         let node = self.router()?;
         let policy = self.state.policy().ok_or(Needs("SetPolicy"))?;
         let permissions = ParsedPolicy::of(self.state, None).permissions();
-        let routes = permissions
-            .map(|it| it.open_routes(self.state, node))
-            .unwrap_or_default();
+        let routes = permissions.map(|it| it.open_routes(self.state, node)).unwrap_or_default();
         Ok(v1::ApproveRoutes {
             node_id: node.id.0,
             routes: routes.iter().map(ToString::to_string).collect(),
@@ -296,10 +271,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn set_router_health(&self) -> Drawn<v1::SetRouterHealth> {
-        let routers = self
-            .state
-            .nodes()
-            .filter(|it| !it.approved_routes.is_empty());
+        let routers = self.state.nodes().filter(|it| !it.approved_routes.is_empty());
         let probed = self.subset(70, routers.map(|node| node.id.0));
         let (failing, healthy) = probed.into_iter().partition(|_| self.chance(40));
         Ok(v1::SetRouterHealth { failing, healthy })

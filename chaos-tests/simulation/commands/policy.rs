@@ -136,10 +136,7 @@ impl Draw<'_> {
         let sources = self.several(2, || self.selector());
         match self.range(0..10) {
             0 => (self.people(), vec!["autogroup:self"]),
-            1 => (
-                sources,
-                vec![self.one_of(["autogroup:internet", self.one_of(SUBNETS)])],
-            ),
+            1 => (sources, vec![self.one_of(["autogroup:internet", self.one_of(SUBNETS)])]),
             2 | 3 => (sources, vec![self.one_of(["svc:web", "svc:api"])]),
             _ => (sources, self.several(2, || self.selector())),
         }
@@ -190,21 +187,11 @@ impl Draw<'_> {
     }
 
     fn node_attribute(&self) -> Value {
-        let attributes = [
-            "funnel",
-            "funnel-ingress",
-            "suggest-exit-node",
-            "disable-ipv4",
-            "drive:share",
-        ];
+        let attributes =
+            ["funnel", "funnel-ingress", "suggest-exit-node", "disable-ipv4", "drive:share"];
         let target = self.one_of(["*", self.one_of(TAGS), self.one_of(PEOPLE_SELECTORS)]);
         if self.chance(40) {
-            let pools = [
-                "100.64.0.0/29",
-                "100.64.0.4/31",
-                "100.64.0.8/30",
-                "100.81.0.0/16",
-            ];
+            let pools = ["100.64.0.0/29", "100.64.0.4/31", "100.64.0.8/30", "100.81.0.0/16"];
             return json!({"target": [target], "ipPool": self.several(2, || self.one_of(pools))});
         }
         json!({"target": [target], "attr": [self.one_of(attributes)]})

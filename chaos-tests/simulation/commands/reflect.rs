@@ -19,9 +19,7 @@ pub(crate) fn descriptor() -> MessageDescriptor {
 pub(crate) fn to_message(op: &Op) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor());
     let op = Some(op.clone());
-    message
-        .transcode_from(&Command { op })
-        .expect("the descriptor fits");
+    message.transcode_from(&Command { op }).expect("the descriptor fits");
     message
 }
 

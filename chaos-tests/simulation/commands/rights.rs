@@ -71,10 +71,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn revoke_stolen(&self) -> Drawn<v1::RevokeStolen> {
-        let entities = self
-            .state
-            .creations()
-            .filter_map(|it| it.entity.parse().ok());
+        let entities = self.state.creations().filter_map(|it| it.entity.parse().ok());
         let credential = self.pick(entities.filter(Entity::is_credential));
         Ok(v1::RevokeStolen {
             credential: self.or_unknown(&credential.ok_or(Needs("CreateApiKey"))?.to_string()),
@@ -99,10 +96,7 @@ impl Draw<'_> {
 
     pub(super) fn confirm_secret(&self) -> Drawn<v1::ConfirmSecret> {
         let exposed = self.pick(self.state.exposed_secrets(self.now));
-        let mut clients = self
-            .state
-            .creations()
-            .filter(|it| it.entity.starts_with("client:"));
+        let mut clients = self.state.creations().filter(|it| it.entity.starts_with("client:"));
         let needs = match clients.any(|it| it.seen_by_id.is_some()) {
             true => "SetUserSuspended",
             false => self.user().map(|_| "CreateOauthClient")?,
@@ -113,9 +107,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn release_name(&self) -> Drawn<v1::ReleaseName> {
-        let (name, _) = self
-            .pick(self.state.reservations())
-            .ok_or(Needs("DeleteService"))?;
+        let (name, _) = self.pick(self.state.reservations()).ok_or(Needs("DeleteService"))?;
         let name = self.or_unknown(&name.to_string());
         Ok(v1::ReleaseName { name })
     }

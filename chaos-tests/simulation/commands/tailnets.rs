@@ -37,24 +37,17 @@ impl Draw<'_> {
             put_provider: self.maybe(20, provider),
             delete_provider: self.maybe(10, || "idp".to_owned()),
             certificates: self.maybe(10, || self.chance(50)),
-            funnel: self.maybe(10, || v1::FunnelAddresses {
-                addresses: self.texts(70, &["192.0.2.1"]),
-            }),
+            funnel: self
+                .maybe(10, || v1::FunnelAddresses { addresses: self.texts(70, &["192.0.2.1"]) }),
         })
     }
 
     pub(super) fn delete_tailnet(&self) -> Drawn<v1::DeleteTailnet> {
-        Ok(v1::DeleteTailnet {
-            id: self.tailnet_id()?,
-            force: self.chance(40),
-        })
+        Ok(v1::DeleteTailnet { id: self.tailnet_id()?, force: self.chance(40) })
     }
 
     fn tailnet_id(&self) -> Drawn<u64> {
-        self.id(
-            self.state.further_tailnets().iter().map(|it| it.id),
-            "CreateTailnet",
-        )
+        self.id(self.state.further_tailnets().iter().map(|it| it.id), "CreateTailnet")
     }
 
     fn quotas(&self) -> Vec<v1::QuotaValue> {

@@ -20,16 +20,10 @@ fn apply(
 ) -> Coverage {
     let (mut state, mut coverage) = (State::default(), Coverage::default());
     for index in 1..=count {
-        let ctx = ApplyContext {
-            index,
-            now: NOW,
-            level: FEATURE_LEVELS.max,
-        };
+        let ctx = ApplyContext { index, now: NOW, level: FEATURE_LEVELS.max };
         let op = next(&state);
         assert_eq!(name(&op), op.name());
-        let command = Command {
-            op: Some(op.clone()),
-        };
+        let command = Command { op: Some(op.clone()) };
         coverage.record(&op, &state.apply(&ctx, &command).unwrap().outcome);
         check(&state);
     }

@@ -35,17 +35,12 @@ impl Draw<'_> {
     }
 
     pub(super) fn rename_user(&self) -> Drawn<v1::RenameUser> {
-        Ok(v1::RenameUser {
-            user_id: self.user_id()?,
-            name: self.text(&PEOPLE),
-        })
+        Ok(v1::RenameUser { user_id: self.user_id()?, name: self.text(&PEOPLE) })
     }
 
     pub(super) fn destroy_user(&self) -> Drawn<v1::DestroyUser> {
         let state = self.state;
-        let idle = state
-            .users()
-            .filter(|it| state.nodes_by_user(it.id).count() == 0);
+        let idle = state.users().filter(|it| state.nodes_by_user(it.id).count() == 0);
         let user_id = match self.pick(idle).filter(|_| self.chance(70)) {
             Some(user) => user.id.0,
             None => self.user_id()?,
@@ -58,28 +53,18 @@ impl Draw<'_> {
     }
 
     pub(super) fn set_user_role(&self) -> Drawn<v1::SetUserRole> {
-        Ok(v1::SetUserRole {
-            user_id: self.user_id()?,
-            role: self.role(),
-        })
+        Ok(v1::SetUserRole { user_id: self.user_id()?, role: self.role() })
     }
 
     /// Only apply itself sets the other sources of a suspension.
     pub(super) fn set_user_suspended(&self) -> Drawn<v1::SetUserSuspended> {
         let by = SuspendedBy::Admin;
-        let suspended = self
-            .state
-            .users()
-            .filter(|it| it.suspended_by.contains(&by));
+        let suspended = self.state.users().filter(|it| it.suspended_by.contains(&by));
         let (user_id, suspended) = match self.pick(suspended).filter(|_| self.chance(70)) {
             Some(user) => (user.id.0, false),
             None => (self.user_id()?, self.chance(80)),
         };
-        Ok(v1::SetUserSuspended {
-            user_id,
-            by: by.into(),
-            suspended,
-        })
+        Ok(v1::SetUserSuspended { user_id, by: by.into(), suspended })
     }
 
     pub(super) fn sync_user(&self) -> Drawn<v1::SyncUser> {
@@ -101,9 +86,7 @@ impl Draw<'_> {
                 issuer: self.text(&[NEXT_ISSUER, NEXT_ISSUER, ""]),
             })
         };
-        let links = (0..self.one_of([1, 1, 2]))
-            .map(link)
-            .collect::<Drawn<_>>()?;
+        let links = (0..self.one_of([1, 1, 2])).map(link).collect::<Drawn<_>>()?;
         Ok(v1::LinkUsers { links })
     }
 
@@ -142,10 +125,7 @@ impl Draw<'_> {
             4..6 => Answer::Denial(self.one_of(denials).into()),
             _ => Answer::GraceMs(self.lifetime_ms()),
         };
-        Ok(v1::RefreshUser {
-            read: Some(token.clone()),
-            answer: Some(answer),
-        })
+        Ok(v1::RefreshUser { read: Some(token.clone()), answer: Some(answer) })
     }
 
     pub(super) fn record_refresh_round(&self) -> Drawn<v1::RecordRefreshRound> {
@@ -186,20 +166,13 @@ impl Draw<'_> {
             attributes_json: "{}".into(),
             ..Default::default()
         };
-        let user = match self
-            .pick(self.directory().users())
-            .filter(|_| self.chance(60))
-        {
-            Some(old) if self.chance(20) => v1::ScimUserRow {
-                id: old.id,
-                version: old.version,
-                ..new
-            },
-            Some(old) => v1::ScimUserRow {
-                active: self.chance(60),
-                deleted: self.chance(20),
-                ..old.clone()
-            },
+        let user = match self.pick(self.directory().users()).filter(|_| self.chance(60)) {
+            Some(old) if self.chance(20) => {
+                v1::ScimUserRow { id: old.id, version: old.version, ..new }
+            }
+            Some(old) => {
+                v1::ScimUserRow { active: self.chance(60), deleted: self.chance(20), ..old.clone() }
+            }
             None => new,
         };
         let imported = self.state.user_by_provider_id(&account(person));
@@ -221,10 +194,7 @@ impl Draw<'_> {
         let old = old.filter(|_| self.chance(70));
         let users = || self.directory().users().map(|user| user.id);
         let text = self.text(&GROUPS);
-        let name = v1::ScimName {
-            lowercase: text.to_lowercase(),
-            text,
-        };
+        let name = v1::ScimName { lowercase: text.to_lowercase(), text };
         Ok(v1::PutScimGroup {
             provider: Some(self.scim_provider()),
             id: old.map_or_else(|| self.number(), |group| group.id),
@@ -246,8 +216,5 @@ impl Draw<'_> {
 }
 
 fn identity(subject: &str, name: &str) -> v1::ScimIdentity {
-    v1::ScimIdentity {
-        subjects: vec![subject.to_owned()],
-        names: vec![email(name)],
-    }
+    v1::ScimIdentity { subjects: vec![subject.to_owned()], names: vec![email(name)] }
 }

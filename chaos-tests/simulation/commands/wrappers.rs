@@ -11,12 +11,7 @@ use super::draw::{DAY_MS, Draw, Drawn, MINUTE_MS};
 use super::generator::is_wrapper;
 
 /// Commands that can share one savepoint in a batch.
-const OF_CLIENTS: [&str; 4] = [
-    "RegisterNode",
-    "UpdateNode",
-    "OpenMapStream",
-    "CloseMapStream",
-];
+const OF_CLIENTS: [&str; 4] = ["RegisterNode", "UpdateNode", "OpenMapStream", "CloseMapStream"];
 
 /// Commands whose effect depends most on their caller.
 const OF_CALLERS: [&str; 19] = [
@@ -56,25 +51,17 @@ impl Draw<'_> {
         };
         ops.extend(self.maybe(self.mix.unknown, || Op::Batch(v1::Batch::default())));
         let commands = ops.into_iter().map(|op| Command { op: Some(op) });
-        Ok(v1::Batch {
-            commands: commands.collect(),
-        })
+        Ok(v1::Batch { commands: commands.collect() })
     }
 
     /// Returns commands that are each made from the state after the previous one.
     fn dependent_commands(&self) -> Vec<Op> {
         let mut state = self.state.clone();
-        let ctx = ApplyContext {
-            index: 0,
-            now: self.now,
-            level: FEATURE_LEVELS.max,
-        };
+        let ctx = ApplyContext { index: 0, now: self.now, level: FEATURE_LEVELS.max };
         let next = |_| {
             let draw = Draw::new(self.generator, &state, self.now);
             let op = draw.varied(draw.plain_name());
-            let command = Command {
-                op: Some(op.clone()),
-            };
+            let command = Command { op: Some(op.clone()) };
             // The tier that applies the batch reports a panic, with the log that leads to it.
             let _ = catch_unwind(AssertUnwindSafe(|| state.apply(&ctx, &command)));
             op

@@ -34,9 +34,6 @@ fn read_entry(line: &str) -> Result<Entry, Box<dyn Error>> {
         level: FEATURE_LEVELS.max,
     };
     let mut json = serde_json::Deserializer::from_str(part()?);
-    let op = reflect::to_op(&DynamicMessage::deserialize(
-        reflect::descriptor(),
-        &mut json,
-    )?);
+    let op = reflect::to_op(&DynamicMessage::deserialize(reflect::descriptor(), &mut json)?);
     Ok(Entry { ctx, op })
 }

@@ -40,13 +40,8 @@ pub(crate) struct Run {
 impl Run {
     /// Applies an entry and checks the invariants. As in Raft, only a command lowers the time.
     pub(crate) fn apply(&mut self, entry: &Entry) -> Result<Applied, Failure> {
-        let ctx = ApplyContext {
-            now: entry.ctx.now.max(self.now),
-            ..entry.ctx
-        };
-        let command = Command {
-            op: Some(entry.op.clone()),
-        };
+        let ctx = ApplyContext { now: entry.ctx.now.max(self.now), ..entry.ctx };
+        let command = Command { op: Some(entry.op.clone()) };
         let before = self.state.clone();
         let applied = apply(&mut self.state, &ctx, &command)?;
         self.now = applied.set_time.unwrap_or(ctx.now);
@@ -88,10 +83,7 @@ impl Run {
 
     /// Returns the rows that result from the writes of all commands.
     pub(crate) fn rows(&self) -> impl Iterator<Item = Row> {
-        self.rows.iter().map(|(key, value)| Row {
-            key: key.clone(),
-            value: value.clone(),
-        })
+        self.rows.iter().map(|(key, value)| Row { key: key.clone(), value: value.clone() })
     }
 }
 
@@ -115,23 +107,19 @@ pub(super) fn apply(
 
 fn message(panic: &(dyn Any + Send)) -> &str {
     let formatted = panic.downcast_ref::<String>().map(String::as_str);
-    formatted
-        .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("no message")
+    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }
 
 fn first_of(violations: Vec<Violation>) -> Result<(), Failure> {
-    violations.into_iter().next().map_or(Ok(()), |it| {
-        Err(Failure::new(&format!("{:?}", it.invariant), it.detail))
-    })
+    violations
+        .into_iter()
+        .next()
+        .map_or(Ok(()), |it| Err(Failure::new(&format!("{:?}", it.invariant), it.detail)))
 }
 
 impl Failure {
     fn new(kind: &str, detail: impl ToString) -> Self {
-        Self {
-            kind: kind.to_owned(),
-            detail: detail.to_string(),
-        }
+        Self { kind: kind.to_owned(), detail: detail.to_string() }
     }
 }
 

@@ -13,11 +13,7 @@ const COMMANDS_MAX: usize = 300_000;
 
 /// Returns a log that is as short and simple as possible, and for which `fails` is still true.
 pub(super) fn shrink(log: Vec<Entry>, fails: impl Fn(&[Entry]) -> bool) -> Vec<Entry> {
-    let mut shrinker = Shrinker {
-        log,
-        fails: &fails,
-        budget: COMMANDS_MAX,
-    };
+    let mut shrinker = Shrinker { log, fails: &fails, budget: COMMANDS_MAX };
     loop {
         let before = shrinker.log.clone();
         shrinker.remove_entries();

@@ -24,10 +24,7 @@ fn fixed_seeds_keep_the_invariants_and_apply_every_command() {
     for seed in FIXED_SEEDS {
         let report = run(seed);
         if report.failure.is_some() {
-            panic!(
-                "{}",
-                shrink_and_save(&format!("log-seed-{seed}"), report.log)
-            );
+            panic!("{}", shrink_and_save(&format!("log-seed-{seed}"), report.log));
         }
         coverage.add(&report.coverage);
     }

@@ -212,10 +212,7 @@ pub(super) async fn open_stream(
     let (body, message) = session.map(viewer, world::chance(20)).await?;
     // A later login may have given the keys of the viewer to another node.
     let (asked, id) = (viewer.id, message.node.as_ref().map(|node| node.id));
-    let viewer = Viewer {
-        id: id.unwrap_or(asked),
-        ..viewer
-    };
+    let viewer = Viewer { id: id.unwrap_or(asked), ..viewer };
     let mut netmap = Netmap::new(viewer);
     netmap.take(message);
     let is_stale = netmap.is_degraded();

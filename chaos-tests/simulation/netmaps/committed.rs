@@ -26,10 +26,7 @@ pub(super) struct Committed {
 
 impl Committed {
     pub(super) fn new(replicas: Arc<Replicas>) -> Self {
-        Self {
-            replicas,
-            bases: Mutex::default(),
-        }
+        Self { replicas, bases: Mutex::default() }
     }
 
     pub(super) fn newest(&self) -> (u64, Arc<State>) {

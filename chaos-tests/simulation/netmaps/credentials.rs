@@ -103,9 +103,9 @@ impl Credential {
 fn is_active(secret: &SecretText, state: &State) -> bool {
     let prefix = secret.prefix();
     match secret.kind() {
-        SecretKind::ApiKey => state
-            .api_key_by_prefix(prefix)
-            .is_some_and(|key| !key.expired_on_request),
+        SecretKind::ApiKey => {
+            state.api_key_by_prefix(prefix).is_some_and(|key| !key.expired_on_request)
+        }
         SecretKind::PreAuthKey => state.pre_auth_key_by_prefix(prefix).is_some_and(|key| {
             let has_ended = key.revoked || key.expired_on_request || key.used && !key.reusable;
             !has_ended

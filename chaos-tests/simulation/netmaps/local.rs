@@ -76,21 +76,13 @@ impl Replica {
         let (body, message) = session.map(viewer, false).await?;
         let mut netmap = Netmap::new(viewer);
         netmap.take(message);
-        let stream = Stream {
-            _session: session,
-            body,
-            netmap,
-        };
+        let stream = Stream { _session: session, body, netmap };
         self.streams.insert(viewer.id, stream).map(drop)
     }
 
     /// Lets time pass, and proposes a few commands; returns them.
     async fn change(&mut self) -> Vec<Op> {
-        let longest = if self.rng.random_ratio(1, 20) {
-            3_600
-        } else {
-            3
-        };
+        let longest = if self.rng.random_ratio(1, 20) { 3_600 } else { 3 };
         let passed = Duration::from_secs(self.rng.random_range(0..longest));
         self.log.advance(passed);
         let mut ops = Vec::new();
@@ -147,11 +139,8 @@ fn service_step(state: &State, rng: &mut StdRng) -> Op {
     let nodes = state.nodes().filter(|node| node.is_authorized());
     let node = nodes.take(2).choose(rng);
     let Some(node) = node.filter(|_| state.services().get(&name).is_some()) else {
-        let definition = pb::ServiceDefinition {
-            name,
-            ports: vec!["tcp:22".to_owned()],
-            ..Default::default()
-        };
+        let definition =
+            pb::ServiceDefinition { name, ports: vec!["tcp:22".to_owned()], ..Default::default() };
         return Op::PutService(pb::PutService {
             definition: Some(definition),
             ..Default::default()
@@ -173,11 +162,7 @@ fn service_step(state: &State, rng: &mut StdRng) -> Op {
     Op::ReportServices(pb::ReportServices {
         node_id: node.id.0,
         hash: active.to_string(),
-        services: vec![pb::AdvertisedService {
-            name,
-            ports,
-            active,
-        }],
+        services: vec![pb::AdvertisedService { name, ports, active }],
     })
 }
 

@@ -26,11 +26,7 @@ pub(super) struct Viewer {
 
 impl Viewer {
     pub(super) fn of(node: &hydrascale_state::Node) -> Self {
-        Self {
-            id: node.id,
-            machine_key: node.machine_key,
-            node_key: node.node_key,
-        }
+        Self { id: node.id, machine_key: node.machine_key, node_key: node.node_key }
     }
 }
 
@@ -61,11 +57,7 @@ pub(super) struct Netmap {
 
 impl Netmap {
     pub(super) fn new(viewer: Viewer) -> Self {
-        Self {
-            viewer,
-            client: Client::default(),
-            lock: None,
-        }
+        Self { viewer, client: Client::default(), lock: None }
     }
 
     /// Returns the full map of a viewer; `None` if the state lacks its node or its key.
@@ -171,11 +163,7 @@ impl Netmap {
             return Ok(());
         }
         for (has, due) in has.peers.values().zip(due.peers.values()) {
-            same(
-                &format!("the peer {}", has.id),
-                peer(has, paths),
-                peer(due, paths),
-            )?;
+            same(&format!("the peer {}", has.id), peer(has, paths), peer(due, paths))?;
         }
         let own = |client: &Client| client.node.as_ref().map(own);
         same("the own node", own(has), own(due))?;
@@ -218,13 +206,7 @@ fn peer(node: &Node, paths: Paths) -> Node {
 
 /// Returns the viewer without the values that it reported itself, which deltas omit.
 fn own(node: &Node) -> Node {
-    Node {
-        hostinfo: None,
-        cap: 0,
-        last_seen: None,
-        online: None,
-        ..without_paths(node)
-    }
+    Node { hostinfo: None, cap: 0, last_seen: None, online: None, ..without_paths(node) }
 }
 
 fn without_paths(node: &Node) -> Node {

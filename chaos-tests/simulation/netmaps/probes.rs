@@ -81,12 +81,7 @@ impl Probe {
         if !revoked.is_empty() {
             world::count("revoked credentials tried where they are still stored");
             // Each kind is equally likely, because revoked nodes outnumber the others.
-            let kind = pick(
-                revoked
-                    .iter()
-                    .map(Credential::kind)
-                    .collect::<BTreeSet<_>>(),
-            )?;
+            let kind = pick(revoked.iter().map(Credential::kind).collect::<BTreeSet<_>>())?;
             return pick(revoked.into_iter().filter(|it| it.kind() == kind));
         }
         valid.retain(|credential| is_worth_a_try(credential, &newest));
@@ -128,10 +123,7 @@ impl Probe {
         let (status, _) = self.call(request.body(Body::empty()).ok()?).await?;
         let key = state.api_key_by_prefix(secret.prefix());
         let key = key.filter(|_| secret.kind() == SecretKind::ApiKey && state.has_secret(secret));
-        if let Some(user) = key
-            .and_then(|key| key.user_id)
-            .filter(|_| status == StatusCode::OK)
-        {
+        if let Some(user) = key.and_then(|key| key.user_id).filter(|_| status == StatusCode::OK) {
             let user = Credential::User(user);
             self.shared.uses.lock().add(user, started, stale);
         }

@@ -44,10 +44,7 @@ impl Session {
         let mut tasks = JoinSet::new();
         // The requests report the end of the connection.
         tasks.spawn(async move { drop(connection.await) });
-        Some(Self {
-            requests,
-            _connection: tasks,
-        })
+        Some(Self { requests, _connection: tasks })
     }
 
     /// Opens a map stream; returns it with its first message.
@@ -74,10 +71,7 @@ impl Session {
         let (response, mut stream) = requests.send_request(request.ok()?, false).ok()?;
         stream.send_data(body.to_string().into(), true).ok()?;
         let (head, stream) = response.await.ok()?.into_parts();
-        (head.status == StatusCode::OK).then(|| Body {
-            stream,
-            buffer: BytesMut::new(),
-        })
+        (head.status == StatusCode::OK).then(|| Body { stream, buffer: BytesMut::new() })
     }
 }
 

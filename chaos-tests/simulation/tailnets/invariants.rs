@@ -32,10 +32,7 @@ impl Store {
     }
 
     fn rows(&self) -> impl Iterator<Item = Row> {
-        self.0.iter().map(|(key, value)| Row {
-            key: key.clone(),
-            value: value.clone(),
-        })
+        self.0.iter().map(|(key, value)| Row { key: key.clone(), value: value.clone() })
     }
 }
 
@@ -45,25 +42,15 @@ pub(super) fn check(
     (id, applied): (TailnetId, &Applied),
     store: &Store,
 ) -> Result<(), String> {
-    require!(
-        after.rows().eq(store.rows()),
-        "rows: the stored rows differ from the states"
-    );
+    require!(after.rows().eq(store.rows()), "rows: the stored rows differ from the states");
     let changes = &applied.changes;
     let is_of_operators = changes.of_cluster.is_some() || !changes.first.tailnets.is_empty();
     if is_of_operators || store.0.len().is_multiple_of(8) {
         let loaded = Tailnets::load(store.rows()).map_err(|error| format!("reload: {error}"))?;
-        require!(
-            loaded == *after,
-            "reload: the loaded states or their indexes differ"
-        );
+        require!(loaded == *after, "reload: the loaded states or their indexes differ");
     }
     for old in before.iter().filter(|it| it.id() != id && !is_of_operators) {
-        require!(
-            after.get(old.id()) == Some(old),
-            "isolation: tailnet {} has changed",
-            old.id()
-        );
+        require!(after.get(old.id()) == Some(old), "isolation: tailnet {} has changed", old.id());
     }
     check_unique(after)?;
     after.iter().try_for_each(|state| {
@@ -74,19 +61,12 @@ pub(super) fn check(
 fn check_unique(all: &Tailnets) -> Result<(), String> {
     let (mut keys, mut names) = (BTreeSet::new(), BTreeSet::new());
     for node in all.iter().flat_map(|state| state.nodes()) {
-        require!(
-            keys.insert(node.node_key),
-            "unique: node {} has the key of another",
-            node.id
-        );
+        require!(keys.insert(node.node_key), "unique: node {} has the key of another", node.id);
     }
     let entries = all.first().further_tailnets();
     for entry in entries.iter() {
         for name in entry.former_names.iter().chain([&entry.name]) {
-            require!(
-                names.insert(name),
-                "unique: two tailnets have the name {name}"
-            );
+            require!(names.insert(name), "unique: two tailnets have the name {name}");
         }
         let mut others = entries.iter().filter(|it| it.id != entry.id);
         require!(
@@ -100,10 +80,7 @@ fn check_unique(all: &Tailnets) -> Result<(), String> {
 
 fn check_tailnet(old: Option<&State>, state: &State, all: &Tailnets) -> Result<(), String> {
     let id = state.id();
-    let mut objects = state
-        .nodes()
-        .map(|it| it.id.0)
-        .chain(state.users().map(|it| it.id.0));
+    let mut objects = state.nodes().map(|it| it.id.0).chain(state.users().map(|it| it.id.0));
     require!(
         all.is_single() || objects.all(|it| TailnetId::of(it) == id),
         "unique: tailnet {id} has an ID of another"
@@ -128,9 +105,8 @@ fn check_tailnet(old: Option<&State>, state: &State, all: &Tailnets) -> Result<(
         if has_signed_in && quota == Quota::Keys {
             continue;
         }
-        let allowed = state
-            .quota(quota)
-            .map(|max| Some(max).max(old.and_then(|it| it.usage(quota))));
+        let allowed =
+            state.quota(quota).map(|max| Some(max).max(old.and_then(|it| it.usage(quota))));
         require!(
             allowed.is_none_or(|allowed| state.usage(quota) <= allowed),
             "quota: tailnet {id} exceeds {name}"

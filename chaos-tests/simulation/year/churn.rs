@@ -33,9 +33,7 @@ pub(super) struct Churn {
 }
 
 fn key(number: u64) -> Bytes {
-    [number.to_be_bytes(), [1; 8], [1; 8], [1; 8]]
-        .concat()
-        .into()
+    [number.to_be_bytes(), [1; 8], [1; 8], [1; 8]].concat().into()
 }
 
 fn hostinfo(name: &str) -> Bytes {
@@ -132,13 +130,7 @@ impl Churn {
             ..op
         };
         let id = self.audited("preauthkey.create", Op::CreatePreAuthKey(op))?;
-        Ok((
-            id,
-            v1::PreAuthKeyProof {
-                prefix,
-                secret_hash,
-            },
-        ))
+        Ok((id, v1::PreAuthKeyProof { prefix, secret_hash }))
     }
 
     /// Registers a new device and opens its map stream.
@@ -165,15 +157,9 @@ impl Churn {
 
     /// Adds a user with a node, deletes the oldest such user, and returns the new node.
     fn replace_guest(&mut self, round: u64) -> Done<u64> {
-        let user = v1::CreateUser {
-            name: format!("guest-{round:05}"),
-            ..Default::default()
-        };
+        let user = v1::CreateUser { name: format!("guest-{round:05}"), ..Default::default() };
         let user_id = Some(self.audited("user.create", Op::CreateUser(user))?);
-        let (_, proof) = self.create_key(v1::CreatePreAuthKey {
-            user_id,
-            ..Default::default()
-        })?;
+        let (_, proof) = self.create_key(v1::CreatePreAuthKey { user_id, ..Default::default() })?;
         let node = self.connect("phone", proof, round)?.id;
         let guests = self.state().users().filter(|user| user.provider.is_empty());
         let guests: Vec<_> = guests.map(|user| user.id).collect();
@@ -203,18 +189,11 @@ impl Churn {
         };
         let (_, proof) = self.create_key(tagged.clone())?;
         let v1::Done { id, stream_no } = self.connect("runner", proof, round)?;
-        self.apply(Op::CloseMapStream(v1::CloseMapStream {
-            node_id: id,
-            stream_no,
-        }))?;
+        self.apply(Op::CloseMapStream(v1::CloseMapStream { node_id: id, stream_no }))?;
         self.create_key(tagged.clone())?;
         let (key_id, _) = self.create_key(tagged)?;
-        let revocation = v1::ExpirePreAuthKey {
-            key_id,
-            revoke: true,
-        };
-        self.audited("preauthkey.revoke", Op::ExpirePreAuthKey(revocation))
-            .map(drop)
+        let revocation = v1::ExpirePreAuthKey { key_id, revoke: true };
+        self.audited("preauthkey.revoke", Op::ExpirePreAuthKey(revocation)).map(drop)
     }
 
     /// Starts a login and its sign-in, which have the same ID.
@@ -245,10 +224,7 @@ impl Churn {
         let auth_id = self.start_login(person, &provider_id)?;
         let finish = v1::FinishSignIn {
             id: auth_id.clone(),
-            user: Some(v1::SyncUser {
-                provider_id,
-                ..Default::default()
-            }),
+            user: Some(v1::SyncUser { provider_id, ..Default::default() }),
             decision: Some(Decision::ApproveLogin(v1::ApproveLogin {
                 auth_id,
                 method: v1::RegisterMethod::Oidc.into(),
@@ -266,12 +242,8 @@ impl Churn {
             dst_node_id,
             local_user: "root".into(),
         }))?;
-        let decision = v1::DecideSshCheck {
-            auth_id,
-            approved: true,
-        };
-        self.audited("ssh.check", Op::DecideSshCheck(decision))
-            .map(drop)
+        let decision = v1::DecideSshCheck { auth_id, approved: true };
+        self.audited("ssh.check", Op::DecideSshCheck(decision)).map(drop)
     }
 
     /// The user of a node abandons one login of the command line, and gets a key with another.
@@ -280,11 +252,7 @@ impl Churn {
         let user_id = node.and_then(|node| node.user_id).map(|id| id.0);
         let id = self.unique();
         for (id, user_id) in [(format!("{id}-abandoned"), None), (id.clone(), user_id)] {
-            self.apply(Op::StartCliLogin(v1::StartCliLogin {
-                id,
-                user_id,
-                ..Default::default()
-            }))?;
+            self.apply(Op::StartCliLogin(v1::StartCliLogin { id, user_id, ..Default::default() }))?;
         }
         let redeem = v1::RedeemCliLogin {
             id,
@@ -292,8 +260,7 @@ impl Churn {
             secret_hash: key(self.commands),
             lifetime_ms: 48 * HOUR_MS,
         };
-        self.audited("cli_login.redeem", Op::RedeemCliLogin(redeem))
-            .map(drop)
+        self.audited("cli_login.redeem", Op::RedeemCliLogin(redeem)).map(drop)
     }
 
     fn create_webhook(&mut self) -> Done<u64> {
@@ -308,23 +275,17 @@ impl Churn {
     fn administer(&mut self) -> Done<()> {
         let id = self.create_webhook()?;
         for _ in 0..3 {
-            let policy = v1::SetPolicy {
-                text: format!("// {}\n{{}}", self.unique()),
-                ..Default::default()
-            };
+            let policy =
+                v1::SetPolicy { text: format!("// {}\n{{}}", self.unique()), ..Default::default() };
             self.audited("policy.set", Op::SetPolicy(policy))?;
         }
-        self.audited(
-            "webhook.delete",
-            Op::DeleteWebhook(v1::DeleteWebhook { id }),
-        )?;
+        self.audited("webhook.delete", Op::DeleteWebhook(v1::DeleteWebhook { id }))?;
         let entries = vec![v1::AuditEntry {
             action: "node.list".into(),
             refusal: Some("invalid API key".into()),
             ..Default::default()
         }];
-        self.apply(Op::RecordAudit(v1::RecordAudit { entries }))
-            .map(drop)
+        self.apply(Op::RecordAudit(v1::RecordAudit { entries })).map(drop)
     }
 
     /// Empties the queue of the first webhook, whose receiver is down on five of thirty days.

@@ -41,17 +41,8 @@ impl Clients {
                 hostname: "client".to_owned(),
                 ..Registration::default()
             };
-            ensure!(
-                connection.register(&registration).await?.authorized,
-                "not authorized"
-            );
-            Ok(Client {
-                number,
-                server,
-                noise_key,
-                identity,
-                connection,
-            })
+            ensure!(connection.register(&registration).await?.authorized, "not authorized");
+            Ok(Client { number, server, noise_key, identity, connection })
         };
         try_join_all((0..CLIENTS).map(register)).await.map(Self)
     }
@@ -88,8 +79,6 @@ impl Client {
             let opening = Connection::open(&self.server, &self.noise_key, &self.identity, CAPVER);
             self.connection = opening.await?;
         }
-        self.connection
-            .update("client", 900, &["192.0.2.1:1"])
-            .await
+        self.connection.update("client", 900, &["192.0.2.1:1"]).await
     }
 }

@@ -46,9 +46,7 @@ impl<T: Send + 'static> Worker<T> {
 
     fn stop(self) -> Result<T> {
         drop(self.stop);
-        self.thread
-            .join()
-            .map_err(|_| anyhow!("the thread panicked"))?
+        self.thread.join().map_err(|_| anyhow!("the thread panicked"))?
     }
 }
 

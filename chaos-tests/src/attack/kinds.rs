@@ -98,11 +98,7 @@ impl Victim {
     }
 
     pub(super) fn with_source(&self, source: IpAddr) -> Self {
-        Self {
-            tls: self.tls.with_source(source),
-            source,
-            ..self.clone()
-        }
+        Self { tls: self.tls.with_source(source), source, ..self.clone() }
     }
 
     /// Sends bytes without TLS.
@@ -194,10 +190,7 @@ async fn logins(victim: Victim) -> Result<Held> {
 }
 
 async fn auth_keys(victim: Victim) -> Result<Held> {
-    let registration = Registration {
-        auth_key: guess("auth"),
-        ..Registration::default()
-    };
+    let registration = Registration { auth_key: guess("auth"), ..Registration::default() };
     register(&victim, &registration).await
 }
 

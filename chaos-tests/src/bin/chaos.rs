@@ -122,9 +122,7 @@ fn fault_run(arguments: &RunArguments) -> ExitCode {
         workloads: arguments.workload.clone(),
         nemeses: arguments.nemesis.clone(),
         time: Duration::from_secs(arguments.time),
-        seed: arguments
-            .seed
-            .unwrap_or_else(|| u64::from(rand::random::<u32>())),
+        seed: arguments.seed.unwrap_or_else(|| u64::from(rand::random::<u32>())),
         voters: usize::from(arguments.voters),
         timing_multiplier: arguments.timing_multiplier,
     };
@@ -152,11 +150,7 @@ fn series(arguments: LongArguments) -> Result<ExitCode> {
         jobs: arguments.jobs,
     };
     let all_green = series.run()?;
-    Ok(if all_green {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    Ok(if all_green { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn soak(time: Duration) -> ExitCode {

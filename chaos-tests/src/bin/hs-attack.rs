@@ -27,9 +27,7 @@ fn main() -> ExitCode {
         eprintln!("usage: hs-attack FOLDER");
         return ExitCode::FAILURE;
     };
-    runner::alone("hs-attack", 0, |context| {
-        run_all(context, folder).boxed_local()
-    })
+    runner::alone("hs-attack", 0, |context| run_all(context, folder).boxed_local())
 }
 
 async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
@@ -60,9 +58,6 @@ async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
     // The folder of the executable has the name of its build, such as `release` or `debug`.
     let server = Program::Server.path();
     let build = server.iter().nth_back(1).map(OsStr::to_string_lossy);
-    results::write(
-        "attacks",
-        &json!({"build": build, "table": table, "failures": failures}),
-    )?;
+    results::write("attacks", &json!({"build": build, "table": table, "failures": failures}))?;
     Ok(ExitCode::from(u8::from(!failures.is_empty())))
 }

@@ -43,11 +43,8 @@ fn check_one(
     shown: &BTreeMap<OpId, u64>,
 ) -> Result<usize, String> {
     let seen = seen(history, key);
-    let changes: Vec<Change> = history
-        .operations
-        .iter()
-        .filter_map(|one| Change::of(one, key, &seen))
-        .collect();
+    let changes: Vec<Change> =
+        history.operations.iter().filter_map(|one| Change::of(one, key, &seen)).collect();
     let Some(acknowledged) = changes.iter().filter_map(|one| one.acknowledged).max() else {
         return Ok(0);
     };
@@ -131,9 +128,7 @@ impl Change {
 fn last(changes: &[Change]) -> BTreeSet<u64> {
     let acknowledged = changes.iter().filter(|one| one.acknowledged.is_some());
     let newest = acknowledged.map(|one| one.call).max().unwrap_or_default();
-    let may = changes
-        .iter()
-        .filter(|one| one.done.is_none_or(|done| done >= newest));
+    let may = changes.iter().filter(|one| one.done.is_none_or(|done| done >= newest));
     may.map(|one| one.value).collect()
 }
 
@@ -166,9 +161,7 @@ mod tests {
         for (id, ((from, to), values)) in (100..).zip(streams) {
             let op = Op::Watch { key: key() };
             let times = (from * SECOND, to * SECOND);
-            history
-                .operations
-                .push(done(id, op, times, Answer::Nothing));
+            history.operations.push(done(id, op, times, Answer::Nothing));
             let seen = values.iter().map(|(second, value)| Sighting {
                 at: second * SECOND,
                 id,
@@ -183,10 +176,7 @@ mod tests {
     fn streams_that_show_the_last_acknowledged_value_hold() {
         let writes = || vec![write(1, 1), write(55, 2)];
         let both: &[(u64, u64)] = &[(40, 1), (56, 2)];
-        assert_eq!(
-            checked(writes(), &[((40, 80), both), ((45, 75), both)]),
-            Verdict::Holds(2)
-        );
+        assert_eq!(checked(writes(), &[((40, 80), both), ((45, 75), both)]), Verdict::Holds(2));
         // Neither of these streams was open long enough after the last change.
         assert_eq!(
             checked(writes(), &[((2, 60), &[(2, 1)]), ((70, 80), &[(71, 2)])]),
@@ -200,10 +190,7 @@ mod tests {
         let stuck = checked(writes(), &[((29, 66), &[(29, 1)])]);
         assert!(stuck.to_string().contains("still shows 1"), "{stuck}");
         // The last fault ended too recently.
-        assert_eq!(
-            checked(writes(), &[((29, 64), &[(29, 1)])]),
-            Verdict::NothingSeen
-        );
+        assert_eq!(checked(writes(), &[((29, 64), &[(29, 1)])]), Verdict::NothingSeen);
         let silent = checked(writes(), &[((29, 66), &[])]);
         assert!(silent.to_string().contains("shows no value"), "{silent}");
     }

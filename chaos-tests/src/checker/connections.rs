@@ -125,13 +125,9 @@ impl<'a> Sample<'a> {
         let overlap = |fault: &FaultPeriod| end(fault).saturating_sub(fault.from.max(at.start));
         let begun = |time| history.faults.partition_point(|one| one.from <= time);
         let faults = &history.faults[begun(at.start).saturating_sub(1)..begun(at.end)];
-        let cause = faults
-            .iter()
-            .max_by_key(|one| (limit(&one.nemesis), overlap(one)));
+        let cause = faults.iter().max_by_key(|one| (limit(&one.nemesis), overlap(one)));
         // Direct connections need no replica.
-        let excused = faults
-            .iter()
-            .filter(|one| one.takes_majority && measure != Measure::Direct);
+        let excused = faults.iter().filter(|one| one.takes_majority && measure != Measure::Direct);
         let excused: u64 = excused.map(overlap).sum();
         let nemesis = cause.map_or(NO_FAULT, |one| &one.nemesis);
         Self {

@@ -78,9 +78,7 @@ impl Life<'_> {
             };
             if self.is_valid_during(one) {
                 let id = one.id;
-                return Err(format!(
-                    "operation {id}: valid {kind:?} {name} was refused: {reason}"
-                ));
+                return Err(format!("operation {id}: valid {kind:?} {name} was refused: {reason}"));
             }
             refused.push(self.as_use(one));
         }
@@ -115,9 +113,7 @@ impl Life<'_> {
             let mut restorations = self.acknowledged(Effect::Restore);
             restorations.any(|it| end(revoke) < it.call && end(it) < used.call)
         };
-        let consuming = self
-            .possible(Effect::Use)
-            .filter(|_| self.kind == Kind::LoginLink);
+        let consuming = self.possible(Effect::Use).filter(|_| self.kind == Kind::LoginLink);
         self.possible(Effect::Revoke)
             .filter(|revoke| !is_undone(revoke))
             .chain(self.possible(Effect::Retire))
@@ -135,8 +131,7 @@ impl Life<'_> {
     }
 
     fn possible(&self, effect: Effect) -> impl Iterator<Item = &Operation> {
-        self.with(effect)
-            .filter(|one| one.outcome != Outcome::Failed)
+        self.with(effect).filter(|one| one.outcome != Outcome::Failed)
     }
 }
 
@@ -160,12 +155,7 @@ mod tests {
             event: None,
         };
         let call = second * 1_000_000_000;
-        done(
-            second,
-            Op::Credential(step),
-            (call, call + 500_000_000),
-            Answer::Nothing,
-        )
+        done(second, Op::Credential(step), (call, call + 500_000_000), Answer::Nothing)
     }
 
     fn works(second: u64) -> Operation {
@@ -174,10 +164,7 @@ mod tests {
 
     fn refused(second: u64) -> Operation {
         let reason = String::new();
-        Operation {
-            answer: Answer::Refused { reason },
-            ..failed(works(second))
-        }
+        Operation { answer: Answer::Refused { reason }, ..failed(works(second)) }
     }
 
     fn verdict(kind: Kind, mut operations: Vec<Operation>) -> Verdict {
@@ -195,37 +182,21 @@ mod tests {
 
     #[test]
     fn a_whole_life_holds() {
-        let life = vec![
-            works(1),
-            at(2, Revoke),
-            works(3),
-            refused(5),
-            at(6, Restore),
-            works(7),
-        ];
+        let life = vec![works(1), at(2, Revoke), works(3), refused(5), at(6, Restore), works(7)];
         assert_eq!(verdict(Kind::User, life), Verdict::Holds(1));
     }
 
     #[test]
     fn a_use_after_an_acknowledged_revocation_is_found() {
         assert!(is_red(Kind::User, vec![at(2, Revoke), works(4)]));
-        assert!(is_red(
-            Kind::User,
-            vec![at(2, Revoke), failed(at(3, Restore)), works(4)]
-        ));
-        assert!(!is_red(
-            Kind::User,
-            vec![at(2, Revoke), unknown(at(3, Restore)), works(4)]
-        ));
+        assert!(is_red(Kind::User, vec![at(2, Revoke), failed(at(3, Restore)), works(4)]));
+        assert!(!is_red(Kind::User, vec![at(2, Revoke), unknown(at(3, Restore)), works(4)]));
         assert!(!is_red(Kind::User, vec![unknown(at(2, Revoke)), works(4)]));
     }
 
     #[test]
     fn a_stale_read_has_a_longer_bound() {
-        let stale = |second| Operation {
-            answer: Answer::Stale,
-            ..works(second)
-        };
+        let stale = |second| Operation { answer: Answer::Stale, ..works(second) };
         assert!(!is_red(Kind::ApiKey, vec![at(2, Revoke), stale(13)]));
         assert!(is_red(Kind::ApiKey, vec![at(2, Revoke), stale(14)]));
     }
@@ -233,16 +204,8 @@ mod tests {
     #[test]
     fn the_refusal_of_a_valid_credential_is_found() {
         assert!(is_red(Kind::User, vec![failed(at(2, Revoke)), refused(3)]));
-        assert!(is_red(
-            Kind::User,
-            vec![at(2, Revoke), at(3, Restore), refused(4)]
-        ));
-        let delayed = vec![
-            unknown(at(1, Revoke)),
-            at(2, Revoke),
-            at(3, Restore),
-            refused(4),
-        ];
+        assert!(is_red(Kind::User, vec![at(2, Revoke), at(3, Restore), refused(4)]));
+        let delayed = vec![unknown(at(1, Revoke)), at(2, Revoke), at(3, Restore), refused(4)];
         assert!(!is_red(Kind::User, delayed));
     }
 
@@ -250,18 +213,12 @@ mod tests {
     fn a_login_that_is_decided_twice_is_found() {
         assert!(is_red(Kind::LoginLink, vec![works(1), works(1)]));
         assert!(is_red(Kind::LoginLink, vec![works(1), at(2, Revoke)]));
-        assert!(!is_red(
-            Kind::LoginLink,
-            vec![unknown(works(1)), refused(2)]
-        ));
+        assert!(!is_red(Kind::LoginLink, vec![unknown(works(1)), refused(2)]));
     }
 
     #[test]
     fn a_credential_that_never_worked_or_was_never_refused_proves_nothing() {
-        for life in [
-            vec![at(2, Revoke), refused(5)],
-            vec![works(1), at(2, Revoke)],
-        ] {
+        for life in [vec![at(2, Revoke), refused(5)], vec![works(1), at(2, Revoke)]] {
             assert_eq!(verdict(Kind::ApiKey, life), Verdict::NothingSeen);
         }
     }

@@ -27,17 +27,12 @@ pub fn audit(history: &History) -> Verdict {
         *counts.entry(*operation).or_default() += 1;
     }
     let check = |one: &Operation| {
-        let Operation {
-            id, op, outcome, ..
-        } = one;
+        let Operation { id, op, outcome, .. } = one;
         let count = counts.get(id).copied().unwrap_or_default();
         let least = usize::from(*outcome == Outcome::Ok && audited.contains(id));
         let most = usize::from(*outcome != Outcome::Failed);
         let problem = || format!("operation {id} ({outcome:?}) has {count} records: {op:?}");
-        (least..=most)
-            .contains(&count)
-            .then_some(count)
-            .ok_or_else(problem)
+        (least..=most).contains(&count).then_some(count).ok_or_else(problem)
     };
     Verdict::from_count(history.operations.iter().map(check).sum())
 }
@@ -65,9 +60,7 @@ pub fn webhooks(history: &History) -> Verdict {
             return Ok(count);
         }
         let causes: Vec<_> = causes.iter().map(|one| (one.id, one.outcome)).collect();
-        Err(format!(
-            "{count} events \"{event}\" arrived for the operations {causes:?}"
-        ))
+        Err(format!("{count} events \"{event}\" arrived for the operations {causes:?}"))
     };
     Verdict::from_count(causes.iter().map(check).sum())
 }
@@ -140,10 +133,7 @@ mod tests {
     use crate::history::{Answer, Effect, Step};
 
     fn with(operation: Operation, facts: Vec<Fact>) -> History {
-        History {
-            facts,
-            ..history(vec![operation])
-        }
+        History { facts, ..history(vec![operation]) }
     }
 
     fn suspension() -> Operation {
@@ -175,10 +165,7 @@ mod tests {
     }
 
     fn delivered(number: usize, event: &str) -> Fact {
-        Fact::Delivered {
-            id: format!("1000-{number}"),
-            event: event.to_owned(),
-        }
+        Fact::Delivered { id: format!("1000-{number}"), event: event.to_owned() }
     }
 
     #[test]
@@ -201,10 +188,7 @@ mod tests {
     fn an_event_may_be_repeated_but_not_overtaken() {
         let [one, two] = [delivered(1, "userSuspended a"), delivered(2, "test ")];
         let verdict = |facts| webhooks(&with(suspension(), facts));
-        assert_eq!(
-            verdict(vec![one.clone(), two.clone(), one.clone()]),
-            Verdict::Holds(1)
-        );
+        assert_eq!(verdict(vec![one.clone(), two.clone(), one.clone()]), Verdict::Holds(1));
         assert!(is_red(&verdict(vec![two, one.clone()])));
         assert!(is_red(&verdict(vec![one, delivered(1, "test ")])));
     }
@@ -212,9 +196,7 @@ mod tests {
     #[test]
     fn a_certificate_that_returns_or_was_not_requested_is_found() {
         let verdict = |seen: &str, issued, problem: Option<&str>| {
-            let stored = seen.chars().map(|name| Fact::Stored {
-                certificate: name.to_string(),
-            });
+            let stored = seen.chars().map(|name| Fact::Stored { certificate: name.to_string() });
             let problem = problem.map(str::to_owned);
             let facts = stored.chain([Fact::Renewed { issued, problem }]).collect();
             certificate(&with(done(1, Op::Renew, (1, 2), Answer::Nothing), facts))

@@ -198,11 +198,7 @@ impl<'a, M: Model> Searching<'a, M> {
     }
 
     fn mark(&mut self, index: usize, is_taken: bool) {
-        if self
-            .operations
-            .get(index)
-            .is_some_and(|one| one.end.is_some())
-        {
+        if self.operations.get(index).is_some_and(|one| one.end.is_some()) {
             self.taken.set(index, is_taken);
         } else if is_taken {
             self.taken_open.insert(index);
@@ -216,9 +212,8 @@ impl<'a, M: Model> Searching<'a, M> {
         let (index, before) = self.trail.pop()?;
         self.state = before;
         self.mark(index, false);
-        if let Ok(place) = self
-            .open
-            .binary_search_by_key(&self.order(index), |one| self.order(*one))
+        if let Ok(place) =
+            self.open.binary_search_by_key(&self.order(index), |one| self.order(*one))
         {
             return Some(Cursor::Open(place + 1));
         }
@@ -260,11 +255,7 @@ impl Events {
             if let Some((call, end)) = places.get_mut(index) {
                 *(if is_end { end } else { call }) = place;
             }
-            events.push(if is_end {
-                Event::End(index)
-            } else {
-                Event::Call(index)
-            });
+            events.push(if is_end { Event::End(index) } else { Event::Call(index) });
         }
         let len = events.len();
         Self {

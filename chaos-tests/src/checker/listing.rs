@@ -20,13 +20,10 @@ const EXIT_ROUTES: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
 /// Returns the successful list operations with their nodes.
 pub(super) fn lists(history: &History) -> impl Iterator<Item = (&Operation, &[ListedNode])> {
-    history
-        .operations
-        .iter()
-        .filter_map(|one| match (&one.op, one.outcome, &one.answer) {
-            (Op::List, Outcome::Ok, Answer::Nodes { nodes }) => Some((one, nodes.as_slice())),
-            (_, _, _) => None,
-        })
+    history.operations.iter().filter_map(|one| match (&one.op, one.outcome, &one.answer) {
+        (Op::List, Outcome::Ok, Answer::Nodes { nodes }) => Some((one, nodes.as_slice())),
+        (_, _, _) => None,
+    })
 }
 
 /// Calls `look` on every list and sums up the observations.
@@ -62,9 +59,7 @@ pub fn addresses(history: &History) -> Verdict {
                 ));
             }
             if known.get(&**id).is_some_and(|before| before != addresses) {
-                return Err(format!(
-                    "the addresses of node {id} changed to {addresses:?}"
-                ));
+                return Err(format!("the addresses of node {id} changed to {addresses:?}"));
             }
             for address in addresses {
                 if let Some(other) = owners.insert(*address, id) {
@@ -97,10 +92,7 @@ pub fn primaries(history: &History) -> Verdict {
             let routes = node.routes.iter().map(String::as_str);
             for route in routes.filter(|route| !EXIT_ROUTES.contains(route)) {
                 if let Some(other) = owners.insert(route, &node.id) {
-                    return Err(format!(
-                        "nodes {other} and {} are primary for {route}",
-                        node.id
-                    ));
+                    return Err(format!("nodes {other} and {} are primary for {route}", node.id));
                 }
             }
         }

@@ -27,12 +27,7 @@ struct Uses<'a> {
 pub fn check(history: &History) -> Verdict {
     let mut keys: BTreeMap<&str, Uses<'_>> = BTreeMap::new();
     for one in &history.operations {
-        let Op::Register {
-            auth_key,
-            single_use: true,
-            node_key,
-        } = &one.op
-        else {
+        let Op::Register { auth_key, single_use: true, node_key } = &one.op else {
             continue;
         };
         let uses = keys.entry(auth_key).or_default();
@@ -62,9 +57,7 @@ impl Uses<'_> {
     fn check(&self, key: &str) -> Result<usize, String> {
         if self.admitted.len() > 1 {
             let nodes = &self.admitted;
-            return Err(format!(
-                "single-use key {key} admitted several nodes: {nodes:?}"
-            ));
+            return Err(format!("single-use key {key} admitted several nodes: {nodes:?}"));
         }
         match self.refused {
             Some(id) if !self.may_be_used => Err(format!(
@@ -82,30 +75,21 @@ mod tests {
     use crate::history::{ListedNode, Operation};
 
     fn register(id: u64, node: &str) -> Operation {
-        let op = Op::Register {
-            auth_key: "7".to_owned(),
-            single_use: true,
-            node_key: node.to_owned(),
-        };
+        let op =
+            Op::Register { auth_key: "7".to_owned(), single_use: true, node_key: node.to_owned() };
         done(id, op, (id, id + 5), Answer::Nothing)
     }
 
     fn told_used(operation: Operation) -> Operation {
         Operation {
-            answer: Answer::Text {
-                text: "authkey already used".to_owned(),
-            },
+            answer: Answer::Text { text: "authkey already used".to_owned() },
             ..failed(operation)
         }
     }
 
     #[test]
     fn one_node_uses_a_key_as_often_as_it_likes() {
-        let again = history(vec![
-            register(1, "a"),
-            register(2, "a"),
-            told_used(register(3, "b")),
-        ]);
+        let again = history(vec![register(1, "a"), register(2, "a"), told_used(register(3, "b"))]);
         assert_eq!(check(&again), Verdict::Holds(1));
         assert_eq!(check(&history(Vec::new())), Verdict::NothingSeen);
     }
@@ -123,14 +107,7 @@ mod tests {
             granted: Vec::new(),
             online: false,
         };
-        let list = done(
-            3,
-            Op::List,
-            (9, 10),
-            Answer::Nodes {
-                nodes: vec![listed],
-            },
-        );
+        let list = done(3, Op::List, (9, 10), Answer::Nodes { nodes: vec![listed] });
         let hidden = history(vec![register(1, "a"), unknown(register(2, "b")), list]);
         assert!(matches!(check(&hidden), Verdict::Violated(_)));
     }

@@ -21,12 +21,8 @@ const KNOWN: Duration = Duration::from_secs(10);
 
 /// Checks every list of nodes.
 pub fn check(history: &History) -> Verdict {
-    let opened: BTreeMap<u64, u64> = history
-        .sightings
-        .iter()
-        .rev()
-        .map(|seen| (seen.id, seen.at))
-        .collect();
+    let opened: BTreeMap<u64, u64> =
+        history.sightings.iter().rev().map(|seen| (seen.id, seen.at)).collect();
     let mut holds: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for one in &history.operations {
         if let Op::KeepStream { node_key } = &one.op {
@@ -35,21 +31,14 @@ pub fn check(history: &History) -> Verdict {
     }
     // A clock that was ahead may have moved the replicated time, by the tolerance at most. No node is
     // marked offline until the clocks of the other replicas have reached that time.
-    let ahead = history
-        .faults
-        .iter()
-        .map(|fault| fault.clock_ahead_ms)
-        .max();
+    let ahead = history.faults.iter().map(|fault| fault.clock_ahead_ms).max();
     let ahead = Duration::from_millis(ahead.unwrap_or_default()).min(TIME_TOLERANCE);
     let mut looked = 0;
     for (list, nodes) in lists(history) {
         let end = list.end.unwrap_or(u64::MAX);
         let is_settled = list.call > history.healed_at.saturating_add(nanos(SETTLED));
-        let online: BTreeSet<&str> = nodes
-            .iter()
-            .filter(|node| node.online)
-            .map(|node| &*node.node_key)
-            .collect();
+        let online: BTreeSet<&str> =
+            nodes.iter().filter(|node| node.online).map(|node| &*node.node_key).collect();
         for (key, holds) in &holds {
             let is_online = online.contains(key);
             let grace = if is_settled { SETTLED } else { FORGOTTEN } + ahead;
@@ -119,21 +108,14 @@ mod tests {
         let mut history = history(vec![hold, list]);
         history.faults = faults.to_vec();
         history.healed_at = 100 * SECOND;
-        history.sightings.push(Sighting {
-            at: from * SECOND + 1,
-            id: 1,
-            value: 0,
-        });
+        history.sightings.push(Sighting { at: from * SECOND + 1, id: 1, value: 0 });
         check(&history)
     }
 
     #[test]
     fn who_holds_a_stream_after_the_faults_is_online() {
         assert_eq!(checked((110, None), 150, true), Verdict::Holds(1));
-        assert!(matches!(
-            checked((110, None), 150, false),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(checked((110, None), 150, false), Verdict::Violated(_)));
         // The stream was opened too recently, or closed at the same time.
         assert_eq!(checked((145, None), 150, false), Verdict::Holds(1));
         assert_eq!(checked((110, Some(150)), 150, false), Verdict::Holds(1));
@@ -144,42 +126,23 @@ mod tests {
     #[test]
     fn who_has_left_long_ago_is_offline() {
         assert_eq!(checked((10, Some(50)), 150, false), Verdict::Holds(1));
-        assert!(matches!(
-            checked((10, Some(50)), 150, true),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(checked((10, Some(50)), 150, true), Verdict::Violated(_)));
         // The stream was closed within the grace period.
         assert_eq!(checked((10, Some(130)), 150, true), Verdict::Holds(1));
         // During faults the grace period is longer, but limited.
         assert_eq!(checked((1, Some(5)), 80, true), Verdict::NothingSeen);
-        assert!(matches!(
-            checked((1, Some(5)), 90, true),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(checked((1, Some(5)), 90, true), Verdict::Violated(_)));
     }
 
     #[test]
     fn a_clock_that_was_ahead_counts_up_to_the_tolerance() {
         let clock = |clock_ahead_ms, what: &str| {
-            [FaultPeriod {
-                what: what.to_owned(),
-                clock_ahead_ms,
-                ..FaultPeriod::default()
-            }]
+            [FaultPeriod { what: what.to_owned(), clock_ahead_ms, ..FaultPeriod::default() }]
         };
         let ahead = clock(86_679, "wrong time");
-        assert_eq!(
-            checked_with(&ahead, (10, Some(105)), 150, true),
-            Verdict::Holds(1)
-        );
-        assert!(matches!(
-            checked_with(&ahead, (10, Some(103)), 150, true),
-            Verdict::Violated(_)
-        ));
+        assert_eq!(checked_with(&ahead, (10, Some(105)), 150, true), Verdict::Holds(1));
+        assert!(matches!(checked_with(&ahead, (10, Some(103)), 150, true), Verdict::Violated(_)));
         let behind = clock(0, "clock of 0: +86679 ms");
-        assert!(matches!(
-            checked_with(&behind, (10, Some(105)), 150, true),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(checked_with(&behind, (10, Some(105)), 150, true), Verdict::Violated(_)));
     }
 }

@@ -103,10 +103,7 @@ mod tests {
 
     fn write(second: u64) -> Operation {
         let at = second * 1_000_000_000;
-        let op = Op::Write {
-            key: "k".to_owned(),
-            value: at,
-        };
+        let op = Op::Write { key: "k".to_owned(), value: at };
         done(at, op, (at, at), Answer::Nothing)
     }
 
@@ -124,10 +121,7 @@ mod tests {
     fn a_bridge_beside_which_no_change_is_acknowledged_is_found() {
         let bridged = |acknowledged: &[u64]| {
             // Sent before the bridge partition, acknowledged during it.
-            let before = Operation {
-                call: 9_000_000_000,
-                ..write(11)
-            };
+            let before = Operation { call: 9_000_000_000, ..write(11) };
             let mut operations = vec![before];
             operations.extend((12..45).map(|second| failed(write(second))));
             operations.extend(acknowledged.iter().map(|second| write(*second)));

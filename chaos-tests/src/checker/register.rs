@@ -84,15 +84,10 @@ fn check_within(history: &History, states_max: usize) -> Verdict {
     let mut registers: BTreeMap<&str, Vec<(&Operation, Interval<Step>)>> = BTreeMap::new();
     for operation in &history.operations {
         if let Some((key, interval)) = interval_of(operation) {
-            registers
-                .entry(key)
-                .or_default()
-                .push((operation, interval));
+            registers.entry(key).or_default().push((operation, interval));
         }
     }
-    let verdicts = registers
-        .iter()
-        .map(|(key, done)| check_one(key, done, states_max));
+    let verdicts = registers.iter().map(|(key, done)| check_one(key, done, states_max));
     Verdict::of_all(verdicts)
 }
 
@@ -142,13 +137,10 @@ fn merge_values(
     mut unseen: Vec<(usize, Interval<Step>)>,
     others: &[(usize, Interval<Step>)],
 ) -> Vec<(usize, Interval<Step>)> {
-    let mentioned = others
-        .iter()
-        .chain(&unseen)
-        .filter_map(|(_, one)| match one.step {
-            Step::Read(value) | Step::Swap(value, _) | Step::Mismatch(value) => Some(value),
-            Step::Write(_) => None,
-        });
+    let mentioned = others.iter().chain(&unseen).filter_map(|(_, one)| match one.step {
+        Step::Read(value) | Step::Swap(value, _) | Step::Mismatch(value) => Some(value),
+        Step::Write(_) => None,
+    });
     let mentioned: BTreeSet<u64> = mentioned.collect();
     let mut merged = None;
     for (_, one) in &mut unseen {
@@ -188,20 +180,11 @@ fn settle(intervals: &mut Vec<(usize, Interval<Step>)>) -> Vec<(usize, Interval<
         return Vec::new();
     }
     while tighten(intervals) {}
-    let wanted: BTreeSet<u64> = intervals
-        .iter()
-        .filter_map(|(_, one)| one.step.sees())
-        .collect();
+    let wanted: BTreeSet<u64> = intervals.iter().filter_map(|(_, one)| one.step.sees()).collect();
     let is_seen = |one: &Interval<Step>| {
-        one.end.is_some()
-            || one
-                .step
-                .writes()
-                .is_some_and(|value| wanted.contains(&value))
+        one.end.is_some() || one.step.writes().is_some_and(|value| wanted.contains(&value))
     };
-    let (seen, unseen) = std::mem::take(intervals)
-        .into_iter()
-        .partition(|(_, one)| is_seen(one));
+    let (seen, unseen) = std::mem::take(intervals).into_iter().partition(|(_, one)| is_seen(one));
     *intervals = seen;
     let is_mismatch = |one: &Interval<Step>| matches!(one.step, Step::Mismatch(_));
     match intervals.iter().any(|(_, one)| is_mismatch(one)) {

@@ -51,10 +51,7 @@ fn deletions(history: &History) -> BTreeMap<&str, Deletion> {
         let (Op::Delete { node }, true) = (&one.op, one.outcome != Outcome::Failed) else {
             continue;
         };
-        let deletion = deletions.entry(node).or_insert(Deletion {
-            call: one.call,
-            end: None,
-        });
+        let deletion = deletions.entry(node).or_insert(Deletion { call: one.call, end: None });
         // The earliest end of those that have one; `None` would compare as the smallest.
         deletion.end = [deletion.end, one.end].into_iter().flatten().min();
     }
@@ -110,9 +107,7 @@ fn check_one(
     let end = watch.end.unwrap_or_default();
     let is_stuck = |id: &&str| deletions.get(*id).is_some_and(|one| is_late(one, end));
     match shown.iter().find(|id| is_stuck(id)) {
-        Some(id) => Err(format!(
-            "node {id} was deleted but is still shown {SHOWN:?} later"
-        )),
+        Some(id) => Err(format!("node {id} was deleted but is still shown {SHOWN:?} later")),
         None => Ok(gone.len()),
     }
 }
@@ -128,9 +123,7 @@ mod tests {
     type Changes<'a> = [(u64, &'a [&'a str], &'a [&'a str])];
 
     fn delete(second: u64, node: &str) -> Operation {
-        let op = Op::Delete {
-            node: node.to_owned(),
-        };
+        let op = Op::Delete { node: node.to_owned() };
         let at = second * SECOND;
         done(second, op, (at, at + 1), Answer::Nothing)
     }
@@ -149,9 +142,7 @@ mod tests {
     ) -> Verdict {
         let mut history = history(deletions);
         history.healed_at = 50 * SECOND;
-        let op = Op::Watch {
-            key: "n".to_owned(),
-        };
+        let op = Op::Watch { key: "n".to_owned() };
         let times = (from * SECOND, to * SECOND);
         history.operations.push(done(1000, op, times, answer));
         let changes = changes.iter().map(|(second, came, left)| PeerChange {
@@ -170,12 +161,8 @@ mod tests {
 
     #[test]
     fn a_stream_shows_deletions() {
-        let changes: &Changes<'_> = &[
-            (1, &["1", "2", "3"], &[]),
-            (6, &[], &["1"]),
-            (8, &["4"], &[]),
-            (60, &[], &["2"]),
-        ];
+        let changes: &Changes<'_> =
+            &[(1, &["1", "2", "3"], &[]), (6, &[], &["1"]), (8, &["4"], &[]), (60, &[], &["2"])];
         let verdict = checked(vec![delete(5, "1"), delete(55, "2")], (1, 90), changes);
         assert_eq!(verdict, Verdict::Holds(2));
         // No node was deleted.
@@ -199,11 +186,8 @@ mod tests {
 
     #[test]
     fn a_deletion_that_is_shown_late_is_found() {
-        let verdict = checked(
-            vec![delete(5, "1")],
-            (1, 90),
-            &[(1, &["1"], &[]), (66, &[], &["1"])],
-        );
+        let verdict =
+            checked(vec![delete(5, "1")], (1, 90), &[(1, &["1"], &[]), (66, &[], &["1"])]);
         assert!(verdict.to_string().contains("too late"), "{verdict}");
     }
 
@@ -221,10 +205,7 @@ mod tests {
         let deletions = || vec![delete(5, "1")];
         let changes: &Changes<'_> = &[(6, &["1"], &[]), (9, &[], &["1"])];
         let verdict = checked(deletions(), (6, 10), changes);
-        assert!(
-            verdict.to_string().contains("acknowledged before"),
-            "{verdict}"
-        );
+        assert!(verdict.to_string().contains("acknowledged before"), "{verdict}");
         let stale = checked_as(Answer::Stale, deletions(), (6, 10), changes);
         assert_eq!(stale, Verdict::Holds(1));
     }

@@ -11,11 +11,7 @@ use crate::{
 
 /// Returns a complete history with these operations.
 pub(super) fn history(operations: Vec<Operation>) -> History {
-    History {
-        operations,
-        ended: true,
-        ..History::default()
-    }
+    History { operations, ended: true, ..History::default() }
 }
 
 /// Returns an operation that succeeded.
@@ -33,20 +29,12 @@ pub(super) fn done(id: u64, op: Op, times: (u64, u64), answer: Answer) -> Operat
 
 /// Returns the operation with the outcome [`Outcome::Failed`].
 pub(super) fn failed(operation: Operation) -> Operation {
-    Operation {
-        outcome: Outcome::Failed,
-        ..operation
-    }
+    Operation { outcome: Outcome::Failed, ..operation }
 }
 
 /// Returns the operation with the outcome [`Outcome::Unknown`].
 pub(super) fn unknown(operation: Operation) -> Operation {
-    Operation {
-        end: None,
-        outcome: Outcome::Unknown,
-        answer: Answer::Nothing,
-        ..operation
-    }
+    Operation { end: None, outcome: Outcome::Unknown, answer: Answer::Nothing, ..operation }
 }
 
 /// Tries every order of every subset of the operations without an end.

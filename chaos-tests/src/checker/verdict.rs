@@ -62,10 +62,7 @@ mod tests {
     fn the_worst_part_decides() {
         let wrong = || Verdict::Violated("this".to_owned());
         let tired = || Verdict::GaveUp("long".to_owned());
-        assert_eq!(
-            Verdict::of_all([Verdict::Holds(1), tired(), wrong()]),
-            wrong()
-        );
+        assert_eq!(Verdict::of_all([Verdict::Holds(1), tired(), wrong()]), wrong());
         assert_eq!(Verdict::of_all([tired(), Verdict::Holds(1)]), tired());
         let held = [Verdict::Holds(1), Verdict::NothingSeen, Verdict::Holds(2)];
         assert_eq!(Verdict::of_all(held), Verdict::Holds(3));

@@ -61,9 +61,7 @@ impl Chain<'_> {
                 let number = *self.numbers.entry(version.value).or_insert(version.number);
                 if value != version.value {
                     let (number, other) = (version.number, version.value);
-                    return Err(format!(
-                        "version {number} has two values, {value} and {other}"
-                    ));
+                    return Err(format!("version {number} has two values, {value} and {other}"));
                 }
                 if number != version.number {
                     let (value, other) = (version.value, version.number);
@@ -77,35 +75,24 @@ impl Chain<'_> {
     }
 
     fn check_sent(&self) -> Result<(), String> {
-        let sent: BTreeSet<u64> = self
-            .operations
-            .iter()
-            .filter_map(|one| written(one))
-            .collect();
+        let sent: BTreeSet<u64> = self.operations.iter().filter_map(|one| written(one)).collect();
         match self.numbers.iter().find(|(value, _)| !sent.contains(value)) {
-            Some((value, number)) => Err(format!(
-                "version {number} has value {value}, which no client set"
-            )),
+            Some((value, number)) => {
+                Err(format!("version {number} has value {value}, which no client set"))
+            }
             None => Ok(()),
         }
     }
 
     /// Returns true if the lists contain every version up to the newest.
     fn is_complete(&self) -> bool {
-        let newest = self
-            .values
-            .last_key_value()
-            .map_or(0, |(number, _)| *number);
+        let newest = self.values.last_key_value().map_or(0, |(number, _)| *number);
         u64::try_from(self.values.len()) == Ok(newest)
     }
 
     fn check_acknowledged(&self) -> Result<(), String> {
         let whole = self.is_complete();
-        for one in self
-            .operations
-            .iter()
-            .filter(|one| one.outcome == Outcome::Ok)
-        {
+        for one in self.operations.iter().filter(|one| one.outcome == Outcome::Ok) {
             let Some(value) = written(one) else {
                 continue;
             };
@@ -162,30 +149,15 @@ mod tests {
     use crate::history::Version;
 
     fn swap(from: u64, to: u64) -> Operation {
-        let op = Op::Swap {
-            key: "p".to_owned(),
-            from,
-            to,
-        };
+        let op = Op::Swap { key: "p".to_owned(), from, to };
         done(to, op, (10 * to, 10 * to + 5), Answer::Nothing)
     }
 
     fn versions(at: u64, values: &[(u64, u64)]) -> Operation {
-        let versions = values.iter().map(|(number, value)| Version {
-            number: *number,
-            value: *value,
-        });
-        let answer = Answer::Versions {
-            versions: versions.collect(),
-        };
-        done(
-            at,
-            Op::Versions {
-                key: "p".to_owned(),
-            },
-            (at, at + 1),
-            answer,
-        )
+        let versions =
+            values.iter().map(|(number, value)| Version { number: *number, value: *value });
+        let answer = Answer::Versions { versions: versions.collect() };
+        done(at, Op::Versions { key: "p".to_owned() }, (at, at + 1), answer)
     }
 
     fn complaint(operations: Vec<Operation>) -> String {
@@ -213,12 +185,8 @@ mod tests {
     fn a_lost_update_is_found() {
         let lost = vec![swap(0, 1), swap(1, 2), versions(90, &[(1, 1)])];
         assert!(complaint(lost).contains("lost"));
-        let beside = vec![
-            swap(0, 1),
-            swap(1, 2),
-            swap(1, 3),
-            versions(90, &[(1, 1), (2, 2), (3, 3)]),
-        ];
+        let beside =
+            vec![swap(0, 1), swap(1, 2), swap(1, 3), versions(90, &[(1, 1), (2, 2), (3, 3)])];
         assert!(complaint(beside).contains("should have replaced 1"));
     }
 
@@ -226,28 +194,17 @@ mod tests {
     fn a_change_made_twice_or_never_sent_is_found() {
         let twice = vec![swap(0, 1), versions(90, &[(1, 1), (2, 1)])];
         assert!(complaint(twice).contains("set twice"));
-        let phantom = vec![
-            swap(0, 1),
-            failed(swap(1, 2)),
-            versions(90, &[(1, 1), (2, 2)]),
-        ];
+        let phantom = vec![swap(0, 1), failed(swap(1, 2)), versions(90, &[(1, 1), (2, 2)])];
         assert!(complaint(phantom).contains("which no client set"));
-        let rewritten = vec![
-            swap(0, 1),
-            unknown(swap(0, 2)),
-            versions(90, &[(1, 1)]),
-            versions(95, &[(1, 2)]),
-        ];
+        let rewritten =
+            vec![swap(0, 1), unknown(swap(0, 2)), versions(90, &[(1, 1)]), versions(95, &[(1, 2)])];
         assert!(complaint(rewritten).contains("version 1 has two values, 1 and 2"));
     }
 
     #[test]
     fn versions_follow_the_order_of_the_changes() {
         let write = |value: u64| Operation {
-            op: Op::Write {
-                key: "p".to_owned(),
-                value,
-            },
+            op: Op::Write { key: "p".to_owned(), value },
             ..swap(0, value)
         };
         let wrong = vec![write(1), write(2), versions(90, &[(1, 2), (2, 1)])];

@@ -41,10 +41,7 @@ pub fn check(history: &History) -> Verdict {
 
 /// Returns the changes of the register that may have taken effect, with their values.
 fn writes<'a>(history: &'a History, key: &str) -> Vec<(u64, &'a Operation)> {
-    let may_be = history
-        .operations
-        .iter()
-        .filter(|one| one.outcome != Outcome::Failed);
+    let may_be = history.operations.iter().filter(|one| one.outcome != Outcome::Failed);
     let of_key = may_be.filter_map(|one| {
         let (own, value) = one.op.written()?;
         (own == key).then_some((value, one))
@@ -61,10 +58,7 @@ fn check_one(
     let mut looked = 0;
     for (watch, values) in streams {
         if let Some(value) = values.iter().find(|value| !written.contains(value)) {
-            return Err(format!(
-                "stream {} shows value {value}, which no client set",
-                watch.id
-            ));
+            return Err(format!("stream {} shows value {value}, which no client set", watch.id));
         }
         for (one, next) in values.iter().zip(values.iter().skip(1)) {
             pairs.entry(*one).or_default().insert(*next);
@@ -79,9 +73,7 @@ fn check_one(
         add_older(&mut pairs, writes, one.call, *value);
     }
     match circle(&pairs) {
-        Some(values) => Err(format!(
-            "streams show values in contradictory orders: {values:?}"
-        )),
+        Some(values) => Err(format!("streams show values in contradictory orders: {values:?}")),
         None => Ok(looked),
     }
 }
@@ -132,27 +124,16 @@ mod tests {
     use crate::history::Sighting;
 
     fn write(value: u64) -> Operation {
-        let op = Op::Write {
-            key: "n".to_owned(),
-            value,
-        };
+        let op = Op::Write { key: "n".to_owned(), value };
         done(value, op, (10 * value, 10 * value + 5), Answer::Nothing)
     }
 
     fn watched(writes: Vec<Operation>, streams: &[(u64, &[u64])]) -> Verdict {
         let mut history = history(writes);
         for (id, (call, values)) in (100..).zip(streams) {
-            let op = Op::Watch {
-                key: "n".to_owned(),
-            };
-            history
-                .operations
-                .push(done(id, op, (*call, 1000), Answer::Nothing));
-            let seen = values.iter().map(|value| Sighting {
-                at: 1000,
-                id,
-                value: *value,
-            });
+            let op = Op::Watch { key: "n".to_owned() };
+            history.operations.push(done(id, op, (*call, 1000), Answer::Nothing));
+            let seen = values.iter().map(|value| Sighting { at: 1000, id, value: *value });
             history.sightings.extend(seen);
         }
         check(&history)
@@ -168,24 +149,15 @@ mod tests {
     #[test]
     fn a_stream_that_goes_back_is_found() {
         let writes = vec![write(1), write(2)];
-        assert!(matches!(
-            watched(writes, &[(0, &[2, 1])]),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(watched(writes, &[(0, &[2, 1])]), Verdict::Violated(_)));
         let writes = vec![unknown(write(1)), unknown(write(2))];
-        assert!(matches!(
-            watched(writes, &[(0, &[2, 1, 2])]),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(watched(writes, &[(0, &[2, 1, 2])]), Verdict::Violated(_)));
     }
 
     #[test]
     fn an_unknown_change_may_come_late_but_for_all_streams_alike() {
         let writes = || vec![unknown(write(1)), write(2)];
-        assert_eq!(
-            watched(writes(), &[(0, &[2, 1]), (0, &[1])]),
-            Verdict::Holds(3)
-        );
+        assert_eq!(watched(writes(), &[(0, &[2, 1]), (0, &[1])]), Verdict::Holds(3));
         let verdict = watched(writes(), &[(0, &[2, 1]), (0, &[1, 2])]);
         assert!(matches!(verdict, Verdict::Violated(_)));
     }
@@ -194,17 +166,9 @@ mod tests {
     fn a_replica_that_is_cut_off_may_begin_with_what_it_has_but_not_go_back() {
         let stale = |values: &[u64]| {
             let mut history = history(vec![write(1), write(2), write(3)]);
-            let op = Op::Watch {
-                key: "n".to_owned(),
-            };
-            history
-                .operations
-                .push(done(9, op, (90, 99), Answer::Stale));
-            let seen = values.iter().map(|value| Sighting {
-                at: 95,
-                id: 9,
-                value: *value,
-            });
+            let op = Op::Watch { key: "n".to_owned() };
+            history.operations.push(done(9, op, (90, 99), Answer::Stale));
+            let seen = values.iter().map(|value| Sighting { at: 95, id: 9, value: *value });
             history.sightings.extend(seen);
             check(&history)
         };
@@ -215,10 +179,7 @@ mod tests {
     #[test]
     fn a_stream_begins_with_what_was_acknowledged_before_it() {
         let writes = vec![write(1), write(2)];
-        assert!(matches!(
-            watched(writes.clone(), &[(90, &[1, 2])]),
-            Verdict::Violated(_)
-        ));
+        assert!(matches!(watched(writes.clone(), &[(90, &[1, 2])]), Verdict::Violated(_)));
         assert_eq!(watched(writes, &[(90, &[2])]), Verdict::Holds(1));
         let phantom = watched(vec![write(1)], &[(0, &[1, 7])]);
         assert!(phantom.to_string().contains("which no client set"));

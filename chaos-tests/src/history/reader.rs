@@ -201,9 +201,9 @@ pub fn read_lines(mut lines: impl BufRead) -> Result<History, ReadError> {
         match (line, event) {
             (1, Event::Run(run)) => assembly.history.run = run,
             (1, _) => return Err(ReadError::NoRun),
-            (_, event) => assembly
-                .take(event)
-                .map_err(|problem| ReadError::Order { line, problem })?,
+            (_, event) => {
+                assembly.take(event).map_err(|problem| ReadError::Order { line, problem })?
+            }
         }
     }
     Ok(assembly.history)
@@ -224,21 +224,11 @@ impl Assembly {
         }
         match event {
             Event::Run(_) => return Err("it describes a second run"),
-            Event::Invoke {
-                at,
-                id,
-                process,
-                op,
-            } => {
+            Event::Invoke { at, id, process, op } => {
                 self.pass(at)?;
                 self.invoke(at, id, process, op)?;
             }
-            Event::Complete {
-                at,
-                id,
-                outcome,
-                answer,
-            } => {
+            Event::Complete { at, id, outcome, answer } => {
                 self.pass(at)?;
                 self.complete(at, id, outcome, answer)?;
             }
@@ -250,14 +240,7 @@ impl Assembly {
                 self.pass(at)?;
                 self.history.peers.push(PeerChange { at, id, came, left });
             }
-            Event::Fault {
-                at,
-                nemesis,
-                what,
-                heals,
-                clock_ahead_ms,
-                takes_majority,
-            } => {
+            Event::Fault { at, nemesis, what, heals, clock_ahead_ms, takes_majority } => {
                 self.pass(at)?;
                 if heals {
                     self.heal(at);
@@ -278,38 +261,20 @@ impl Assembly {
             }
             Event::Installed { at, count, .. } => {
                 self.pass(at)?;
-                self.history
-                    .snapshots
-                    .push(SnapshotInstallation { at, count });
+                self.history.snapshots.push(SnapshotInstallation { at, count });
             }
-            Event::Commands {
-                at,
-                replica,
-                counts,
-            } => {
+            Event::Commands { at, replica, counts } => {
                 self.pass(at)?;
-                self.history.commands.push(CommandQuery {
-                    at,
-                    replica,
-                    counts,
-                });
+                self.history.commands.push(CommandQuery { at, replica, counts });
             }
             Event::Leader { at, replica, term } => {
                 self.pass(at)?;
                 let leadership = Leadership { at, term, replica };
                 self.history.leaders.push(leadership);
             }
-            Event::Time {
-                at,
-                replica,
-                ahead_ms,
-            } => {
+            Event::Time { at, replica, ahead_ms } => {
                 self.pass(at)?;
-                self.history.times.push(TimeReading {
-                    at,
-                    replica,
-                    ahead_ms,
-                });
+                self.history.times.push(TimeReading { at, replica, ahead_ms });
             }
             Event::Observed { at, fact } => {
                 self.pass(at)?;

@@ -41,37 +41,20 @@ impl Recorder {
 
     /// Creates a history that is written to `out`.
     pub fn to(out: Box<dyn Write + Send>, run: &Run) -> Self {
-        let inner = Inner {
-            out,
-            next: 0,
-            failure: None,
-        };
-        let recorder = Self {
-            inner: Arc::new(Mutex::new(inner)),
-            begin: Instant::now(),
-        };
+        let inner = Inner { out, next: 0, failure: None };
+        let recorder = Self { inner: Arc::new(Mutex::new(inner)), begin: Instant::now() };
         recorder.record(|_, _| Event::Run(run.clone()));
         recorder
     }
 
     /// Records that client `process` is about to perform `op`. Returns the operation's identifier.
     pub fn invoke(&self, process: u32, op: Op) -> OpId {
-        self.record(|at, id| Event::Invoke {
-            at,
-            id,
-            process,
-            op,
-        })
+        self.record(|at, id| Event::Invoke { at, id, process, op })
     }
 
     /// Records the completion of an operation.
     pub fn complete(&self, id: OpId, outcome: Outcome, answer: Answer) {
-        self.record(|at, _| Event::Complete {
-            at,
-            id,
-            outcome,
-            answer,
-        });
+        self.record(|at, _| Event::Complete { at, id, outcome, answer });
     }
 
     /// Records a register value that an open map stream showed.
@@ -86,13 +69,7 @@ impl Recorder {
 
     /// Records an event of a connection between official clients.
     pub fn connection(&self, connection: Connection, step: ConnectionStep) {
-        self.record(|at, _| {
-            Event::Connection(ConnectionEvent {
-                at,
-                connection,
-                step,
-            })
-        });
+        self.record(|at, _| Event::Connection(ConnectionEvent { at, connection, step }));
     }
 
     /// Records that a fault is about to be injected, by how many ms it sets a wall clock ahead, and
@@ -132,20 +109,12 @@ impl Recorder {
 
     /// Records the commands that have ended on a replica since the last call for it.
     pub fn commands(&self, replica: usize, counts: Vec<CommandCount>) {
-        self.record(|at, _| Event::Commands {
-            at,
-            replica,
-            counts,
-        });
+        self.record(|at, _| Event::Commands { at, replica, counts });
     }
 
     /// Records by how many ms the time of the cluster on a replica is ahead of the correct time.
     pub fn time(&self, replica: usize, ahead_ms: i64) {
-        self.record(|at, _| Event::Time {
-            at,
-            replica,
-            ahead_ms,
-        });
+        self.record(|at, _| Event::Time { at, replica, ahead_ms });
     }
 
     /// Records an observation outside an operation.

@@ -220,11 +220,7 @@ impl<'a> Executor<'a> {
         let begin = Instant::now();
         loop {
             let mut last = None;
-            for (_, replica) in self
-                .cluster
-                .running()
-                .filter(|(one, _)| Some(*one) != except)
-            {
+            for (_, replica) in self.cluster.running().filter(|(one, _)| Some(*one) != except) {
                 match replica.command(words).await {
                     Ok(done) => return Ok(done),
                     Err(error) => last = Some(error),
@@ -243,23 +239,14 @@ impl<'a> Executor<'a> {
     async fn wait_voters(&self, count: usize, except: usize) -> Result<()> {
         let settled = async || {
             for (index, _) in self.cluster.running().filter(|(one, _)| *one != except) {
-                if self
-                    .cluster
-                    .members(index)
-                    .await
-                    .is_some_and(|(voters, _)| voters == count)
-                {
+                if self.cluster.members(index).await.is_some_and(|(voters, _)| voters == count) {
                     return Some(());
                 }
             }
             None
         };
-        wait::until(
-            &format!("the cluster has {count} voters"),
-            CHANGE_LIMIT,
-            settled,
-        )
-        .await
-        .map(drop)
+        wait::until(&format!("the cluster has {count} voters"), CHANGE_LIMIT, settled)
+            .await
+            .map(drop)
     }
 }

@@ -182,11 +182,7 @@ impl Nemesis {
     }
 }
 
-const RESET: Modes = Modes {
-    to_target: Flow::Pass,
-    from_target: Flow::Pass,
-    reset: true,
-};
+const RESET: Modes = Modes { to_target: Flow::Pass, from_target: Flow::Pass, reset: true };
 
 /// Chooses the victims of a kill: one replica, the largest tolerated number of failures, or all.
 fn victims(random: &mut StdRng, mut order: Vec<usize>) -> Vec<usize> {
@@ -208,11 +204,7 @@ fn combined(random: &mut StdRng, size: usize, leader: usize) -> Fault {
         let nemesis = of.get(place).copied().unwrap_or(Nemesis::Pause);
         nemesis.draw(random, size, leader, leader)
     };
-    Fault::All(vec![
-        part(&links),
-        part(&[Nemesis::Clients]),
-        part(&processes),
-    ])
+    Fault::All(vec![part(&links), part(&[Nemesis::Clients]), part(&processes)])
 }
 
 fn slow_modes(random: &mut StdRng) -> Modes {
@@ -226,19 +218,11 @@ fn slow_modes(random: &mut StdRng) -> Modes {
 
 fn cut_modes(random: &mut StdRng) -> Modes {
     let mut flow = || Flow::CutAfter(random.random_range(500..20_000));
-    Modes {
-        to_target: flow(),
-        from_target: flow(),
-        reset: false,
-    }
+    Modes { to_target: flow(), from_target: flow(), reset: false }
 }
 
 fn client_link_modes(random: &mut StdRng) -> Modes {
-    let modes = |to_target, from_target| Modes {
-        to_target,
-        from_target,
-        reset: false,
-    };
+    let modes = |to_target, from_target| Modes { to_target, from_target, reset: false };
     match random.random_range(0..6) {
         0 => modes(Flow::Block, Flow::Block),
         1 => modes(Flow::Block, Flow::Pass),
@@ -270,15 +254,8 @@ fn step(random: &mut StdRng) -> Skew {
 }
 
 fn rollback(random: &mut StdRng) -> Rollback {
-    let copy_of = if random.random() {
-        CopyOf::Stopped
-    } else {
-        CopyOf::Running
-    };
-    Rollback {
-        copy_of,
-        starts: random.random_range(2..=4),
-    }
+    let copy_of = if random.random() { CopyOf::Stopped } else { CopyOf::Running };
+    Rollback { copy_of, starts: random.random_range(2..=4) }
 }
 
 fn damage(random: &mut StdRng, torn: bool) -> Damage {
@@ -292,12 +269,7 @@ fn damage(random: &mut StdRng, torn: bool) -> Damage {
     } else {
         DamageKind::Flip(random.random_range(1..20))
     };
-    Damage {
-        file,
-        kind,
-        in_order: file == FileKind::Table,
-        pick: random.random(),
-    }
+    Damage { file, kind, in_order: file == FileKind::Table, pick: random.random() }
 }
 
 impl Fault {
@@ -346,11 +318,9 @@ impl fmt::Display for Fault {
             Self::ClientLink(replica, modes) => {
                 write!(f, "clients' link to {replica}: {}", text(modes))
             }
-            Self::Clock(victim, skew) => write!(
-                f,
-                "clock of {victim}: {:+} ms, at {} %",
-                skew.offset_ms, skew.rate_percent
-            ),
+            Self::Clock(victim, skew) => {
+                write!(f, "clock of {victim}: {:+} ms, at {} %", skew.offset_ms, skew.rate_percent)
+            }
             Self::ClockSteps(victim, skews) => {
                 let offsets = skews.map(|skew| skew.offset_ms);
                 write!(f, "clock of {victim}: {offsets:+?} ms in turn")
@@ -386,11 +356,7 @@ impl fmt::Display for Fault {
 }
 
 fn text(modes: &Modes) -> String {
-    let Modes {
-        to_target,
-        from_target,
-        reset,
-    } = modes;
+    let Modes { to_target, from_target, reset } = modes;
     format!("to the target {to_target:?}, from the target {from_target:?}, reset {reset}")
 }
 
@@ -453,13 +419,7 @@ mod tests {
     fn only_a_clock_that_is_ahead_has_an_offset() {
         let clock = |offset_ms| {
             let rate_percent = 100;
-            Fault::Clock(
-                0,
-                Skew {
-                    offset_ms,
-                    rate_percent,
-                },
-            )
+            Fault::Clock(0, Skew { offset_ms, rate_percent })
         };
         assert_eq!(clock(-5).clock_ahead_ms(), 0);
         let both = Fault::All(vec![Fault::Pause(1), clock(7)]);
@@ -478,14 +438,8 @@ mod tests {
     fn what_aims_at_the_leader_hits_it() {
         let mut random = StdRng::seed_from_u64(1);
         for _ in 0..20 {
-            assert_eq!(
-                Nemesis::KillLeader.draw(&mut random, 5, 3, 0),
-                Fault::Kill(vec![3])
-            );
-            assert_eq!(
-                Nemesis::PauseLeader.draw(&mut random, 5, 3, 0),
-                Fault::Pause(3)
-            );
+            assert_eq!(Nemesis::KillLeader.draw(&mut random, 5, 3, 0), Fault::Kill(vec![3]));
+            assert_eq!(Nemesis::PauseLeader.draw(&mut random, 5, 3, 0), Fault::Pause(3));
             let Fault::Partition(blocked) = Nemesis::IsolateLeader.draw(&mut random, 5, 3, 0)
             else {
                 panic!("no partition");

@@ -23,18 +23,13 @@ pub(super) fn halves(order: &[usize]) -> BlockedPairs {
 /// Blocks everything to the first replica of `order`. It can still send.
 pub(super) fn block_inbound(order: &[usize]) -> BlockedPairs {
     let (one, others) = order.split_at(order.len().min(1));
-    let pairs = one
-        .iter()
-        .flat_map(|to| others.iter().map(move |from| (*from, *to)));
+    let pairs = one.iter().flat_map(|to| others.iter().map(move |from| (*from, *to)));
     pairs.collect()
 }
 
 /// Blocks everything from the first replica of `order`. It can still receive.
 pub(super) fn block_outbound(order: &[usize]) -> BlockedPairs {
-    block_inbound(order)
-        .into_iter()
-        .map(|(from, to)| (to, from))
-        .collect()
+    block_inbound(order).into_iter().map(|(from, to)| (to, from)).collect()
 }
 
 /// Connects the first replica of `order` only to the second one, the bridge. The bridge belongs to
@@ -98,14 +93,8 @@ mod tests {
 
     #[test]
     fn one_way_cuts_have_a_direction() {
-        assert_eq!(
-            block_inbound(&[1, 0, 2]),
-            BlockedPairs::from([(0, 1), (2, 1)])
-        );
-        assert_eq!(
-            block_outbound(&[1, 0, 2]),
-            BlockedPairs::from([(1, 0), (1, 2)])
-        );
+        assert_eq!(block_inbound(&[1, 0, 2]), BlockedPairs::from([(0, 1), (2, 1)]));
+        assert_eq!(block_outbound(&[1, 0, 2]), BlockedPairs::from([(1, 0), (1, 2)]));
     }
 
     #[test]

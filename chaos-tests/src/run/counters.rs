@@ -88,9 +88,7 @@ mod tests {
     fn commands_are_counted_once_also_over_a_restart() {
         let ticks = |count: u64| {
             let labels = r#"{command="Tick",result="applied"}"#;
-            commands(&format!(
-                "other 1\nhydrascale_commands_total{labels} {count}\n"
-            ))
+            commands(&format!("other 1\nhydrascale_commands_total{labels} {count}\n"))
         };
         let new = |before, now| new_commands(&ticks(before), &ticks(now)).pop();
         assert_eq!(new(5, 7).map(|it| it.count), Some(2));

@@ -48,11 +48,7 @@ impl Leaders {
                 }
             });
         }
-        Self {
-            targets: targets.to_vec(),
-            known,
-            _tasks: tasks,
-        }
+        Self { targets: targets.to_vec(), known, _tasks: tasks }
     }
 
     /// Returns the index of the current leader, or of the last known one if there is none within

@@ -89,18 +89,12 @@ impl Series {
     ) -> Result<()> {
         let number = draw.seed - self.seed + 1;
         for offset in ATTEMPTS {
-            let draw = RunParameters {
-                seed: draw.seed + offset,
-                ..draw.clone()
-            };
+            let draw = RunParameters { seed: draw.seed + offset, ..draw.clone() };
             let result = match earlier.iter().find(|one| one.is_of(&draw)) {
                 Some(result) => result.clone(),
                 None => self.keep(self.one(&draw, tested)?)?,
             };
-            println!(
-                "run {number} of {}, seed {}: {}",
-                self.runs, draw.seed, result.conclusion
-            );
+            println!("run {number} of {}, seed {}: {}", self.runs, draw.seed, result.conclusion);
             let (is_void, mut done) = (result.is_void(), done.lock());
             done.push(result);
             done.sort_by_key(|one| one.seed);
@@ -114,10 +108,7 @@ impl Series {
 
     /// Appends a result to the file of the series.
     fn keep(&self, result: RunResult) -> Result<RunResult> {
-        let mut state = fs::File::options()
-            .append(true)
-            .create(true)
-            .open(self.state())?;
+        let mut state = fs::File::options().append(true).create(true).open(self.state())?;
         // One write, so that the lines of parallel runs do not mix.
         state.write_all((serde_json::to_string(&result)? + "\n").as_bytes())?;
         Ok(result)
@@ -150,28 +141,14 @@ impl Series {
         let names: Vec<&str> = draw.nemeses.iter().map(|one| one.name()).collect();
         let status = killed_with_parent(folder.join(HARNESS))
             .env(SERVER, folder.join(REPLICA))
-            .args([
-                "run",
-                "--workload",
-                draw.workloads,
-                "--nemesis",
-                &names.join(","),
-            ])
-            .args([
-                "--time",
-                &SECONDS.to_string(),
-                "--seed",
-                &draw.seed.to_string(),
-            ])
+            .args(["run", "--workload", draw.workloads, "--nemesis", &names.join(",")])
+            .args(["--time", &SECONDS.to_string(), "--seed", &draw.seed.to_string()])
             .args(["--voters", &draw.voters.to_string(), "--history"])
             .arg(&history)
             .status()?;
         let read = history::read(&history);
         let read = read.with_context(|| {
-            format!(
-                "read the history of the run with seed {} ({status})",
-                draw.seed
-            )
+            format!("read the history of the run with seed {} ({status})", draw.seed)
         })?;
         let summary = Summary::of(&read);
         let mut done = RunResult::of(draw, &summary, commit.clone());
@@ -235,11 +212,7 @@ fn draws(seed: u64, runs: u64) -> Vec<RunParameters> {
         draws.push(RunParameters {
             seed: seed + number,
             voters: if number % 2 == 0 { 3 } else { 5 },
-            workloads: if number % 5 == 4 {
-                LOCK_AND_ACME
-            } else {
-                "all"
-            },
+            workloads: if number % 5 == 4 { LOCK_AND_ACME } else { "all" },
             nemeses,
         });
     }

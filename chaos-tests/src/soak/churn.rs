@@ -69,9 +69,8 @@ impl Churn {
         let (server_key, _) =
             wait::until("the cluster has a certificate", CERTIFICATE_LIMIT, served).await?;
         let mut rest = Rest::with_tls(cluster).await?;
-        let made = cluster
-            .retry_command(0, &["apikeys", "create", "--scope", "all,tailnets"])
-            .await?;
+        let made =
+            cluster.retry_command(0, &["apikeys", "create", "--scope", "all,tailnets"]).await?;
         let key = made.as_str().or_else(|| made["apiKey"].as_str());
         key.context("no API key")?.clone_into(&mut rest.key);
         Self::with_user(rest, server, server_key, seed).await
@@ -80,15 +79,10 @@ impl Churn {
     /// Creates a further tailnet, whose quotas make its retention short, and returns its churn.
     pub(super) async fn create_tailnet(&mut self, name: &str) -> Result<Self> {
         let quotas = json!({"keys": 260, "audit_bytes": 200_000, "policy_bytes": 40_000});
-        self.rest
-            .ok("POST", "/tailnet", json!({"name": name, "quotas": quotas}))
-            .await?;
+        self.rest.ok("POST", "/tailnet", json!({"name": name, "quotas": quotas})).await?;
         let (rest, seed) = (self.rest.in_tailnet(name), self.random.random());
         let churn = Self::with_user(rest, self.server.clone(), self.server_key, seed).await?;
-        Ok(Self {
-            has_logins: false,
-            ..churn
-        })
+        Ok(Self { has_logins: false, ..churn })
     }
 
     /// Removes a further tailnet with all its data.
@@ -168,14 +162,9 @@ impl Churn {
         let id = first["Node"]["ID"].as_u64().context("no node id")?;
         let mut reader = JoinSet::new();
         reader.spawn(async move { while let Ok(Some(_)) = stream.next().await {} });
-        self.connected.push_back(Connected {
-            id: (!ephemeral).then_some(id),
-            _reader: reader,
-        });
+        self.connected.push_back(Connected { id: (!ephemeral).then_some(id), _reader: reader });
         let endpoint = format!("192.0.2.1:{}", self.random.random_range(1024..u16::MAX));
-        connection
-            .update(&registration.hostname, 900, &[&endpoint])
-            .await?;
+        connection.update(&registration.hostname, 900, &[&endpoint]).await?;
         Ok(took)
     }
 
@@ -184,10 +173,8 @@ impl Churn {
         let replica = self.random.random_range(0..self.rest.servers.len());
         let server = self.server.at(self.rest.servers[replica]);
         let connection = Connection::open(server, &self.server_key, &identity, CAPVER).await?;
-        let registration = Registration {
-            hostname: format!("node-{}", self.rounds),
-            ..Registration::default()
-        };
+        let registration =
+            Registration { hostname: format!("node-{}", self.rounds), ..Registration::default() };
         Ok((connection, registration))
     }
 

@@ -19,17 +19,8 @@ pub(super) struct Tailnets {
 
 impl Tailnets {
     pub(super) async fn start(mut first: Churn) -> Result<Self> {
-        let lasting = [
-            first.create_tailnet("one").await?,
-            first.create_tailnet("two").await?,
-        ];
-        Ok(Self {
-            first,
-            lasting,
-            temporary: None,
-            rounds: 0,
-            deleted: 0,
-        })
+        let lasting = [first.create_tailnet("one").await?, first.create_tailnet("two").await?];
+        Ok(Self { first, lasting, temporary: None, rounds: 0, deleted: 0 })
     }
 
     /// Performs a round in the first tailnet, and returns its latencies. Each further tailnet has a

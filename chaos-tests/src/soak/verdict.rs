@@ -96,11 +96,7 @@ impl Series {
             Rule::Peak(noise) => (90, noise),
             Rule::Floor(noise) => (10, noise),
             Rule::AtMost(allowed) => {
-                return Some(Level {
-                    earlier: None,
-                    later: most,
-                    allowed,
-                });
+                return Some(Level { earlier: None, later: most, allowed });
             }
         };
         let (third, last) = line[line.len() / 2..].split_at(line.len() / 4);
@@ -271,10 +267,7 @@ mod tests {
         void(|it| it.finished = false, "the soak did not finish");
         void(|it| it.rounds = 1000, "only 1000 rounds were made");
         void(|it| it.first_half.clear(), "no renewals in the first half");
-        void(
-            |it| it.counts = it.first_half.clone(),
-            "no renewals in the second half",
-        );
+        void(|it| it.counts = it.first_half.clone(), "no renewals in the second half");
         let blind = "too few samples of memory";
         void(|it| it.series[0].lines[1].truncate(10), blind);
         void(|it| it.series[0].lines[1].fill(0.0), blind);

@@ -96,9 +96,7 @@ impl Authority {
         let mut status = Value::Null;
         let look = async || {
             sleep(READ_PAUSE).await;
-            status = request(cluster, &ApiRequest::get("/certificate"))
-                .await
-                .ok()?;
+            status = request(cluster, &ApiRequest::get("/certificate")).await.ok()?;
             let new = stored(&status).filter(|new| Some(new) != old.as_ref())?;
             for (_, replica) in cluster.running() {
                 let served = self.served(replica.client_address()).await;
@@ -107,9 +105,7 @@ impl Authority {
             Some(())
         };
         let waited = wait::until("all replicas serve a new certificate", RENEWAL_LIMIT, look).await;
-        waited
-            .map(drop)
-            .with_context(|| format!("warnings: {}", status["warnings"]))
+        waited.map(drop).with_context(|| format!("warnings: {}", status["warnings"]))
     }
 
     /// Verifies the certificate that a replica serves, and returns its hash.
@@ -131,9 +127,7 @@ impl Authority {
 pub(super) async fn work(mut client: Client) -> Result<()> {
     while !client.is_stopped() {
         if client.random.random_ratio(1, READS_PER_RENEWAL) {
-            client
-                .ask(Op::Renew, renewal(), |_| Ok(Answer::Nothing))
-                .await?;
+            client.ask(Op::Renew, renewal(), |_| Ok(Answer::Nothing)).await?;
         }
         let read = client.api()?.send(&ApiRequest::get("/certificate")).await;
         if let Some(certificate) = read.ok().and_then(|reply| stored(&reply.body)) {

@@ -54,13 +54,7 @@ impl ApiRequest {
     }
 
     pub(super) fn of(method: &'static str, path: impl Into<String>, body: Option<Value>) -> Self {
-        Self {
-            method,
-            path: path.into(),
-            body,
-            is_audited: method != "GET",
-            ..Self::default()
-        }
+        Self { method, path: path.into(), body, is_audited: method != "GET", ..Self::default() }
     }
 
     /// Returns the request for a token of an OAuth client.
@@ -108,25 +102,17 @@ impl Reply {
     /// Returns the status and the error text.
     pub(super) fn text(&self) -> Answer {
         let text = format!("{} {}", self.status, self.detail());
-        Answer::Text {
-            text: text.chars().take(TEXT_CHARS_MAX).collect(),
-        }
+        Answer::Text { text: text.chars().take(TEXT_CHARS_MAX).collect() }
     }
 }
 
 impl Api {
     pub(super) fn local(socket: &Path) -> Self {
-        Self {
-            endpoint: Endpoint::Local(socket.to_owned()),
-            key: None,
-        }
+        Self { endpoint: Endpoint::Local(socket.to_owned()), key: None }
     }
 
     pub(super) fn remote(address: SocketAddr, api_key: &str) -> Self {
-        Self {
-            endpoint: Endpoint::Tcp(address),
-            key: Some(api_key.to_owned()),
-        }
+        Self { endpoint: Endpoint::Tcp(address), key: Some(api_key.to_owned()) }
     }
 
     /// Returns true for the client port, whose audit records have the address of the caller.
@@ -211,10 +197,7 @@ mod tests {
     #[tokio::test]
     async fn a_replica_that_is_down_is_sent_nothing() {
         let api = Api::local(Path::new("/nonexistent/replica.sock"));
-        assert_eq!(
-            api.send(&ApiRequest::get("/user")).await.unwrap_err(),
-            RequestResult::NotSent
-        );
+        assert_eq!(api.send(&ApiRequest::get("/user")).await.unwrap_err(), RequestResult::NotSent);
     }
 
     #[tokio::test]

@@ -66,18 +66,12 @@ impl Client {
 
     pub(super) fn api(&mut self) -> Result<Api> {
         let place = self.place();
-        self.apis
-            .get(place)
-            .cloned()
-            .context("the client has no replica to connect to")
+        self.apis.get(place).cloned().context("the client has no replica to connect to")
     }
 
     pub(super) fn address(&mut self) -> Result<SocketAddr> {
         let place = self.place();
-        self.addresses
-            .get(place)
-            .copied()
-            .context("the client has no replica to connect to")
+        self.addresses.get(place).copied().context("the client has no replica to connect to")
     }
 
     pub(super) async fn pause(&mut self) {

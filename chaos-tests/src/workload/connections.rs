@@ -83,11 +83,7 @@ impl Connections {
         let of_guest = ping(Connection::Guest, &guest, &server).await?;
         let changes = access::change_policy(client(), policy.clone(), by_policy.clone());
         tasks.spawn(changes);
-        let guest = Guest {
-            daemon: guest,
-            user,
-            auth_key: guest_key,
-        };
+        let guest = Guest { daemon: guest, user, auth_key: guest_key };
         tasks.spawn(access::change_guest(client(), guest, of_guest.clone()));
         Ok(Self {
             pings: vec![direct, relayed, by_policy, of_guest],
@@ -109,9 +105,7 @@ impl Connections {
     /// policy.
     pub async fn serving(&self, cluster: &Cluster, asked: usize) -> Result<usize> {
         let metrics = cluster.replica(asked)?.metrics_address();
-        let page = http::get(metrics, "/debug/batcher", ANSWER_LIMIT)
-            .await?
-            .body;
+        let page = http::get(metrics, "/debug/batcher", ANSWER_LIMIT).await?.body;
         let start = format!("Node {}:", self.server);
         let line = page.lines().find(|line| line.starts_with(&start));
         let id = line.and_then(|line| line.rsplit(' ').next());

@@ -157,12 +157,7 @@ async fn keep_using(mut client: Client, kind: Kind, replica: usize, pool: Pool) 
             true => RESTORED_AT,
             false => RETIRED_AT,
         };
-        let chosen = pool
-            .lock()
-            .iter()
-            .take(among)
-            .choose(&mut client.random)
-            .cloned();
+        let chosen = pool.lock().iter().take(among).choose(&mut client.random).cloned();
         if let Some(credential) = chosen {
             proof::present(&mut client, kind, &credential, replica).await;
         }

@@ -59,11 +59,7 @@ impl Chain {
         }
         let finish = json!({ "Signatures": signatures });
         retry(client, node.lock_request("init/finish", finish)).await?;
-        Ok(Self {
-            node,
-            head,
-            updates: Vec::new(),
-        })
+        Ok(Self { node, head, updates: Vec::new() })
     }
 
     /// Returns the node, and the key with this number if there is one.
@@ -78,8 +74,7 @@ impl Chain {
                 KeyChange::Add(key) => signing::add(&self.head, key, &[FIRST_KEY]),
                 KeyChange::Remove(key) => signing::remove(&self.head, key, &[FIRST_KEY]),
             };
-            self.updates
-                .push((change, BASE64.encode(self.head.bytes())));
+            self.updates.push((change, BASE64.encode(self.head.bytes())));
         }
         let known = self.updates.len().saturating_sub(UPDATES_SENT);
         let updates: Vec<_> = self.updates.iter().skip(known).map(|it| &it.1).collect();

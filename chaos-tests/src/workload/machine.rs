@@ -35,10 +35,7 @@ impl Machine {
     pub(super) async fn connect(&self, address: SocketAddr) -> Result<Connection, RequestResult> {
         let opening = Connection::open(address, &self.server_key, &self.identity, CAPVER);
         let opened = timeout(ANSWER_LIMIT, opening).await;
-        opened
-            .ok()
-            .and_then(Result::ok)
-            .ok_or(RequestResult::NotSent)
+        opened.ok().and_then(Result::ok).ok_or(RequestResult::NotSent)
     }
 
     /// Returns a registration with these fields of `RegisterRequest`.
@@ -72,16 +69,11 @@ impl MachineRequest {
     pub(super) async fn send(&self, address: SocketAddr) -> Result<Reply, RequestResult> {
         let connection = self.machine.connect(address).await?;
         let reply = timeout(ANSWER_LIMIT, self.exchange(&connection)).await;
-        reply
-            .ok()
-            .and_then(Result::ok)
-            .ok_or(RequestResult::NoAnswer)
+        reply.ok().and_then(Result::ok).ok_or(RequestResult::NoAnswer)
     }
 
     async fn exchange(&self, connection: &Connection) -> Result<Reply> {
-        let head = http::Request::builder()
-            .method(&self.method)
-            .uri(&self.path);
+        let head = http::Request::builder().method(&self.method).uri(&self.path);
         let mut requests = connection.requests().ready().await?;
         let (response, mut send) = requests.send_request(head.body(())?, false)?;
         send.send_data(self.body.to_string().into(), true)?;

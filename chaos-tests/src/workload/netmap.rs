@@ -123,37 +123,22 @@ async fn rename_on(mut client: Client, id: String, shown: Arc<AtomicBool>) -> Re
 async fn rename(client: &mut Client, id: &str) -> Result<bool> {
     let (key, value) = (KEY.to_owned(), client.fresh());
     let call = ApiRequest::of("POST", format!("/node/{id}/rename/{KEY}-v{value}"), None);
-    let done = client
-        .ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing))
-        .await?;
+    let done = client.ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing)).await?;
     Ok(done.is_some())
 }
 
 async fn read(client: &mut Client, id: &str) -> Result<()> {
-    let op = Op::Read {
-        key: KEY.to_owned(),
-    };
+    let op = Op::Read { key: KEY.to_owned() };
     let value = |reply: &Reply| value_of(&reply.body["node"]["givenName"], KEY);
-    client
-        .ask(op, ApiRequest::get(format!("/node/{id}")), value)
-        .await?;
+    client.ask(op, ApiRequest::get(format!("/node/{id}")), value).await?;
     Ok(())
 }
 
 async fn watch(mut client: Client, watcher: Watcher) -> Result<()> {
-    let Watcher {
-        identity,
-        server_key,
-        ..
-    } = &watcher;
+    let Watcher { identity, server_key, .. } = &watcher;
     while !watcher.shown.load(Ordering::Relaxed) {
         let address = client.address()?;
-        let id = client.recorder.invoke(
-            client.process,
-            Op::Watch {
-                key: KEY.to_owned(),
-            },
-        );
+        let id = client.recorder.invoke(client.process, Op::Watch { key: KEY.to_owned() });
         let opened = timeout(OPEN_LIMIT, async {
             let mut connection = Connection::open(address, server_key, identity, CAPVER).await?;
             connection.stream("watcher").await
@@ -213,16 +198,11 @@ pub(super) fn warns(message: &Value) -> bool {
 /// Returns the values in the watched node's names in a message.
 fn values(message: &Value, watched: &str, peer: &mut Option<Value>) -> Vec<u64> {
     let lists = ["Peers", "PeersChanged"];
-    let nodes = lists
-        .iter()
-        .filter_map(|list| message[*list].as_array())
-        .flatten();
+    let nodes = lists.iter().filter_map(|list| message[*list].as_array()).flatten();
     let mut values = Vec::new();
     for node in nodes {
         let is_watched = node["Key"] == watched || peer.as_ref() == Some(&node["ID"]);
-        let label = node["Name"]
-            .as_str()
-            .and_then(|name| name.split('.').next());
+        let label = node["Name"].as_str().and_then(|name| name.split('.').next());
         if let (true, Some(label)) = (is_watched, label) {
             *peer = Some(node["ID"].clone());
             if let Ok(Answer::Value { value }) = value_of(&Value::from(label), KEY) {
@@ -275,10 +255,7 @@ mod tests {
         let message = |id: &str, text: Value| json!({ "DisplayMessages": { id: text } });
         assert!(warns(&message(DEGRADED, json!({ "Title": "old" }))));
         assert!(!warns(&message(DEGRADED, Value::Null)) && !warns(&full));
-        assert!(!warns(&message(
-            "suspended",
-            json!({ "Title": "no access" })
-        )));
+        assert!(!warns(&message("suspended", json!({ "Title": "no access" }))));
         let other = json!({ "PeersRemoved": [9] });
         assert!(values(&other, "nodekey:1", &mut peer).is_empty());
     }

@@ -77,9 +77,7 @@ pub(super) async fn spawn(
         keys: Arc::default(),
         made: Arc::default(),
     };
-    spawn_each(CLIENTS, client, tasks, |client| {
-        work(client, shared.clone())
-    });
+    spawn_each(CLIENTS, client, tasks, |client| work(client, shared.clone()));
     Ok(())
 }
 
@@ -87,31 +85,21 @@ pub(super) async fn spawn(
 pub(super) async fn user(client: &mut Client, name: &str) -> Result<String> {
     let call = ApiRequest::of("POST", "/user", Some(json!({ "name": name })));
     let made = client.retry_request(call).await?;
-    Ok(made.body["user"]["id"]
-        .as_str()
-        .context("the created user has no id")?
-        .to_owned())
+    Ok(made.body["user"]["id"].as_str().context("the created user has no id")?.to_owned())
 }
 
 /// Creates a pre-auth key for a user.
 pub(super) async fn auth_key(client: &mut Client, user: &str, single_use: bool) -> Result<AuthKey> {
     let body =
         json!({ "user": user, "reusable": !single_use, "expiration": "2100-01-01T00:00:00Z" });
-    let made = client
-        .retry_request(ApiRequest::of("POST", "/preauthkey", Some(body)))
-        .await?;
+    let made = client.retry_request(ApiRequest::of("POST", "/preauthkey", Some(body))).await?;
     let field = |name: &str| {
         let text = made.body["preAuthKey"][name].as_str();
         Ok::<_, anyhow::Error>(
-            text.with_context(|| format!("the created pre-auth key has no {name}"))?
-                .to_owned(),
+            text.with_context(|| format!("the created pre-auth key has no {name}"))?.to_owned(),
         )
     };
-    Ok(AuthKey {
-        id: field("id")?,
-        secret: field("key")?,
-        single_use,
-    })
+    Ok(AuthKey { id: field("id")?, secret: field("key")?, single_use })
 }
 
 async fn work(mut client: Client, shared: Shared) -> Result<()> {
@@ -150,9 +138,7 @@ async fn race(client: &mut Client, shared: &Shared) -> Result<()> {
         }
     };
     let identity = Identity::generate(&mut client.random);
-    register(client, &shared.server_key, &key, &identity, "racer", &[])
-        .await
-        .map(drop)
+    register(client, &shared.server_key, &key, &identity, "racer", &[]).await.map(drop)
 }
 
 /// Registers a node. Repeats the same registration on other replicas until it is answered, as
@@ -218,11 +204,7 @@ async fn attempt(
 /// Returns all nodes, or `None` if the replica does not answer.
 pub(super) async fn list(client: &mut Client) -> Result<Option<Vec<ListedNode>>> {
     let nodes = |reply: &Reply| nodes_of(&reply.body);
-    let read = |reply: &Reply| {
-        Ok(Answer::Nodes {
-            nodes: nodes(reply)?,
-        })
-    };
+    let read = |reply: &Reply| Ok(Answer::Nodes { nodes: nodes(reply)? });
     let reply = client.ask(Op::List, ApiRequest::get("/node"), read).await?;
     reply.as_ref().map(nodes).transpose()
 }
@@ -285,10 +267,7 @@ mod tests {
         }] });
         let nodes = nodes_of(&body).unwrap();
         assert_eq!(nodes.len(), 1);
-        assert_eq!(
-            (&*nodes[0].id, nodes[0].auth_key.as_deref()),
-            ("7", Some("3"))
-        );
+        assert_eq!((&*nodes[0].id, nodes[0].auth_key.as_deref()), ("7", Some("3")));
         assert_eq!(nodes[0].addresses.len(), 2);
         assert_eq!(nodes[0].granted, ["10.0.0.0/8"]);
         assert!(nodes[0].online);

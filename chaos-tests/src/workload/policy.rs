@@ -41,9 +41,7 @@ pub(super) fn spawn(
     client: &mut impl FnMut() -> Client,
     tasks: &mut JoinSet<Result<()>>,
 ) {
-    spawn_each(CLIENTS, client, tasks, |client| {
-        work(client, policy.clone(), only_swaps)
-    });
+    spawn_each(CLIENTS, client, tasks, |client| work(client, policy.clone(), only_swaps));
 }
 
 async fn work(mut client: Client, policy: Policy, only_swaps: bool) -> Result<()> {
@@ -82,18 +80,10 @@ impl Policy {
 
     /// Returns the current value, or `None` if the replica does not answer.
     pub(super) async fn read(client: &mut Client) -> Result<Option<u64>> {
-        let op = Op::Read {
-            key: KEY.to_owned(),
-        };
+        let op = Op::Read { key: KEY.to_owned() };
         let value = |body: &Value| value_of(&body["policy"]);
-        let read = |body: &Value| {
-            Ok(Answer::Value {
-                value: value(body)?,
-            })
-        };
-        let reply = client
-            .ask(op, ApiRequest::get("/policy"), |reply| read(&reply.body))
-            .await?;
+        let read = |body: &Value| Ok(Answer::Value { value: value(body)? });
+        let reply = client.ask(op, ApiRequest::get("/policy"), |reply| read(&reply.body)).await?;
         reply.map(|reply| value(&reply.body)).transpose()
     }
 
@@ -106,10 +96,7 @@ impl Policy {
         permitted: bool,
     ) -> Result<bool> {
         let (key, to) = (KEY.to_owned(), 2 * client.fresh() + u64::from(!permitted));
-        self.tags
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(tag(to), to);
+        self.tags.lock().unwrap_or_else(PoisonError::into_inner).insert(tag(to), to);
         let op = match from {
             Some(from) => Op::Swap { key, from, to },
             None => Op::Write { key, value: to },
@@ -124,39 +111,26 @@ impl Policy {
 }
 
 async fn versions(client: &mut Client, tags: &Tags) -> Result<()> {
-    let op = Op::Versions {
-        key: KEY.to_owned(),
-    };
+    let op = Op::Versions { key: KEY.to_owned() };
     let call = ApiRequest::get("/policy/history");
-    client
-        .ask(op, call, |reply| versions_of(&reply.body, tags))
-        .await?;
+    client.ask(op, call, |reply| versions_of(&reply.body, tags)).await?;
     Ok(())
 }
 
 fn versions_of(body: &Value, tags: &Tags) -> Result<Answer> {
     let tags = tags.lock().unwrap_or_else(PoisonError::into_inner);
     let version = |one: &Value| {
-        let value = tags.get(
-            one["etag"]
-                .as_str()
-                .context("a policy version has no etag")?,
-        );
+        let value = tags.get(one["etag"].as_str().context("a policy version has no etag")?);
         Ok(Version {
-            number: one["version"]
-                .as_u64()
-                .context("a policy version has no version number")?,
+            number: one["version"].as_u64().context("a policy version has no version number")?,
             value: *value
                 .with_context(|| format!("no client sent the text of policy version {one}"))?,
         })
     };
-    let versions = body["versions"]
-        .as_array()
-        .context("the response has no list of policy versions")?;
+    let versions =
+        body["versions"].as_array().context("the response has no list of policy versions")?;
     let versions: Result<Vec<Version>> = versions.iter().map(version).collect();
-    Ok(Answer::Versions {
-        versions: versions?,
-    })
+    Ok(Answer::Versions { versions: versions? })
 }
 
 /// Returns the policy with this value. The nodes of all users reach each other. The other rules are
@@ -173,10 +147,7 @@ fn text(value: u64) -> String {
     ];
     rules.extend(Policy::permits(value).then(|| rule(&laptop, &server)));
     let owners = json!({ server: [], laptop: [], phone: [] });
-    format!(
-        "{MARK}{value}\n{}",
-        json!({ "tagOwners": owners, "acls": rules })
-    )
+    format!("{MARK}{value}\n{}", json!({ "tagOwners": owners, "acls": rules }))
 }
 
 /// Returns the ETag of the policy text with this value: its SHA-256.
@@ -202,15 +173,10 @@ mod tests {
         let tags = Tags::default();
         tags.lock().unwrap().insert(tag(17), 17);
         let body = json!({ "versions": [{ "version": 3, "etag": tag(17) }] });
-        let version = Version {
-            number: 3,
-            value: 17,
-        };
+        let version = Version { number: 3, value: 17 };
         assert_eq!(
             versions_of(&body, &tags).unwrap(),
-            Answer::Versions {
-                versions: vec![version]
-            }
+            Answer::Versions { versions: vec![version] }
         );
         let foreign = json!({ "versions": [{ "version": 3, "etag": tag(18) }] });
         assert!(versions_of(&foreign, &tags).is_err());

@@ -75,12 +75,8 @@ pub(super) async fn spawn_routers(
     let routes = ROUTES.map(str::to_owned);
     let (listed, keys) = spawn_nodes(client, tasks, ("router", ROUTERS), &routes).await?;
     let mut looker = client();
-    let nodes = list(&mut looker)
-        .await?
-        .context("the replica did not answer the list request")?;
-    let routers = nodes
-        .into_iter()
-        .filter(|node| keys.contains(&node.node_key));
+    let nodes = list(&mut looker).await?.context("the replica did not answer the list request")?;
+    let routers = nodes.into_iter().filter(|node| keys.contains(&node.node_key));
     let ids = routers.map(|node| node.id).collect();
     tasks.spawn(look(looker, ids, listed));
     Ok(())
@@ -119,14 +115,9 @@ async fn spawn_nodes(
 
 async fn live(mut client: Client, holder: StreamingNode) -> Result<()> {
     while !client.is_stopped() {
-        let lasts = client
-            .random
-            .random_range(STREAM_TIME_MAX / 10..STREAM_TIME_MAX);
+        let lasts = client.random.random_range(STREAM_TIME_MAX / 10..STREAM_TIME_MAX);
         let until = Instant::now() + lasts;
-        hold(&mut client, &holder, |client| {
-            client.is_stopped() || Instant::now() >= until
-        })
-        .await?;
+        hold(&mut client, &holder, |client| client.is_stopped() || Instant::now() >= until).await?;
         // Half of the time the node reconnects at once.
         if client.random.random() {
             let away = Instant::now() + client.random.random_range(Duration::ZERO..AWAY_MAX);
@@ -136,10 +127,7 @@ async fn live(mut client: Client, holder: StreamingNode) -> Result<()> {
         }
     }
     while holder.stays && !holder.listed.load(Ordering::Relaxed) {
-        hold(&mut client, &holder, |_| {
-            holder.listed.load(Ordering::Relaxed)
-        })
-        .await?;
+        hold(&mut client, &holder, |_| holder.listed.load(Ordering::Relaxed)).await?;
     }
     Ok(())
 }
@@ -152,17 +140,9 @@ async fn hold(
 ) -> Result<()> {
     let address = client.address()?;
     let node_key = holder.identity.node_key();
-    let id = client
-        .recorder
-        .invoke(client.process, Op::KeepStream { node_key });
+    let id = client.recorder.invoke(client.process, Op::KeepStream { node_key });
     let opened = timeout(OPEN_LIMIT, async {
-        let StreamingNode {
-            identity,
-            server_key,
-            hostname,
-            routes,
-            ..
-        } = holder;
+        let StreamingNode { identity, server_key, hostname, routes, .. } = holder;
         let mut connection = Connection::open(address, server_key, identity, CAPVER).await?;
         let mut stream = connection.stream_offering(hostname, routes).await?;
         let first = stream.next().await?;
@@ -205,10 +185,7 @@ async fn look(mut client: Client, routers: Vec<String>, listed: Arc<AtomicBool>)
 
 async fn grant(client: &mut Client, routers: &[String]) -> Result<()> {
     let place = client.random.random_range(0..routers.len());
-    let node = routers
-        .get(place)
-        .context("no router is registered")?
-        .clone();
+    let node = routers.get(place).context("no router is registered")?.clone();
     let mut routes: Vec<String> = ROUTES.map(str::to_owned).into();
     // Usually both routes, because otherwise there would seldom be two candidates for a route.
     routes.retain(|_| client.random.random_range(0..4) > 0);
@@ -218,8 +195,5 @@ async fn grant(client: &mut Client, routers: &[String]) -> Result<()> {
         Some(json!({ "routes": routes })),
     );
     let op = Op::Approve { node, routes };
-    client
-        .ask(op, call, |_| Ok(Answer::Nothing))
-        .await
-        .map(drop)
+    client.ask(op, call, |_| Ok(Answer::Nothing)).await.map(drop)
 }

@@ -92,15 +92,11 @@ async fn work(mut client: Client, register: &str, path: String) -> Result<()> {
         let key = register.to_owned();
         if client.random.random() {
             let read = |reply: &Reply| value_of(&reply.body["displayName"], register);
-            client
-                .ask(Op::Read { key }, ApiRequest::get(&path), read)
-                .await?;
+            client.ask(Op::Read { key }, ApiRequest::get(&path), read).await?;
         } else {
             let value = client.fresh();
             let call = replace(&path, "displayName", &format!("{key}-v{value}").into());
-            client
-                .ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing))
-                .await?;
+            client.ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing)).await?;
         }
         sleep(client.random.random_range(Duration::ZERO..PAUSE_MAX)).await;
     }

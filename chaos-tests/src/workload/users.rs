@@ -35,22 +35,12 @@ pub(super) async fn spawn(
     for number in 0..REGISTERS {
         let key = format!("user-{number}");
         let body = json!({ "name": name(&key, 0) });
-        let made = first
-            .retry_request(ApiRequest::of("POST", "/user", Some(body)))
-            .await?;
-        let user = made.body["user"]["id"]
-            .as_str()
-            .context("the created user has no id")?
-            .to_owned();
-        registers.push(Register {
-            key,
-            user,
-            consistency,
-        });
+        let made = first.retry_request(ApiRequest::of("POST", "/user", Some(body))).await?;
+        let user =
+            made.body["user"]["id"].as_str().context("the created user has no id")?.to_owned();
+        registers.push(Register { key, user, consistency });
     }
-    spawn_each(CLIENTS, client, tasks, |client| {
-        work(client, registers.clone())
-    });
+    spawn_each(CLIENTS, client, tasks, |client| work(client, registers.clone()));
     Ok(())
 }
 
@@ -73,12 +63,8 @@ async fn work(mut client: Client, registers: Vec<Register>) -> Result<()> {
 }
 
 async fn read(client: &mut Client, register: &Register) -> Result<()> {
-    let op = Op::Read {
-        key: register.key.clone(),
-    };
-    let Register {
-        user, consistency, ..
-    } = register;
+    let op = Op::Read { key: register.key.clone() };
+    let Register { user, consistency, .. } = register;
     let call = ApiRequest::get(format!("/user?id={user}&consistency={consistency}"));
     let value = |body: &Value| value_of(&body["users"][0]["name"], &register.key);
     client.ask(op, call, |reply| value(&reply.body)).await?;
@@ -89,9 +75,7 @@ async fn write(client: &mut Client, register: &Register) -> Result<()> {
     let (key, value) = (register.key.clone(), client.fresh());
     let path = format!("/user/{}/rename/{}", register.user, name(&key, value));
     let call = ApiRequest::of("POST", path, None);
-    client
-        .ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing))
-        .await?;
+    client.ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing)).await?;
     Ok(())
 }
 
@@ -101,9 +85,7 @@ fn name(key: &str, value: u64) -> String {
 
 /// Returns the number in a name.
 pub(super) fn value_of(name: &Value, key: &str) -> Result<Answer> {
-    let digits = name
-        .as_str()
-        .and_then(|name| name.strip_prefix(key)?.strip_prefix("-v"));
+    let digits = name.as_str().and_then(|name| name.strip_prefix(key)?.strip_prefix("-v"));
     let value = digits.and_then(|digits| digits.parse().ok());
     let value = value.with_context(|| format!("{name} is not a valid name of register {key}"))?;
     Ok(Answer::Value { value })
@@ -116,10 +98,7 @@ mod tests {
     #[test]
     fn a_name_holds_its_value() {
         let name = Value::from(name("user-1", 17));
-        assert_eq!(
-            value_of(&name, "user-1").unwrap(),
-            Answer::Value { value: 17 }
-        );
+        assert_eq!(value_of(&name, "user-1").unwrap(), Answer::Value { value: 17 });
         assert!(value_of(&name, "user-2").is_err());
         assert!(value_of(&Value::Null, "user-1").is_err());
     }

@@ -25,10 +25,8 @@ pub(crate) const OWN_CLOCKS: Options = Options {
 };
 
 /// Creates a user, which is one command in the Raft log.
-const USER: Api = Api {
-    path: "/api/v1/user",
-    body: |number| format!(r#"{{"name":"user-{number}"}}"#),
-};
+const USER: Api =
+    Api { path: "/api/v1/user", body: |number| format!(r#"{{"name":"user-{number}"}}"#) };
 
 /// Starts replicas with [`OWN_CLOCKS`]. They reach each other until the links are dropped.
 pub(crate) async fn start_with_clocks(context: &Context, size: usize) -> Result<(Cluster, Links)> {
@@ -97,9 +95,7 @@ impl ApiKey {
     pub(crate) async fn status(&self, cluster: &Cluster, index: usize) -> Result<u16> {
         let address = cluster.replica(index)?.client_address();
         let client = reqwest::Client::builder().no_proxy().timeout(EFFECT_LIMIT);
-        let request = client
-            .build()?
-            .get(format!("http://{address}/api/v1/apikey"));
+        let request = client.build()?.get(format!("http://{address}/api/v1/apikey"));
         let response = request.bearer_auth(&self.secret).send().await?;
         Ok(response.status().as_u16())
     }
@@ -182,11 +178,7 @@ pub(crate) async fn wait_metric(
     let replica = cluster.replica(index)?;
     eventually(async || {
         let value = replica.metric(name).await?;
-        ensure!(
-            holds(value),
-            "{name} of replica {} is {value}",
-            replica.name()
-        );
+        ensure!(holds(value), "{name} of replica {} is {value}", replica.name());
         Ok(())
     })
     .await
@@ -195,12 +187,8 @@ pub(crate) async fn wait_metric(
 /// Returns what the status of replica `asked` says about replica `index`.
 pub(crate) async fn member(cluster: &Cluster, asked: usize, index: usize) -> Result<Value> {
     let (status, name) = (cluster.status(asked).await?, cluster.replica(index)?.name());
-    let member = items(&status["members"])
-        .iter()
-        .find(|one| one["name"] == name);
-    Ok(member
-        .with_context(|| format!("no member {name} in {status}"))?
-        .clone())
+    let member = items(&status["members"]).iter().find(|one| one["name"] == name);
+    Ok(member.with_context(|| format!("no member {name} in {status}"))?.clone())
 }
 
 /// Checks that a time which is `ahead_ms` ahead of the system clock is `expected_ms` ahead, within
@@ -222,13 +210,9 @@ pub(crate) async fn replace(
     index: usize,
     id: &str,
 ) -> Result<()> {
-    let made = cluster
-        .retry_command(asked, &["cluster", "replace", id])
-        .await?;
+    let made = cluster.retry_command(asked, &["cluster", "replace", id]).await?;
     cluster.start_new(index, text(&made, "joinToken")?).await?;
-    cluster
-        .wait_voters(asked, cluster.size(), 3 * EFFECT_LIMIT)
-        .await?;
+    cluster.wait_voters(asked, cluster.size(), 3 * EFFECT_LIMIT).await?;
     cluster.wait_equal(EFFECT_LIMIT).await.map(drop)
 }
 
@@ -236,8 +220,7 @@ pub(crate) async fn replace(
 pub(crate) async fn node_named(cluster: &Cluster, index: usize, name: &str) -> Result<Value> {
     let nodes = run(cluster, index, "nodes list").await?;
     let node = items(&nodes).iter().find(|node| node["name"] == name);
-    node.cloned()
-        .with_context(|| format!("no node {name} in {nodes}"))
+    node.cloned().with_context(|| format!("no node {name} in {nodes}"))
 }
 
 /// Waits until the time in the status of a replica is `expected_ms` ahead of the system clock.

@@ -29,9 +29,7 @@ pub(crate) async fn wiped(context: Context) -> Result<()> {
     cluster.start_empty(wiped)?;
     let exit = cluster.wait_exit(wiped, EFFECT_LIMIT).await?;
 
-    let made = cluster
-        .retry_command(other, &["cluster", "join-token", "create"])
-        .await?;
+    let made = cluster.retry_command(other, &["cluster", "join-token", "create"]).await?;
     let join = format!("cluster join {}", text(&made, "joinToken")?);
     let refusal = match run(&cluster, wiped, &join).await {
         Ok(joined) => bail!("the replica joined under the name of a member: {joined}"),
@@ -40,21 +38,13 @@ pub(crate) async fn wiped(context: Context) -> Result<()> {
     ensure!(refusal.contains(REPLACE), "{refusal}");
     exit.line_with(REPLACE).await?;
     let tokens = run(&cluster, other, "cluster join-token list").await?;
-    let unused = items(&tokens)
-        .iter()
-        .filter(|token| token["usedBy"].is_null());
-    ensure!(
-        unused.count() == 1,
-        "the refused join used its token: {tokens}"
-    );
+    let unused = items(&tokens).iter().filter(|token| token["usedBy"].is_null());
+    ensure!(unused.count() == 1, "the refused join used its token: {tokens}");
     replace(&mut cluster, other, wiped, &id).await
 }
 
 pub(crate) async fn full(context: Context) -> Result<()> {
-    let options = Options {
-        disk_mib: Some(DISK_MIB),
-        ..Options::PRODUCTION
-    };
+    let options = Options { disk_mib: Some(DISK_MIB), ..Options::PRODUCTION };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let (leader, victim) = (cluster.leader().await?, follower(&cluster).await?);
     let filler = cluster.replica(victim)?.data().join("filler");
@@ -105,22 +95,10 @@ async fn check_warned(cluster: &Cluster, other: usize, victim: usize) -> Result<
 pub(crate) async fn fill(path: &Path, left_mib: u32) -> Result<()> {
     let mut file = File::options().create(true).append(true).open(path)?;
     let mut df = Command::new("df");
-    let output = df
-        .args(["--output=avail", "-B1"])
-        .arg(path)
-        .output()
-        .await?;
+    let output = df.args(["--output=avail", "-B1"]).arg(path).output().await?;
     let output = String::from_utf8(output.stdout)?;
-    let free: u64 = output
-        .lines()
-        .last()
-        .context("no output of df")?
-        .trim()
-        .parse()?;
-    ensure!(
-        free <= u64::from(DISK_MIB * MIB),
-        "the data folder is not on a small disk"
-    );
+    let free: u64 = output.lines().last().context("no output of df")?.trim().parse()?;
+    ensure!(free <= u64::from(DISK_MIB * MIB), "the data folder is not on a small disk");
     let mut zeros = io::repeat(0).take(free.saturating_sub(u64::from(left_mib * MIB)));
     match io::copy(&mut zeros, &mut file) {
         // The replica writes to the same disk.

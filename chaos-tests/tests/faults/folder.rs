@@ -63,9 +63,7 @@ async fn lose_deletion(cluster: &mut Cluster) -> Result<ApiKey> {
     key.wait_accepted(cluster, R3).await?;
     let copy = cluster.copy_folder(R3, CopyOf::Running).await?;
     cluster.terminate(R2).await?;
-    cluster
-        .retry_command(R1, &["apikeys", "delete", "-i", &key.id])
-        .await?;
+    cluster.retry_command(R1, &["apikeys", "delete", "-i", &key.id]).await?;
     key.wait_refused(cluster, R3).await?;
     cluster.kill(R3).await?;
     cluster.put_back(&copy).await?;
@@ -80,8 +78,7 @@ async fn try_start(cluster: &mut Cluster, index: usize) -> Result<Option<Exit>> 
 
 async fn check_refused(exit: Option<Exit>) -> Result<()> {
     let exit = exit.context("the replica keeps running with its old folder")?;
-    exit.check(Exit::NEEDS_OPERATOR, &[WENT_BACK, "cluster replace"])
-        .await
+    exit.check(Exit::NEEDS_OPERATOR, &[WENT_BACK, "cluster replace"]).await
 }
 
 /// Creates the case that no protocol can detect: [`R2`] and [`R3`] go on without the deletion while
@@ -93,9 +90,7 @@ async fn diverge(cluster: &mut Cluster) -> Result<ApiKey> {
     cluster.start_replica(R2)?;
     cluster.up(R3).await?;
     for turn in 0..LATER_WRITES {
-        cluster
-            .retry_command(R2, &["users", "create", &format!("later{turn}")])
-            .await?;
+        cluster.retry_command(R2, &["users", "create", &format!("later{turn}")]).await?;
     }
     key.wait_accepted(cluster, R2).await?;
     cluster.start_replica(R1)?;
@@ -112,21 +107,14 @@ pub(crate) async fn differs_from_majority(context: Context) -> Result<()> {
     let deleted = diverge(&mut cluster).await?;
     context.step("the replacement of the refused replica gets the state of the leader");
     if cluster.leader().await? != R2 {
-        cluster
-            .retry_command(R2, &["cluster", "transfer-leader", &second])
-            .await?;
+        cluster.retry_command(R2, &["cluster", "transfer-leader", &second]).await?;
     }
-    let made = cluster
-        .retry_command(R2, &["cluster", "replace", &third])
-        .await?;
+    let made = cluster.retry_command(R2, &["cluster", "replace", &third]).await?;
     cluster.start_new(R3, text(&made, "joinToken")?).await?;
 
     wait_not_ready(&cluster, R1, DIFFERS).await?;
     let status = valid.status(&cluster, R1).await?;
-    ensure!(
-        status == 503,
-        "the halted replica answers the API with {status}"
-    );
+    ensure!(status == 503, "the halted replica answers the API with {status}");
     let halted = [cluster.replica(R1)?.client_address()];
     let served = Observer::start("laptop", &halted, &auth_key).await;
     ensure!(served.is_err(), "the halted replica serves a node");

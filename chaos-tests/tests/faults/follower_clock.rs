@@ -26,12 +26,7 @@ pub(crate) async fn behind(context: Context) -> Result<()> {
     step(&cluster, follower, -3 * HOUR_MS).await?;
     revoked.wait_accepted(&cluster, follower).await?;
 
-    run(
-        &cluster,
-        leader,
-        &format!("apikeys expire -i {}", revoked.id),
-    )
-    .await?;
+    run(&cluster, leader, &format!("apikeys expire -i {}", revoked.id)).await?;
     revoked.wait_refused(&cluster, follower).await?;
     short.wait_refused(&cluster, follower).await?;
     check_reported(&cluster, follower, -3 * HOUR_MS).await?;
@@ -48,12 +43,7 @@ pub(crate) async fn ahead(context: Context) -> Result<()> {
     step(&cluster, follower, 3 * HOUR_MS).await?;
 
     let asked = OffsetDateTime::now_utc();
-    run(
-        &cluster,
-        follower,
-        &format!("nodes expire -i {}", text(&laptop, "id")?),
-    )
-    .await?;
+    run(&cluster, follower, &format!("nodes expire -i {}", text(&laptop, "id")?)).await?;
     let expiry = time_of(&node_named(&cluster, leader, "laptop").await?["expiry"])?;
     check_ahead("the expiry of the node", ms_ahead(expiry, asked), 0)?;
     key.wait_accepted(&cluster, follower).await?;
@@ -77,9 +67,7 @@ pub(crate) async fn clients(context: Context) -> Result<()> {
     let server = node_named(cluster, follower, "server").await?;
     let id = text(&server, "id")?;
     let rename = async |name: &str| {
-        cluster
-            .retry_command(follower, &["nodes", "rename", "-i", id, name])
-            .await
+        cluster.retry_command(follower, &["nodes", "rename", "-i", id, name]).await
     };
     for turn in 0.. {
         rename(&format!("server{turn}")).await?;
@@ -95,9 +83,7 @@ pub(crate) async fn clients(context: Context) -> Result<()> {
     // A node that connects to this replica without the balancer gets its peers too.
     let direct = [cluster.replica(follower)?.client_address()];
     let phone = Observer::start("phone", &direct, &tailnet.client("phone").auth_key).await?;
-    phone
-        .wait_online(&["laptop", "renamed"], EFFECT_LIMIT)
-        .await?;
+    phone.wait_online(&["laptop", "renamed"], EFFECT_LIMIT).await?;
     check_reported(cluster, follower, YEAR_MS).await?;
     correct(&mut tailnet.cluster, follower).await
 }
@@ -106,9 +92,7 @@ pub(crate) async fn clients(context: Context) -> Result<()> {
 async fn join(tailnet: &Tailnet, hostname: &str) -> Result<Tailscaled> {
     let options = tailnet.client(hostname);
     let client = Tailscaled::start(Program::Tailscale, &options).await?;
-    client
-        .up(&format!("--auth-key={}", options.auth_key))
-        .await?;
+    client.up(&format!("--auth-key={}", options.auth_key)).await?;
     Ok(client)
 }
 
@@ -148,11 +132,7 @@ async fn check_reported(cluster: &Cluster, wrong: usize, offset_ms: i64) -> Resu
         let is_own = |seconds: f64| check_ahead("", (seconds * 1000.0) as i64, own_ms).is_ok();
         wait_metric(cluster, index, "hydrascale_clock_offset_seconds", is_own).await?;
         let ready = replica.readiness().await?;
-        ensure!(
-            index == wrong || ready.status == 200,
-            "replica {}: {ready:?}",
-            replica.name()
-        );
+        ensure!(index == wrong || ready.status == 200, "replica {}: {ready:?}", replica.name());
     }
     Ok(())
 }

@@ -32,10 +32,7 @@ pub(crate) async fn regions_long(context: Context) -> Result<()> {
 }
 
 async fn regions(context: &Context, duration: Duration) -> Result<()> {
-    let options = Options {
-        proxied: true,
-        ..Options::PRODUCTION
-    };
+    let options = Options { proxied: true, ..Options::PRODUCTION };
     let links = Links::start(3).await?;
     let mut cluster = Cluster::start_with(context, 3, options).await?;
     let (leader, follower) = (cluster.leader().await?, follower(&cluster).await?);
@@ -56,10 +53,7 @@ async fn regions(context: &Context, duration: Duration) -> Result<()> {
     eventually(async || {
         let shown = member(&cluster, leader, follower).await?;
         let is_right = |ms: f64| (130.0..250.0).contains(&ms);
-        ensure!(
-            shown["roundTripMs"].as_f64().is_some_and(is_right),
-            "wrong round trip: {shown}"
-        );
+        ensure!(shown["roundTripMs"].as_f64().is_some_and(is_right), "wrong round trip: {shown}");
         Ok(())
     })
     .await?;
@@ -67,10 +61,7 @@ async fn regions(context: &Context, duration: Duration) -> Result<()> {
     links.set_all(Modes::both(Flow::Delay(TOO_FAR)));
     wait_warning(&cluster, leader, ROUND_TRIP).await?;
     let metric = "hydrascale_round_trip_max_seconds";
-    wait_metric(&cluster, leader, metric, |seconds| {
-        (0.25..1.0).contains(&seconds)
-    })
-    .await?;
+    wait_metric(&cluster, leader, metric, |seconds| (0.25..1.0).contains(&seconds)).await?;
     cluster.check_alive()
 }
 
@@ -114,10 +105,7 @@ async fn starve(
     let writes = writer.finish().await?;
     let elections = highest_term(cluster).await? - term;
     let figure = figure(elections, &writes);
-    context.measured(
-        &format!("{what} short of CPU time for {SHORTAGE:?}"),
-        &figure,
-    );
+    context.measured(&format!("{what} short of CPU time for {SHORTAGE:?}"), &figure);
     // A split vote makes one change of the leader take two terms.
     ensure!(elections <= 2, "{what} short of CPU time: {figure}");
     writes.slowest().map(drop)

@@ -61,11 +61,7 @@ async fn step_under_writes(cluster: &Cluster, index: usize) -> Result<Writes> {
     sleep(CLOCK_DELAY).await;
     let writes = writer.finish().await?;
 
-    check_ahead(
-        "the replicated time",
-        cluster.replicated_ahead_ms(index).await?,
-        0,
-    )?;
+    check_ahead("the replicated time", cluster.replicated_ahead_ms(index).await?, 0)?;
     let events = laptop.events_since(begin);
     let has_left = events.iter().any(|one| one.kind == PeerChangeKind::Left);
     ensure!(!has_left, "a node lost its peer: {events:?}");
@@ -124,11 +120,7 @@ pub(crate) async fn single_start(context: Context) -> Result<()> {
     cluster.terminate(0).await?;
     cluster.replica(0)?.set_clock(Skew::step(YEAR_MS))?;
     cluster.up(0).await?;
-    check_ahead(
-        "the replicated time",
-        cluster.replicated_ahead_ms(0).await?,
-        YEAR_MS,
-    )?;
+    check_ahead("the replicated time", cluster.replicated_ahead_ms(0).await?, YEAR_MS)?;
     key.wait_refused(&cluster, 0).await?;
     let log = cluster.replica(0)?.log()?.clone();
     let revoked = Revoked::create(&cluster).await?;
@@ -139,13 +131,7 @@ pub(crate) async fn single_start(context: Context) -> Result<()> {
     cluster.up(0).await?;
     wait_warning(&cluster, 0, RESET).await?;
     let warns = |line: &str| line.contains("WARN") && line.contains("clock");
-    log.wait_for(
-        "the start with the wrong clock warns",
-        Mark::START,
-        EFFECT_LIMIT,
-        warns,
-    )
-    .await?;
+    log.wait_for("the start with the wrong clock warns", Mark::START, EFFECT_LIMIT, warns).await?;
 
     let listed = run(&cluster, 0, "cluster reset-time --dry-run").await?;
     let unexpired = &listed["unexpired"];
@@ -185,19 +171,9 @@ impl Revoked {
         drop(Observer::start("stolen", &cluster.client_addresses(), used).await?);
         let expired = text(&revoked.expired_auth_key, "id")?;
         run(cluster, 0, &format!("preauthkeys expire -i {expired}")).await?;
-        run(
-            cluster,
-            0,
-            &format!("apikeys expire -i {}", revoked.api_key.id),
-        )
-        .await?;
+        run(cluster, 0, &format!("apikeys expire -i {}", revoked.api_key.id)).await?;
         let node = node_named(cluster, 0, "stolen").await?;
-        run(
-            cluster,
-            0,
-            &format!("nodes expire -i {}", text(&node, "id")?),
-        )
-        .await?;
+        run(cluster, 0, &format!("nodes expire -i {}", text(&node, "id")?)).await?;
         Ok(revoked)
     }
 
@@ -220,28 +196,17 @@ impl Revoked {
 
 /// Creates a single-use pre-auth key.
 async fn create_auth_key(cluster: &Cluster, lifetime: &str) -> Result<Value> {
-    run(
-        cluster,
-        0,
-        &format!("preauthkeys create -u alice -e {lifetime}"),
-    )
-    .await
+    run(cluster, 0, &format!("preauthkeys create -u alice -e {lifetime}")).await
 }
 
 /// Returns true if a list in the output of `cluster reset-time` contains this key or node.
 fn lists(list: &Value, kind: &str, id: &str) -> bool {
     let has_id = |one: &Value| one["id"].to_string().trim_matches('"') == id;
-    items(list)
-        .iter()
-        .any(|one| one["kind"] == kind && has_id(one))
+    items(list).iter().any(|one| one["kind"] == kind && has_id(one))
 }
 
 /// Checks the replicated time of a single replica, and the time in its status.
 async fn check_time(cluster: &Cluster, expected_ms: i64) -> Result<()> {
     wait_status_time(cluster, 0, expected_ms).await?;
-    check_ahead(
-        "the replicated time",
-        cluster.replicated_ahead_ms(0).await?,
-        expected_ms,
-    )
+    check_ahead("the replicated time", cluster.replicated_ahead_ms(0).await?, expected_ms)
 }

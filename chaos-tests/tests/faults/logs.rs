@@ -40,27 +40,17 @@ async fn dead(context: &Context, duration: Duration, reminders: usize) -> Result
     sleep(duration).await;
     for (mark, log) in &others {
         let (count, path) = (lines(log, *mark, &[""]).len(), log.path().display());
-        context.measured(
-            &format!("log lines in {duration:?} with a dead replica"),
-            count,
-        );
-        ensure!(
-            count <= 1 + reminders + OTHER_LINES_MAX,
-            "{count} lines: see {path}"
-        );
+        context.measured(&format!("log lines in {duration:?} with a dead replica"), count);
+        ensure!(count <= 1 + reminders + OTHER_LINES_MAX, "{count} lines: see {path}");
     }
 
     cluster.up(victim).await?;
     for (mark, log) in &others {
         let is_back = |line: &str| line.contains(BACK);
-        log.wait_for("the return is logged", *mark, EFFECT_LIMIT, is_back)
-            .await?;
+        log.wait_for("the return is logged", *mark, EFFECT_LIMIT, is_back).await?;
         for (text, expected) in [(LOST, 1), (STILL_LOST, reminders), (BACK, 1)] {
             let found = lines(log, *mark, &[text]);
-            ensure!(
-                found.len() == expected,
-                "expected {expected} lines with {text:?}: {found:#?}"
-            );
+            ensure!(found.len() == expected, "expected {expected} lines with {text:?}: {found:#?}");
         }
     }
     Ok(())
@@ -82,18 +72,9 @@ pub(crate) async fn restart(context: Context) -> Result<()> {
     for log in &logs {
         let mut lines = lines(log, Mark::START, &["WARN", "ERROR"]);
         lines.retain(|line| !TEST_SETTINGS.iter().any(|setting| line.contains(setting)));
-        found.extend(
-            lines
-                .iter()
-                .map(|line| format!("{}: {line}", log.path().display())),
-        );
+        found.extend(lines.iter().map(|line| format!("{}: {line}", log.path().display())));
     }
-    ensure!(
-        found.is_empty(),
-        "{} warnings and errors:\n{}",
-        found.len(),
-        found.join("\n")
-    );
+    ensure!(found.is_empty(), "{} warnings and errors:\n{}", found.len(), found.join("\n"));
     Ok(())
 }
 

@@ -23,10 +23,7 @@ async fn recover(context: &Context, size: usize) -> Result<()> {
     let leader = cluster.leader().await?;
     let is_planted = |line: &str| line.contains("PLANTED BUG: apply-panics ");
     ensure!(
-        cluster
-            .replica(leader)?
-            .count_lines(Mark::START, is_planted)
-            > 0,
+        cluster.replica(leader)?.count_lines(Mark::START, is_planted) > 0,
         "the bug apply-panics is not planted in the replicas: run `make planted`"
     );
     let key = ApiKey::create(&cluster, leader, "90d").await?;
@@ -38,21 +35,13 @@ async fn recover(context: &Context, size: usize) -> Result<()> {
     context.step("a restart does not help");
     cluster.start_replica(leader)?;
     let again = named_index(&cluster.wait_exit(leader, EFFECT_LIMIT).await?).await?;
-    ensure!(
-        again == index,
-        "the first exit names entry {index}, the second {again}"
-    );
+    ensure!(again == index, "the first exit names entry {index}, the second {again}");
 
     let others: Vec<usize> = cluster.running().map(|(index, _)| index).collect();
     for other in &others {
         cluster.kill(*other).await?;
     }
-    run(
-        &cluster,
-        leader,
-        &format!("cluster recover --unsafe --yes {OPTION}{index}"),
-    )
-    .await?;
+    run(&cluster, leader, &format!("cluster recover --unsafe --yes {OPTION}{index}")).await?;
     cluster.up(leader).await?;
     for other in others {
         cluster.rejoin(other).await?;
@@ -72,7 +61,5 @@ async fn named_index(exit: &Exit) -> Result<u64> {
     let line = exit.line_with(OPTION).await?;
     let (_, rest) = line.split_once(OPTION).unwrap_or_default();
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
-    digits
-        .parse()
-        .with_context(|| format!("no index in {line}"))
+    digits.parse().with_context(|| format!("no index in {line}"))
 }

@@ -74,10 +74,7 @@ pub(crate) async fn not_ready(context: Context) -> Result<()> {
 
 /// A pause of all replicas stands for a CPU spike, in which no check completes its TLS handshake.
 pub(crate) async fn shared_pause(context: Context) -> Result<()> {
-    let options = Options {
-        tls: Tls::Replicas,
-        ..Options::default()
-    };
+    let options = Options { tls: Tls::Replicas, ..Options::default() };
     let tailnet = Tailnet::start_with(&context, options).await?;
     let mut wires = Vec::new();
     for _ in 0..PROBES {
@@ -88,10 +85,7 @@ pub(crate) async fn shared_pause(context: Context) -> Result<()> {
     }
     let reads = wires.iter_mut().map(|wire| Box::pin(wire.read_u8()));
     let is_open = timeout(CLOSE_LIMIT, select_all(reads)).await.is_err();
-    ensure!(
-        is_open,
-        "a connection was closed although no replica answers"
-    );
+    ensure!(is_open, "a connection was closed although no replica answers");
     for replica in tailnet.cluster.replicas() {
         replica.signal(Signal::Continue).await?;
     }

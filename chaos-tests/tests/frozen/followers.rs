@@ -13,11 +13,7 @@ use crate::frozen::observe::{reach_each_other, until};
 const HOME_REGION: u16 = 900;
 
 pub(crate) async fn broken_link(context: Context) -> Result<()> {
-    let options = Options {
-        balanced_relays: true,
-        proxied: true,
-        ..Options::PRODUCTION
-    };
+    let options = Options { balanced_relays: true, proxied: true, ..Options::PRODUCTION };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let leader = tailnet.cluster.leader().await?;
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -29,10 +25,7 @@ pub(crate) async fn broken_link(context: Context) -> Result<()> {
 
     tailnet.links()?.block(&[(one, other), (other, one)].into());
     let took = until("the clients reach each other again", is_relayed).await?;
-    context.measured(
-        "relayed traffic after the link failed",
-        format!("{took:.1?}"),
-    );
+    context.measured("relayed traffic after the link failed", format!("{took:.1?}"));
     let leader = tailnet.cluster.replica(leader)?;
     let passed = leader.metric("derp_packets_forwarded_out_total").await?;
     ensure!(passed > 0.0, "no packet has passed through the leader");
@@ -44,12 +37,8 @@ async fn join(tailnet: &Tailnet, hostname: &str, replica: usize) -> Result<Tails
     let options = tailnet.client(hostname).relay_only()?;
     tailnet.balancer.route_to(|it| it == replica).await?;
     let client = Tailscaled::start(Program::Tailscale, &options).await?;
-    client
-        .run(&format!("debug force-prefer-derp {HOME_REGION}"))
-        .await?;
-    client
-        .up(&format!("--auth-key={}", options.auth_key))
-        .await?;
+    client.run(&format!("debug force-prefer-derp {HOME_REGION}")).await?;
+    client.up(&format!("--auth-key={}", options.auth_key)).await?;
     let replica = tailnet.cluster.replica(replica)?;
     let is_home = async || {
         let homes = replica.metric("derp_current_home_connections").await;

@@ -118,10 +118,7 @@ async fn move_to_last_relay(context: &Context, delay: Option<Duration>) -> Resul
 
     let mut blocked = Blocked::default();
     for port in [RELAY_PORT, STUN_PORT] {
-        blocked.refuse(SocketAddr::from((
-            tailnet.cluster.replica(LAST)?.ip(),
-            port,
-        )))?;
+        blocked.refuse(SocketAddr::from((tailnet.cluster.replica(LAST)?.ip(), port)))?;
     }
     for (home, client) in [&laptop, &server].into_iter().enumerate() {
         homes::unpin(client.user(), home)?;
@@ -136,10 +133,7 @@ async fn move_to_last_relay(context: &Context, delay: Option<Duration>) -> Resul
     let took = until("the clients use the last relay", is_relayed).await?;
     context.measured("relayed traffic without a quorum", format!("{took:.1?}"));
     let last = tailnet.cluster.replica(LAST)?.name();
-    tokio::try_join!(
-        wait_new_home(&laptop, &server, last),
-        wait_new_home(&server, &laptop, last),
-    )?;
+    tokio::try_join!(wait_new_home(&laptop, &server, last), wait_new_home(&server, &laptop, last),)?;
     tailnet.cluster.check_alive()
 }
 

@@ -57,8 +57,7 @@ pub(crate) async fn wait_home(viewer: &Tailscaled, name: &str, replica: &str) ->
     };
     let what = format!("the home of {name} is the relay of replica {replica}");
     let took = time_until(Instant::now(), HOME_LIMIT, is_home).await;
-    took.map(drop)
-        .with_context(|| format!("condition not met within {HOME_LIMIT:?}: {what}"))
+    took.map(drop).with_context(|| format!("condition not met within {HOME_LIMIT:?}: {what}"))
 }
 
 /// Returns true if `to` answers a ping of `from` that passes the tunnel and the packet filter.

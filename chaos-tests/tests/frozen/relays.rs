@@ -75,19 +75,11 @@ pub(crate) async fn measure(context: Context, failure: Failure, victim: Victim) 
     match failure {
         Failure::Killed => drop(tailnet.cluster.up(victim).await?),
         Failure::Frozen | Failure::DeadHost => {
-            tailnet
-                .cluster
-                .replica(victim)?
-                .signal(Signal::Continue)
-                .await?;
+            tailnet.cluster.replica(victim)?.signal(Signal::Continue).await?;
         }
     }
     let at_return = pauses().await?;
-    context.check_time(
-        "pause at the return",
-        at_return.0.max(at_return.1),
-        PAUSE_MAX,
-    )?;
+    context.check_time("pause at the return", at_return.0.max(at_return.1), PAUSE_MAX)?;
 
     context.step("a new client uses the relay that has returned");
     let replica = tailnet.cluster.replica(victim)?;
@@ -107,22 +99,15 @@ async fn join_pair(tailnet: &Tailnet, names: [&str; 2], home: usize) -> Result<[
         // A client that gets no STUN answer from a region needs 3 s for each measurement.
         homes::unpin(peer.user(), home)?;
     }
-    until("the clients reach each other", async || {
-        reaches(&one, &other).await
-    })
-    .await?;
+    until("the clients reach each other", async || reaches(&one, &other).await).await?;
     Ok([one, other])
 }
 
 /// Pings the second client, which sends nothing by itself. Returns the longest time without an answer.
 async fn longest_pause([from, to]: &[Tailscaled; 2]) -> Result<Duration> {
     let peer = peer(from, to.hostname()).await?;
-    let address = peer["TailscaleIPs"][0]
-        .as_str()
-        .context("the peer is missing")?;
-    let pings = stream::repeat(())
-        .then(|()| sleep(EVERY))
-        .take_until(sleep(OBSERVATION));
+    let address = peer["TailscaleIPs"][0].as_str().context("the peer is missing")?;
+    let pings = stream::repeat(()).then(|()| sleep(EVERY)).take_until(sleep(OBSERVATION));
     let pings = pings.map(|()| from.ping(address, PING_LIMIT));
     let answers = pings.buffer_unordered(PINGS_OPEN_MAX);
     let answers = answers.filter_map(async |is_answered| is_answered.then(Instant::now));

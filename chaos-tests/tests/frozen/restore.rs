@@ -27,10 +27,7 @@ pub(crate) async fn lost_node(context: Context) -> Result<()> {
     let second = tailnet.join("second", "").await?;
     let new = identifiers(&second).await?;
     let is_reused = new.iter().any(|it| lost.contains(it));
-    ensure!(
-        !is_reused,
-        "the lost node had {lost:?}, the new one {new:?}"
-    );
+    ensure!(!is_reused, "the lost node had {lost:?}, the new one {new:?}");
 
     first.expect_state("NeedsLogin").await?;
     let figure = format!("{:.1?} after the restore", restored.elapsed());

@@ -47,12 +47,7 @@ impl Front {
             Self::Haproxy | Self::Proxy(_) => "",
             Self::Direct => "\n  dial_plan: true",
         };
-        Options {
-            tls,
-            blocks,
-            cluster_lines,
-            ..Options::PRODUCTION
-        }
+        Options { tls, blocks, cluster_lines, ..Options::PRODUCTION }
     }
 
     fn url(self) -> String {
@@ -120,8 +115,7 @@ pub(crate) async fn measure(context: Context, front: Front, fault: Fault) -> Res
         async || lacks_peer(&laptop, "lost").await && lacks_peer(&server, "lost").await;
     let is_relayed = async || reach_each_other(&laptop, &server).await;
     let (deleted, revoked, relayed) = tokio::join!(
-        until("the node is deleted", async || delete(other, &lost_id)
-            .await),
+        until("the node is deleted", async || delete(other, &lost_id).await),
         time_until(begin, MEASURE_MAX, is_revoked),
         time_until(begin, MEASURE_MAX, is_relayed),
     );
@@ -174,15 +168,9 @@ async fn join_at(
         let has_netmap = |(log, mark): &(&Log, _)| {
             let opened = log.lines_since(*mark, stream_opened);
             let netmaps = log.lines_since(*mark, netmap_received);
-            opened
-                .last()
-                .zip(netmaps.last())
-                .is_some_and(|(opened, netmap)| opened.at <= netmap.at)
+            opened.last().zip(netmaps.last()).is_some_and(|(opened, netmap)| opened.at <= netmap.at)
         };
-        until("the clients have reconnected", async || {
-            logs.iter().all(has_netmap)
-        })
-        .await?;
+        until("the clients have reconnected", async || logs.iter().all(has_netmap)).await?;
     }
     for (viewer, other) in [(&laptop, "server"), (&server, "laptop")] {
         wait_home(viewer, other, replica.name()).await?;

@@ -66,10 +66,7 @@ impl Hosts {
     /// Makes `name` resolve to `address`, on all hosts and in the scenario.
     pub(super) fn point(&mut self, name: &str, address: &'static str) -> Result<()> {
         self.records.insert(name.to_owned(), address);
-        let lines = self
-            .records
-            .iter()
-            .map(|(name, ip)| format!("{ip} {name}\n"));
+        let lines = self.records.iter().map(|(name, ip)| format!("{ip} {name}\n"));
         Ok(fs::write("/etc/hosts", lines.collect::<String>())?)
     }
 
@@ -123,7 +120,6 @@ async fn start_host(context: &Context, name: &str, shared: &Path) -> Result<Proc
     let holder = Process::start(name, command, &context.scratch().join("host.log"))?;
     let is_ready = |line: &str| line == "ready";
     let log = holder.log();
-    log.wait_for("the host is ready", Mark::START, STEP_LIMIT, is_ready)
-        .await?;
+    log.wait_for("the host is ready", Mark::START, STEP_LIMIT, is_ready).await?;
     Ok(holder)
 }

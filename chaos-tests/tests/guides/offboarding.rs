@@ -25,9 +25,7 @@ pub(super) async fn follow(context: Context) -> Result<()> {
     let refusal = run(&mut reader, JOIN_AGAIN).await?;
     ensure!(refusal.contains("suspended"), "{refusal}");
 
-    reader
-        .follow_to("Rotate the secrets that the person has seen")
-        .await?;
+    reader.follow_to("Rotate the secrets that the person has seen").await?;
     expect_last(&reader, &["has seen the secret of OAuth client"])?;
 
     reader.follow_to("Delete the user").await?;

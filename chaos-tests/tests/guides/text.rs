@@ -78,10 +78,7 @@ fn commands(block: &str, steps: &mut Vec<Step>) {
             (on, lines) = (hosts(names), Vec::new());
         } else if !line.is_empty() && !line.starts_with('#') {
             let command = line.split_once("  #").map_or(line, |it| it.0.trim_end());
-            lines.push(Line {
-                command: command.to_owned(),
-                shown: Vec::new(),
-            });
+            lines.push(Line { command: command.to_owned(), shown: Vec::new() });
         }
     }
     steps.push(Step::Run(on, lines));
@@ -97,9 +94,8 @@ fn fenced(kind: &str, block: &[&str], steps: &mut Vec<Step>) -> Result<()> {
         line.shown = block.iter().map(|it| (*it).to_owned()).collect();
         return Ok(());
     }
-    let header = block
-        .first()
-        .and_then(|it| it.strip_prefix("# ").or_else(|| it.strip_prefix("// ")));
+    let header =
+        block.first().and_then(|it| it.strip_prefix("# ").or_else(|| it.strip_prefix("// ")));
     let header = header.and_then(|it| it.split_once(" on "));
     let (path, names) =
         header.with_context(|| format!("a file must begin with `# PATH on HOSTS`: {block:?}"))?;

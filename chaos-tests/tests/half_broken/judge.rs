@@ -51,11 +51,7 @@ pub(super) async fn run(
     duration: Duration,
 ) -> Result<()> {
     let (mut site, clients) = site::start(&context, fault.options(), victim).await?;
-    let judge = Judge {
-        context,
-        clients,
-        missed: RefCell::default(),
-    };
+    let judge = Judge { context, clients, missed: RefCell::default() };
     let watched = async {
         judge.note("presence", judge.clients.watch().await.map(drop));
         std::future::pending().await
@@ -136,8 +132,7 @@ impl Judge {
         };
         let (revoked, ..) = tokio::join!(
             self.revokes(site),
-            self.time("not ready", BOUND, async || check_ready(victim, false)
-                .await),
+            self.time("not ready", BOUND, async || check_ready(victim, false).await),
             self.time("clients given up", BOUND, has_no_client),
             self.time("status", BOUND, async || check_fault(site, cause).await),
         );
@@ -220,8 +215,7 @@ impl Judge {
             }
             Ok(())
         };
-        self.time("all ready after the fault", BOUND, is_sound)
-            .await;
+        self.time("all ready after the fault", BOUND, is_sound).await;
     }
 
     /// Measures the time until `check` passes.

@@ -79,11 +79,7 @@ pub(super) async fn start(
     }
     let is_same = tailnet.cluster.leader().await? == leader;
     ensure!(is_same, "the leader has changed before the fault");
-    let site = Site {
-        tailnet,
-        victim,
-        others,
-    };
+    let site = Site { tailnet, victim, others };
     Ok((site, clients))
 }
 

@@ -23,9 +23,7 @@ const FIRST_KEY: &str = "hskey-api-010101010101-***";
 
 pub(crate) fn release_scenarios() -> Vec<Scenario> {
     let claim = "three replicas give headscale's golden responses";
-    let scenario = Scenario::new(claim, LIMIT, &[Program::Server], |it| {
-        Box::pin(replay_all(it))
-    });
+    let scenario = Scenario::new(claim, LIMIT, &[Program::Server], |it| Box::pin(replay_all(it)));
     vec![scenario.with_input(cases::DATA)]
 }
 
@@ -71,19 +69,10 @@ async fn replay(rest: &Rest, case: &mut Case) -> Result<()> {
 }
 
 async fn seed(cluster: &Cluster, seed: Seed) -> Result<Rest> {
-    let api_keys = if let Seed::ApiKeys(count) = seed {
-        count
-    } else {
-        u8::from(seed == Seed::ZeroApiKey)
-    };
+    let api_keys =
+        if let Seed::ApiKeys(count) = seed { count } else { u8::from(seed == Seed::ZeroApiKey) };
     for replica in cluster.replicas().iter().take(api_keys.into()) {
-        http::post(
-            &Endpoint::Local(replica.socket()),
-            "/api/v1/apikey",
-            "{}",
-            LIMIT,
-        )
-        .await?;
+        http::post(&Endpoint::Local(replica.socket()), "/api/v1/apikey", "{}", LIMIT).await?;
     }
     let rest = Rest::new(cluster).await?;
     let post = async |path: &str, body: Value| rest.ok("POST", path, body).await;
@@ -103,19 +92,11 @@ async fn seed(cluster: &Cluster, seed: Seed) -> Result<Rest> {
         Seed::TwoKeys => {
             post("/user", json!({"name": "alice"})).await?;
             post("/preauthkey", json!({"user": "1", "reusable": true})).await?;
-            post(
-                "/preauthkey",
-                json!({"ephemeral": true, "aclTags": ["tag:test"]}),
-            )
-            .await?;
+            post("/preauthkey", json!({"ephemeral": true, "aclTags": ["tag:test"]})).await?;
         }
         Seed::Login(user, name) => {
             post("/user", json!({"name": user})).await?;
-            post(
-                "/debug/node",
-                json!({"user": user, "key": AUTH, "name": name}),
-            )
-            .await?;
+            post("/debug/node", json!({"user": user, "key": AUTH, "name": name})).await?;
         }
         Seed::Policy => drop(rest.ok("PUT", "/policy", json!({"policy": POLICY})).await?),
     }

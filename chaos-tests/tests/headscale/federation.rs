@@ -15,12 +15,8 @@ use time::OffsetDateTime;
 
 /// Refusals of unknown callers are recorded once per minute.
 const LIMIT: Duration = Duration::from_secs(120);
-const NEEDS: &[Program] = &[
-    Program::Server,
-    Program::Haproxy,
-    Program::Tailscale,
-    Program::NodePackages,
-];
+const NEEDS: &[Program] =
+    &[Program::Server, Program::Haproxy, Program::Tailscale, Program::NodePackages];
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
     scenarios! {
@@ -76,10 +72,7 @@ impl Identity {
     async fn expect_refusal(&self, client: &Tailscaled, token: &str) -> Result<()> {
         let error = self.up(client, token).await.err();
         let text = format!("{:#}", error.context("the token was accepted")?);
-        ensure!(
-            text.contains("status 401") && !text.contains("wrong "),
-            "{text}"
-        );
+        ensure!(text.contains("status 401") && !text.contains("wrong "), "{text}");
         Ok(())
     }
 }
@@ -89,10 +82,8 @@ async fn join(context: Context) -> Result<()> {
         context.step("NOT APPLICABLE: this client has no workload identity federation");
         return Ok(());
     }
-    let options = Options {
-        blocks: "\nwebhooks: {allowed_networks: [127.0.0.1/32]}",
-        ..Options::default()
-    };
+    let options =
+        Options { blocks: "\nwebhooks: {allowed_networks: [127.0.0.1/32]}", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let mut identity = Identity::create(&context, &mut tailnet).await?;
     // The client appends the paths of the API to the final slash.

@@ -12,12 +12,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
 
 pub(crate) const CLIENT: Program = Program::ApiClient("client-v2");
-const NEEDS: &[Program] = &[
-    Program::Server,
-    Program::Haproxy,
-    Program::Tailscale,
-    CLIENT,
-];
+const NEEDS: &[Program] = &[Program::Server, Program::Haproxy, Program::Tailscale, CLIENT];
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
     scenarios! {
@@ -27,15 +22,11 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 }
 
 async fn every_method(context: Context) -> Result<()> {
-    let options = Options {
-        blocks: "\nwebhooks: {allowed_networks: [127.0.0.0/8]}",
-        ..Options::default()
-    };
+    let options =
+        Options { blocks: "\nwebhooks: {allowed_networks: [127.0.0.0/8]}", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let laptop = tailnet.join("laptop", "").await?;
-    let server = tailnet
-        .join("server", "--advertise-routes=10.7.0.0/24")
-        .await?;
+    let server = tailnet.join("server", "--advertise-routes=10.7.0.0/24").await?;
     let mut client = start_client(&tailnet, &[]).await?;
     let mut input = client.stdin.take().context("no input")?;
     let mut steps = BufReader::new(client.stdout.take().context("no output")?).lines();

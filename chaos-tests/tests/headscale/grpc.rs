@@ -21,21 +21,14 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 }
 
 async fn all_methods(context: Context) -> Result<()> {
-    let options = Options {
-        tls: Tls::Replicas,
-        ..Options::default()
-    };
+    let options = Options { tls: Tls::Replicas, ..Options::default() };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let key = cluster.create_api_key().await?;
-    let trusted = certificate::certificate(context.scratch())
-        .display()
-        .to_string();
+    let trusted = certificate::certificate(context.scratch()).display().to_string();
     call_all(&context, &cluster, &key, &trusted).await?;
     let leader = cluster.leader().await?;
     cluster.kill(leader).await?;
-    cluster
-        .retry_command((leader + 1) % 3, &["users", "list"])
-        .await?;
+    cluster.retry_command((leader + 1) % 3, &["users", "list"]).await?;
     check_command_line(&cluster, leader, &key).await?;
     call_all(&context, &cluster, &key, &trusted).await
 }
@@ -58,10 +51,7 @@ async fn check_command_line(cluster: &Cluster, dead: usize, key: &str) -> Result
 }
 
 async fn shared_port(context: Context) -> Result<()> {
-    let options = Options {
-        blocks: "grpc_allow_insecure: true\n",
-        ..Options::default()
-    };
+    let options = Options { blocks: "grpc_allow_insecure: true\n", ..Options::default() };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let key = cluster.create_api_key().await?;
     let rest = http::get(([127, 0, 0, 1], GRPC_PORT).into(), "/api/v1/user", LIMIT).await?;
@@ -84,19 +74,10 @@ async fn call_all(context: &Context, cluster: &Cluster, key: &str, trusted: &str
     ];
     python(context, &generate).await?;
     let targets = cluster.running().flat_map(|(_, replica)| {
-        [
-            format!("{}:{GRPC_PORT}", replica.ip()),
-            format!("unix:{}", replica.socket().display()),
-        ]
+        [format!("{}:{GRPC_PORT}", replica.ip()), format!("unix:{}", replica.socket().display())]
     });
     let targets: Vec<_> = targets.collect();
-    let mut arguments = vec![
-        "-c",
-        include_str!("grpc_client.py"),
-        key,
-        trusted,
-        HOSTED_NAME,
-    ];
+    let mut arguments = vec!["-c", include_str!("grpc_client.py"), key, trusted, HOSTED_NAME];
     arguments.extend(targets.iter().map(String::as_str));
     python(context, &arguments).await
 }
@@ -110,10 +91,6 @@ async fn python(context: &Context, arguments: &[&str]) -> Result<()> {
         .kill_on_drop(true)
         .output()
         .await?;
-    ensure!(
-        done.status.success(),
-        "{}",
-        String::from_utf8_lossy(&done.stderr)
-    );
+    ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     Ok(())
 }

@@ -41,12 +41,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         Scenario::new(
             "import: a running cluster takes a PostgreSQL database, its dumps and the Noise key",
             LIMIT,
-            &[
-                Program::Server,
-                Program::Haproxy,
-                Program::Tailscale,
-                Program::Postgres,
-            ],
+            &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Postgres],
             |context| from_postgres(context).boxed_local(),
         ),
     ]
@@ -92,26 +87,15 @@ async fn switch(context: Context) -> Result<()> {
         server.command("nodes rename -i 12 renamed").await?;
         client.expect("status", "renamed").await?;
         let after = client.status().await?;
-        for field in [
-            "/BackendState",
-            "/TailscaleIPs",
-            "/Self/PublicKey",
-            "/Self/ID",
-        ] {
-            ensure!(
-                after.pointer(field) == before.pointer(field),
-                "{field} changed: {after}"
-            );
+        for field in ["/BackendState", "/TailscaleIPs", "/Self/PublicKey", "/Self/ID"] {
+            ensure!(after.pointer(field) == before.pointer(field), "{field} changed: {after}");
         }
     }
 
     process.kill().await?;
     let _process = first.start(&[])?;
     first.wait_ready().await?;
-    ensure!(
-        first.command("nodes list").await?[1].is_null(),
-        "an existing cluster has imported"
-    );
+    ensure!(first.command("nodes list").await?[1].is_null(), "an existing cluster has imported");
     Ok(())
 }
 
@@ -135,50 +119,27 @@ async fn from_postgres(context: Context) -> Result<()> {
         tokio::try_join!(Postgres::start(&context, V30), Tailnet::start(&context))?;
     let key = context.scratch().join("old.key");
     fs::write(&key, NOISE_KEY)?;
-    let import = |source: &str| {
-        format!(
-            "import headscale --noise-key {} --db {source}",
-            key.display()
-        )
-    };
+    let import =
+        |source: &str| format!("import headscale --noise-key {} --db {source}", key.display());
     let untrusted = format!("{}?sslmode=verify-full", postgres::URL);
-    let refused = tailnet
-        .cluster
-        .replica(0)?
-        .command(&["import", "headscale", "--db", &untrusted])
-        .await;
-    ensure!(
-        format!("{refused:?}").contains("certificate"),
-        "{refused:?}"
-    );
-    let trusted = format!(
-        "{untrusted}&sslrootcert={}",
-        postgres.certificate().display()
-    );
+    let refused =
+        tailnet.cluster.replica(0)?.command(&["import", "headscale", "--db", &untrusted]).await;
+    ensure!(format!("{refused:?}").contains("certificate"), "{refused:?}");
+    let trusted = format!("{untrusted}&sslrootcert={}", postgres.certificate().display());
     let report = tailnet.administer(&import(&trusted)).await?;
     ensure!(report["counts"]["nodes"]["new"] == 8, "{report}");
 
     tailnet.kill_leader().await?;
     for format in ["plain", "custom", "tar", "directory"] {
-        let again = tailnet
-            .administer(&import(&postgres.dump(format).await?))
-            .await?;
-        for (kind, count) in [
-            ("users", 3),
-            ("nodes", 7),
-            ("preAuthKeys", 3),
-            ("apiKeys", 1),
-        ] {
+        let again = tailnet.administer(&import(&postgres.dump(format).await?)).await?;
+        for (kind, count) in [("users", 3), ("nodes", 7), ("preAuthKeys", 3), ("apiKeys", 1)] {
             ensure!(
                 again["counts"][kind]["unchanged"].as_u64() >= Some(count),
                 "{format}: {again}"
             );
         }
     }
-    let options = ClientOptions {
-        auth_key: "a".repeat(48),
-        ..tailnet.client("new")
-    };
+    let options = ClientOptions { auth_key: "a".repeat(48), ..tailnet.client("new") };
     let client = tailnet.join_with(Program::Tailscale, &options, "").await?;
     client.expect("status", "100.64.0.12").await?;
     ensure!(tailnet.administer("export").await?["noisePrivateKey"] == NOISE_KEY);
@@ -206,10 +167,7 @@ async fn many_nodes(context: Context) -> Result<()> {
     let server = Server::prepare(&context, "single", &rows, "")?;
     let mut process = server.start(&[])?;
     let is_part = |line: &str| line.contains("part of the import stored");
-    process
-        .log()
-        .wait_for("a part is stored", Mark::START, LIMIT, is_part)
-        .await?;
+    process.log().wait_for("a part is stored", Mark::START, LIMIT, is_part).await?;
     let answer = http::get(ADDRESS, "/key?v=130", STEP_LIMIT).await;
     process.kill().await?;
     ensure!(answer.is_err(), "a client was answered during the import");
@@ -223,9 +181,7 @@ async fn many_nodes(context: Context) -> Result<()> {
     let cluster = Cluster::start(&context, 3).await?;
     let database = server.folder.join("db.sqlite");
     let database = database.to_str().context("the path is not UTF-8")?;
-    cluster
-        .retry_command(1, &["import", "headscale", "--db", database])
-        .await?;
+    cluster.retry_command(1, &["import", "headscale", "--db", database]).await?;
     context.step("the command has imported");
     ensure!(cluster.wait_equal(STEP_LIMIT).await?.len() >= 10_007);
     Ok(())

@@ -19,12 +19,8 @@ use tokio::time::{Instant, sleep};
 
 /// Time limit for a step of Kubernetes or the operator.
 const STEP_LIMIT: Duration = Duration::from_secs(180);
-const NEEDS: &[Program] = &[
-    Program::Server,
-    Program::Haproxy,
-    Program::Tailscale,
-    Program::Kubernetes,
-];
+const NEEDS: &[Program] =
+    &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Kubernetes];
 
 /// Script that runs a program in the network of a pod: the operator listens on port 8080 of all
 /// addresses, which the replicas use.
@@ -68,24 +64,15 @@ async fn expose(context: Context) -> Result<()> {
     proxy.reach("tailscale-operator").await?;
     let node = &proxy.status().await?["Self"];
     ensure!(node["Tags"] == json!(["tag:k8s"]), "{node}");
-    let name = secret["metadata"]["name"]
-        .as_str()
-        .context("the Secret has no name")?;
+    let name = secret["metadata"]["name"].as_str().context("the Secret has no name")?;
     let patch = json!({"stringData": {"device_id": node["ID"]}});
-    kubectl(
-        &context,
-        &format!("patch secret -n tailscale {name} -p {patch}"),
-    )
-    .await?;
+    kubectl(&context, &format!("patch secret -n tailscale {name} -p {patch}")).await?;
 
     context.step("deleting the Service after the leader has died");
     tailnet.kill_leader().await?;
     kubectl(&context, "delete service web --timeout=120s").await?;
     let nodes = tailnet.administer("nodes list").await?;
-    ensure!(
-        nodes[0]["name"] == "tailscale-operator" && nodes[1].is_null(),
-        "{nodes}"
-    );
+    ensure!(nodes[0]["name"] == "tailscale-operator" && nodes[1].is_null(), "{nodes}");
     Ok(())
 }
 
@@ -108,10 +95,7 @@ async fn start_operator(context: &Context, tailnet: &mut Tailnet) -> Result<Proc
     let create = "oauth-clients create -s devices:core,auth_keys,services -t tag:k8s-operator";
     let client = tailnet.administer(create).await?;
     for field in ["id", "key"] {
-        fs::write(
-            context.scratch().join(field),
-            client[field].as_str().context(field)?,
-        )?;
+        fs::write(context.scratch().join(field), client[field].as_str().context(field)?)?;
     }
     let mut command = command(context, "unshare", "--net sh -ec");
     command
@@ -136,10 +120,7 @@ async fn start_kubernetes(context: &Context) -> Result<[Process; 3]> {
     fs::write(folder.join("kubeconfig"), config.to_string())?;
     fs::write(folder.join("tokens.csv"), "test,test,1,system:masters\n")?;
     let key = rcgen::KeyPair::generate()?;
-    fs::write(
-        folder.join("accounts.key"),
-        key.serialize_pem() + &key.public_key_pem(),
-    )?;
+    fs::write(folder.join("accounts.key"), key.serialize_pem() + &key.public_key_pem())?;
     let etcd = start(context, "etcd", "")?;
     let flags = "--etcd-servers=http://127.0.0.1:2379 --cert-dir=. --token-auth-file=tokens.csv \
                  --advertise-address=10.99.0.1 --service-cluster-ip-range=10.96.0.0/24 \
@@ -148,20 +129,12 @@ async fn start_kubernetes(context: &Context) -> Result<[Process; 3]> {
     let server = start(context, "kube-apiserver", flags)?;
     kubectl(context, "create namespace tailscale").await?;
     let definitions = Program::Kubernetes.path().join("crds");
-    kubectl(
-        context,
-        &format!("apply --server-side -f {}", definitions.display()),
-    )
-    .await?;
+    kubectl(context, &format!("apply --server-side -f {}", definitions.display())).await?;
     kubectl(context, "wait --for=condition=Established crd --all").await?;
     // The operator waits for the garbage collector before it deletes a node.
     let flags = "--kubeconfig=kubeconfig --controllers=garbagecollector --leader-elect=false \
                  --secure-port=0";
-    Ok([
-        etcd,
-        server,
-        start(context, "kube-controller-manager", flags)?,
-    ])
+    Ok([etcd, server, start(context, "kube-controller-manager", flags)?])
 }
 
 /// Repeats a command until it succeeds; returns its output.
@@ -184,10 +157,7 @@ fn start(context: &Context, name: &str, flags: &str) -> Result<Process> {
 }
 
 fn command(context: &Context, name: &str, line: &str) -> Command {
-    let path = format!(
-        "{}:/usr/bin:/usr/sbin",
-        Program::Kubernetes.path().display()
-    );
+    let path = format!("{}:/usr/bin:/usr/sbin", Program::Kubernetes.path().display());
     let mut command = Command::new(name);
     command
         .args(line.split_whitespace())

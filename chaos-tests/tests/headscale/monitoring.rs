@@ -15,13 +15,8 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(120);
-const NEEDS: &[Program] = &[
-    Program::Server,
-    Program::Haproxy,
-    Program::Tailscale,
-    Program::Curl,
-    Program::Promtool,
-];
+const NEEDS: &[Program] =
+    &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Curl, Program::Promtool];
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring");
 /// Metric whose unit promtool criticizes. Its name is in use.
 const ACCEPTED: &str = "derp_queue_wait_microseconds_total use base unit";
@@ -37,9 +32,7 @@ async fn live(context: Context) -> Result<()> {
     promtool(&["test", "rules", "alerts-test.yaml"]).await?;
     let mut queries = dashboard_queries(context.scratch()).await?;
     let alerts = fs::read_to_string(Path::new(FOLDER).join("alerts.yaml"))?;
-    let alerts = alerts
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("expr: "));
+    let alerts = alerts.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
     queries.extend(alerts.map(str::to_owned));
 
     let mut tailnet = Tailnet::start(&context).await?;
@@ -51,14 +44,9 @@ async fn live(context: Context) -> Result<()> {
         check_metrics(context.scratch(), &replica.metrics().await?, &queries).await?;
         ensure!(replica.metric("headscale_nodestore_nodes").await? == 1.0);
         ensure!(replica.metric("process_resident_memory_bytes").await? > 1e6);
-        generated += replica
-            .metric("headscale_mapresponse_generated_total")
-            .await?;
+        generated += replica.metric("headscale_mapresponse_generated_total").await?;
     }
-    ensure!(
-        generated >= 2.0,
-        "the full map and the ping were not counted"
-    );
+    ensure!(generated >= 2.0, "the full map and the ping were not counted");
     Ok(())
 }
 
@@ -77,10 +65,7 @@ async fn dashboard_queries(scratch: &Path) -> Result<Vec<String>> {
     let rule = |(index, query)| json!({"record": format!("query{index}"), "expr": query});
     let rules: Vec<_> = queries.iter().enumerate().map(rule).collect();
     let file = scratch.join("queries.json");
-    fs::write(
-        &file,
-        json!({"groups": [{"name": "all", "rules": rules}]}).to_string(),
-    )?;
+    fs::write(&file, json!({"groups": [{"name": "all", "rules": rules}]}).to_string())?;
     promtool(&["check", "rules", &file.to_string_lossy()]).await?;
     Ok(queries)
 }
@@ -89,10 +74,7 @@ async fn check_metrics(scratch: &Path, metrics: &str, queries: &[String]) -> Res
     let file = scratch.join("metrics.txt");
     fs::write(&file, metrics)?;
     let (_, findings) = run_promtool(&["check", "metrics"], File::open(file)?.into()).await?;
-    ensure!(
-        findings.lines().all(|it| it.starts_with(ACCEPTED)),
-        "{findings}"
-    );
+    ensure!(findings.lines().all(|it| it.starts_with(ACCEPTED)), "{findings}");
     let samples = metrics.lines().filter(|line| !line.starts_with('#'));
     let known: BTreeSet<_> = samples.flat_map(names).collect();
     for name in queries.iter().flat_map(|query| names(query)) {
@@ -125,9 +107,7 @@ async fn check_pages(replica: &Replica) -> Result<()> {
             let mut curl = Command::new(Program::Curl.path());
             curl.env_clear().args(["--interface", "127.0.0.1", &url]);
             let page = curl.kill_on_drop(true).output().await.ok()?.stdout;
-            String::from_utf8_lossy(&page)
-                .contains(expected)
-                .then_some(())
+            String::from_utf8_lossy(&page).contains(expected).then_some(())
         };
         wait::until(&format!("{url} shows {expected}"), LIMIT / 4, shows).await?;
     }
@@ -144,8 +124,5 @@ async fn run_promtool(arguments: &[&str], input: Stdio) -> Result<(bool, String)
     let mut command = Command::new(Program::Promtool.path());
     command.current_dir(FOLDER).args(arguments).stdin(input);
     let done = command.kill_on_drop(true).output().await?;
-    Ok((
-        done.status.success(),
-        String::from_utf8([done.stdout, done.stderr].concat())?,
-    ))
+    Ok((done.status.success(), String::from_utf8([done.stdout, done.stderr].concat())?))
 }

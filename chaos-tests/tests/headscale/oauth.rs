@@ -19,12 +19,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 
 async fn registration(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
-    tailnet
-        .set_policy(&json!({"tagOwners": {"tag:ci": [], "tag:other": []}}))
-        .await?;
-    let made = tailnet
-        .administer("oauth-clients create -s auth_keys -t tag:ci")
-        .await?;
+    tailnet.set_policy(&json!({"tagOwners": {"tag:ci": [], "tag:other": []}})).await?;
+    let made = tailnet.administer("oauth-clients create -s auth_keys -t tag:ci").await?;
     let secret = made["key"].as_str().context("there is no secret")?;
     let token = request_token(secret).await?;
     tailnet.kill_leader().await?;
@@ -32,34 +28,17 @@ async fn registration(context: Context) -> Result<()> {
 
     let mut options = tailnet.client("runner");
     // The client appends its paths to the final slash.
-    options.auth_key = format!(
-        "{}?baseURL={}/",
-        secret.replace("hskey", "tskey"),
-        Balancer::url()
-    );
-    let runner = tailnet
-        .join_with(Program::Tailscale, &options, "--advertise-tags=tag:ci")
-        .await?;
+    options.auth_key = format!("{}?baseURL={}/", secret.replace("hskey", "tskey"), Balancer::url());
+    let runner = tailnet.join_with(Program::Tailscale, &options, "--advertise-tags=tag:ci").await?;
     ensure!(runner.status().await?["Self"]["Tags"] == json!(["tag:ci"]));
-    let flags = format!(
-        "--force-reauth --advertise-tags=tag:other --auth-key={}",
-        options.auth_key
-    );
-    let refusal = runner
-        .up(&flags)
-        .await
-        .err()
-        .context("a foreign tag was accepted")?;
-    ensure!(
-        refusal.to_string().contains("cannot use tag:other"),
-        "{refusal}"
-    );
+    let flags =
+        format!("--force-reauth --advertise-tags=tag:other --auth-key={}", options.auth_key);
+    let refusal = runner.up(&flags).await.err().context("a foreign tag was accepted")?;
+    ensure!(refusal.to_string().contains("cannot use tag:other"), "{refusal}");
 
     let listed = tailnet.administer("oauth-clients list").await?;
     let id = listed[0]["id"].as_str().context("no client is listed")?;
-    tailnet
-        .administer(&format!("oauth-clients delete -i {id}"))
-        .await?;
+    tailnet.administer(&format!("oauth-clients delete -i {id}")).await?;
     expect_everywhere(&tailnet, &token, 401).await
 }
 
@@ -72,9 +51,7 @@ async fn request_token(secret: &str) -> Result<String> {
         .body(format!("client_secret={secret}"));
     let body: Value = serde_json::from_slice(&request.send().await?.bytes().await?)?;
     let token = body["access_token"].as_str();
-    Ok(token
-        .with_context(|| format!("no token in {body}"))?
-        .to_owned())
+    Ok(token.with_context(|| format!("no token in {body}"))?.to_owned())
 }
 
 async fn expect_everywhere(tailnet: &Tailnet, token: &str, status: u16) -> Result<()> {

@@ -27,10 +27,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 }
 
 async fn every_call(context: Context) -> Result<()> {
-    let options = Options {
-        blocks: "\nwebhooks: {allowed_networks: [127.0.0.0/8]}",
-        ..Options::default()
-    };
+    let options =
+        Options { blocks: "\nwebhooks: {allowed_networks: [127.0.0.0/8]}", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let server = tailnet.join("server", "--advertise-exit-node").await?;
     let operator_key = create_api_key(&tailnet.cluster, "--scope tailnets").await?;

@@ -11,12 +11,8 @@ use hydrascale_kit::{Context, Scenario, scenarios};
 use serde_json::json;
 use tokio::process::Command;
 
-const NEEDS: &[Program] = &[
-    Program::Server,
-    Program::Haproxy,
-    Program::Python,
-    Program::Schemathesis,
-];
+const NEEDS: &[Program] =
+    &[Program::Server, Program::Haproxy, Program::Python, Program::Schemathesis];
 const HOOKS: &str = include_str!("../../schemathesis/hooks.py");
 /// Checks of the responses. Checks of acceptance are absent: the API also takes the forms of older
 /// versions, and refuses values for reasons that a schema cannot express.
@@ -38,26 +34,15 @@ pub(crate) fn release_scenarios() -> Vec<Scenario> {
 }
 
 async fn short(context: Context) -> Result<()> {
-    run(
-        &context,
-        "--seed 1 --phases examples,fuzzing --max-examples 5",
-    )
-    .await
+    run(&context, "--seed 1 --phases examples,fuzzing --max-examples 5").await
 }
 
 async fn long(context: Context) -> Result<()> {
-    run(
-        &context,
-        &format!("--seed {} --max-time 420", context.seed()),
-    )
-    .await
+    run(&context, &format!("--seed {} --max-time 420", context.seed())).await
 }
 
 async fn run(context: &Context, arguments: &str) -> Result<()> {
-    let options = Options {
-        log_level: "info",
-        ..Options::default()
-    };
+    let options = Options { log_level: "info", ..Options::default() };
     let mut cluster = Cluster::start_with(context, 3, options).await?;
     let rest = Rest::new(&cluster).await?;
     fill(&rest).await?;
@@ -87,12 +72,9 @@ async fn run(context: &Context, arguments: &str) -> Result<()> {
 
 async fn fill(rest: &Rest) -> Result<()> {
     for (user, tags) in [("alice", json!([])), ("bob", json!(["tag:server"]))] {
-        let key = rest
-            .user_with_key(user, json!({"reusable": true, "aclTags": tags}))
-            .await?;
+        let key = rest.user_with_key(user, json!({"reusable": true, "aclTags": tags})).await?;
         for number in 0..10 {
-            rest.register(&key, &format!("{user}-{number}"), &["10.1.0.0/24"])
-                .await?;
+            rest.register(&key, &format!("{user}-{number}"), &["10.1.0.0/24"]).await?;
         }
     }
     rest.ok("PUT", "/policy", json!({"policy": POLICY})).await?;

@@ -51,13 +51,7 @@ async fn follow_guide(context: Context) -> Result<()> {
     let host = Host::prepare(&context)?;
     let config = guide.file("server_url:")?;
     host.write("config.yaml", &config)?;
-    let mut walk = Walk {
-        server: host.serve().await?,
-        context,
-        guide,
-        host,
-        config,
-    };
+    let mut walk = Walk { server: host.serve().await?, context, guide, host, config };
     walk.help().await?;
     walk.users().await?;
     let key = walk.pre_auth_keys().await?;
@@ -92,8 +86,7 @@ impl Walk {
         let users = self.run("users list", &[]).await?;
         let expected: [(_, &[_]); 2] = [("ID", &["1", "2"]), ("Username", &["old", "visitor"])];
         expect_columns(&users, &expected)?;
-        self.expect("users destroy", &user, "User destroyed")
-            .await?;
+        self.expect("users destroy", &user, "User destroyed").await?;
         let names = [("<old_username>", "old"), ("<new_username>", "default")];
         self.expect("users rename", &names, "User renamed").await
     }
@@ -113,17 +106,13 @@ impl Walk {
         let (id, address) = (laptop.id().await?, address(&laptop).await?);
         expect_columns(&nodes, &[("ID", &[&id]), ("IP addresses", &[&address])])?;
         expect_columns(&nodes, &[("Name", &["laptop"]), ("User", &["default"])])?;
-        self.expect("nodes delete", &[("<id>", &id)], "Node deleted")
-            .await?;
+        self.expect("nodes delete", &[("<id>", &id)], "Node deleted").await?;
 
         let admin = self.start_client("admin").await?;
-        let link = admin
-            .begin_login(&format!("--advertise-routes={SUBNET}"))
-            .await?;
+        let link = admin.begin_login(&format!("--advertise-routes={SUBNET}")).await?;
         let key = link.rsplit('/').next().unwrap_or_default();
         let values = [("<username>", "default"), ("<node_key>", key)];
-        self.expect("nodes register", &values, "Node admin registered")
-            .await?;
+        self.expect("nodes register", &values, "Node admin registered").await?;
         admin.expect_state("Running").await?;
         Ok(admin)
     }
@@ -131,19 +120,13 @@ impl Walk {
     async fn routes(&mut self, router: &Tailscaled) -> Result<()> {
         let routes = self.run("routes list", &[]).await?;
         expect_columns(&routes, &[("Machine", &["admin"]), ("Prefix", &[SUBNET])])?;
-        expect_columns(
-            &routes,
-            &[("Advertised", &["true"]), ("Enabled", &["false"])],
-        )?;
+        expect_columns(&routes, &[("Advertised", &["true"]), ("Enabled", &["false"])])?;
         let id = column(&routes, "ID")?.concat();
         for (words, is_enabled) in [("routes enable", true), ("routes disable", false)] {
             self.expect(words, &[("<route_id>", &id)], "").await?;
             let routes = self.host.run("headscale routes list").await?;
             let cells: &[&str] = &[&is_enabled.to_string()];
-            expect_columns(
-                &routes,
-                &[("ID", &[&id]), ("Enabled", cells), ("Primary", cells)],
-            )?;
+            expect_columns(&routes, &[("ID", &[&id]), ("Enabled", cells), ("Primary", cells)])?;
             wait::until("the router has the change", STEP_LIMIT, async || {
                 let allowed = router.status().await.ok()?["Self"]["AllowedIPs"].to_string();
                 (allowed.contains(SUBNET) == is_enabled).then_some(())
@@ -165,10 +148,7 @@ impl Walk {
         self.host.run("headscale ns create guest").await?;
         let create = "headscale -n guest preauthkeys create --reusable";
         let key = self.host.run(create).await?;
-        let guests = [
-            self.join("guest-1", &key).await?,
-            self.join("guest-2", &key).await?,
-        ];
+        let guests = [self.join("guest-1", &key).await?, self.join("guest-2", &key).await?];
         expect_ping(&guests[0], admin, true).await?;
         expect_ping(&guests[0], &guests[1], true).await?;
 
@@ -178,14 +158,7 @@ impl Walk {
         let addresses = column(&nodes, "IP addresses")?.concat();
         let start = format!("{}, fd7a:", address(admin).await?);
         ensure!(addresses.starts_with(&start), "{nodes}");
-        let same = [
-            "Hostname",
-            "Name",
-            "Namespace",
-            "Ephemeral",
-            "Online",
-            "Expired",
-        ];
+        let same = ["Hostname", "Name", "Namespace", "Ephemeral", "Online", "Expired"];
         self.table("-n guest node ls", &same).await?;
         Ok(guests)
     }
@@ -199,10 +172,7 @@ impl Walk {
         self.guide.step("tailscale status")?;
         self.ping(one, admin).await?;
         let peers = one.run("status").await?;
-        ensure!(
-            peers.contains("admin") && peers.contains("guest-2"),
-            "{peers}"
-        );
+        ensure!(peers.contains("admin") && peers.contains("guest-2"), "{peers}");
         self.ping(admin, one).await?;
         self.guide.step("ssh ")?;
         expect_ssh(admin, one).await?;
@@ -212,8 +182,7 @@ impl Walk {
     async fn policy_for_tags(&mut self, [one, two]: &[Tailscaled; 2]) -> Result<()> {
         let id = format!("-i {}", two.id().await?);
         // Today's headscale has the same command, so the message differs from the guide.
-        self.expect("node tag", &[("-i 13", &id)], "Node updated")
-            .await?;
+        self.expect("node tag", &[("-i 13", &id)], "Node updated").await?;
         let same = ["Namespace", "ForcedTags", "InvalidTags", "ValidTags"];
         self.table("node ls -t", &same).await?;
         self.ping(one, two).await?;
@@ -241,10 +210,7 @@ impl Walk {
         let step = self.guide.step(words)?;
         self.context.step(&step.line);
         let table = self.host.run(&step.line).await?;
-        ensure!(
-            headers(&table) == headers(&step.output),
-            "{table}\n{step:?}"
-        );
+        ensure!(headers(&table) == headers(&step.output), "{table}\n{step:?}");
         for &header in same {
             expect_columns(&table, &[(header, &column(&step.output, header)?)])?;
         }
@@ -255,8 +221,7 @@ impl Walk {
     async fn ping(&mut self, from: &Tailscaled, to: &Tailscaled) -> Result<()> {
         let is_answered = !self.guide.step("ping ")?.output.contains(" 0 received");
         let (source, target) = (from.hostname(), to.hostname());
-        self.context
-            .step(&format!("{source} reaches {target}: {is_answered}"));
+        self.context.step(&format!("{source} reaches {target}: {is_answered}"));
         expect_ping(from, to, is_answered).await
     }
 
@@ -268,9 +233,7 @@ impl Walk {
             let current = self.host.run("headscale policy get").await.ok()?;
             (current == policy.trim_end()).then_some(())
         };
-        wait::until("the policy is loaded", STEP_LIMIT, is_loaded)
-            .await
-            .map(drop)
+        wait::until("the policy is loaded", STEP_LIMIT, is_loaded).await.map(drop)
     }
 
     async fn join(&self, hostname: &str, key: &str) -> Result<Tailscaled> {
@@ -302,15 +265,11 @@ async fn expect_ping(from: &Tailscaled, to: &Tailscaled, is_answered: bool) -> R
     }
     let is_stopped = async || {
         if from.run("status").await.ok()?.contains(to.hostname()) {
-            from.run(&format!("ping --tsmp --c=1 --timeout=1s {target}"))
-                .await
-                .ok()?;
+            from.run(&format!("ping --tsmp --c=1 --timeout=1s {target}")).await.ok()?;
         }
         from.run(&ping).await.err()
     };
-    wait::until("the ping is lost", STEP_LIMIT, is_stopped)
-        .await
-        .map(drop)
+    wait::until("the ping is lost", STEP_LIMIT, is_stopped).await.map(drop)
 }
 
 /// Connects to the SSH port of a client, which passes the connection to that port of the namespace.
@@ -319,12 +278,7 @@ async fn expect_ssh(from: &Tailscaled, to: &Tailscaled) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:22").await?;
     let greet = async {
         loop {
-            listener
-                .accept()
-                .await?
-                .0
-                .write_all(BANNER.as_bytes())
-                .await?;
+            listener.accept().await?.0.write_all(BANNER.as_bytes()).await?;
         }
     };
     let connect = format!("nc {} 22", address(to).await?);

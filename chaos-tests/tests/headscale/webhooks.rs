@@ -39,10 +39,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 }
 
 async fn outage(context: Context) -> Result<()> {
-    let options = Options {
-        blocks: "webhooks:\n  allowed_networks: [127.0.0.1/32]",
-        ..Options::default()
-    };
+    let options =
+        Options { blocks: "webhooks:\n  allowed_networks: [127.0.0.1/32]", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let create = format!("webhooks create http://localhost:{PORT}/{SECRET_PATH}");
     tailnet.administer(&create).await?;
@@ -59,11 +57,7 @@ async fn outage(context: Context) -> Result<()> {
     let endpoint = Process::start("endpoint", python, &context.scratch().join("endpoint.log"))?;
     receive(&endpoint, "userRestored").await?;
     tailnet.kill_leader().await?;
-    for line in [
-        "nodes delete -i 1",
-        "users destroy -n bob",
-        "webhooks test 1",
-    ] {
+    for line in ["nodes delete -i 1", "users destroy -n bob", "webhooks test 1"] {
         tailnet.administer(line).await?;
     }
     check_events(&receive(&endpoint, "test event").await?)?;
@@ -71,10 +65,7 @@ async fn outage(context: Context) -> Result<()> {
 
     let leaks = |line: &str| line.contains(secret) || line.contains(SECRET_PATH);
     for replica in tailnet.cluster.replicas() {
-        ensure!(
-            replica.count_lines(Mark::START, leaks) == 0,
-            "a secret was logged"
-        );
+        ensure!(replica.count_lines(Mark::START, leaks) == 0, "a secret was logged");
     }
     tailnet.cluster.wait_equal(LIMIT).await.map(drop)
 }
@@ -103,8 +94,7 @@ async fn expect_alarm(tailnet: &mut Tailnet, is_raised: bool) -> Result<()> {
 /// Waits for a body that contains `text`, and returns all events so far.
 async fn receive(endpoint: &Process, text: &str) -> Result<Vec<Value>> {
     let log = endpoint.log();
-    log.wait_for(text, Mark::START, LIMIT, |line| line.contains(text))
-        .await?;
+    log.wait_for(text, Mark::START, LIMIT, |line| line.contains(text)).await?;
     let mut events = Vec::new();
     for line in log.lines_since(Mark::START, |line| line.starts_with('[')) {
         events.extend(serde_json::from_str::<Vec<Value>>(&line.text)?);
@@ -121,16 +111,10 @@ fn check_events(events: &[Value]) -> Result<()> {
         }
     }
     ensure!(unique.len() < events.len(), "no event was repeated");
-    let messages: Vec<_> = unique
-        .iter()
-        .filter_map(|it| it["message"].as_str())
-        .collect();
+    let messages: Vec<_> = unique.iter().filter_map(|it| it["message"].as_str()).collect();
     ensure!(messages == EXPECTED, "the events are {messages:?}");
     let deleted = &unique[7]["data"];
     let fields = ["nodeID", "managedBy", "actor"].map(|key| &deleted[key]);
-    ensure!(
-        fields == ["1", "alice", "local socket, uid 0"],
-        "the data is {deleted}"
-    );
+    ensure!(fields == ["1", "alice", "local socket, uid 0"], "the data is {deleted}");
     Ok(())
 }

@@ -25,9 +25,7 @@ pub(crate) struct Realm {
 /// Returns the first code block in this language of the guide's section, with the test's addresses.
 pub(crate) fn from_guide(context: &Context, language: &str) -> Result<String> {
     let (_, section) = GUIDE.split_once("\n## Keycloak\n").context("no section")?;
-    let (_, block) = section
-        .split_once(&format!("```{language}\n"))
-        .context("no block")?;
+    let (_, block) = section.split_once(&format!("```{language}\n")).context("no block")?;
     let (block, _) = block.split_once("```").context("no end of the block")?;
     Ok(block
         .replace("https://id.example.com", URL)
@@ -41,10 +39,7 @@ fn shell(context: &Context, script: &str) -> Command {
         .args(["-ec", &format!("PATH=$PWD/keycloak/bin:$PATH\n{script}")])
         .current_dir(context.scratch())
         .env("JAVA_HOME", Program::Keycloak.path().join("jdk"))
-        .env(
-            "KC_OPTS",
-            format!("-Duser.home={}", context.scratch().display()),
-        )
+        .env("KC_OPTS", format!("-Duser.home={}", context.scratch().display()))
         .env("KC_BOOTSTRAP_ADMIN_USERNAME", "admin")
         .env("KC_BOOTSTRAP_ADMIN_PASSWORD", PASSWORD)
         .env("JAVA_OPTS_APPEND", "-XX:TieredStopAtLevel=1");
@@ -62,24 +57,16 @@ impl Realm {
         let log = context.scratch().join("keycloak.log");
         let process = Process::start("keycloak", shell(context, &script), &log)?;
         let is_ready = |line: &str| line.contains("Listening on");
-        process
-            .log()
-            .wait_for("Keycloak listens", Mark::START, START_LIMIT, is_ready)
-            .await?;
-        let realm = Self {
-            _process: process,
-            http: reqwest::Client::builder().no_proxy().build()?,
-        };
+        process.log().wait_for("Keycloak listens", Mark::START, START_LIMIT, is_ready).await?;
+        let realm =
+            Self { _process: process, http: reqwest::Client::builder().no_proxy().build()? };
         let groups = json!([{"name": "ops"}, {"name": "sales", "subGroups": [{"name": "ops"}]}]);
         let new = json!({"realm": "example", "enabled": true, "groups": groups});
         let create = async || realm.call(Method::POST, "", &new).await.ok();
         hydrascale_kit::wait::until("Keycloak creates the realm", START_LIMIT, create).await?;
-        for (name, groups) in [
-            ("ann", &["/ops"][..]),
-            ("bob", &["/sales/ops"]),
-            ("carol", &[]),
-            ("dave", &[]),
-        ] {
+        for (name, groups) in
+            [("ann", &["/ops"][..]), ("bob", &["/sales/ops"]), ("carol", &[]), ("dave", &[])]
+        {
             let user = json!({
                 "username": name, "firstName": name, "lastName": "Example", "groups": groups,
                 "email": format!("{name}@example.com"), "emailVerified": true, "enabled": true,
@@ -98,9 +85,7 @@ impl Realm {
 
     pub(crate) async fn set_enabled(&self, name: &str, enabled: bool) -> Result<()> {
         let path = self.user(name).await?;
-        self.call(Method::PUT, &path, &json!({"enabled": enabled}))
-            .await
-            .map(drop)
+        self.call(Method::PUT, &path, &json!({"enabled": enabled})).await.map(drop)
     }
 
     /// Ends the sessions of one user, or of all.
@@ -115,9 +100,7 @@ impl Realm {
     /// Removes the default roles, which include `offline_access`.
     pub(crate) async fn remove_roles(&self, name: &str) -> Result<()> {
         let path = self.user(name).await? + "/role-mappings/realm";
-        self.call(Method::DELETE, &path, &self.get(&path).await?)
-            .await
-            .map(drop)
+        self.call(Method::DELETE, &path, &self.get(&path).await?).await.map(drop)
     }
 
     pub(crate) async fn offline_sessions(&self, name: &str) -> Result<usize> {
@@ -128,13 +111,8 @@ impl Realm {
     }
 
     async fn user(&self, name: &str) -> Result<String> {
-        let users = self
-            .get(&format!("/example/users?exact=true&username={name}"))
-            .await?;
-        Ok(format!(
-            "/example/users/{}",
-            users[0]["id"].as_str().context("no such user")?
-        ))
+        let users = self.get(&format!("/example/users?exact=true&username={name}")).await?;
+        Ok(format!("/example/users/{}", users[0]["id"].as_str().context("no such user")?))
     }
 
     async fn get(&self, path: &str) -> Result<Value> {
@@ -150,14 +128,10 @@ impl Realm {
                 "grant_type=password&client_id=admin-cli&username=admin&password={PASSWORD}"
             ));
         let tokens: Value = login.send().await?.text().await?.parse()?;
-        let request = self
-            .http
-            .request(method, format!("{URL}/admin/realms{path}"));
+        let request = self.http.request(method, format!("{URL}/admin/realms{path}"));
         let mut request = request.bearer_auth(tokens["access_token"].as_str().context("no token")?);
         if !body.is_null() {
-            request = request
-                .header("content-type", "application/json")
-                .body(body.to_string());
+            request = request.header("content-type", "application/json").body(body.to_string());
         }
         let response = request.send().await?;
         let (status, text) = (response.status(), response.text().await?);

@@ -30,20 +30,11 @@ impl Site {
     pub(crate) async fn start(context: &Context) -> Result<Self> {
         let realm = Realm::start(context).await?;
         let block = from_guide(context, "yaml")?;
-        let blocks = block
-            .replace("refresh_interval: 15m", "refresh_interval: 2s")
-            .leak();
+        let blocks = block.replace("refresh_interval: 15m", "refresh_interval: 2s").leak();
         Ok(Self {
             realm,
             browser: Browser::start(context, "browser")?,
-            tailnet: Tailnet::start_with(
-                context,
-                Options {
-                    blocks,
-                    ..Options::default()
-                },
-            )
-            .await?,
+            tailnet: Tailnet::start_with(context, Options { blocks, ..Options::default() }).await?,
             context: context.clone(),
         })
     }
@@ -85,13 +76,8 @@ impl Site {
         flags: &str,
     ) -> Result<()> {
         let url = client.begin_login(flags).await?;
-        self.sign_in(&url, account)
-            .await?
-            .expect(200, "Connect this device")?;
-        self.browser
-            .click("Connect this device")
-            .await?
-            .expect(200, "connected")?;
+        self.sign_in(&url, account).await?.expect(200, "Connect this device")?;
+        self.browser.click("Connect this device").await?.expect(200, "connected")?;
         client.expect_state("Running").await
     }
 
@@ -106,16 +92,11 @@ impl Site {
         let log = self.context.scratch().join("oidc-test.log");
         let process = Process::start("oidc test", self.command("oidc test")?, &log)?;
         let printed = async |text: &str| {
-            process
-                .log()
-                .wait_for(text, Mark::START, LIMIT, |line| line.contains(text))
-                .await
+            process.log().wait_for(text, Mark::START, LIMIT, |line| line.contains(text)).await
         };
         let line = printed("Open ").await?;
         let url = line.text.split(' ').nth(1).context("no link")?;
-        self.sign_in(url, account)
-            .await?
-            .expect(200, "Test finished")?;
+        self.sign_in(url, account).await?.expect(200, "Test finished")?;
         for text in texts {
             printed(text).await?;
         }
@@ -130,10 +111,7 @@ impl Site {
             last = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
             last.contains(text).then_some(())
         });
-        found
-            .await
-            .map(drop)
-            .with_context(|| format!("{line}: {last}"))
+        found.await.map(drop).with_context(|| format!("{line}: {last}"))
     }
 
     /// Replaces a text in the configuration of all replicas.
@@ -150,12 +128,7 @@ impl Site {
     }
 
     fn command(&self, line: &str) -> Result<Command> {
-        let config = self
-            .tailnet
-            .cluster
-            .replica(0)?
-            .folder()
-            .join("config.yaml");
+        let config = self.tailnet.cluster.replica(0)?.folder().join("config.yaml");
         let mut command = Command::new(Program::Server.path());
         command.args(line.split(' ')).arg("--config").arg(config);
         Ok(command)

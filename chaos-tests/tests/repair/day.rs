@@ -81,12 +81,7 @@ impl Fault {
             11..=13 => Harm::Delete(file),
             _ => Harm::Flip(file, random.random()),
         };
-        let moments = [
-            Moment::Running,
-            Moment::Running,
-            Moment::Killed,
-            Moment::Stopped,
-        ];
+        let moments = [Moment::Running, Moment::Running, Moment::Killed, Moment::Stopped];
         Self::Disk(harm, *moments.choose(random).unwrap_or(&Moment::Running))
     }
 }
@@ -99,10 +94,7 @@ pub(super) async fn short(context: Context) -> Result<()> {
         (0, Fault::Outage),
     ];
     let repairs = survive(&context, &faults).await?;
-    ensure!(
-        repairs >= faults.len(),
-        "only {repairs} repairs are in the audit log"
-    );
+    ensure!(repairs >= faults.len(), "only {repairs} repairs are in the audit log");
     Ok(())
 }
 
@@ -119,17 +111,11 @@ async fn survive(context: &Context, faults: &[(usize, Fault)]) -> Result<usize> 
     let writers: Vec<Writer> = writers.collect::<Result<_>>()?;
     for (number, (victim, fault)) in faults.iter().enumerate() {
         let (begin, name) = (Instant::now(), cluster.replica(*victim)?.name().to_owned());
-        context.step(&format!(
-            "fault {}: {fault:?} on replica {name}",
-            number + 1
-        ));
+        context.step(&format!("fault {}: {fault:?} on replica {name}", number + 1));
         inject(&mut cluster, *victim, *fault).await?;
         wait_mended(&mut cluster, *victim).await?;
         let id = cluster.id_of(*victim).await?;
-        context.step(&format!(
-            "sound as replica {id} after {:.1?}",
-            begin.elapsed()
-        ));
+        context.step(&format!("sound as replica {id} after {:.1?}", begin.elapsed()));
     }
     check_writes(context, &cluster, writers).await?;
     eventually(async || check_sound(&cluster).await).await?;
@@ -151,16 +137,9 @@ async fn start(context: &Context) -> Result<Cluster> {
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(context, SIZE - 1, options).await?;
-    cluster
-        .grow_configured(format!("{lines}\n  spare: true").leak())
-        .await?;
+    cluster.grow_configured(format!("{lines}\n  spare: true").leak()).await?;
     let key = context.scratch().join("rejoin.key");
-    run(
-        &cluster,
-        0,
-        &format!("generate sealing-key --file {}", key.display()),
-    )
-    .await?;
+    run(&cluster, 0, &format!("generate sealing-key --file {}", key.display())).await?;
     eventually(async || check_sound(&cluster).await).await?;
     Ok(cluster)
 }
@@ -211,10 +190,7 @@ async fn inject(cluster: &mut Cluster, victim: usize, fault: Fault) -> Result<()
 async fn wait_takeover(cluster: &Cluster, dead: usize) -> Result<()> {
     let other = (dead + 1) % SIZE;
     wait::until_ok("a spare has taken over", MEND_LIMIT, async || {
-        let (shown, status) = (
-            member(cluster, other, dead).await?,
-            cluster.status(other).await?,
-        );
+        let (shown, status) = (member(cluster, other, dead).await?, cluster.status(other).await?);
         ensure!(shown["spare"] == true && shown["voter"] == false, "{shown}");
         ensure!(status["toleratedFailures"] == 1, "{status}");
         Ok(())
@@ -244,10 +220,7 @@ async fn wait_mended(cluster: &mut Cluster, victim: usize) -> Result<()> {
         first_seen.take_if(|(seen, _)| *seen != id);
         let (_, first) = first_seen.get_or_insert((id, checks));
         ensure!(checks >= *first + 2.0, "the store is not verified yet");
-        ensure!(
-            replica.metric(DAMAGES).await? == 0.0,
-            "the store is damaged"
-        );
+        ensure!(replica.metric(DAMAGES).await? == 0.0, "the store is damaged");
         check_sound(cluster).await
     });
     mended.await?;
@@ -293,9 +266,7 @@ async fn check_writes(context: &Context, cluster: &Cluster, writers: Vec<Writer>
         let users = replica.get("/user").await?;
         let names = items(&users["users"]).iter().map(|user| text(user, "name"));
         let names: BTreeSet<&str> = names.collect::<Result<_>>()?;
-        let lost = acknowledged
-            .iter()
-            .find(|name| !names.contains(name.as_str()));
+        let lost = acknowledged.iter().find(|name| !names.contains(name.as_str()));
         ensure!(lost.is_none(), "replica {} lacks {lost:?}", replica.name());
     }
     cluster.wait_equal(EFFECT_LIMIT).await.map(drop)
@@ -303,26 +274,14 @@ async fn check_writes(context: &Context, cluster: &Cluster, writers: Vec<Writer>
 
 /// Checks that each replaced replica has one record in the audit log. Returns the number of repairs.
 async fn check_audit(cluster: &Cluster) -> Result<usize> {
-    let page = cluster
-        .replica(0)?
-        .get("/audit?action=replica.repair")
-        .await?;
+    let page = cluster.replica(0)?.get("/audit?action=replica.repair").await?;
     let targets = items(&page["records"]).iter().map(|it| text(it, "target"));
     let targets: Vec<&str> = targets.collect::<Result<_>>()?;
-    ensure!(
-        BTreeSet::from_iter(&targets).len() == targets.len(),
-        "repeated records: {targets:?}"
-    );
-    for removed in cluster.status(0).await?["removed"]
-        .as_array()
-        .context("no removed replicas")?
-    {
+    ensure!(BTreeSet::from_iter(&targets).len() == targets.len(), "repeated records: {targets:?}");
+    for removed in cluster.status(0).await?["removed"].as_array().context("no removed replicas")? {
         let is_about =
             |it: &&&str| it.starts_with(&format!("replica {removed} ")) && it.contains("rejoins");
-        ensure!(
-            targets.iter().filter(is_about).count() == 1,
-            "replica {removed}: {targets:?}"
-        );
+        ensure!(targets.iter().filter(is_about).count() == 1, "replica {removed}: {targets:?}");
     }
     Ok(targets.len())
 }

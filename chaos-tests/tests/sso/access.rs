@@ -44,48 +44,28 @@ pub(crate) async fn ends_without_quorum(context: Context) -> Result<()> {
 
     context.step("the approver is warned, and all three kinds of connection work");
     let earliest = Instant::now() + ACCESS;
-    let grant = format!(
-        "access grant alice prod --reason test --for {}s",
-        ACCESS.as_secs()
-    );
+    let grant = format!("access grant alice prod --reason test --for {}s", ACCESS.as_secs());
     let granted = tailnet.administer(&grant).await?;
     let latest = Instant::now() + ACCESS + TOLERANCE;
     ensure!(granted.to_string().contains("can last"), "{granted}");
-    let (to_db, to_server) = (
-        Flow::open(&laptop, "db").await?,
-        Flow::open(&laptop, "server").await?,
-    );
+    let (to_db, to_server) =
+        (Flow::open(&laptop, "db").await?, Flow::open(&laptop, "server").await?);
     let login = ssh::run(&laptop, "echo started; sleep 600")?;
     ssh::line_with(&login, "started").await?;
 
     context.step("the access ends on the last replica");
     tailnet.cluster.kill(1).await?;
     tailnet.cluster.kill(2).await?;
-    ensure!(
-        Instant::now() < earliest,
-        "the access has ended before the quorum"
-    );
+    ensure!(Instant::now() < earliest, "the access has ended before the quorum");
     let last = to_db.last_byte().await?;
     let offset = last.saturating_duration_since(earliest);
-    context.measured(
-        "last byte after the end of the access",
-        format!("{offset:.0?}"),
-    );
-    ensure!(
-        last + TOLERANCE > earliest && last < latest,
-        "ended after {offset:?}"
-    );
+    context.measured("last byte after the end of the access", format!("{offset:.0?}"));
+    ensure!(last + TOLERANCE > earliest && last < latest, "ended after {offset:?}");
     ssh::line_with(&login, "revoked").await?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let api = laptop.local_api();
     let dialled = timeout(TOLERANCE, api.dial("server", listener.local_addr()?.port())).await;
-    ensure!(
-        !matches!(dialled, Ok(Ok(_))),
-        "a new connection was accepted"
-    );
-    ensure!(
-        to_server.is_open(),
-        "a connection between peers has ended: drop the warning"
-    );
+    ensure!(!matches!(dialled, Ok(Ok(_))), "a new connection was accepted");
+    ensure!(to_server.is_open(), "a connection between peers has ended: drop the warning");
     Ok(())
 }

@@ -17,14 +17,9 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn browser_login(context: Context) -> Result<()> {
     let mut sso = Sso::start(&context, &format!("{ROLES}\n  refresh_interval: 2s")).await?;
-    sso.tailnet
-        .administer("settings set --member-page off")
-        .await?;
+    sso.tailnet.administer("settings set --member-page off").await?;
     let (login, words) = start_login(&context, "").await?;
-    sso.browser
-        .sign_in(&words[1], "dave")
-        .await?
-        .expect(200, "Login refused")?;
+    sso.browser.sign_in(&words[1], "dave").await?.expect(200, "Login refused")?;
     printed(&login, "no administrator role").await?;
 
     sso.provider.set_groups("carol", &["ops"])?;
@@ -33,19 +28,11 @@ pub(crate) async fn browser_login(context: Context) -> Result<()> {
     sso.browser.sign_in(&words[1], "carol").await?;
     sso.tailnet.kill_leader().await?;
     sso.tailnet.route_to_next().await?;
-    sso.browser
-        .click("Approve")
-        .await?
-        .expect(200, "Login confirmed")?;
+    sso.browser.click("Approve").await?.expect(200, "Login confirmed")?;
     printed(&login, "carol@example.com").await?;
     sso.tailnet.route_to_next().await?;
     expect(&context, "users create erin", "created").await?;
-    expect(
-        &context,
-        "audit list --actor carol --action user.create",
-        "| 10.99.",
-    )
-    .await?;
+    expect(&context, "audit list --actor carol --action user.create", "| 10.99.").await?;
 
     sso.provider.set_groups("carol", &[])?;
     expect(&context, "users list", "your role is member").await?;
@@ -62,19 +49,13 @@ pub(crate) async fn device_code_login(context: Context) -> Result<()> {
     sso.tailnet.kill_leader().await?;
     sso.tailnet.route_to_next().await?;
     sso.browser.sign_in(&words[1], "carol").await?;
-    sso.browser
-        .click("Continue")
-        .await?
-        .expect(200, "another person")?;
+    sso.browser.click("Continue").await?.expect(200, "another person")?;
     for (code, status) in [("BBBB-BBBB", 404), (words.last().context("no code")?, 200)] {
         sso.tailnet.route_to_next().await?;
         sso.browser.fill("Code", code).await?;
         sso.browser.click("Continue").await?.expect(status, "")?;
     }
-    sso.browser
-        .click("Approve")
-        .await?
-        .expect(200, "Login confirmed")?;
+    sso.browser.click("Approve").await?.expect(200, "Login confirmed")?;
     printed(&login, "auditor").await?;
     expect(&context, "whoami", "all:read").await?;
     expect(&context, "users create erin", "needs the permission users").await?;
@@ -86,42 +67,23 @@ pub(crate) async fn device_code_login(context: Context) -> Result<()> {
 
 pub(crate) async fn approval_page(context: Context) -> Result<()> {
     let mut sso = Sso::start(&context, ROLES).await?;
-    sso.tailnet
-        .administer("settings set --member-page off")
-        .await?;
+    sso.tailnet.administer("settings set --member-page off").await?;
     sso.provider.set_groups("carol", &["ops"])?;
     sso.tailnet.administer("nodes approval on").await?;
     let (laptop, url) = sso.begin("laptop", "").await?;
-    sso.confirm(&url, "dave")
-        .await?
-        .expect(200, "waits for approval")?;
+    sso.confirm(&url, "dave").await?.expect(200, "waits for approval")?;
     laptop.expect_state("NeedsMachineAuth").await?;
 
     let page = Balancer::url() + "/admin";
-    sso.browser
-        .sign_in(&page, "dave")
-        .await?
-        .expect(403, "no administrator role")?;
+    sso.browser.sign_in(&page, "dave").await?.expect(403, "no administrator role")?;
     sso.browser.sign_in(&page, "carol").await?;
-    sso.browser
-        .click("Continue")
-        .await?
-        .expect(200, "dave@example.com")?;
+    sso.browser.click("Continue").await?.expect(200, "dave@example.com")?;
     sso.tailnet.kill_leader().await?;
     sso.tailnet.route_to_next().await?;
-    sso.browser
-        .click("Approve laptop")
-        .await?
-        .expect(200, "No device is waiting")?;
+    sso.browser.click("Approve laptop").await?.expect(200, "No device is waiting")?;
     laptop.expect_state("Running").await?;
-    let records = sso
-        .tailnet
-        .administer("audit list --action node.approve")
-        .await?;
-    ensure!(
-        records[0]["actor"].to_string().contains("carol"),
-        "{records}"
-    );
+    let records = sso.tailnet.administer("audit list --action node.approve").await?;
+    ensure!(records[0]["actor"].to_string().contains("carol"), "{records}");
     Ok(())
 }
 
@@ -134,9 +96,7 @@ pub(super) async fn start_login(context: &Context, flags: &str) -> Result<(Proce
 }
 
 pub(super) async fn printed(login: &Process, text: &str) -> Result<String> {
-    let found = login
-        .log()
-        .wait_for(text, Mark::START, LIMIT, |line| line.contains(text));
+    let found = login.log().wait_for(text, Mark::START, LIMIT, |line| line.contains(text));
     Ok(found.await?.text.to_string())
 }
 
@@ -148,18 +108,13 @@ async fn expect(context: &Context, line: &str, text: &str) -> Result<()> {
         last = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
         last.contains(text).then_some(())
     });
-    found
-        .await
-        .map(drop)
-        .with_context(|| format!("{line}: {last}"))
+    found.await.map(drop).with_context(|| format!("{line}: {last}"))
 }
 
 /// Returns a command on an administrator's computer, which has no configuration.
 pub(super) fn command(context: &Context, line: &str) -> Command {
     let mut command = Command::new(Program::Server.path());
     command.args(line.split_whitespace()).env_clear();
-    command
-        .env("HOME", context.scratch())
-        .env("BROWSER", "/bin/true");
+    command.env("HOME", context.scratch()).env("BROWSER", "/bin/true");
     command
 }

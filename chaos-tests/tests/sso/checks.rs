@@ -34,9 +34,7 @@ pub(crate) async fn online(
     lifetime: Duration,
 ) -> Result<Value> {
     client.expect_state("Running").await?;
-    let status = client
-        .expect("status --json --peers=false", "\"Online\": true")
-        .await?;
+    let status = client.expect("status --json --peers=false", "\"Online\": true").await?;
     let own = &serde_json::from_str::<Value>(&status)?["Self"];
     let address = client.run("ip -4").await?;
     client.expect(&format!("whois {address}"), email).await?;
@@ -48,15 +46,11 @@ pub(crate) async fn online(
         "the expiry {expiry} is not in {lifetime:?}"
     );
 
-    let node = listed(tailnet, "nodes list", |node| {
-        node["id"] == own["ID"] && node["online"] == true
-    })
-    .await?;
+    let node =
+        listed(tailnet, "nodes list", |node| node["id"] == own["ID"] && node["online"] == true)
+            .await?;
     ensure!(node["user"]["email"] == email, "wrong owner: {node}");
-    ensure!(
-        (parse_time(&node["expiry"])? - expiry).whole_seconds() == 0,
-        "wrong expiry: {node}"
-    );
+    ensure!((parse_time(&node["expiry"])? - expiry).whole_seconds() == 0, "wrong expiry: {node}");
     Ok(node)
 }
 
@@ -64,26 +58,18 @@ pub(crate) async fn online(
 pub(crate) async fn audited(tailnet: &mut Tailnet, result: &str, texts: &[&str]) -> Result<()> {
     let matches = |record: &Value| texts.iter().all(|text| record.to_string().contains(text));
     let found = listed(tailnet, &format!("audit list --result {result}"), matches).await;
-    found
-        .map(drop)
-        .with_context(|| format!("no record with {texts:?}"))
+    found.map(drop).with_context(|| format!("no record with {texts:?}"))
 }
 
 /// Returns all users and nodes.
 pub(crate) async fn users_and_nodes(tailnet: &mut Tailnet) -> Result<[Value; 2]> {
-    Ok([
-        tailnet.administer("users list").await?,
-        tailnet.administer("nodes list").await?,
-    ])
+    Ok([tailnet.administer("users list").await?, tailnet.administer("nodes list").await?])
 }
 
 /// Waits until `cluster status` shows an alarm about a provider, or no longer does.
 pub(crate) async fn alarm(tailnet: &mut Tailnet, is_raised: bool) -> Result<()> {
     let shows = |status: &Value| status.to_string().contains("identity provider");
-    poll(tailnet, "cluster status", |status| {
-        (shows(status) == is_raised).then_some(())
-    })
-    .await
+    poll(tailnet, "cluster status", |status| (shows(status) == is_raised).then_some(())).await
 }
 
 async fn listed(
@@ -91,10 +77,7 @@ async fn listed(
     command: &str,
     matches: impl Fn(&Value) -> bool,
 ) -> Result<Value> {
-    poll(tailnet, command, |list| {
-        list.as_array()?.iter().find(|item| matches(item)).cloned()
-    })
-    .await
+    poll(tailnet, command, |list| list.as_array()?.iter().find(|item| matches(item)).cloned()).await
 }
 
 async fn poll<T>(
@@ -109,7 +92,5 @@ async fn poll<T>(
         find(&last)
     };
     let found = wait::until("the output is as expected", WAIT_LIMIT, look).await;
-    Ok(found
-        .with_context(|| format!("`{command}` prints {last}"))?
-        .0)
+    Ok(found.with_context(|| format!("`{command}` prints {last}"))?.0)
 }

@@ -43,18 +43,14 @@ async fn suspension(context: &Context, tailnet: &mut Tailnet) -> Result<Tailscal
     let server = join(tailnet, "server", key).await?;
 
     context.step("Carol is suspended");
-    tailnet
-        .administer("users suspend carol@example.com")
-        .await?;
+    tailnet.administer("users suspend carol@example.com").await?;
     let refusal = format!("{:?}", join(tailnet, "refused", key).await.err());
     ensure!(refusal.contains("is suspended"), "{refusal}");
     tailnet.balancer.route_to(|_| true).await?;
     expect_warning(tailnet, true).await?;
 
     context.step("Carol is restored");
-    tailnet
-        .administer("users restore carol@example.com")
-        .await?;
+    tailnet.administer("users restore carol@example.com").await?;
     join(tailnet, "second", key).await?.reach("server").await?;
     expect_warning(tailnet, false).await?;
     Ok(server)
@@ -105,9 +101,7 @@ async fn join(tailnet: &mut Tailnet, hostname: &str, key: &str) -> Result<Tailsc
 
 /// Runs a command with the key of Carol's login.
 async fn as_carol(context: &Context, line: &str) -> Result<Value> {
-    let done = command(context, &format!("{line} -o json"))
-        .output()
-        .await?;
+    let done = command(context, &format!("{line} -o json")).output().await?;
     let errors = String::from_utf8_lossy(&done.stderr);
     ensure!(done.status.success(), "{line}: {errors}");
     Ok(serde_json::from_slice(&done.stdout)?)

@@ -22,48 +22,28 @@ pub(crate) async fn change_of_provider(context: Context) -> Result<()> {
     let before = access(&mut sso).await?;
 
     context.step("the replicas get the next provider, at which one person logs in too early");
-    let changed = format!(
-        "{}\n  claims: {{groups: \"{TEAMS}\"}}",
-        Provider::NEXT_ISSUER
-    );
+    let changed = format!("{}\n  claims: {{groups: \"{TEAMS}\"}}", Provider::NEXT_ISSUER);
     for replica in 0..3 {
-        reload(
-            &sso.tailnet.cluster,
-            replica,
-            &[(Provider::ISSUER, &changed)],
-        )
-        .await?;
+        reload(&sso.tailnet.cluster, replica, &[(Provider::ISSUER, &changed)]).await?;
     }
-    expect_status(&sso.tailnet.cluster, "warnings", |it| {
-        !it.contains("different")
-    })
-    .await?;
+    expect_status(&sso.tailnet.cluster, "warnings", |it| !it.contains("different")).await?;
     sso.provider.stop().await?;
     let (phone, link) = sso.begin("phone", "").await?;
-    sso.confirm(&link, "new-0")
-        .await?
-        .expect(200, "users link")?;
-    expect_status(&sso.tailnet.cluster, "warnings", |it| {
-        it.contains("as user0@example.com")
-    })
-    .await?;
+    sso.confirm(&link, "new-0").await?.expect(200, "users link")?;
+    expect_status(&sso.tailnet.cluster, "warnings", |it| it.contains("as user0@example.com"))
+        .await?;
 
     context.step("the commands of the guide move everybody");
-    let commands = GUIDE
-        .lines()
-        .filter_map(|it| it.strip_prefix("hydrascale users link --from-issuer "));
+    let commands =
+        GUIDE.lines().filter_map(|it| it.strip_prefix("hydrascale users link --from-issuer "));
     for rest in commands.map(|it| it.split("  #").next().unwrap_or_default().trim_end()) {
         let rest = rest.replace("https://old.example.com", Provider::ISSUER);
-        let links = sso
-            .tailnet
-            .administer(&format!("users link --force --from-issuer {rest}"))
-            .await?;
+        let links =
+            sso.tailnet.administer(&format!("users link --force --from-issuer {rest}")).await?;
         ensure!(links.as_array().map(Vec::len) == Some(USERS), "{links}");
     }
     phone.reach("server").await?;
-    sso.tailnet
-        .administer("nodes delete --force -i phone")
-        .await?;
+    sso.tailnet.administer("nodes delete --force -i phone").await?;
     for number in 0..USERS {
         sign_in(&format!("new-{number}")).await?;
     }
@@ -71,10 +51,7 @@ pub(crate) async fn change_of_provider(context: Context) -> Result<()> {
     ensure!(!users.to_string().contains(Provider::ISSUER), "{users}");
     ensure!(users.as_array().map(Vec::len) == Some(USERS + 1), "{users}");
     let after = access(&mut sso).await?;
-    ensure!(
-        after == before,
-        "the access has changed from {before} to {after}"
-    );
+    ensure!(after == before, "the access has changed from {before} to {after}");
     laptop.reach("server").await
 }
 
@@ -83,26 +60,15 @@ pub(crate) async fn change_of_provider(context: Context) -> Result<()> {
 async fn fill_tailnet(sso: &mut Sso, next: &Provider) -> Result<(Tailscaled, Tailscaled)> {
     let (rest, mut grants) = (Rest::new(&sso.tailnet.cluster).await?, Vec::new());
     for number in 0..USERS {
-        let (old, new, team) = (
-            format!("user{number}"),
-            format!("new-{number}"),
-            format!("team{}", number % 3),
-        );
+        let (old, new, team) =
+            (format!("user{number}"), format!("new-{number}"), format!("team{}", number % 3));
         sso.provider.set_groups(&old, &[&team])?;
         next.set_claim(&new, "email", format!("{old}@example.com"))?;
         next.set_claim(&new, TEAMS, json!([team]))?;
         sign_in(&old).await?;
-        rest.register(
-            &sso.tailnet.create_key(&format!("--user {old}")).await?,
-            &old,
-            &[],
-        )
-        .await?;
-        let sources = [
-            format!("{old}@"),
-            format!("{old}@example.com"),
-            format!("group:{team}@default"),
-        ];
+        rest.register(&sso.tailnet.create_key(&format!("--user {old}")).await?, &old, &[]).await?;
+        let sources =
+            [format!("{old}@"), format!("{old}@example.com"), format!("group:{team}@default")];
         let grant = |(kind, src): (usize, String)| json!({"src": [src], "dst": ["alice@"], "ip": [(1000 * kind + number).to_string()]});
         grants.extend((1..).zip(sources).map(grant));
     }
@@ -115,18 +81,12 @@ async fn sign_in(account: &str) -> Result<()> {
     let http = reqwest::Client::builder().no_proxy().tls_certs_only([]);
     let http = http.redirect(reqwest::redirect::Policy::none()).build()?;
     let link = Balancer::url() + "/cli/device";
-    User::new(account.to_owned(), http)
-        .sign_in(&link)
-        .await
-        .context(account.to_owned())
+    User::new(account.to_owned(), http).sign_in(&link).await.context(account.to_owned())
 }
 
 /// Returns which nodes each rule connects.
 async fn access(sso: &mut Sso) -> Result<Value> {
     let access = sso.tailnet.administer("policy access").await?;
-    ensure!(
-        access["entries"].as_array().map(Vec::len) == Some(3 * USERS),
-        "{access}"
-    );
+    ensure!(access["entries"].as_array().map(Vec::len) == Some(3 * USERS), "{access}");
     Ok(access)
 }

@@ -18,10 +18,7 @@ pub(crate) async fn follows(context: Context) -> Result<()> {
     change_group(&mut sso, "second").await?;
     sso.provider.stop().await?;
     expect(&mut sso, "cluster status", "token refresh").await?;
-    ensure!(
-        laptop.status().await?["BackendState"] == "Running",
-        "an outage suspended the user"
-    );
+    ensure!(laptop.status().await?["BackendState"] == "Running", "an outage suspended the user");
     sso.provider.restart().await?;
     change_group(&mut sso, "third").await?;
 
@@ -40,9 +37,7 @@ pub(crate) async fn grace(context: Context) -> Result<()> {
     sso.provider.set_disabled("carol", true)?;
     sso.provider.set_disabled("dave", true)?;
     expect(&mut sso, "cluster status", "2 users must log in again").await?;
-    laptop
-        .expect("status", "To keep your access, log in before")
-        .await?;
+    laptop.expect("status", "To keep your access, log in before").await?;
     laptop.reach("phone").await?;
     sso.tailnet.administer("oidc grace end").await?;
     phone.expect_state("NeedsLogin").await?;

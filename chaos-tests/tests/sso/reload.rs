@@ -32,10 +32,7 @@ pub(crate) async fn changes(context: Context) -> Result<()> {
     reload(cluster, 0, &CHANGES).await?;
     let keys = "dns.base_domain, dns.extra_records, oidc.allowed_users: different";
     let restart = "restart the replica to apply the changes of unix_socket_permission";
-    expect_status(cluster, "warnings", |it| {
-        it.contains(keys) && it.contains(restart)
-    })
-    .await?;
+    expect_status(cluster, "warnings", |it| it.contains(keys) && it.contains(restart)).await?;
 
     context.step("all replicas have them, and clients get them without a new stream");
     reload(cluster, 1, &CHANGES).await?;

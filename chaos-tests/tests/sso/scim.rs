@@ -29,12 +29,7 @@ pub(crate) async fn cuts(context: Context) -> Result<()> {
     let pairs = join_pairs(&mut sso).await?;
     let member = |op| patch(op, "members", json!([{"value": id}]));
     for (step, path, change, undo) in [
-        (
-            "removal from the group",
-            &group,
-            member("Remove"),
-            member("Add"),
-        ),
+        ("removal from the group", &group, member("Remove"), member("Add")),
         ("deactivation", &user, active("False"), active("True")),
     ] {
         let (connections, since) = (connect(&pairs).await?, Instant::now());
@@ -106,10 +101,7 @@ async fn start(context: &Context, more_keys: &str) -> Result<Sso> {
     let file = context.scratch().join("scim.token");
     std::fs::write(&file, TOKEN)?;
     let lines = format!("\n  scim: {{token_path: {file:?}{more_keys}}}");
-    let options = Options {
-        proxied: true,
-        ..Options::default()
-    };
+    let options = Options { proxied: true, ..Options::default() };
     let mut sso = Sso::start_with(context, &lines, options).await?;
     let grant = json!({"src": ["group:ops@default"], "dst": ["alice@"], "ip": ["*"]});
     sso.tailnet.set_policy(&json!({"grants": [grant]})).await?;
@@ -124,9 +116,7 @@ async fn join_pairs(sso: &mut Sso) -> Result<Vec<Pair>> {
         sso.tailnet.balancer.route_to(|it| it == replica).await?;
         let options = sso.tailnet.client(&format!("server-{replica}"));
         let server = Tailscaled::start(Program::Tailscale, &options).await?;
-        server
-            .up(&format!("--auth-key={}", options.auth_key))
-            .await?;
+        server.up(&format!("--auth-key={}", options.auth_key)).await?;
         let (laptop, url) = sso.begin(&format!("laptop-{replica}"), "").await?;
         sso.confirm(&url, "carol").await?;
         laptop.expect_state("Running").await?;
@@ -157,17 +147,11 @@ async fn expect_cuts(
 ) -> Result<()> {
     for (replica, flow) in connections.into_iter().enumerate() {
         let last = flow.last_byte().await.context(step.to_owned())?;
-        ensure!(
-            last + CUT_LIMIT / 4 > since,
-            "{step}: ended before the request"
-        );
+        ensure!(last + CUT_LIMIT / 4 > since, "{step}: ended before the request");
         let time = last.saturating_duration_since(since);
         let name = format!("{step}, last byte on replica {replica}");
         context.measured(&name, format!("{time:.0?}"));
-        ensure!(
-            time <= CUT_LIMIT || alone == Some(replica),
-            "{step}: {time:?}"
-        );
+        ensure!(time <= CUT_LIMIT || alone == Some(replica), "{step}: {time:?}");
     }
     Ok(())
 }
@@ -188,16 +172,9 @@ async fn create(sso: &Sso, path: &str, resource: Value) -> Result<String> {
 async fn send(sso: &Sso, replica: usize, method: &str, path: &str, body: &Value) -> Result<Value> {
     let address = sso.tailnet.cluster.replica(replica)?.client_address();
     // Loading the certificates of the system would add to the measured time.
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .tls_certs_only([])
-        .build()?;
+    let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).build()?;
     let request = client.request(method.parse()?, format!("http://{address}/scim/v2/{path}"));
-    let response = request
-        .bearer_auth(TOKEN)
-        .body(body.to_string())
-        .send()
-        .await?;
+    let response = request.bearer_auth(TOKEN).body(body.to_string()).send().await?;
     let (status, text) = (response.status(), response.text().await?);
     ensure!(status.is_success(), "{status}: {method} {path}: {text}");
     Ok(serde_json::from_str(&text).unwrap_or_default())

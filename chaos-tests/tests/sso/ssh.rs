@@ -10,9 +10,7 @@ use serde_json::json;
 pub(crate) async fn check(context: Context) -> Result<()> {
     let mut sso = Sso::start(&context, "").await?;
     let laptop = sso.join("laptop", "carol", "").await?;
-    let Sso {
-        tailnet, browser, ..
-    } = &mut sso;
+    let Sso { tailnet, browser, .. } = &mut sso;
     let policy = json!({
         "tagOwners": {"tag:server": []},
         "acls": [{"action": "accept", "src": ["carol@"], "dst": ["tag:server:22"]}],
@@ -21,9 +19,7 @@ pub(crate) async fn check(context: Context) -> Result<()> {
     tailnet.set_policy(&policy).await?;
     let mut options = tailnet.client("server");
     options.auth_key = tailnet.create_key("--tags tag:server").await?;
-    let server = tailnet
-        .join_with(Program::Tailscale, &options, "--ssh")
-        .await?;
+    let server = tailnet.join_with(Program::Tailscale, &options, "--ssh").await?;
     netns::add_account("deploy", options.user, server.home())?;
     laptop.reach("server").await?;
 
@@ -35,20 +31,11 @@ pub(crate) async fn check(context: Context) -> Result<()> {
     browser.click("Sign in with").await?;
     let question = browser.submit_login("carol").await?;
     question.expect(200, "deploy")?;
-    ensure!(
-        !has_run(&login),
-        "the login did not wait for the confirmation"
-    );
+    ensure!(!has_run(&login), "the login did not wait for the confirmation");
 
     tailnet.route_to_next().await?;
-    browser
-        .sign_in(link, "dave")
-        .await?
-        .expect(403, "does not own")?;
-    browser
-        .sign_in(link, "carol")
-        .await?
-        .expect(200, "deploy")?;
+    browser.sign_in(link, "dave").await?.expect(403, "does not own")?;
+    browser.sign_in(link, "carol").await?.expect(200, "deploy")?;
     tailnet.kill_leader().await?;
     ensure!(!has_run(&login), "another account approved the login");
     browser.click("Approve").await?.expect(200, "approved")?;

@@ -60,10 +60,7 @@ async fn check_rival_is_hidden(cluster: &Cluster, administrator: &str) -> Result
     ] {
         let (own, foreign) = (answer(path, own).await?, answer(path, foreign).await?);
         ensure!(own.0 == 200, "{path}: {own:?}");
-        ensure!(
-            foreign.0 != 200 && foreign == answer(path, missing).await?,
-            "{path}: {foreign:?}"
-        );
+        ensure!(foreign.0 != 200 && foreign == answer(path, missing).await?, "{path}: {foreign:?}");
     }
     Ok(())
 }

@@ -17,10 +17,8 @@ pub(super) async fn own_tailnet(context: Context) -> Result<()> {
         finish_client(client).await?;
         bail!("the Go client has printed no key");
     };
-    let (runner, _server) = tokio::try_join!(
-        join(&context, "runner", &key),
-        join(&context, "server", &key)
-    )?;
+    let (runner, _server) =
+        tokio::try_join!(join(&context, "runner", &key), join(&context, "server", &key))?;
     runner.reach("server").await?;
     runner.expect("dns status --all", "search.test").await?;
     input.write_all(b"\n").await?;

@@ -51,10 +51,7 @@ async fn use_headscale(context: &Context) -> Result<([Tailscaled; 2], String)> {
     let mut process = old.start(&["--new-tailnet"])?;
     old.wait_ready().await?;
     old.command("users create alice").await?;
-    let key = text(
-        &old.command("preauthkeys create -u alice --reusable")
-            .await?["key"],
-    )?;
+    let key = text(&old.command("preauthkeys create -u alice --reusable").await?["key"])?;
     let url = format!("http://{ADDRESS}");
     let join =
         async |hostname| Tailscaled::join(&ClientOptions::new(context, hostname, &url, &key)).await;

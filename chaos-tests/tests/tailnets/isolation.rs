@@ -68,13 +68,7 @@ async fn start_sides(
     ];
     Ok([
         Side::start(tailnet, ("default", "tail.test"), (first, one), laptop).await?,
-        Side::start(
-            tailnet,
-            ("staging", "staging.ts.internal"),
-            (further, other),
-            laptop,
-        )
-        .await?,
+        Side::start(tailnet, ("staging", "staging.ts.internal"), (further, other), laptop).await?,
     ])
 }
 
@@ -103,9 +97,7 @@ async fn forget_former_relays(laptop: Tailscaled) -> Result<Tailscaled> {
 /// Starts a host to which neither the laptop nor the router of the other tailnet has a route.
 async fn start_host(address: &str, laptop: &Tailscaled, other: &ClientOptions) -> Result<Host> {
     let user = other.user;
-    ip(&format!(
-        "rule add pref 10 uidrange {user}-{user} to {address} unreachable"
-    ))?;
+    ip(&format!("rule add pref 10 uidrange {user}-{user} to {address} unreachable"))?;
     Host::start(address, laptop.user()).await
 }
 
@@ -118,22 +110,14 @@ impl Side {
         laptop: &Tailscaled,
     ) -> Result<Self> {
         let flags = format!("--advertise-routes={SUBNET}");
-        let router = tailnet
-            .join_with(Program::Tailscale, &options, &flags)
-            .await?;
+        let router = tailnet.join_with(Program::Tailscale, &options, &flags).await?;
         let approve = format!("nodes approve-routes {ROUTER} --add {SUBNET} --tailnet {name}");
         tailnet.administer(&approve).await?;
         let (url, key) = (options.control_url, options.auth_key);
         let flags = format!("--hostname=laptop --accept-routes --nickname={name}");
         let login = format!("login --login-server={url} --auth-key={key} {flags}");
         laptop.run(&login).await?;
-        Ok(Self {
-            name,
-            domain,
-            key,
-            router,
-            host,
-        })
+        Ok(Self { name, domain, key, router, host })
     }
 
     fn router_name(&self) -> String {

@@ -97,10 +97,7 @@ impl Site {
     /// Credentials are refused as soon as the command has returned. The first tailnet works on.
     async fn check_closed(&self) -> Result<()> {
         let answer = get(&self.cluster, "/api/v1/node", &self.api_key).await?;
-        ensure!(
-            answer.status == 401 && answer.body.contains(CLOSED),
-            "{answer:?}"
-        );
+        ensure!(answer.status == 401 && answer.body.contains(CLOSED), "{answer:?}");
         check_refused(connect(&self.cluster, &self.key).await, CLOSED)?;
         for client in [&self.server, &self.laptop] {
             client.expect_status("\"Peer\": null").await?;
@@ -147,11 +144,7 @@ impl Site {
         wait_for_end(stream).await?;
         check_refused(run(cluster, "tailnets restore acme").await, "no tailnet")?;
         run(cluster, "tailnets create acme").await?;
-        ensure!(
-            names(cluster, "nodes list --tailnet acme")
-                .await?
-                .is_empty()
-        );
+        ensure!(names(cluster, "nodes list --tailnet acme").await?.is_empty());
         ensure!(get(cluster, "/api/v1/node", &self.api_key).await?.status == 401);
         check_refused(connect(cluster, &self.key).await, "key")
     }
@@ -174,10 +167,8 @@ async fn log_in(context: &Context, cluster: &Cluster) -> Result<Tailscaled> {
 /// Registers a simulated node, and returns its map stream after the first map.
 async fn connect(cluster: &Cluster, key: &str) -> Result<MapStream> {
     let server = cluster.replica(0)?.client_address();
-    let (server_key, identity) = (
-        fetch_server_key(server).await?,
-        Identity::generate(&mut rand::rng()),
-    );
+    let (server_key, identity) =
+        (fetch_server_key(server).await?, Identity::generate(&mut rand::rng()));
     let mut connection = Connection::open(server, &server_key, &identity, CAPVER).await?;
     let registration = Registration {
         auth_key: key.to_owned(),

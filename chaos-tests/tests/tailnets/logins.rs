@@ -14,10 +14,8 @@ use super::commands::{approve, check_refused, create_tailnet, names, run, start_
 pub(super) async fn required_tailnet(context: Context) -> Result<()> {
     let (cluster, _balancer) = start_single(&context).await?;
     let first_key = cluster.create_auth_key("alice").await?;
-    let (key, rival_key) = (
-        create_tailnet(&cluster, "acme").await?,
-        create_tailnet(&cluster, "rival").await?,
-    );
+    let (key, rival_key) =
+        (create_tailnet(&cluster, "acme").await?, create_tailnet(&cluster, "rival").await?);
     for (hostname, key) in [("first", first_key), ("rival", rival_key)] {
         let client = start_managed(&context, hostname).await?;
         let login = client.up(&format!("--auth-key={key}")).await;
@@ -63,9 +61,7 @@ pub(super) async fn single_sign_on(context: Context) -> Result<()> {
     ensure!(!page.text.contains("Sign in with"), "{}", page.text);
 
     let rules = "--users carol@example.com --role auditor=acme-audit";
-    sso.tailnet
-        .administer(&format!("tailnets sso set acme {rules}"))
-        .await?;
+    sso.tailnet.administer(&format!("tailnets sso set acme {rules}")).await?;
     sso.tailnet.kill_leader().await?;
     let page = sso.browser.sign_in(&link, "dave").await?;
     page.expect(403, "not allowed")?;

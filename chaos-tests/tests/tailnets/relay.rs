@@ -79,10 +79,7 @@ impl Client {
     async fn connect(replica: &Replica, auth_key: &str) -> Result<Self> {
         let node = Node::generate();
         node.register(replica.client_address(), auth_key).await?;
-        let target = Target {
-            scheme: Scheme::Https,
-            address: (replica.ip(), RELAY_PORT).into(),
-        };
+        let target = Target { scheme: Scheme::Https, address: (replica.ip(), RELAY_PORT).into() };
         Ok(Self {
             key: node.key(),
             frames: derp::open(target.dial().await?, target.address, &node).await?,

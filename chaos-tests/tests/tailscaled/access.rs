@@ -23,9 +23,7 @@ pub(crate) async fn exit_nodes(context: Context) -> Result<()> {
             "grants": [{"src": ["autogroup:member"], "dst": [dst], "via": via, "ip": ["*"]}],
         })
     };
-    tailnet
-        .set_policy(&policy("autogroup:internet", &["tag:exit"]))
-        .await?;
+    tailnet.set_policy(&policy("autogroup:internet", &["tag:exit"])).await?;
     let (laptop, user) = join(&mut tailnet, "laptop", "").await?;
     let open = Host::start("203.0.113.17", user).await?;
     let removed = Host::start("203.0.113.217", user).await?;
@@ -68,9 +66,7 @@ pub(crate) async fn stored_filter(context: Context) -> Result<()> {
         json!({"grants": Vec::from_iter(hosts.iter().map(grant))})
     };
     tailnet.set_policy(&policy(&[&open, &closed])).await?;
-    let router = tailnet
-        .join("router", &format!("--advertise-routes={SUBNET}"))
-        .await?;
+    let router = tailnet.join("router", &format!("--advertise-routes={SUBNET}")).await?;
     approve(&mut tailnet, &router, SUBNET).await?;
     laptop.expect(&closed.connect, GREETING).await?;
 

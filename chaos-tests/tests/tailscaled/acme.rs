@@ -58,26 +58,16 @@ pub(crate) async fn one_order(context: Context) -> Result<()> {
     world.pebble.wait_for("POST /my-order/").await?;
     world.pebble.signal(Signal::Stop).await?;
     world.tailnet.cluster.kill(leader).await?;
-    ensure!(
-        world.pebble.times("POST /chalZ/").is_empty(),
-        "the validation has begun"
-    );
+    ensure!(world.pebble.times("POST /chalZ/").is_empty(), "the validation has begun");
     let follower = 3 - leader - world.tailnet.cluster.leader().await?;
-    world
-        .tailnet
-        .balancer
-        .route_to(|index| index == follower)
-        .await?;
+    world.tailnet.balancer.route_to(|index| index == follower).await?;
     world.pebble.signal(Signal::Continue).await?;
     let first = world.next_certificate("").await?;
     world.check_delay()?;
     world.check_orders(1)?;
     let follower = world.tailnet.cluster.replica(follower)?;
     let answered = follower.metric("hydrascale_acme_challenges_total").await?;
-    ensure!(
-        answered == 3.0,
-        "the follower answered {answered} of 3 validations"
-    );
+    ensure!(answered == 3.0, "the follower answered {answered} of 3 validations");
     world.tailnet.cluster.up(leader).await?;
 
     let second = renew_under_connections(&mut world, &first).await?;
@@ -92,12 +82,7 @@ pub(crate) async fn one_order(context: Context) -> Result<()> {
         wait_served(&world.context, cluster, &second).await?;
     }
     let has_asked = async || (world.pebble.times("renewalInfo").len() > asked).then_some(());
-    wait::until(
-        "the new leader has checked the certificate",
-        LIMIT,
-        has_asked,
-    )
-    .await?;
+    wait::until("the new leader has checked the certificate", LIMIT, has_asked).await?;
     world.check_orders(2)
 }
 
@@ -105,10 +90,7 @@ pub(crate) async fn one_order(context: Context) -> Result<()> {
 async fn renew_under_connections(world: &mut World, old: &str) -> Result<String> {
     world.tailnet.balancer.route_to(|_| true).await?;
     world.tailnet.balancer.wait_checked().await?;
-    let clients = [
-        world.join("laptop", 1).await?,
-        world.join("server", 2).await?,
-    ];
+    let clients = [world.join("laptop", 1).await?, world.join("server", 2).await?];
     for client in &clients {
         wait_for_all_relays(client).await?;
     }
@@ -127,12 +109,8 @@ async fn renew_under_connections(world: &mut World, old: &str) -> Result<String>
     for (client, mark) in clients.iter().zip(marks) {
         client.reach("phone").await?;
         // Other lines with `PollNetMap` are reports of endpoints, which a client sends at any time.
-        let signs = [
-            "derp-region-redefined",
-            "derp.Recv",
-            "PollNetMap: stream=true",
-            "error: PollNetMap",
-        ];
+        let signs =
+            ["derp-region-redefined", "derp.Recv", "PollNetMap: stream=true", "error: PollNetMap"];
         let is_sign = |line: &str| signs.iter().any(|sign| line.contains(sign));
         let lines = client.process().log().lines_since(mark, is_sign);
         ensure!(lines.is_empty(), "a connection has ended: {lines:?}");
@@ -156,26 +134,16 @@ async fn wait_for_all_relays(client: &Tailscaled) -> Result<()> {
 
 pub(crate) async fn tls_alpn_and_renewal_information(context: Context) -> Result<()> {
     let keys = keys!(14001, "tls_letsencrypt_challenge_type: TLS-ALPN-01");
-    let settings = Settings {
-        lifetime: Duration::from_hours(6 * 24),
-        ..Settings::default()
-    };
+    let settings = Settings { lifetime: Duration::from_hours(6 * 24), ..Settings::default() };
     let mut world = World::start(context, settings, keys, "").await?;
     let first = world.first_certificate().await?;
     world.pebble.wait_for("renewalInfo").await?;
     let _laptop = world.join("laptop", 0).await?;
     let replica = world.tailnet.cluster.replica(0)?;
-    let days_left = (replica
-        .metric("hydrascale_acme_expiry_timestamp_seconds")
-        .await?
-        - replica
-            .metric("hydrascale_acme_renewal_timestamp_seconds")
-            .await?)
+    let days_left = (replica.metric("hydrascale_acme_expiry_timestamp_seconds").await?
+        - replica.metric("hydrascale_acme_renewal_timestamp_seconds").await?)
         / 86_400.0;
-    ensure!(
-        (0.99..3.01).contains(&days_left),
-        "the renewal is {days_left} days before the end"
-    );
+    ensure!((0.99..3.01).contains(&days_left), "the renewal is {days_left} days before the end");
 
     let past = json!({"start": "2020-01-01T00:00:00Z", "end": "2020-01-02T00:00:00Z"});
     world.pebble.suggest_window(&first, &past).await?;
@@ -211,25 +179,16 @@ pub(crate) async fn doctor_and_port_80(context: Context) -> Result<()> {
 
 pub(crate) async fn two_thirds(context: Context) -> Result<()> {
     let keys = keys!(14000, "tls_letsencrypt_listen: $ADDRESS:80");
-    let settings = Settings {
-        lifetime: Duration::from_secs(30),
-        ..Settings::default()
-    };
+    let settings = Settings { lifetime: Duration::from_secs(30), ..Settings::default() };
     let mut world = World::start(context, settings, keys, "").await?;
-    world
-        .pebble
-        .intercept("http-request return status 503 if { path_sub renewalInfo }")
-        .await?;
+    world.pebble.intercept("http-request return status 503 if { path_sub renewalInfo }").await?;
     let first = world.first_certificate().await?;
     world.wait_warning("renewal information").await?;
     world.tailnet.kill_leader().await?;
     world.next_certificate(&first).await?;
     world.check_orders(2)?;
     let age = world.pebble.times(ORDERED)[1] - world.pebble.times(ISSUED)[0];
-    ensure!(
-        (18..28).contains(&age.as_secs()),
-        "renewed after {age:?} of 30 s"
-    );
+    ensure!((18..28).contains(&age.as_secs()), "renewed after {age:?} of 30 s");
     Ok(())
 }
 
@@ -238,10 +197,7 @@ pub(crate) async fn own_name_servers(context: Context) -> Result<()> {
 }
 
 pub(crate) async fn dynamic_updates(context: Context) -> Result<()> {
-    fs::write(
-        context.scratch().join("tsig.secret"),
-        BASE64.encode(&knot::SECRET),
-    )?;
+    fs::write(context.scratch().join("tsig.secret"), BASE64.encode(&knot::SECRET))?;
     let _primary = knot::primary(&context, &knot::SECRET).await?;
     let _secondary = knot::secondary(&context).await?;
     by_dns(context, knot::SECONDARY, dns::RFC_2136).await
@@ -284,29 +240,16 @@ pub(crate) async fn failing_authority(context: Context) -> Result<()> {
     world.next_certificate(&first).await?;
     let orders = world.pebble.times(ORDERED);
     ensure!(orders.len() == 3, "there are {} orders", orders.len());
-    ensure!(
-        (orders[2] - limited_at).as_secs() >= 25,
-        "Retry-After was ignored"
-    );
-    let status = world
-        .tailnet
-        .administer("cluster status")
-        .await?
-        .to_string();
-    ensure!(
-        !status.contains("next attempt"),
-        "the warning stays: {status}"
-    );
+    ensure!((orders[2] - limited_at).as_secs() >= 25, "Retry-After was ignored");
+    let status = world.tailnet.administer("cluster status").await?.to_string();
+    ensure!(!status.contains("next attempt"), "the warning stays: {status}");
     Ok(())
 }
 
 pub(crate) async fn switching(context: Context) -> Result<()> {
     // Only one replica at a time can have this address.
     let keys = keys!(14001, "tls_letsencrypt_listen: 10.99.0.1:81");
-    let settings = Settings {
-        http_port: 81,
-        ..Settings::default()
-    };
+    let settings = Settings { http_port: 81, ..Settings::default() };
     let mut world = World::start(context, settings, keys, "").await?;
     let first = world.first_certificate().await?;
     world.wait_warning("cannot listen on 10.99.0.1:81").await?;
@@ -319,10 +262,7 @@ pub(crate) async fn switching(context: Context) -> Result<()> {
         ("enable", 200, Some(302), CONTROL_NAME),
         ("enable --tls-only", 302, Some(302), CONTROL_NAME),
     ] {
-        world
-            .tailnet
-            .administer(&format!("certificate {command}"))
-            .await?;
+        world.tailnet.administer(&format!("certificate {command}")).await?;
         wait_status(client_port, Some(plain)).await?;
         wait_status((BALANCER_IP, 81).into(), listener).await?;
         laptop.expect("debug derp-map", cert_name).await?;
@@ -341,9 +281,7 @@ async fn wait_status(address: SocketAddr, status: Option<u16>) -> Result<()> {
         let answer = http::get(address, "/version", LIMIT).await.ok();
         (answer.map(|it| it.status) == status).then_some(())
     };
-    wait::until(&format!("{address} answers {status:?}"), LIMIT, look)
-        .await
-        .map(drop)
+    wait::until(&format!("{address} answers {status:?}"), LIMIT, look).await.map(drop)
 }
 
 impl World {
@@ -357,26 +295,15 @@ impl World {
         netns::add_host(CONTROL_NAME, &BALANCER_IP.to_string())?;
         let pebble = pebble::start(&context, settings).await?;
         pebble.signal(Signal::Stop).await?;
-        let options = Options {
-            tls: Tls::Acme,
-            blocks,
-            dns_lines,
-            ..Options::default()
-        };
+        let options = Options { tls: Tls::Acme, blocks, dns_lines, ..Options::default() };
         let tailnet = Tailnet::start_with(&context, options).await?;
-        Ok(Self {
-            context,
-            tailnet,
-            pebble,
-        })
+        Ok(Self { context, tailnet, pebble })
     }
 
     /// Starts a client that reaches its peers only through relays.
     async fn join(&mut self, hostname: &str, home: usize) -> Result<Tailscaled> {
         let options = self.tailnet.client_at(hostname, home, Paths::Relayed)?;
-        self.tailnet
-            .join_with(Program::Tailscale, &options, "")
-            .await
+        self.tailnet.join_with(Program::Tailscale, &options, "").await
     }
 
     async fn first_certificate(&self) -> Result<String> {
@@ -387,9 +314,7 @@ impl World {
     /// Waits until every listener serves another chain than `old`, and returns it.
     async fn next_certificate(&self, old: &str) -> Result<String> {
         let is_new = |chain: &Value| chain.is_string() && *chain != old;
-        let status = self
-            .wait_answer("certificate", |it| is_new(&it["chain"]))
-            .await?;
+        let status = self.wait_answer("certificate", |it| is_new(&it["chain"])).await?;
         let chain = status["chain"].as_str().unwrap_or_default();
         wait_served(&self.context, &self.tailnet.cluster, chain).await?;
         Ok(chain.to_owned())
@@ -403,18 +328,11 @@ impl World {
     }
 
     async fn wait_answer(&self, route: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
-        let (_, replica) = self
-            .tailnet
-            .cluster
-            .running()
-            .last()
-            .context("no replica")?;
+        let (_, replica) = self.tailnet.cluster.running().last().context("no replica")?;
         let (path, mut last) = (format!("/api/v1/{route}"), Value::Null);
         let look = async || {
             sleep(Duration::from_millis(50)).await;
-            let answer = http::get_local(&replica.socket(), &path, LIMIT)
-                .await
-                .ok()?;
+            let answer = http::get_local(&replica.socket(), &path, LIMIT).await.ok()?;
             last = serde_json::from_str(&answer.body).ok()?;
             holds(&last).then_some(())
         };
@@ -424,22 +342,14 @@ impl World {
     }
 
     fn check_delay(&self) -> Result<()> {
-        let delay = self
-            .pebble
-            .times(ISSUED)
-            .last()
-            .context("no certificate")?
-            .elapsed();
+        let delay = self.pebble.times(ISSUED).last().context("no certificate")?.elapsed();
         let what = "time until every listener serves an issued certificate";
         self.context.check_time(what, delay, SERVE_LIMIT)
     }
 
     fn check_orders(&self, count: usize) -> Result<()> {
         let found = [ORDERED, ISSUED].map(|text| self.pebble.times(text).len());
-        ensure!(
-            found == [count; 2],
-            "orders and certificates are {found:?}, not {count}"
-        );
+        ensure!(found == [count; 2], "orders and certificates are {found:?}, not {count}");
         Ok(())
     }
 }

@@ -18,10 +18,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const NODE: &str = "node: {expiry_warning: 36500d, client_version: {recommended: 99.0.0}}";
 
 pub(crate) async fn pools_and_messages(context: Context) -> Result<()> {
-    let options = Options {
-        blocks: NODE,
-        ..Options::default()
-    };
+    let options = Options { blocks: NODE, ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let pools = ["100.81.0.7/32", "100.82.0.7/32"];
     let policy = json!({"nodeAttrs": [{"target": ["alice@"], "ipPool": pools}]});
@@ -40,9 +37,7 @@ pub(crate) async fn pools_and_messages(context: Context) -> Result<()> {
     laptop.resolve("server.tail.test", "100.64.9.9").await?;
     laptop.reach("server").await?;
 
-    server
-        .expect("status", "recommends Tailscale 99.0.0")
-        .await?;
+    server.expect("status", "recommends Tailscale 99.0.0").await?;
     let line = format!("nodes expire -i {id} -e 2099-01-01T00:00:00Z");
     tailnet.administer(&line).await?;
     server.expect("status", "expires at 2099-01-01").await?;
@@ -58,17 +53,13 @@ async fn require_update(tailnet: &mut Tailnet, running: &Tailscaled) -> Result<(
         fs::write(file, text)?;
         replica.signal(Signal::Hangup).await?;
     }
-    running
-        .expect("status", "requires Tailscale 99.0.0")
-        .await?;
+    running.expect("status", "requires Tailscale 99.0.0").await?;
     refused(tailnet, "tablet", "update it to 99.0.0").await?;
     for (index, _) in tailnet.cluster.running() {
         let is_listed = async || {
             let status = tailnet.cluster.status(index).await.ok()?;
             let warnings = status["warnings"].to_string();
-            warnings
-                .contains("in the last day: tablet (1.")
-                .then_some(())
+            warnings.contains("in the last day: tablet (1.").then_some(())
         };
         wait::until("the status names the refused client", LIMIT, is_listed).await?;
     }

@@ -32,10 +32,7 @@ pub(crate) async fn posture(context: Context) -> Result<()> {
     let report =
         async |value| set_device_attributes(&laptop, &json!({"self:encrypted": value})).await;
     let claim = set_device_attributes(&laptop, &json!({"custom:prod": true})).await;
-    ensure!(
-        format!("{claim:?}").contains("start with self:"),
-        "{claim:?}"
-    );
+    ensure!(format!("{claim:?}").contains("start with self:"), "{claim:?}");
     expect_no_access(&laptop, &server).await?;
     report(Some(true)).await?;
     laptop.expect(PING, "pong").await?;
@@ -49,15 +46,11 @@ pub(crate) async fn posture(context: Context) -> Result<()> {
     })
     .await?;
     laptop.expect(PING, "pong").await?;
-    tailnet
-        .administer("nodes posture set -i 1 self:encrypted false")
-        .await?;
+    tailnet.administer("nodes posture set -i 1 self:encrypted false").await?;
     let refused = format!("{:?}", report(Some(true)).await);
     ensure!(refused.contains("set by an administrator"), "{refused}");
     expect_no_access(&laptop, &server).await?;
-    tailnet
-        .administer("nodes posture set -i 1 custom:prod")
-        .await?;
+    tailnet.administer("nodes posture set -i 1 custom:prod").await?;
     laptop.expect(PING, "pong").await.map(drop)
 }
 
@@ -74,17 +67,13 @@ pub(crate) async fn node_attributes(context: Context) -> Result<()> {
     let policy = json!({"nodeAttrs": [{"target": ["alice@"], "app": {"a.test/b": ["by-policy"]}}]});
     tailnet.set_policy(&policy).await?;
     laptop.expect_status("by-policy").await?;
-    tailnet
-        .administer(r#"nodes attributes set -i 1 a.test/b ["per-node"]"#)
-        .await?;
+    tailnet.administer(r#"nodes attributes set -i 1 a.test/b ["per-node"]"#).await?;
     let own = laptop.expect_status("per-node").await?;
     ensure!(!own.contains("by-policy"), "the laptop has both: {own}");
     let other = phone.expect_status("by-policy").await?;
     ensure!(!other.contains("per-node"), "the phone has both: {other}");
 
     tailnet.kill_leader().await?;
-    tailnet
-        .administer("nodes attributes unset -i 1 a.test/b")
-        .await?;
+    tailnet.administer("nodes attributes unset -i 1 a.test/b").await?;
     laptop.expect_status("by-policy").await.map(drop)
 }

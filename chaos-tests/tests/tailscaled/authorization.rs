@@ -37,9 +37,7 @@ pub(crate) async fn suspension(context: Context) -> Result<()> {
     let laptop = tailnet.join("laptop", "").await?;
     laptop.reach("server").await?;
     tailnet.administer("users suspend alice").await?;
-    laptop
-        .expect("status", "an administrator has suspended the account")
-        .await?;
+    laptop.expect("status", "an administrator has suspended the account").await?;
     expect_cut_off(&laptop, &server).await?;
     let refusal = tailnet.join("phone", "").await.err();
     let refusal = refusal.context("the key of a suspended user was accepted")?;

@@ -15,9 +15,7 @@ pub(crate) async fn newest(context: Context) -> Result<()> {
     let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let [peer, viewer] = [(); 2].map(|()| Identity::generate(&mut rand::rng()));
     let (_old, map) = connect(&tailnet, leader, &peer, 145).await?;
-    let id = map["Node"]["StableTailnetID"]
-        .as_str()
-        .context("there is no tailnet id")?;
+    let id = map["Node"]["StableTailnetID"].as_str().context("there is no tailnet id")?;
     let (mut stream, map) = connect(&tailnet, second, &viewer, CAPVER).await?;
     ensure!(map["Peers"][0]["Cap"] == 145, "{map}");
     ensure!(map["Node"]["StableTailnetID"] == id, "{map}");
@@ -29,9 +27,7 @@ pub(crate) async fn newest(context: Context) -> Result<()> {
         context.step(&format!("the peer restarts with version {capver}"));
         let (_open, map) = connect(&tailnet, replica, &peer, capver).await?;
         ensure!(map["Peers"][0]["Cap"] == CAPVER, "{map}");
-        stream
-            .until(|delta| delta["PeersChanged"][0]["Cap"] == capver)
-            .await?;
+        stream.until(|delta| delta["PeersChanged"][0]["Cap"] == capver).await?;
     }
 
     tailnet.restore_from_backup().await?;

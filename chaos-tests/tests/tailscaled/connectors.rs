@@ -51,14 +51,9 @@ pub(crate) async fn former_connector(context: Context) -> Result<()> {
     set_domains(&mut site.tailnet, &[SHOP]).await?;
     site.learn().await?;
     context.step("the node stops being a connector, and still advertises the route");
-    site.connector
-        .run("set --advertise-connector=false")
-        .await?;
+    site.connector.run("set --advertise-connector=false").await?;
     site.expect_withdrawn().await?;
-    site.connector
-        .expect("debug prefs", ADDRESS)
-        .await
-        .map(drop)
+    site.connector.expect("debug prefs", ADDRESS).await.map(drop)
 }
 
 /// A connector for the domains of a host, and a client that uses it.

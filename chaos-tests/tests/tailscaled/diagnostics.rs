@@ -23,11 +23,7 @@ const CONNECTED: &str = "established a DERP connection";
 
 pub(crate) async fn commands(context: Context) -> Result<()> {
     // `debug derp` reports a missing IPv6 address as an error, and up to 1.94 a pinned certificate.
-    let options = Options {
-        trusted_relays: true,
-        dual_stack_relays: true,
-        ..Options::default()
-    };
+    let options = Options { trusted_relays: true, dual_stack_relays: true, ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let laptop = tailnet.join("laptop", "").await?;
     expect_healthy(&laptop).await?;
@@ -46,9 +42,7 @@ pub(crate) async fn commands(context: Context) -> Result<()> {
 /// The command waits 5 s for STUN from each relay that stands in, although the map turns that off.
 async fn expect_relays(client: &Tailscaled, cluster: &Cluster, text: &str) -> Result<()> {
     let checks = cluster.running().map(async |(_, replica)| {
-        let output = client
-            .run(&format!("debug derp {}", replica.name()))
-            .await?;
+        let output = client.run(&format!("debug derp {}", replica.name())).await?;
         ensure!(output.contains(text), "no {text:?} in {output}");
         Ok(())
     });
@@ -76,26 +70,14 @@ pub(crate) async fn quiet(context: Context) -> Result<()> {
     let marks = logs.map(|log| log.mark());
     sleep(MINUTE).await;
     for (log, mark) in logs.into_iter().zip(marks) {
-        let count = |mark| {
-            log.lines_since(mark, |line| line.contains("PollNetMap: stream="))
-                .len()
-        };
-        ensure!(
-            count(Mark::START) > 0,
-            "the client does not log its map requests"
-        );
+        let count = |mark| log.lines_since(mark, |line| line.contains("PollNetMap: stream=")).len();
+        ensure!(count(Mark::START) > 0, "the client does not log its map requests");
         context.measured("map requests of an idle client in a minute", count(mark));
-        ensure!(
-            count(mark) <= MAP_REQUESTS_MAX,
-            "see {}",
-            log.path().display()
-        );
+        ensure!(count(mark) <= MAP_REQUESTS_MAX, "see {}", log.path().display());
     }
     for (_, replica) in tailnet.cluster.running() {
         let metrics = replica.metrics().await?;
-        let requests = metrics
-            .lines()
-            .filter(|line| line.contains("noise_requests_total{"));
+        let requests = metrics.lines().filter(|line| line.contains("noise_requests_total{"));
         // 503 is the answer during an election.
         let is_served = |line: &str| line.contains("status=\"20") || line.contains("status=\"503");
         let refused: Vec<_> = requests.filter(|line| !is_served(line)).collect();

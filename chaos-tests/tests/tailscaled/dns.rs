@@ -54,10 +54,7 @@ pub(crate) async fn own_name_servers(context: Context) -> Result<()> {
 }
 
 pub(crate) async fn dynamic_updates(context: Context) -> Result<()> {
-    fs::write(
-        context.scratch().join("tsig.secret"),
-        BASE64.encode(&knot::SECRET),
-    )?;
+    fs::write(context.scratch().join("tsig.secret"), BASE64.encode(&knot::SECRET))?;
     let mut with_other_key = knot::primary(&context, &[8; 32]).await?;
     let _secondary = knot::secondary(&context).await?;
     let _pebble = pebble::start(&context, Settings::at(knot::SECONDARY)).await?;
@@ -104,9 +101,7 @@ pub(crate) async fn records(context: Context) -> Result<()> {
     wiki.expect_status("wiki-1.tail.test").await?;
     wiki.resolve("wiki.tail.test", "100.64.0.9").await?;
     tailnet.administer("dns delete wiki.tail.test").await?;
-    laptop
-        .expect("dns query wiki.tail.test", "NameError")
-        .await?;
+    laptop.expect("dns query wiki.tail.test", "NameError").await?;
     laptop.resolve("git.tail.test", "100.64.0.77").await?;
     laptop.resolve("docs.corp.test", "192.0.2.7").await?;
 
@@ -163,12 +158,8 @@ async fn aliases(tailnet: &mut Tailnet, laptop: &Tailscaled, app: &Tailscaled) -
     let address = address.with_context(|| format!("the service has no address: {records}"))?;
     laptop.resolve("buy.tail.test", address).await?;
 
-    tailnet
-        .administer(&format!("nodes tag -i {id} -t tag:lab"))
-        .await?;
-    laptop
-        .expect("dns query git.tail.test", "NameError")
-        .await?;
+    tailnet.administer(&format!("nodes tag -i {id} -t tag:lab")).await?;
+    laptop.expect("dns query git.tail.test", "NameError").await?;
     app.expect("dns query buy.tail.test", "NameError").await?;
     app.resolve("git.tail.test", "100.64.7.7").await
 }
@@ -179,9 +170,7 @@ async fn profiles(tailnet: &mut Tailnet, laptop: &Tailscaled, app: &Tailscaled) 
         format!("group:eng --split corp.test={server} --search-domains eng.test"),
         format!("tag:lab --nameservers {server}"),
     ] {
-        tailnet
-            .administer(&format!("dns profiles set {profile}"))
-            .await?;
+        tailnet.administer(&format!("dns profiles set {profile}")).await?;
     }
     for client in [laptop, app] {
         client.resolve("docs.corp.test", "192.0.2.7").await?;
@@ -192,22 +181,14 @@ async fn profiles(tailnet: &mut Tailnet, laptop: &Tailscaled, app: &Tailscaled) 
 
     // A client that has the new search domain has also got the policy before it.
     tailnet.set_policy(&policy_with_group(&[])).await?;
-    tailnet
-        .administer("dns set search-domains all.test")
-        .await?;
+    tailnet.administer("dns set search-domains all.test").await?;
     let status = laptop.expect("dns status", "all.test").await?;
-    ensure!(
-        !status.contains("eng.test") && !status.contains("corp.test"),
-        "{status}"
-    );
+    ensure!(!status.contains("eng.test") && !status.contains("corp.test"), "{status}");
     Ok(())
 }
 
 async fn start(context: &Context, dns_lines: &'static str) -> Result<Tailnet> {
-    let options = Options {
-        dns_lines,
-        ..Options::default()
-    };
+    let options = Options { dns_lines, ..Options::default() };
     Tailnet::start_with(context, options).await
 }
 

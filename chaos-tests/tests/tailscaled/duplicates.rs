@@ -58,8 +58,7 @@ async fn copy_is_named(context: &Context, replica: usize) -> Result<()> {
     let is_warning = |line: &str| line.contains(SERVER_WARNING) && line.contains("vm");
     for (index, replica) in tailnet.cluster.running() {
         let log = replica.log()?;
-        log.wait_for(SERVER_WARNING, Mark::START, TIMEOUT, is_warning)
-            .await?;
+        log.wait_for(SERVER_WARNING, Mark::START, TIMEOUT, is_warning).await?;
         let status = tailnet.cluster.status(index).await?.to_string();
         ensure!(status.contains("node 1 (vm) runs on several"), "{status}");
     }
@@ -68,10 +67,7 @@ async fn copy_is_named(context: &Context, replica: usize) -> Result<()> {
     let mark = tailnet.cluster.replicas()[0].log()?.mark();
     sleep(2 * DETECTION).await;
     let is_end = |line: &str| line.contains("no longer runs on several");
-    ensure!(
-        tailnet.cluster.replicas()[0].count_lines(mark, is_end) == 0,
-        "the warning has ended"
-    );
+    ensure!(tailnet.cluster.replicas()[0].count_lines(mark, is_end) == 0, "the warning has ended");
 
     context.step("the copy stops");
     copy.process().signal(Signal::Kill).await?;

@@ -73,10 +73,7 @@ async fn run(context: &Context, is_wanted: fn(&Case) -> bool) -> Result<()> {
     let mut failures = Vec::new();
     for case in cases.iter().filter(|case| is_wanted(case)) {
         if let Err(error) = site.show(case).await {
-            let name = case
-                .attr
-                .clone()
-                .unwrap_or_else(|| json!(case.with).to_string());
+            let name = case.attr.clone().unwrap_or_else(|| json!(case.with).to_string());
             failures.push(format!("{name}: {error:#}"));
         }
     }
@@ -104,18 +101,10 @@ impl Site {
         let mut tailnet = Tailnet::start_with(context, options).await?;
         web::serve().await?;
         let laptop = tailnet.join("laptop", "--advertise-exit-node").await?;
-        let server = tailnet
-            .join("server", "--advertise-exit-node --ssh")
-            .await?;
+        let server = tailnet.join("server", "--advertise-exit-node --ssh").await?;
         netns::add_account("deploy", server.user(), server.home())?;
         laptop.reach("server").await?;
-        Ok(Self {
-            tailnet,
-            laptop,
-            server,
-            base,
-            policies: 0,
-        })
+        Ok(Self { tailnet, laptop, server, base, policies: 0 })
     }
 
     async fn show(&mut self, case: &Case) -> Result<()> {
@@ -191,8 +180,7 @@ impl Site {
             output(Command::new("find").arg(client.home()).args(["-type", "f"])).await
         } else if line.starts_with("http://") {
             let mut curl = Command::new(Program::Curl.path());
-            curl.env_clear()
-                .args(["-qisS", "--max-time", "3", "--proxy"]);
+            curl.env_clear().args(["-qisS", "--max-time", "3", "--proxy"]);
             output(curl.arg(client.proxy_url()).args(line.split(' '))).await
         } else {
             client.run(&line).await
@@ -206,9 +194,7 @@ impl Site {
             let login = log_in(&self.laptop)?;
             let texts = [OUTPUT, "/auth/", "does not permit", "Connection"];
             let decides = |line: &str| texts.iter().any(|text| line.contains(text));
-            let line = login
-                .log()
-                .wait_for("decision", Mark::START, LIMIT, decides);
+            let line = login.log().wait_for("decision", Mark::START, LIMIT, decides);
             decision = line.await?.text.to_string();
             if let Some((_, id)) = decision.split_once("/auth/") {
                 let approve = format!("auth approve --auth-id {}", id.trim());

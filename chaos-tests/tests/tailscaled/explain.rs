@@ -25,10 +25,7 @@ pub(crate) async fn some_cases(context: Context) -> Result<()> {
     let mut kinds = BTreeSet::new();
     let all = candidates().filter(|(_, case, _)| !case.locked);
     let different = all.filter(|(.., answer)| kinds.insert(problems(answer).into_iter().next()));
-    let cases = different
-        .take(5)
-        .map(|(seed, case, _)| (seed, case))
-        .collect();
+    let cases = different.take(5).map(|(seed, case, _)| (seed, case)).collect();
     run(&context, cases).await
 }
 
@@ -86,17 +83,12 @@ fn candidates() -> impl Iterator<Item = (u64, Case, Answer)> {
 /// not depend on earlier cases.
 fn can_run(case: &Case) -> bool {
     let [laptop, desk, ..] = &case.devices;
-    let routes = case
-        .devices
-        .iter()
-        .flat_map(|it| &it.advertised | &it.approved);
+    let routes = case.devices.iter().flat_map(|it| &it.advertised | &it.approved);
     let routes = Vec::from_iter(routes);
     let hosts = case.devices.iter().filter(|it| !it.served.is_empty());
     (case.src, case.protocol) == (End::Node(0), "tcp")
         && laptop.advertised.is_empty()
-        && [laptop, desk]
-            .iter()
-            .all(|it| it.tags.is_empty() && it.served.is_empty())
+        && [laptop, desk].iter().all(|it| it.tags.is_empty() && it.served.is_empty())
         && case.devices.iter().all(|it| !it.is_phone)
         && BTreeSet::from_iter(&routes).len() == routes.len()
         && hosts.count() <= 1

@@ -45,27 +45,17 @@ pub(crate) async fn publish_and_withdraw(context: Context) -> Result<()> {
     let funnel = format!("funnel --bg {}", site.port);
     site.web.expect(&funnel, "does not allow Funnel").await?;
     site.publish("443").await?;
-    site.web
-        .run(&format!("funnel --bg --https=8443 {}", site.port))
-        .await?;
+    site.web.run(&format!("funnel --bg --https=8443 {}", site.port)).await?;
     for ip in INGRESS_IPS {
         site.expect_page(ip, 443).await?;
     }
     site.expect_listed(1).await?;
 
     context.step("the ingress reaches nothing else");
-    for (name, port, reason) in [
-        ("laptop.tail.test", 443, "unknown_name"),
-        (NAME, 8443, "port"),
-    ] {
-        let line = format!(
-            "--resolve {name}:{port}:{} https://{name}:{port}/",
-            second.ip
-        );
+    for (name, port, reason) in [("laptop.tail.test", 443, "unknown_name"), (NAME, 8443, "port")] {
+        let line = format!("--resolve {name}:{port}:{} https://{name}:{port}/", second.ip);
         ensure!(site.internet.curl(&line).await.is_err(), "{line} works");
-        second
-            .expect_metric(&format!("{{reason=\"{reason}\"}}"))
-            .await?;
+        second.expect_metric(&format!("{{reason=\"{reason}\"}}")).await?;
     }
     check_confinement(&site, &second.node, &laptop).await?;
 
@@ -95,10 +85,7 @@ async fn check_confinement(site: &Site, ingress: &Tailscaled, laptop: &Tailscale
         ensure!(names == ["web"], "{} sees {names:?}", client.hostname());
     }
     let listed = site.web.run("status").await?;
-    ensure!(
-        !listed.contains("ingress"),
-        "the node lists an ingress: {listed}"
-    );
+    ensure!(!listed.contains("ingress"), "the node lists an ingress: {listed}");
     laptop.reach("web").await?;
     let address = site.web.run("ip -4").await?;
     let url = format!("http://{}:{}/", address.trim(), site.port);
@@ -112,16 +99,10 @@ async fn check_confinement(site: &Site, ingress: &Tailscaled, laptop: &Tailscale
 /// Removes the attribute during a download, and returns the time until the download has ended.
 async fn withdraw(site: &mut Site, ip: &str) -> Result<Duration> {
     let file = site.context.scratch().join("download");
-    let line = format!(
-        "-N -o {} --resolve {NAME}:443:{ip} https://{NAME}/endless",
-        file.display()
-    );
+    let line = format!("-N -o {} --resolve {NAME}:443:{ip} https://{NAME}/endless", file.display());
     let download = async { (site.internet.curl(&line).await, Instant::now()) };
     let removal = async {
-        wait::until("the download runs", LIMIT, async || {
-            file.exists().then_some(())
-        })
-        .await?;
+        wait::until("the download runs", LIMIT, async || file.exists().then_some(())).await?;
         let started = Instant::now();
         site.tailnet.set_policy(&policy(None)).await?;
         anyhow::Ok((started, Instant::now()))
@@ -204,18 +185,13 @@ impl Site {
         let (ip, name) = (INGRESS_IPS[index], format!("ingress-{index}"));
         let mut options = self.tailnet.client(&name);
         options.auth_key = self.tailnet.create_key("--tags tag:ingress").await?;
-        let node = self
-            .tailnet
-            .join_with(Program::Tailscale, &options, "")
-            .await?;
+        let node = self.tailnet.join_with(Program::Tailscale, &options, "").await?;
         let mut command = Command::new(Program::Server.path());
         command
             .args(["ingress", "--log-level=debug", "--tailscaled-socket"])
             .arg(node.home().join("tailscaled.sock"))
             // Pebble validates at the port of the clients instead of 443.
-            .arg(format!(
-                "--listen={ip}:443,{ip}:8443,{ip}:{CLIENT_PORT}=443"
-            ))
+            .arg(format!("--listen={ip}:443,{ip}:8443,{ip}:{CLIENT_PORT}=443"))
             .arg(format!("--metrics-listen={ip}:9091"))
             .args(flags.split_whitespace());
         let log = self.context.scratch().join(format!("{name}-command.log"));
@@ -231,10 +207,7 @@ impl Site {
     async fn publish(&mut self, ports: &str) -> Result<()> {
         self.tailnet.set_policy(&policy(Some(ports))).await?;
         let funnel = format!("funnel --bg {}", self.port);
-        self.web
-            .expect(&funnel, "Available on the internet")
-            .await
-            .map(drop)
+        self.web.expect(&funnel, "Available on the internet").await.map(drop)
     }
 
     /// Requests the page once from outside; `ips` are the addresses that the name has in DNS.
@@ -285,9 +258,7 @@ impl Ingress {
             let page = pebble::curl(&self.context, &url).await.ok()?;
             page.contains(text).then_some(())
         };
-        wait::until(&format!("{url} has {text}"), LIMIT, look)
-            .await
-            .map(drop)
+        wait::until(&format!("{url} has {text}"), LIMIT, look).await.map(drop)
     }
 
     async fn expect_metric(&self, text: &str) -> Result<()> {
@@ -297,9 +268,7 @@ impl Ingress {
 
 fn pages() -> axum::Router {
     let greeting = async |headers: HeaderMap| {
-        let client = headers
-            .get("X-Forwarded-For")
-            .and_then(|it| it.to_str().ok());
+        let client = headers.get("X-Forwarded-For").and_then(|it| it.to_str().ok());
         format!("hello {}", client.unwrap_or_default())
     };
     let endless = async || {

@@ -23,10 +23,8 @@ pub(crate) async fn token(context: Context) -> Result<()> {
     let mut generate = Command::new(Program::Server.path());
     generate.args(["generate", "sealing-key", "--file"]);
     output(generate.arg(context.scratch().join("sealing.key"))).await?;
-    let options = Options {
-        cluster_lines: "\n  sealing_key_file: ../sealing.key",
-        ..Options::default()
-    };
+    let options =
+        Options { cluster_lines: "\n  sealing_key_file: ../sealing.key", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let runner = tailnet.join("runner", "").await?;
     let first = issue(&runner).await?;
@@ -35,9 +33,7 @@ pub(crate) async fn token(context: Context) -> Result<()> {
     tailnet.administer("cluster rotate-token-key").await?;
     let second = issue(&runner).await?;
     ensure!(header(&second) != header(&first), "the key is the same");
-    tailnet
-        .administer("cluster rotate-sealing-key --unseal")
-        .await?;
+    tailnet.administer("cluster rotate-sealing-key --unseal").await?;
     tailnet.kill_leader().await?;
     verify(&tailnet, &first).await?;
     verify(&tailnet, &issue(&runner).await?).await?;
@@ -63,9 +59,7 @@ async fn verify(tailnet: &Tailnet, token: &str) -> Result<()> {
     for (_, replica) in tailnet.cluster.running() {
         let url = format!("http://{}", replica.client_address());
         let mut python = Command::new("/usr/bin/python3");
-        python
-            .env_clear()
-            .args(["-c", include_str!("verify_token.py")]);
+        python.env_clear().args(["-c", include_str!("verify_token.py")]);
         python.args([&Tls::Off.url(), &url, AUDIENCE, token]);
         let claims: Value = serde_json::from_slice(&output(&mut python).await?)?;
         ensure!(
@@ -85,10 +79,7 @@ async fn output(command: &mut Command) -> Result<Vec<u8>> {
 
 pub(crate) async fn web_client(context: Context) -> Result<()> {
     // Newer clients open a second connection for the sign-in, and only with TLS.
-    let options = Options {
-        tls: Tls::Replicas,
-        ..Options::default()
-    };
+    let options = Options { tls: Tls::Replicas, ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let leader = tailnet.cluster.leader().await?;
     let (serving, approving) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -106,18 +97,10 @@ pub(crate) async fn web_client(context: Context) -> Result<()> {
 
     let ip = nas.run("ip -4").await?;
     let get = async |path, cookie: &str| browse(&laptop, ip.trim(), path, cookie).await;
-    wait::until("the web client answers", LIMIT, async || {
-        get("/api/auth", "").await.ok()
-    })
-    .await?;
+    wait::until("the web client answers", LIMIT, async || get("/api/auth", "").await.ok()).await?;
     let started = get("/api/auth/session/new", "").await?;
     let cookie = between(&started, "Set-Cookie: ", ';')?;
-    let approve = [
-        "auth",
-        "approve",
-        "--auth-id",
-        between(&started, "/auth/", '"')?,
-    ];
+    let approve = ["auth", "approve", "--auth-id", between(&started, "/auth/", '"')?];
     let mut waiting = pin!(get("/api/auth/session/wait", cookie));
     let early = timeout(Duration::from_secs(2), &mut waiting).await;
     ensure!(early.is_err(), "answered before the approval: {early:?}");
@@ -131,8 +114,6 @@ pub(crate) async fn web_client(context: Context) -> Result<()> {
 }
 
 fn between<'a>(text: &'a str, start: &str, end: char) -> Result<&'a str> {
-    let found = text
-        .split_once(start)
-        .and_then(|(_, rest)| rest.split(end).next());
+    let found = text.split_once(start).and_then(|(_, rest)| rest.split(end).next());
     found.with_context(|| format!("no {start:?} in {text}"))
 }

@@ -104,16 +104,9 @@ pub(crate) async fn expect(server: &str, query: &str, text: &str) -> Result<()> 
     let what = format!("{server} answers `{query}` with {text:?}");
     let look = async || {
         let mut command = Command::new(Program::Kdig.path());
-        command
-            .arg(format!("@{server}"))
-            .args(["+timeout=1", "+retry=0"])
-            .args(query.split(' '));
+        command.arg(format!("@{server}")).args(["+timeout=1", "+retry=0"]).args(query.split(' '));
         let output = command.output().await.ok()?.stdout;
-        String::from_utf8_lossy(&output)
-            .contains(text)
-            .then_some(())
+        String::from_utf8_lossy(&output).contains(text).then_some(())
     };
-    wait::until(&what, Duration::from_secs(30), look)
-        .await
-        .map(drop)
+    wait::until(&what, Duration::from_secs(30), look).await.map(drop)
 }

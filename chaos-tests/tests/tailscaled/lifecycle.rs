@@ -25,9 +25,7 @@ pub(crate) async fn expiry(context: Context) -> Result<()> {
 
     let leader = tailnet.cluster.leader().await?;
     tailnet.cluster.kill(leader).await?;
-    tailnet
-        .administer(&format!("nodes expire -i {id} -e 2099-01-01T00:00:00Z"))
-        .await?;
+    tailnet.administer(&format!("nodes expire -i {id} -e 2099-01-01T00:00:00Z")).await?;
     laptop.expect_status("2099-01-01").await?;
     server.reach("laptop").await?;
 
@@ -46,16 +44,12 @@ pub(crate) async fn rename_and_move(context: Context) -> Result<()> {
     let server = tailnet.join("server", "").await?;
     let laptop = tailnet.join("laptop", "").await?;
     let (id, address) = (laptop.id().await?, laptop.run("ip -4").await?);
-    tailnet
-        .administer(&format!("nodes rename -i {id} spare"))
-        .await?;
+    tailnet.administer(&format!("nodes rename -i {id} spare")).await?;
     server.resolve("spare.tail.test", &address).await?;
 
     tailnet.kill_leader().await?;
     tailnet.administer("users create bob").await?;
-    tailnet
-        .administer(&format!("nodes move -i {id} -u bob"))
-        .await?;
+    tailnet.administer(&format!("nodes move -i {id} -u bob")).await?;
     for client in [&server, &laptop] {
         client.expect(&format!("whois {address}"), "bob").await?;
     }
@@ -76,11 +70,7 @@ pub(crate) async fn profiles(context: Context) -> Result<()> {
     let laptop = tailnet.join_with(Program::Tailscale, &options, "").await?;
     let first = laptop.run("ip -4").await?;
     let url = options.control_url;
-    laptop
-        .run(&format!(
-            "login --login-server={url} --hostname=laptop --auth-key={key}"
-        ))
-        .await?;
+    laptop.run(&format!("login --login-server={url} --hostname=laptop --auth-key={key}")).await?;
     let second = laptop.expect("ip -4", "100.").await?;
     ensure!(first != second, "both profiles have the address {first}");
 
@@ -111,10 +101,8 @@ pub(crate) async fn ephemeral(context: Context) -> Result<()> {
 }
 
 pub(crate) async fn replaced_pod(context: Context) -> Result<()> {
-    let options = Options {
-        blocks: "node:\n  ephemeral:\n    reuse_names: true\n",
-        ..Options::default()
-    };
+    let options =
+        Options { blocks: "node:\n  ephemeral:\n    reuse_names: true\n", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let server = tailnet.join("server", "").await?;
     // Each client needs its own host name here; all three give the label `pod`.
@@ -125,9 +113,7 @@ pub(crate) async fn replaced_pod(context: Context) -> Result<()> {
 
     context.step("the first pod crashes");
     drop(first);
-    second
-        .expect_status("\"DNSName\": \"pod-2.tail.test.\"")
-        .await?;
+    second.expect_status("\"DNSName\": \"pod-2.tail.test.\"").await?;
     server.resolve("pod.tail.test", &address).await?;
 
     context.step("the second pod logs out, and another replica leads");
@@ -140,10 +126,7 @@ pub(crate) async fn replaced_pod(context: Context) -> Result<()> {
 }
 
 pub(crate) async fn prune(context: Context) -> Result<()> {
-    let options = Options {
-        own_clock: true,
-        ..Options::default()
-    };
+    let options = Options { own_clock: true, ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let server = tailnet.join("server", "").await?;
     let lost = tailnet.join("lost", "").await?;
@@ -170,20 +153,12 @@ pub(crate) async fn prune(context: Context) -> Result<()> {
         };
         wait::until("a node looks absent", DELETION_LIMIT, looks_absent).await?;
     }
-    let answer = tailnet
-        .administer("nodes prune --not-seen 2d --force")
-        .await?;
-    ensure!(
-        answer["deleted"].get(0).is_none(),
-        "the leap has counted: {answer}"
-    );
+    let answer = tailnet.administer("nodes prune --not-seen 2d --force").await?;
+    ensure!(answer["deleted"].get(0).is_none(), "the leap has counted: {answer}");
     tailnet.administer(&format!("{trusting} --force")).await?;
     wait_deleted(&server, "lost").await?;
     let nodes = tailnet.administer("nodes list").await?;
-    ensure!(
-        nodes[0]["name"] == "server",
-        "a connected node is gone: {nodes}"
-    );
+    ensure!(nodes[0]["name"] == "server", "a connected node is gone: {nodes}");
     Ok(())
 }
 
@@ -197,13 +172,7 @@ async fn wait_deleted(viewer: &Tailscaled, peer: &str) -> Result<()> {
     let is_gone = async || {
         // Each look starts a process.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        viewer
-            .run("status")
-            .await
-            .ok()
-            .filter(|peers| !peers.contains(peer))
+        viewer.run("status").await.ok().filter(|peers| !peers.contains(peer))
     };
-    wait::until(&format!("{peer} is deleted"), DELETION_LIMIT, is_gone)
-        .await
-        .map(drop)
+    wait::until(&format!("{peer} is deleted"), DELETION_LIMIT, is_gone).await.map(drop)
 }

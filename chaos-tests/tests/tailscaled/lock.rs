@@ -26,9 +26,7 @@ pub(crate) async fn lock_and_unlock(context: Context) -> Result<()> {
 
     tailnet.kill_leader().await?;
     let auth_key = tailnet.client("server").auth_key;
-    server
-        .up(&format!("--force-reauth --auth-key={auth_key}"))
-        .await?;
+    server.up(&format!("--force-reauth --auth-key={auth_key}")).await?;
     server.expect("lock status", "SigKind: rotation").await?;
     let laptop = expire_and_log_in(&mut tailnet, laptop).await?;
     laptop.expect("lock status", "SigKind: rotation").await?;
@@ -55,9 +53,7 @@ pub(crate) async fn recovery(context: Context) -> Result<()> {
     init(&lost, &[&admin, &deputy, &lost]).await?;
     let (lost_key, admin_key) = (lock_key(&lost).await?, lock_key(&admin).await?);
     admin.run(&format!("lock remove {lost_key}")).await?;
-    deputy
-        .expect("lock status", &format!("KeyID: {admin_key}"))
-        .await?;
+    deputy.expect("lock status", &format!("KeyID: {admin_key}")).await?;
     admin.expect("lock log", "remove-key").await?;
 
     // The key is trusted again, and a thief uses it.
@@ -123,9 +119,7 @@ pub(super) async fn init(client: &Tailscaled, signers: &[&Tailscaled]) -> Result
 pub(super) async fn sign(signer: &Tailscaled, node: &Tailscaled) -> Result<()> {
     let status = node.expect("lock status", LOCKED_OUT).await?;
     let (node_key, lock_key) = (word(&status, "nodekey:")?, word(&status, "tlpub:")?);
-    signer
-        .run(&format!("lock sign {node_key} {lock_key}"))
-        .await?;
+    signer.run(&format!("lock sign {node_key} {lock_key}")).await?;
     node.expect("lock status", SIGNED).await.map(drop)
 }
 
@@ -151,7 +145,5 @@ pub(super) async fn lock_key(client: &Tailscaled) -> Result<String> {
 /// Returns the first word with this prefix.
 fn word(text: &str, prefix: &str) -> Result<String> {
     let found = text.split_whitespace().find(|it| it.starts_with(prefix));
-    found
-        .map(str::to_owned)
-        .with_context(|| format!("no {prefix:?} in {text}"))
+    found.map(str::to_owned).with_context(|| format!("no {prefix:?} in {text}"))
 }

@@ -16,9 +16,7 @@ pub(crate) async fn join(context: Context) -> Result<()> {
     let mut options = tailnet.client("server");
     options.auth_key = tailnet.create_key("--tags tag:web").await?;
     let server = tailnet.join_with(Program::Tailscale, &options, "").await?;
-    server
-        .expect("status --json --peers=false", "tag:web")
-        .await?;
+    server.expect("status --json --peers=false", "tag:web").await?;
 
     let laptop = Tailscaled::start(Program::Tailscale, &tailnet.client("laptop")).await?;
     let approve = async {
@@ -27,9 +25,7 @@ pub(crate) async fn join(context: Context) -> Result<()> {
         let url = status["AuthURL"].as_str().unwrap_or_default();
         let (_, id) = url.rsplit_once('/').context("there is no login page")?;
         tailnet.kill_leader().await?;
-        tailnet
-            .administer(&format!("auth register --auth-id {id} --user alice"))
-            .await
+        tailnet.administer(&format!("auth register --auth-id {id} --user alice")).await
     };
     tokio::try_join!(laptop.up(""), approve)?;
     laptop.reach("server").await?;
@@ -72,11 +68,7 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
     tailnet.administer(&format!("nodes expire -i {id}")).await?;
     let member = tailnet.create_key("--reusable --user alice").await?;
     let flags = log_in(&member, "--force-reauth --advertise-tags=tag:green");
-    let refusal = router
-        .up(&flags)
-        .await
-        .err()
-        .context("a member kept the tag")?;
+    let refusal = router.up(&flags).await.err().context("a member kept the tag")?;
     ensure!(refusal.to_string().contains("tagOwners"), "{refusal}");
     // The daemon repeats a refused login, and the next `tailscale up` can report that refusal as its
     // own, although its login may succeed.
@@ -92,9 +84,7 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
     router.up(&log_in(&blue, "--force-reauth")).await?;
     tailnet.administer(&approve).await?;
     router.run("logout").await?;
-    router
-        .up(&log_in(&tailnet.client("router").auth_key, ""))
-        .await?;
+    router.up(&log_in(&tailnet.client("router").auth_key, "")).await?;
     let last_address = expect_node(&mut tailnet, &[], &[]).await?;
     ensure!(last_address == new_address, "a logout cost the address");
     Ok(())
@@ -105,24 +95,16 @@ async fn expect_node(tailnet: &mut Tailnet, tags: &[&str], routes: &[&str]) -> R
     let nodes = tailnet.administer("nodes list").await?;
     let list = |name: &str| nodes[0][name].as_array().cloned().unwrap_or_default();
     ensure!(nodes[1].is_null(), "{nodes}");
-    ensure!(
-        list("tags") == tags && list("approvedRoutes") == routes,
-        "{nodes}"
-    );
+    ensure!(list("tags") == tags && list("approvedRoutes") == routes, "{nodes}");
     let address = nodes[0]["ipAddresses"][0].as_str();
     Ok(address.context("the node has no address")?.to_owned())
 }
 
 pub(crate) async fn upgrade(context: Context) -> Result<()> {
-    let options = Options {
-        trusted_relays: true,
-        ..Options::default()
-    };
+    let options = Options { trusted_relays: true, ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let options = tailnet.client("laptop");
-    let laptop = tailnet
-        .join_with(Program::TailscaleOldest, &options, "")
-        .await?;
+    let laptop = tailnet.join_with(Program::TailscaleOldest, &options, "").await?;
     let addresses = laptop.run("ip").await?;
     // The first client joins through the first replica.
     tailnet.cluster.kill(0).await?;
@@ -132,9 +114,6 @@ pub(crate) async fn upgrade(context: Context) -> Result<()> {
 
     let laptop = laptop.restart(Program::Tailscale).await?;
     laptop.reach("server").await?;
-    ensure!(
-        laptop.run("ip").await? == addresses,
-        "the addresses have changed"
-    );
+    ensure!(laptop.run("ip").await? == addresses, "the addresses have changed");
     Ok(())
 }

@@ -40,10 +40,7 @@ pub(crate) async fn restart_without_replicas(context: Context) -> Result<()> {
     laptop.expect("status", "server").await?;
     let before = unknown_disco_packets(&server).await?;
     let ping = laptop.run("ping --tsmp --c=3 --timeout=2s server").await;
-    ensure!(
-        ping.is_err(),
-        "this client needs no relay; update FEATURES.md"
-    );
+    ensure!(ping.is_err(), "this client needs no relay; update FEATURES.md");
     let after = unknown_disco_packets(&server).await?;
     ensure!(after > before, "no packet arrived at the stored endpoint");
     Ok(())
@@ -52,29 +49,21 @@ pub(crate) async fn restart_without_replicas(context: Context) -> Result<()> {
 /// Returns the number of packets that a client has dropped because it does not know their disco key.
 async fn unknown_disco_packets(client: &Tailscaled) -> Result<u64> {
     let metrics = client.run("debug metrics").await?;
-    let count = metrics
-        .lines()
-        .find_map(|line| line.strip_prefix("magicsock_disco_recv_bad_peer "));
+    let count =
+        metrics.lines().find_map(|line| line.strip_prefix("magicsock_disco_recv_bad_peer "));
     Ok(count.unwrap_or("0").parse()?)
 }
 
 pub(crate) async fn renewed_certificate(context: Context) -> Result<()> {
-    let options = Options {
-        tls: Tls::Replicas,
-        ..Options::default()
-    };
+    let options = Options { tls: Tls::Replicas, ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     // Clients that start from now on trust only the new certificate.
     certificate::make(context.scratch(), &BALANCER_IP.to_string())?;
     for replica in tailnet.cluster.replicas() {
         replica.signal(Signal::Hangup).await?;
-        for text in [
-            "certificate of the client port replaced",
-            "relay certificate renewed",
-        ] {
+        for text in ["certificate of the client port replaced", "relay certificate renewed"] {
             let log = replica.log()?;
-            log.wait_for(text, Mark::START, RELOAD_LIMIT, |line| line.contains(text))
-                .await?;
+            log.wait_for(text, Mark::START, RELOAD_LIMIT, |line| line.contains(text)).await?;
         }
     }
     let _server = tailnet.join("server", "").await?;
@@ -92,8 +81,5 @@ pub(crate) async fn relay_only(context: Context) -> Result<()> {
     tailnet.cluster.kill(0).await?;
     let laptop = &clients[0];
     laptop.reach("server").await?;
-    laptop
-        .expect("ping --c=1 --until-direct=false server", "via DERP")
-        .await
-        .map(drop)
+    laptop.expect("ping --c=1 --until-direct=false server", "via DERP").await.map(drop)
 }

@@ -52,10 +52,7 @@ pub(crate) async fn outside_maps(context: Context) -> Result<()> {
     expect_path(&laptop, "server", "DERP(file)").await?;
     expect_path(&server, "laptop", "DERP(web)").await?;
     let map = laptop.run("debug derp-map").await?;
-    ensure!(
-        !map.contains("unwanted"),
-        "the file removes a region: {map}"
-    );
+    ensure!(!map.contains("unwanted"), "the file removes a region: {map}");
 
     let stranger = join_leader(&mut tailnet).await?;
     stranger.reach("laptop").await?;
@@ -70,9 +67,7 @@ pub(crate) async fn outside_maps(context: Context) -> Result<()> {
     phone.reach("server").await?;
     expect_path(&server, "phone", "DERP(web)").await?;
     let leader = tailnet.cluster.replica(tailnet.cluster.leader().await?)?;
-    let failures = leader
-        .metric("hydrascale_derp_source_failures_total")
-        .await?;
+    let failures = leader.metric("hydrascale_derp_source_failures_total").await?;
     ensure!(failures >= 2.0, "{failures} failures were counted");
 
     context.step("a client that has missed its deletion is refused");
@@ -96,10 +91,7 @@ pub(crate) async fn restart_with_outside_relay(context: Context) -> Result<()> {
     }
     let _derper = start_derper(&context, FILE)?;
     write_map(&context, 7)?;
-    let options = Options {
-        derp_lines: "\n  paths: [../derp.yaml]",
-        ..Options::default()
-    };
+    let options = Options { derp_lines: "\n  paths: [../derp.yaml]", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let server = join_at(&mut tailnet, "server", FILE).await?;
     let laptop = join_at(&mut tailnet, "laptop", FILE).await?;
@@ -112,9 +104,7 @@ pub(crate) async fn restart_with_outside_relay(context: Context) -> Result<()> {
         cluster.kill(index).await?;
     }
     let laptop = laptop.restart(Program::Tailscale).await?;
-    laptop
-        .expect(&format!("{PLAIN_PING} server"), "pong")
-        .await?;
+    laptop.expect(&format!("{PLAIN_PING} server"), "pong").await?;
     // After a start from the stored netmap, 1.102 announces its disco key only with this ping.
     laptop.reach("server").await?;
     expect_path(&laptop, "server", "10.").await
@@ -136,21 +126,13 @@ pub(crate) async fn restart_with_own_relays(context: Context) -> Result<()> {
     cluster.kill(0).await?;
     cluster.kill(1).await?;
     let laptop = laptop.restart(Program::Tailscale).await?;
-    laptop
-        .expect(&format!("{PLAIN_PING} server"), "pong")
-        .await?;
-    server
-        .expect(&format!("{PLAIN_PING} laptop"), "pong")
-        .await
-        .map(drop)
+    laptop.expect(&format!("{PLAIN_PING} server"), "pong").await?;
+    server.expect(&format!("{PLAIN_PING} laptop"), "pong").await.map(drop)
 }
 
 pub(crate) async fn reloaded_map(context: Context) -> Result<()> {
     write_map(&context, 7)?;
-    let options = Options {
-        derp_lines: "\n  paths: [../derp.yaml]",
-        ..Options::default()
-    };
+    let options = Options { derp_lines: "\n  paths: [../derp.yaml]", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let laptop = tailnet.join("laptop", "").await?;
     laptop.expect("debug derp-map", "\"RegionID\": 7").await?;
@@ -161,10 +143,7 @@ pub(crate) async fn reloaded_map(context: Context) -> Result<()> {
     laptop.expect("debug derp-map", "\"RegionID\": 8").await?;
     write_map(&context, 6)?;
     tailnet.kill_leader().await?;
-    laptop
-        .expect("debug derp-map", "\"RegionID\": 6")
-        .await
-        .map(drop)
+    laptop.expect("debug derp-map", "\"RegionID\": 6").await.map(drop)
 }
 
 pub(crate) async fn peer_relay(context: Context) -> Result<()> {
@@ -184,12 +163,8 @@ pub(crate) async fn peer_relay(context: Context) -> Result<()> {
     tailnet.set_policy(&policy).await?;
     let relay = join_at(&mut tailnet, "relay", 1).await?;
     tailnet.administer("nodes tag -i 1 -t tag:relay").await?;
-    relay
-        .run(&format!("set --relay-server-port={PEER_RELAY_PORT}"))
-        .await?;
-    netns::ip(&format!(
-        "rule add pref 20 ipproto udp dport {PEER_RELAY_PORT} lookup local"
-    ))?;
+    relay.run(&format!("set --relay-server-port={PEER_RELAY_PORT}")).await?;
+    netns::ip(&format!("rule add pref 20 ipproto udp dport {PEER_RELAY_PORT} lookup local"))?;
     let laptop = join_relayed(&mut tailnet, "laptop", 1).await?;
     let _server = join_relayed(&mut tailnet, "server", 2).await?;
     tailnet.cluster.kill(0).await?;
@@ -226,13 +201,9 @@ async fn expect_refusal(client: &Tailscaled, derper: &Process) -> Result<()> {
     let refused = async || {
         client.run("debug break-derp-conns").await.ok()?;
         let log = derper.log();
-        log.wait_for("refusal", Mark::START, STEP_LIMIT / 10, is_refusal)
-            .await
-            .ok()
+        log.wait_for("refusal", Mark::START, STEP_LIMIT / 10, is_refusal).await.ok()
     };
-    wait::until("the relay refuses the key", STEP_LIMIT, refused)
-        .await
-        .map(drop)
+    wait::until("the relay refuses the key", STEP_LIMIT, refused).await.map(drop)
 }
 
 /// Waits until each client has the home region of its peer. Pings can succeed before that.
@@ -277,11 +248,7 @@ pub(super) fn start_derper(context: &Context, index: usize) -> Result<Process> {
         .arg(format!("-a={address}:443"))
         .arg(format!("--hostname={address}"))
         .arg(format!("--verify-client-url={}/verify", Tls::Off.url()));
-    Process::start(
-        &name,
-        command,
-        &context.scratch().join(format!("{name}.log")),
-    )
+    Process::start(&name, command, &context.scratch().join(format!("{name}.log")))
 }
 
 fn write_map(context: &Context, region: u16) -> Result<()> {

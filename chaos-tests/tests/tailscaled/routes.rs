@@ -44,10 +44,7 @@ pub(crate) async fn killed_router(context: Context) -> Result<()> {
 pub(crate) async fn frozen_router(context: Context) -> Result<()> {
     let mut site = Site::start(&context, "10.77.0.8").await?;
     site.tailnet.kill_leader().await?;
-    let other = site
-        .tailnet
-        .join("other", "--advertise-routes=10.78.0.0/24")
-        .await?;
+    let other = site.tailnet.join("other", "--advertise-routes=10.78.0.0/24").await?;
     approve(&mut site.tailnet, &other, "10.78.0.0/24").await?;
     let other_host = Host::start("10.78.0.8", site.laptop_user).await?;
     site.laptop.expect(&other_host.connect, GREETING).await?;
@@ -75,9 +72,7 @@ pub(crate) async fn unreachable_router(context: Context) -> Result<()> {
     site.tailnet.cluster.kill(1).await?;
     site.primary_stays("first", FAILOVER_MAX).await?;
     let user = site.first_user;
-    ip(&format!(
-        "rule add pref 10 uidrange {user}-{user} blackhole"
-    ))?;
+    ip(&format!("rule add pref 10 uidrange {user}-{user} blackhole"))?;
     site.fail_over(&context).await
 }
 
@@ -110,9 +105,7 @@ pub(crate) async fn shielded_exit_node_and_host(context: Context) -> Result<()> 
         "autoApprovers": {"exitNode": ["tag:web"], "services": {"svc:web": ["tag:web"]}},
     });
     tailnet.set_policy(&policy).await?;
-    let service = tailnet
-        .administer("services create svc:web --ports tcp:80")
-        .await?;
+    let service = tailnet.administer("services create svc:web --ports tcp:80").await?;
     let address = service["addrs"][0].as_str().context("no address")?;
     let _server = greet(TcpListener::bind("127.0.0.1:8081").await?);
     let laptop = tailnet.join("laptop", "--accept-routes").await?;
@@ -120,8 +113,7 @@ pub(crate) async fn shielded_exit_node_and_host(context: Context) -> Result<()> 
     let left = tailnet.join("left", flags).await?;
     let right = tailnet.join("right", flags).await?;
     for host in [&left, &right] {
-        host.run("serve --service=svc:web --tcp=80 tcp://127.0.0.1:8081")
-            .await?;
+        host.run("serve --service=svc:web --tcp=80 tcp://127.0.0.1:8081").await?;
     }
     for (shielded, open) in [(&left, &right), (&right, &left)] {
         open.run("set --shields-up=false").await?;
@@ -151,9 +143,7 @@ pub(crate) async fn exit_node(context: Context) -> Result<()> {
     let policy = json!({"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]});
     tailnet.set_policy(&policy).await?;
     let is_hidden = async || host.is_hidden_from(&laptop).await.ok();
-    until("the host is unreachable", TIMEOUT, is_hidden)
-        .await
-        .map(drop)
+    until("the host is unreachable", TIMEOUT, is_hidden).await.map(drop)
 }
 
 pub(crate) async fn via6(context: Context) -> Result<()> {
@@ -176,9 +166,7 @@ pub(crate) async fn via6(context: Context) -> Result<()> {
     // Client 1.94 sometimes fails to configure a peer that has routes when it first appears.
     let router = tailnet.join("router", "").await?;
     laptop.expect("status", "router").await?;
-    router
-        .run(&format!("set --advertise-routes={ROUTE}"))
-        .await?;
+    router.run(&format!("set --advertise-routes={ROUTE}")).await?;
     laptop.resolve("10-79-0-7-via-7", ADDRESS).await?;
     laptop.resolve("printer.tail.test", ADDRESS).await?;
     let connect = host.connect.replace("10.79.0.7", ADDRESS);
@@ -208,16 +196,11 @@ pub(crate) async fn stolen_addresses(context: Context) -> Result<()> {
     let connector = tailnet.join("connector", flags).await?;
     let laptop = tailnet.join("laptop", "--accept-routes").await?;
     let victim = tailnet.join("victim", "").await?;
-    victim
-        .run("serve --bg --tcp=80 tcp://127.0.0.1:8081")
-        .await?;
-    let service = tailnet
-        .administer("services create svc:web --ports tcp:80")
-        .await?;
+    victim.run("serve --bg --tcp=80 tcp://127.0.0.1:8081").await?;
+    let service = tailnet.administer("services create svc:web --ports tcp:80").await?;
     let service = service["addrs"][0].as_str().context("no address")?;
     let host = tailnet.join("host", "--advertise-tags=tag:web").await?;
-    host.run("serve --service=svc:web --tcp=80 tcp://127.0.0.1:8081")
-        .await?;
+    host.run("serve --service=svc:web --tcp=80 tcp://127.0.0.1:8081").await?;
     let _server = greet(TcpListener::bind("127.0.0.1:8081").await?);
     let person = victim.run("ip -4").await?;
     let addresses = [person.trim(), service];
@@ -236,17 +219,13 @@ pub(crate) async fn stolen_addresses(context: Context) -> Result<()> {
         Ok(())
     };
     let routes = format!("{},198.51.100.1/32", stolen.join(","));
-    connector
-        .run(&format!("set --advertise-routes={routes}"))
-        .await?;
+    connector.run(&format!("set --advertise-routes={routes}")).await?;
     is_unaffected("198.51.100.1/32").await?;
 
     context.step("an administrator approves the routes");
     let routes = format!("{routes},198.51.100.2/32");
     approve(&mut tailnet, &connector, &routes).await?;
-    connector
-        .run(&format!("set --advertise-routes={routes}"))
-        .await?;
+    connector.run(&format!("set --advertise-routes={routes}")).await?;
     is_unaffected("198.51.100.2/32").await
 }
 
@@ -260,42 +239,24 @@ pub(crate) async fn requests(context: Context) -> Result<()> {
     for _each_replica in 0..2 {
         let prefs = tailnet.administer("debug prefs 1").await?;
         let prefs: serde_json::Value = prefs["text"].as_str().context("no text")?.parse()?;
-        ensure!(
-            prefs["Hostname"] == "laptop",
-            "unexpected preferences: {prefs}"
-        );
+        ensure!(prefs["Hostname"] == "laptop", "unexpected preferences: {prefs}");
     }
-    for (level, logged) in [
-        ("debug", "\"magicsock\" enabled"),
-        ("info", "\"magicsock\" disabled"),
-    ] {
-        tailnet
-            .administer(&format!("debug log-level laptop {level}"))
-            .await?;
+    for (level, logged) in [("debug", "\"magicsock\" enabled"), ("info", "\"magicsock\" disabled")]
+    {
+        tailnet.administer(&format!("debug log-level laptop {level}")).await?;
         let log = laptop.process().log();
-        log.wait_for(logged, Mark::START, TIMEOUT, |line| line.contains(logged))
-            .await?;
+        log.wait_for(logged, Mark::START, TIMEOUT, |line| line.contains(logged)).await?;
     }
-    let (_, replica) = tailnet
-        .cluster
-        .running()
-        .next()
-        .context("no replica runs")?;
+    let (_, replica) = tailnet.cluster.running().next().context("no replica runs")?;
     let fails = async |line: &str, reason: &str| {
         let result = replica.command(&Vec::from_iter(line.split(' '))).await;
-        let is_expected = result
-            .as_ref()
-            .is_err_and(|it| it.to_string().contains(reason));
+        let is_expected = result.as_ref().is_err_and(|it| it.to_string().contains(reason));
         ensure!(is_expected, "no {reason:?} from `{line}`: {result:?}");
         Ok(())
     };
     // Clients for Linux collect no socket statistics, and say so.
     fails("debug sockstats laptop", "no sockstatLogger").await?;
-    fails(
-        "debug log-level laptop debug --component=none",
-        "unknown component",
-    )
-    .await?;
+    fails("debug log-level laptop debug --component=none", "unknown component").await?;
     laptop.process().signal(Signal::Stop).await?;
     fails("debug ping laptop", "did not answer within").await
 }
@@ -323,15 +284,7 @@ impl Site {
         approve(&mut tailnet, &first, SUBNET).await?;
         laptop.expect(&host.connect, GREETING).await?;
         approve(&mut tailnet, &second, SUBNET).await?;
-        Ok(Self {
-            tailnet,
-            host,
-            laptop,
-            laptop_user,
-            first,
-            first_user,
-            second,
-        })
+        Ok(Self { tailnet, host, laptop, laptop_user, first, first_user, second })
     }
 
     /// Returns the only primary router in the netmap of the laptop.
@@ -339,9 +292,7 @@ impl Site {
         let status = self.laptop.status().await?;
         let peers = status["Peer"].as_object().context("no peers")?.values();
         let primaries = peers.filter(|peer| peer["PrimaryRoutes"] == json!([SUBNET]));
-        let names: Vec<_> = primaries
-            .filter_map(|peer| peer["HostName"].as_str())
-            .collect();
+        let names: Vec<_> = primaries.filter_map(|peer| peer["HostName"].as_str()).collect();
         ensure!(names.len() == 1, "the primaries are {names:?}");
         Ok(names.concat())
     }
@@ -355,10 +306,7 @@ impl Site {
         }
         let what = "failure of a subnet router to the next primary";
         context.check_time(what, begin.elapsed(), FAILOVER_MAX)?;
-        self.laptop
-            .expect(&self.host.connect, GREETING)
-            .await
-            .map(drop)
+        self.laptop.expect(&self.host.connect, GREETING).await.map(drop)
     }
 
     async fn primary_stays(&self, name: &str, duration: Duration) -> Result<()> {
@@ -394,9 +342,7 @@ pub(crate) async fn join(
     flags: &str,
 ) -> Result<(Tailscaled, u32)> {
     let options = tailnet.client(hostname);
-    let client = tailnet
-        .join_with(Program::Tailscale, &options, flags)
-        .await?;
+    let client = tailnet.join_with(Program::Tailscale, &options, flags).await?;
     Ok((client, options.user))
 }
 
@@ -466,15 +412,10 @@ impl Host {
     /// Starts a host at `address`, to which the client of `user` has no route of its own.
     pub(crate) async fn start(address: &str, user: u32) -> Result<Self> {
         ip(&format!("route add local {address} dev lo"))?;
-        ip(&format!(
-            "rule add pref 10 uidrange {user}-{user} to {address} unreachable"
-        ))?;
+        ip(&format!("rule add pref 10 uidrange {user}-{user} to {address} unreachable"))?;
         let listener = TcpListener::bind((address, 0)).await?;
         let connect = format!("nc {address} {}", listener.local_addr()?.port());
-        Ok(Self {
-            connect,
-            _task: greet(listener),
-        })
+        Ok(Self { connect, _task: greet(listener) })
     }
 
     pub(crate) async fn is_hidden_from(&self, client: &Tailscaled) -> Result<()> {

@@ -42,9 +42,7 @@ pub(crate) async fn failover(context: Context) -> Result<()> {
 
     context.step("the second host is approved after the leader has died");
     site.kill_leader(&[&one, &two]).await?;
-    site.tailnet
-        .administer("services approve svc:web two")
-        .await?;
+    site.tailnet.administer("services approve svc:web two").await?;
     site.drain(&one, &two).await?;
 
     one.run("serve advertise svc:web").await?;
@@ -78,10 +76,7 @@ struct Site {
 
 impl Site {
     async fn start(context: &Context) -> Result<Self> {
-        let options = Options {
-            dns_lines: BUILTIN,
-            ..Options::default()
-        };
+        let options = Options { dns_lines: BUILTIN, ..Options::default() };
         let mut tailnet = Tailnet::start_with(context, options).await?;
         let policy = json!({
             "tagOwners": {"tag:web": [], "tag:other": [], "tag:stranger": []},
@@ -99,27 +94,19 @@ impl Site {
         for name in ["laptop", "phone", "desktop"] {
             viewers.push(tailnet.join(name, "").await?);
         }
-        Ok(Self {
-            context: context.clone(),
-            address: address.to_owned(),
-            tailnet,
-            viewers,
-        })
+        Ok(Self { context: context.clone(), address: address.to_owned(), tailnet, viewers })
     }
 
     async fn tagged(&mut self, name: &str, tag: &str) -> Result<Tailscaled> {
         let mut options = self.tailnet.client(name);
         options.auth_key = self.tailnet.create_key(&format!("--tags {tag}")).await?;
-        self.tailnet
-            .join_with(Program::Tailscale, &options, "")
-            .await
+        self.tailnet.join_with(Program::Tailscale, &options, "").await
     }
 
     /// Starts a node that answers requests for the service with its name.
     async fn host(&mut self, name: &str, tag: &str) -> Result<Tailscaled> {
         let host = self.tagged(name, tag).await?;
-        host.run(&format!("serve --service=svc:web --http=80 text:{name}"))
-            .await?;
+        host.run(&format!("serve --service=svc:web --http=80 text:{name}")).await?;
         Ok(host)
     }
 
@@ -144,39 +131,24 @@ impl Site {
     /// Waits until `services hosts` prints `text`.
     async fn expect_hosts(&mut self, text: &str) -> Result<()> {
         let look = async || {
-            let hosts = self
-                .tailnet
-                .administer("services hosts svc:web")
-                .await
-                .ok()?;
+            let hosts = self.tailnet.administer("services hosts svc:web").await.ok()?;
             hosts.to_string().contains(text).then_some(())
         };
-        wait::until(&format!("a host has {text}"), LIMIT, look)
-            .await
-            .map(drop)
+        wait::until(&format!("a host has {text}"), LIMIT, look).await.map(drop)
     }
 
     /// Waits until both hosts can get connections.
     async fn wait_healthy(&mut self) -> Result<()> {
         let look = async || {
-            let hosts = self
-                .tailnet
-                .administer("services hosts svc:web")
-                .await
-                .ok()?;
+            let hosts = self.tailnet.administer("services hosts svc:web").await.ok()?;
             (hosts[0]["problem"] == "" && hosts[1]["problem"] == "").then_some(())
         };
-        wait::until("both hosts are healthy", LIMIT, look)
-            .await
-            .map(drop)
+        wait::until("both hosts are healthy", LIMIT, look).await.map(drop)
     }
 
     /// Requests the page, which is the name of the host.
     async fn request(&self, viewer: &Tailscaled, seconds: u32) -> Result<String> {
-        let line = format!(
-            "--max-time {seconds} --proxy {} http://{NAME}/",
-            viewer.proxy_url()
-        );
+        let line = format!("--max-time {seconds} --proxy {} http://{NAME}/", viewer.proxy_url());
         pebble::curl(&self.context, &line).await
     }
 
@@ -210,10 +182,8 @@ impl Site {
         let requests = viewers.map(|it| self.keep_requesting(it, other.hostname(), &is_drained));
         let (resets, ()) = tokio::try_join!(try_join_all(requests), drain)?;
         let resets = resets.into_iter().filter(|it| *it).count();
-        self.context.measured(
-            "connections that were open at the move of a drain",
-            resets.to_string(),
-        );
+        self.context
+            .measured("connections that were open at the move of a drain", resets.to_string());
         Ok(())
     }
 
@@ -253,8 +223,7 @@ impl Site {
         host.process().signal(signal).await?;
         self.all_reach(Some(other.hostname())).await?;
         let what = format!("failover of a service after {what}");
-        self.context
-            .check_time(&what, begin.elapsed(), FAILOVER_LIMIT)
+        self.context.check_time(&what, begin.elapsed(), FAILOVER_LIMIT)
     }
 
     /// Checks that a node without a grant has no access, although it may use all ports of the host.
@@ -262,9 +231,7 @@ impl Site {
         let stranger = self.tagged("stranger", "tag:stranger").await?;
         stranger.reach("one").await?;
         self.viewers[0].resolve(NAME, &self.address).await?;
-        stranger
-            .expect(&format!("dns query {NAME}"), "NameError")
-            .await?;
+        stranger.expect(&format!("dns query {NAME}"), "NameError").await?;
         let (proxy, address) = (stranger.proxy_url(), &self.address);
         let line = format!("--max-time 2 --proxy {proxy} --header Host:{NAME} http://{address}/");
         let page = pebble::curl(&self.context, &line).await;
@@ -273,16 +240,10 @@ impl Site {
     }
 
     async fn check_https(&self, host: &Tailscaled) -> Result<()> {
-        let (replica, _) = self
-            .tailnet
-            .cluster
-            .running()
-            .last()
-            .context("no replica")?;
+        let (replica, _) = self.tailnet.cluster.running().last().context("no replica")?;
         let name_server = replica_ip(replica).to_string();
         let _pebble = pebble::start(&self.context, Settings::at(&name_server)).await?;
-        host.run("serve --service=svc:web --https=443 text:secure")
-            .await?;
+        host.run("serve --service=svc:web --https=443 text:secure").await?;
         let line = format!("--proxy {} https://{NAME}/", self.viewers[0].proxy_url());
         let page = pebble::curl(&self.context, &line).await?;
         ensure!(page == "secure", "the page is {page:?}");

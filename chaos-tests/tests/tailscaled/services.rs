@@ -15,10 +15,8 @@ pub(crate) async fn extra_records(context: Context) -> Result<()> {
         fs::write(context.scratch().join("records.json"), records.to_string())
     };
     publish("100.64.0.9")?;
-    let options = Options {
-        dns_lines: "\n  extra_records_path: ../records.json",
-        ..Options::default()
-    };
+    let options =
+        Options { dns_lines: "\n  extra_records_path: ../records.json", ..Options::default() };
     let mut tailnet = Tailnet::start_with(&context, options).await?;
     let laptop = tailnet.join("laptop", "").await?;
     laptop.resolve("wiki.tail.test", "100.64.0.9").await?;

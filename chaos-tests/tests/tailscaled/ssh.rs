@@ -20,9 +20,7 @@ pub(crate) async fn logins(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let laptop = tailnet.join("laptop", "").await?;
     let options = tailnet.client("server");
-    let server = tailnet
-        .join_with(Program::Tailscale, &options, "--ssh")
-        .await?;
+    let server = tailnet.join_with(Program::Tailscale, &options, "--ssh").await?;
     netns::add_account("deploy", options.user, server.home())?;
     allow(&mut tailnet, "accept", &[]).await?;
     server.expect("debug netmap", "deploy").await?;
@@ -42,9 +40,7 @@ pub(crate) async fn logins(context: Context) -> Result<()> {
     tailnet.kill_leader().await?;
     ensure!(!has_run(&login), "the login did not wait for its check");
     let recorder = TcpListener::bind("127.0.0.1:80").await?;
-    tailnet
-        .administer(&format!("auth approve --auth-id {id}"))
-        .await?;
+    tailnet.administer(&format!("auth approve --auth-id {id}")).await?;
     let (_upload, _) = tokio::try_join!(record(recorder), line_with(&login, OUTPUT))?;
 
     // The approval is still valid, but the recorder no longer listens.
@@ -120,17 +116,10 @@ async fn record(listener: TcpListener) -> Result<impl Send> {
     loop {
         let mut lines = BufReader::new(listener.accept().await?.0).lines();
         // The client tries HTTP/2 first.
-        if !lines
-            .next_line()
-            .await?
-            .is_some_and(|line| line.starts_with("POST /record"))
-        {
+        if !lines.next_line().await?.is_some_and(|line| line.starts_with("POST /record")) {
             continue;
         }
-        lines
-            .get_mut()
-            .write_all(b"HTTP/1.1 100 Continue\r\n\r\n")
-            .await?;
+        lines.get_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n").await?;
         while let Some(line) = lines.next_line().await? {
             if line.contains(OUTPUT) {
                 return Ok(lines);

@@ -27,12 +27,8 @@ pub(crate) async fn connect(
     for root in CertificateDer::pem_file_iter(context.scratch().join("tls.crt"))? {
         roots.add(root?)?;
     }
-    let config = ClientConfig::builder()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(TlsConnector::from(Arc::new(config))
-        .connect(CONTROL_NAME.try_into()?, tcp)
-        .await?)
+    let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    Ok(TlsConnector::from(Arc::new(config)).connect(CONTROL_NAME.try_into()?, tcp).await?)
 }
 
 /// Waits until all TLS ports of every running replica present this chain.
@@ -59,13 +55,8 @@ pub(crate) async fn wait_served(context: &Context, cluster: &Cluster, chain: &st
 /// Sends requests on one connection until it fails.
 pub(crate) async fn keep_using(stream: &mut TlsStream<TcpStream>) -> Result<Infallible> {
     loop {
-        stream
-            .write_all(b"GET /version HTTP/1.1\r\nHost: control.test\r\n\r\n")
-            .await?;
-        ensure!(
-            stream.read(&mut [0; 2048]).await? > 0,
-            "the connection was closed"
-        );
+        stream.write_all(b"GET /version HTTP/1.1\r\nHost: control.test\r\n\r\n").await?;
+        ensure!(stream.read(&mut [0; 2048]).await? > 0, "the connection was closed");
         sleep(Duration::from_millis(20)).await;
     }
 }

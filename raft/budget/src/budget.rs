@@ -295,8 +295,7 @@ impl Permit {
         let mut tables = self.budget.0.tables.lock();
         self.prefer_source(&mut tables);
         let is_authenticated = tables.ledger.authenticate(self.id, principal);
-        self.is_authenticated
-            .store(is_authenticated, Ordering::Relaxed);
+        self.is_authenticated.store(is_authenticated, Ordering::Relaxed);
     }
 
     /// Returns true if the connection is authenticated, and is therefore never evicted.

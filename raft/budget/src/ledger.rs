@@ -55,10 +55,7 @@ struct Share {
 
 impl Share {
     fn key(&self, source: Source) -> Option<(Rank, Reverse<Id>, Source)> {
-        let rank = Rank {
-            is_stranger: self.is_stranger,
-            connections: self.connections.len(),
-        };
+        let rank = Rank { is_stranger: self.is_stranger, connections: self.connections.len() };
         Some((rank, Reverse(*self.connections.keys().next()?), source))
     }
 }
@@ -81,10 +78,7 @@ impl Ledger {
         (source, is_stranger): (Source, bool),
         now: Instant,
     ) -> Result<Option<Source>, Refusal> {
-        let connections = self
-            .shares
-            .get(&source)
-            .map_or(0, |it| it.connections.len());
+        let connections = self.shares.get(&source).map_or(0, |it| it.connections.len());
         let open = self.usage.anonymous + self.usage.authenticated;
         let (victim, refusal) =
             if source.is_public() && connections >= limits.anonymous_per_source() {
@@ -96,15 +90,9 @@ impl Ledger {
                 return Ok(None);
             };
         let (rank, Reverse(id), owner) = victim.ok_or(refusal)?;
-        let oldest = self
-            .shares
-            .get(&owner)
-            .and_then(|it| it.connections.get(&id));
+        let oldest = self.shares.get(&owner).and_then(|it| it.connections.get(&id));
         let (since, evict) = oldest.cloned().ok_or(refusal)?;
-        let own_rank = Rank {
-            is_stranger,
-            connections,
-        };
+        let own_rank = Rank { is_stranger, connections };
         // A proxy names its client at once, unless the client is silent.
         let yields = owner == Source::PENDING
             || (owner != source && rank > own_rank)
@@ -156,8 +144,7 @@ impl Ledger {
         }
         *count += 1;
         self.remove(id);
-        self.slots
-            .insert(id, Slot::Authenticated(source, principal));
+        self.slots.insert(id, Slot::Authenticated(source, principal));
         self.usage.authenticated += 1;
         true
     }
@@ -177,12 +164,8 @@ impl Ledger {
             }
             Some(Slot::Authenticated(_, principal)) => {
                 self.usage.authenticated -= 1;
-                let left = self
-                    .principals
-                    .remove(&principal)
-                    .filter(|count| *count > 1);
-                self.principals
-                    .extend(left.map(|count| (principal, count - 1)));
+                let left = self.principals.remove(&principal).filter(|count| *count > 1);
+                self.principals.extend(left.map(|count| (principal, count - 1)));
             }
             Some(Slot::Closing) => self.usage.closing -= 1,
             None => {}

@@ -12,10 +12,7 @@ pub struct Limits {
 impl Limits {
     /// Limits of a host with plenty of memory and file descriptors. The anonymous connections are
     /// enough for the clients of a failed replica, which connect all at once.
-    pub const MAX: Self = Self {
-        connections: 60_000,
-        anonymous: 4096,
-    };
+    pub const MAX: Self = Self { connections: 60_000, anonymous: 4096 };
 
     /// Maximum number of evicted connections that have not closed yet. They need file descriptors in
     /// addition to [`Self::connections`].

@@ -27,11 +27,7 @@ pub struct Pacing {
 
 /// Paces the reads of `io`, which is the connection of `permit`.
 pub fn paced<S>(io: S, permit: Arc<Permit>) -> Intercepted<S, Pacing> {
-    let pacing = Pacing {
-        permit,
-        read: 0,
-        turn: None,
-    };
+    let pacing = Pacing { permit, read: 0, turn: None };
     Intercepted::new(io, pacing)
 }
 

@@ -22,9 +22,9 @@ impl Source {
     pub const fn site(self) -> Self {
         match self.0 {
             IpAddr::V4(_) => self,
-            IpAddr::V6(network) => Self(IpAddr::V6(Ipv6Addr::from_bits(
-                network.to_bits() & (!0 << 80),
-            ))),
+            IpAddr::V6(network) => {
+                Self(IpAddr::V6(Ipv6Addr::from_bits(network.to_bits() & (!0 << 80))))
+            }
         }
     }
 

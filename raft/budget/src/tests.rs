@@ -29,10 +29,7 @@ fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
 async fn one_source_gets_a_quarter_and_then_replaces_its_own_old_connections() {
     let budget = budget(100, 8);
     let held = admit(&budget, [1, 1]);
-    assert_eq!(
-        refusal(&budget, public(1)),
-        Some(Refusal::SourceConnections)
-    );
+    assert_eq!(refusal(&budget, public(1)), Some(Refusal::SourceConnections));
     assert_eq!(refusal(&budget, public(2)), None);
     advance(GRACE).await;
     assert_eq!(refusal(&budget, public(1)), None);
@@ -120,11 +117,7 @@ async fn connections_that_do_not_close_stop_the_evictions() {
 #[tokio::test(start_paused = true)]
 async fn under_overload_a_quiet_source_is_served_and_a_preferred_one_is_not_limited() {
     let budget = Budget::default();
-    let served = |number| {
-        (0..1000)
-            .filter(|_| budget.admit(public(number)).is_ok())
-            .count()
-    };
+    let served = |number| (0..1000).filter(|_| budget.admit(public(number)).is_ok()).count();
     admit(&budget, [0])[0].authenticate("node");
     assert_eq!(served(1), 500);
     assert!((2..6).map(served).sum::<usize>() < 1520);
@@ -158,11 +151,9 @@ async fn only_the_later_requests_of_a_stranger_wait_for_their_turn() {
 async fn only_the_bytes_of_a_stranger_wait_for_their_turn() {
     let budget = Budget::default();
     admit(&budget, [0])[0].authenticate("node");
-    for (source, bytes, turns) in [
-        (0, 10 * BYTES_PER_TURN, 0),
-        (1, BYTES_PER_TURN - 1, 0),
-        (1, 10 * BYTES_PER_TURN, 10),
-    ] {
+    for (source, bytes, turns) in
+        [(0, 10 * BYTES_PER_TURN, 0), (1, BYTES_PER_TURN - 1, 0), (1, 10 * BYTES_PER_TURN, 10)]
+    {
         let (permit, start) = (budget.admit(public(source)).unwrap(), Instant::now());
         let mut io = paced(repeat(0).take(bytes as u64), Arc::new(permit));
         assert_eq!(copy(&mut io, &mut sink()).await.unwrap(), bytes as u64);
@@ -189,22 +180,14 @@ async fn an_admitted_connection_can_register_although_its_source_has_used_its_ra
     let budget = Budget::default();
     let first = budget.admit(public(1)).unwrap();
     while budget.admit(public(1)).is_ok() {}
-    assert_eq!(
-        (0..9).filter(|_| first.charge(public(1)).is_ok()).count(),
-        3
-    );
+    assert_eq!((0..9).filter(|_| first.charge(public(1)).is_ok()).count(), 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_networks_of_one_ipv6_site_share_a_rate() {
     let budget = Budget::default();
     let network = |number| IpAddr::from([0x2001, 0xdb8, 1, number, 0, 0, 0, 1]).into();
-    assert_eq!(
-        (0..1000)
-            .filter(|it| budget.admit(network(*it)).is_ok())
-            .count(),
-        500
-    );
+    assert_eq!((0..1000).filter(|it| budget.admit(network(*it)).is_ok()).count(), 500);
 }
 
 #[tokio::test(start_paused = true)]
@@ -232,21 +215,14 @@ async fn a_connection_of_a_proxy_belongs_to_its_latest_client() {
 #[tokio::test(start_paused = true)]
 async fn a_source_is_logged_once_per_minute_and_a_flood_not_completely() {
     let budget = Budget::default();
-    let logged = || {
-        (0..5000)
-            .filter(|number| budget.may_log(public(*number)))
-            .count()
-    };
+    let logged = || (0..5000).filter(|number| budget.may_log(public(*number))).count();
     assert_eq!((logged(), logged()), (1024, 0));
     advance(Duration::from_secs(60)).await;
     assert_eq!(logged(), 1024);
 }
 
 fn budget(connections: usize, anonymous: usize) -> Budget {
-    let limits = Limits {
-        connections,
-        anonymous,
-    };
+    let limits = Limits { connections, anonymous };
     Budget::new("test", limits)
 }
 
@@ -270,17 +246,12 @@ fn is_evicted(permit: &Permit) -> bool {
 
 /// Returns the positions of the evicted permits.
 fn evicted(permits: &[Permit]) -> Vec<usize> {
-    (0..permits.len())
-        .filter(|at| is_evicted(&permits[*at]))
-        .collect()
+    (0..permits.len()).filter(|at| is_evicted(&permits[*at])).collect()
 }
 
 #[tokio::test]
 async fn a_transferred_connection_counts_only_in_its_new_budget_and_is_not_paced() {
-    let limits = Limits {
-        connections: 4,
-        anonymous: 4,
-    };
+    let limits = Limits { connections: 4, anonymous: 4 };
     let [from, to] = ["from", "to"].map(|name| Budget::new(name, limits));
     let source = Source::from(IpAddr::from([192, 0, 2, 1]));
     let old = from.admit(source).unwrap();

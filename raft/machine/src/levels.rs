@@ -39,15 +39,9 @@ impl Levels {
     /// The program is too old or too new. The error text names the remedy.
     pub fn check(self, active: u32) -> Result<(), LevelError> {
         if active > self.max {
-            Err(LevelError::TooOld {
-                active,
-                supported: self,
-            })
+            Err(LevelError::TooOld { active, supported: self })
         } else if active < self.min {
-            Err(LevelError::TooNew {
-                active,
-                supported: self,
-            })
+            Err(LevelError::TooNew { active, supported: self })
         } else {
             Ok(())
         }

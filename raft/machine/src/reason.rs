@@ -63,10 +63,7 @@ mod tests {
     fn two_wordings_store_the_same_and_each_reader_uses_its_own() {
         let (old, new) = (old::name_taken("web", 7), new::name_taken("web", 7));
         assert_eq!((old.name, &old.arguments), (new.name, &new.arguments));
-        assert_eq!(
-            new::describe(old.name, &old.arguments),
-            r#"node 7 already has the name "web""#
-        );
+        assert_eq!(new::describe(old.name, &old.arguments), r#"node 7 already has the name "web""#);
         assert_eq!(old::describe(new.name, &new.arguments), old.text);
     }
 

@@ -39,19 +39,13 @@ impl Timestamp {
     /// Returns this time plus `duration`, or the latest time if the sum is out of range.
     #[must_use]
     pub fn saturating_add(self, duration: Duration) -> Self {
-        Self(
-            self.0
-                .saturating_add(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)),
-        )
+        Self(self.0.saturating_add(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)))
     }
 
     /// Returns this time minus `duration`, or the earliest time if the difference is out of range.
     #[must_use]
     pub fn saturating_sub(self, duration: Duration) -> Self {
-        Self(
-            self.0
-                .saturating_sub(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)),
-        )
+        Self(self.0.saturating_sub(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)))
     }
 
     /// Returns the time from `earlier` to this time, or zero if `earlier` is later.
@@ -116,12 +110,6 @@ mod tests {
 
     #[test]
     fn nonsense_names_the_input() {
-        assert!(
-            "yesterday"
-                .parse::<Timestamp>()
-                .unwrap_err()
-                .to_string()
-                .contains("yesterday")
-        );
+        assert!("yesterday".parse::<Timestamp>().unwrap_err().to_string().contains("yesterday"));
     }
 }

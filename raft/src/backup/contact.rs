@@ -68,12 +68,8 @@ pub(super) async fn contact_member(
 
 async fn check_connection(addr: &str, timeout: Duration) -> io::Result<()> {
     let connected = tokio::time::timeout(timeout, TcpStream::connect(addr)).await;
-    let late = |_| {
-        io::Error::new(
-            io::ErrorKind::TimedOut,
-            format!("no response within {timeout:?}"),
-        )
-    };
+    let late =
+        |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {timeout:?}"));
     connected.map_err(late)?.map(drop)
 }
 
@@ -93,9 +89,7 @@ async fn ask(lanes: &Lanes, replica: u64, timing: Timing) -> ContactResult {
             error @ (CallError::Failed { .. }
             | CallError::NotConnected { .. }
             | CallError::TimedOut { .. }),
-        ) => ContactResult::Unknown {
-            reason: error.to_string(),
-        },
+        ) => ContactResult::Unknown { reason: error.to_string() },
     }
 }
 

@@ -71,11 +71,7 @@ pub(super) fn create(
     let lost = Duration::from_millis(lost_ms.unsigned_abs());
     batch.write_rows(Table::State, machine.prepare_new_cluster(lost));
     let position = alone(config, &begin, position.now_ms)?;
-    batch.put(
-        Table::StateMeta,
-        meta::POSITION,
-        position.to_proto().encode_to_vec(),
-    );
+    batch.put(Table::StateMeta, meta::POSITION, position.to_proto().encode_to_vec());
     put_own_facts(&mut batch, &cluster_id, &begin);
     install::clear(&**engine, Table::Dedup)?;
     engine.write(batch)?;
@@ -89,10 +85,7 @@ pub(super) fn create(
     drop(snapshots);
     engine.close()?;
     settle(folder, &authority, &cluster_id, begin.replica_id)?;
-    Ok(NewCluster {
-        cluster_id,
-        replica_id: begin.replica_id,
-    })
+    Ok(NewCluster { cluster_id, replica_id: begin.replica_id })
 }
 
 /// Returns the log id of the entry that creates the only member, and the ids of all earlier
@@ -105,9 +98,7 @@ fn first_entry(
     old.extend(position.membership.membership().nodes().map(|(id, _)| *id));
     let last = position.index().max(old.last().copied().unwrap_or(0));
     let replica_id = last.checked_add(1).ok_or(NewClusterError::Exhausted)?;
-    let term = position
-        .applied
-        .map_or(0, |id| id.committed_leader_id().term);
+    let term = position.applied.map_or(0, |id| id.committed_leader_id().term);
     let begin = pb::LogId {
         term: term.checked_add(1).ok_or(NewClusterError::Exhausted)?,
         replica_id,
@@ -118,16 +109,13 @@ fn first_entry(
 
 fn rows(engine: &dyn Read) -> Result<Vec<Row>, EngineError> {
     let rows = engine.rows(Table::Cluster, KeyRange::all());
-    rows.map(|row| row.map(|(key, value)| Row { key, value }))
-        .collect()
+    rows.map(|row| row.map(|(key, value)| Row { key, value })).collect()
 }
 
 /// Returns the position of the state with the new replica as the only member.
 fn alone(config: &ReplicaConfig, begin: &pb::LogId, now_ms: i64) -> Result<Position, CodecError> {
     let membership = codec::membership_from_proto(pb::Membership {
-        configs: vec![pb::VoterSet {
-            replica_ids: vec![begin.replica_id],
-        }],
+        configs: vec![pb::VoterSet { replica_ids: vec![begin.replica_id] }],
         members: vec![pb::Member {
             replica_id: begin.replica_id,
             name: config.name.clone(),
@@ -145,11 +133,7 @@ fn alone(config: &ReplicaConfig, begin: &pb::LogId, now_ms: i64) -> Result<Posit
 
 /// Writes the metadata that a replica has after it led alone and purged its whole log.
 fn put_own_facts(batch: &mut WriteBatch, cluster_id: &str, begin: &pb::LogId) {
-    let vote = pb::Vote {
-        term: begin.term,
-        replica_id: begin.replica_id,
-        committed: true,
-    };
+    let vote = pb::Vote { term: begin.term, replica_id: begin.replica_id, committed: true };
     batch.put(Table::Meta, meta::CLUSTER_ID, cluster_id.to_owned());
     batch.put(Table::Meta, meta::VOTE, vote.encode_to_vec());
     batch.put(Table::Meta, meta::COMMITTED, begin.encode_to_vec());

@@ -98,21 +98,13 @@ pub async fn examine(config: &ReplicaConfig, before: Option<u64>) -> Result<Loss
     let mut loss = {
         let (folder, identity, levels) = (folder.clone(), identity.clone(), config.levels);
         let looking = tokio::task::spawn_blocking(move || inspect(&folder, &identity, levels));
-        looking
-            .await
-            .map_err(|error| RecoverError::failed(&config.data_dir, error))??
+        looking.await.map_err(|error| RecoverError::failed(&config.data_dir, error))??
     };
     check_needed(&config.data_dir, &loss, before)?;
     let lanes = lanes(config, &folder, &identity)?;
     let timing = Timing::new(config.timing_multiplier);
     let contact = loss.others.iter().map(|other| {
-        contact::contact_member(
-            &lanes,
-            &config.dial_overrides,
-            other.id.0,
-            &other.addr,
-            timing,
-        )
+        contact::contact_member(&lanes, &config.dial_overrides, other.id.0, &other.addr, timing)
     });
     let contact = join_all(contact).await;
     for (other, contact) in loss.others.iter_mut().zip(contact) {
@@ -160,11 +152,7 @@ pub fn recover(
     let made = made.ok_or_else(|| RecoverError::no_replica(&config.data_dir))?;
     let kept = making.kept_as(&folder).map_err(io)?;
     folder.exchange(&making, &kept).map_err(io)?;
-    Ok(Recovered {
-        cluster_id: made.cluster_id,
-        replica: ReplicaId(made.replica_id),
-        kept,
-    })
+    Ok(Recovered { cluster_id: made.cluster_id, replica: ReplicaId(made.replica_id), kept })
 }
 
 /// Returns true if an earlier [`recover`] was interrupted after it had created the new store.
@@ -182,9 +170,7 @@ fn read_identity(folder: &Folder) -> Result<Identity, RecoverError> {
     let identity = folder.identity().map_err(RecoverError::identity)?;
     let identity = identity.ok_or_else(|| RecoverError::no_replica(folder.path()))?;
     if identity.removed {
-        return Err(RecoverError::Removed {
-            path: folder.path().to_owned(),
-        });
+        return Err(RecoverError::Removed { path: folder.path().to_owned() });
     }
     Ok(identity)
 }
@@ -199,16 +185,10 @@ fn inspect(folder: &Folder, identity: &Identity, levels: Levels) -> Result<Loss,
 fn check_needed(path: &Path, loss: &Loss, before: Option<u64>) -> Result<(), RecoverError> {
     let (path, applied, last) = (path.to_owned(), loss.applied_index, loss.last_index);
     match before {
-        None if loss.others.is_empty() => Err(RecoverError::Alone {
-            path,
-            replica: loss.replica,
-        }),
-        Some(index) if index <= applied || index > last => Err(RecoverError::NoSuchEntry {
-            path,
-            index,
-            applied,
-            last,
-        }),
+        None if loss.others.is_empty() => Err(RecoverError::Alone { path, replica: loss.replica }),
+        Some(index) if index <= applied || index > last => {
+            Err(RecoverError::NoSuchEntry { path, index, applied, last })
+        }
         None | Some(_) => Ok(()),
     }
 }
@@ -235,9 +215,7 @@ fn loss_of(engine: &dyn Read, identity: &Identity) -> Result<Loss, NewClusterErr
         name: member.name.clone(),
         addr: member.addr.clone(),
         voter: voters.contains(id),
-        contact: ContactResult::NoConnection {
-            reason: "not contacted".to_owned(),
-        },
+        contact: ContactResult::NoConnection { reason: "not contacted".to_owned() },
     });
     let vote = meta::vote(engine).map_err(OpenError::from)?;
     let committed = meta::log_id(engine, meta::COMMITTED).map_err(OpenError::from)?;
@@ -245,9 +223,7 @@ fn loss_of(engine: &dyn Read, identity: &Identity) -> Result<Loss, NewClusterErr
     Ok(Loss {
         cluster_id: identity.cluster_id.clone(),
         replica: ReplicaId(identity.replica_id),
-        others: others
-            .filter(|other| other.id.0 != identity.replica_id)
-            .collect(),
+        others: others.filter(|other| other.id.0 != identity.replica_id).collect(),
         applied_index,
         committed_index: committed.map_or(0, |id| id.index()).max(applied_index),
         last_index: last.map_or(0, |id| id.index()),
@@ -427,10 +403,7 @@ pub enum RecoverError {
 
 impl RecoverError {
     fn failed(path: &Path, source: impl Into<Cause>) -> Self {
-        Self::Failed {
-            path: path.to_owned(),
-            source: source.into(),
-        }
+        Self::Failed { path: path.to_owned(), source: source.into() }
     }
 
     fn opening(path: &Path, error: OpenError) -> Self {
@@ -442,10 +415,7 @@ impl RecoverError {
     }
 
     fn refused(path: &Path, source: Cause) -> Self {
-        Self::Refused {
-            path: path.to_owned(),
-            source,
-        }
+        Self::Refused { path: path.to_owned(), source }
     }
 
     fn identity(error: IdentityError) -> Self {
@@ -453,9 +423,7 @@ impl RecoverError {
     }
 
     fn no_replica(path: &Path) -> Self {
-        Self::NoReplica {
-            path: path.to_owned(),
-        }
+        Self::NoReplica { path: path.to_owned() }
     }
 }
 

@@ -40,10 +40,7 @@ pub fn restore(
 ) -> Result<Restored, RestoreError> {
     let folder = Folder::new(&config.data_dir);
     folder.claim_for_restore()?;
-    let unusable = |source| InitError::Folder {
-        path: config.data_dir.clone(),
-        source,
-    };
+    let unusable = |source| InitError::Folder { path: config.data_dir.clone(), source };
     let unfinished = folder.begin_restore().map_err(unusable)?;
     let restored = fill(config, &folder, input, machine);
     if restored.is_err() {
@@ -70,11 +67,7 @@ fn fill(
     })?;
     let created = new_cluster::create(config, folder, &engine, machine, &backup.cluster_id)
         .map_err(failed)?;
-    Ok(Restored {
-        cluster_id: created.cluster_id,
-        replica: ReplicaId(created.replica_id),
-        backup,
-    })
+    Ok(Restored { cluster_id: created.cluster_id, replica: ReplicaId(created.replica_id), backup })
 }
 
 enum CopyError {
@@ -133,9 +126,6 @@ pub enum RestoreError {
 
 impl RestoreError {
     fn of(path: &Path, error: NewClusterError) -> Self {
-        Self::NewCluster {
-            path: path.to_owned(),
-            source: error.into(),
-        }
+        Self::NewCluster { path: path.to_owned(), source: error.into() }
     }
 }

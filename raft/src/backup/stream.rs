@@ -52,10 +52,7 @@ impl BackupStream {
             .ok_or_else(|| failed("too many backups are in progress; try again later"))?;
         // One slot is reserved for the end, so that a slow receiver gets the error, too.
         let (out, parts) = mpsc::channel(CHUNKS_WAITING + 1);
-        let end = out
-            .clone()
-            .try_reserve_owned()
-            .map_err(|error| failed(error.to_string()))?;
+        let end = out.clone().try_reserve_owned().map_err(|error| failed(error.to_string()))?;
         let mut chunks = Chunks {
             waiting: Vec::with_capacity(CHUNK_BYTES),
             out,
@@ -70,10 +67,7 @@ impl BackupStream {
             end.send(Part::End(written));
             drop(turn);
         };
-        let stream = Self {
-            parts,
-            ended: false,
-        };
+        let stream = Self { parts, ended: false };
         Ok((stream, work))
     }
 }
@@ -97,9 +91,7 @@ impl Stream for BackupStream {
 }
 
 fn failed(reason: impl Into<String>) -> BackupError {
-    BackupError::Failed {
-        reason: reason.into(),
-    }
+    BackupError::Failed { reason: reason.into() }
 }
 
 /// Collects bytes into chunks and waits until the receiver accepts them.
@@ -115,9 +107,7 @@ impl Chunks {
         let chunk = std::mem::replace(&mut self.waiting, Vec::with_capacity(CHUNK_BYTES));
         let sending = timeout(STALL, self.out.send(Part::Chunk(chunk.into())));
         let stopping = self.stopping.clone();
-        let sent = self
-            .runtime
-            .block_on(stopping.run_until_cancelled_owned(sending));
+        let sent = self.runtime.block_on(stopping.run_until_cancelled_owned(sending));
         match sent {
             None => Err(io::Error::other("the replica is stopping")),
             Some(Err(_)) => Err(io::Error::other("the receiver stopped reading")),

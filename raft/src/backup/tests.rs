@@ -55,9 +55,8 @@ async fn a_backup_describes_itself_and_contains_every_row_of_the_application() {
     assert_eq!(info.replicas.len(), 2);
     assert!(info.created_by.starts_with("hydrascale-raft "));
     let rows = opened.engine.rows(Table::State, Default::default());
-    let expected: Vec<Row> = rows
-        .map(|row| row.map(|(key, value)| Row { key, value }).unwrap())
-        .collect();
+    let expected: Vec<Row> =
+        rows.map(|row| row.map(|(key, value)| Row { key, value }).unwrap()).collect();
     assert_eq!(rows_of(&backup).unwrap(), expected);
 }
 
@@ -116,10 +115,7 @@ async fn errors_name_what_is_wrong_with_a_file() {
     newer[8] = 9;
     assert!(reason(&newer).contains("format 9 and this version reads format 1"));
     let refused = read_backup(backup.as_slice(), |_| {
-        Err(MachineError {
-            message: "no".to_owned(),
-            source: None,
-        })
+        Err(MachineError { message: "no".to_owned(), source: None })
     });
     assert!(matches!(refused, Err(BackupError::Row(_))));
 }
@@ -135,10 +131,7 @@ async fn a_bad_backup_leaves_the_folder_empty_and_a_good_one_fills_it_once() {
     bad[last] ^= 1;
     let machine = Counter::default();
     let refused = restore(&config, bad.as_slice(), &machine);
-    assert!(
-        matches!(refused, Err(RestoreError::Backup(_))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(RestoreError::Backup(_))), "{refused:?}");
     let left: Vec<_> = std::fs::read_dir(&config.data_dir).unwrap().collect();
     assert!(left.is_empty(), "{left:?}");
 
@@ -156,10 +149,7 @@ async fn a_backup_has_its_feature_level_and_is_refused_by_versions_below_it() {
     let dir = TempDir::new().unwrap();
     let (opened, _) = backed_up(&dir).await;
     let at = |level| {
-        let row = LevelRow {
-            level,
-            raised_at_ms: 1,
-        };
+        let row = LevelRow { level, raised_at_ms: 1 };
         let mut batch = WriteBatch::new();
         batch.put(Table::Cluster, "level", row.encode_to_vec());
         opened.engine.write(batch).unwrap();
@@ -221,10 +211,7 @@ async fn the_next_restore_removes_the_files_of_an_interrupted_one() {
     let machine = Counter::default();
     let refused = restore(&config, backup.as_slice(), &machine);
     assert!(
-        matches!(
-            refused,
-            Err(RestoreError::Folder(InitError::NotEmpty { .. }))
-        ),
+        matches!(refused, Err(RestoreError::Folder(InitError::NotEmpty { .. }))),
         "without the marker the files may be in use: {refused:?}"
     );
     std::fs::write(config.data_dir.join("filling"), "").unwrap();
@@ -252,10 +239,7 @@ async fn an_interrupted_restore_is_not_taken_for_an_empty_folder() {
         addrs: Vec::new(),
     };
     let join = Replica::join_cluster(&config, &token).await.unwrap_err();
-    assert!(
-        matches!(join, JoinError::Local(InitError::HalfRestored { .. })),
-        "{join}"
-    );
+    assert!(matches!(join, JoinError::Local(InitError::HalfRestored { .. })), "{join}");
     assert!(store.exists());
 }
 

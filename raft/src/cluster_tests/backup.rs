@@ -51,17 +51,12 @@ async fn a_restored_cluster_has_what_was_acknowledged_and_grows_again() {
     })
     .await;
 
-    let mut cluster = TestCluster {
-        overrides: old.overrides.clone(),
-        replicas: vec![new],
-    };
+    let mut cluster = TestCluster { overrides: old.overrides.clone(), replicas: vec![new] };
     for name in ["newer", "newest"] {
         let joiner = cluster.joiner(name);
         cluster.join(joiner).await;
     }
-    cluster
-        .until_all("three voters", |now| voters(now) == 3)
-        .await;
+    cluster.until_all("three voters", |now| voters(now) == 3).await;
     let index = cluster.replicas[2].add("k", 1).await.index;
     cluster.applied(index).await;
     for replica in &cluster.replicas {
@@ -73,11 +68,7 @@ async fn a_restored_cluster_has_what_was_acknowledged_and_grows_again() {
     cluster.replicas[1].add("k", 1).await;
     cluster.replicas[0].start().await;
     let index = cluster.replicas[0].add("k", 1).await.index;
-    cluster.replicas[0]
-        .replica()
-        .wait_applied(index, TIMEOUT)
-        .await
-        .unwrap();
+    cluster.replicas[0].replica().wait_applied(index, TIMEOUT).await.unwrap();
     assert_eq!(cluster.replicas[0].sums.get("k"), 54);
 }
 
@@ -86,9 +77,7 @@ async fn a_backup_that_is_read_more_slowly_than_it_is_written_is_whole() {
     let cluster = TestCluster::single().await;
     // More than fits between writer and reader, and incompressible.
     for _ in 0..120 {
-        let random: String = (0..2000)
-            .map(|_| uuid::Uuid::new_v4().simple().to_string())
-            .collect();
+        let random: String = (0..2000).map(|_| uuid::Uuid::new_v4().simple().to_string()).collect();
         cluster.replicas[0].add(&random, 1).await;
     }
     let replica = cluster.replicas[0].replica();
@@ -133,11 +122,7 @@ async fn one_of_three_is_recovered_alone_with_all_entries_of_its_log() {
     old.replicas[1].kill().await;
     let loss = examine(&config, None).await.unwrap();
     assert_eq!(loss.others.len(), 2);
-    assert!(
-        loss.others
-            .iter()
-            .all(|other| other.contact == ContactResult::Member && other.voter)
-    );
+    assert!(loss.others.iter().all(|other| other.contact == ContactResult::Member && other.voter));
     for index in [0, 2] {
         old.replicas[index].kill().await;
     }
@@ -191,10 +176,7 @@ async fn a_member_whose_address_accepts_connections_is_not_abandoned() {
         () = refuse => unreachable!("the loop never ends"),
     };
     let unknown = |contact: &ContactResult| matches!(contact, ContactResult::Unknown { .. });
-    assert!(
-        loss.others.iter().all(|other| unknown(&other.contact)),
-        "{loss:?}"
-    );
+    assert!(loss.others.iter().all(|other| unknown(&other.contact)), "{loss:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -254,10 +236,7 @@ async fn a_recovery_that_is_refused_leaves_the_replica_as_it_was() {
         Err(format!("it would begin with {}", sums.get("k")).into())
     });
     let refused = refused.unwrap_err();
-    assert!(
-        matches!(refused, RecoverError::Refused { .. }),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, RecoverError::Refused { .. }), "{refused:?}");
     let text = hydrascale_runtime::chain(&refused);
     assert!(text.ends_with("it would begin with 7"), "{text}");
     assert!(!is_recovery_interrupted(&config).unwrap());
@@ -275,24 +254,11 @@ async fn a_recovery_that_is_refused_leaves_the_replica_as_it_was() {
 fn undo(config: &ReplicaConfig, moved: usize) {
     let data = &config.data_dir;
     let (making, mut kept) = (data.join("recovering"), data.clone());
-    let entries = fs::read_dir(data)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    kept.extend(
-        entries
-            .filter(|path| path.to_string_lossy().contains("lost-"))
-            .take(1),
-    );
+    let entries = fs::read_dir(data).unwrap().map(|entry| entry.unwrap().path());
+    kept.extend(entries.filter(|path| path.to_string_lossy().contains("lost-")).take(1));
     fs::create_dir(&making).unwrap();
-    fs::write(
-        making.join("kept-as"),
-        kept.file_name().unwrap().as_encoded_bytes(),
-    )
-    .unwrap();
-    for (at, part) in ["identity.json", "tls", "snap", "db"]
-        .into_iter()
-        .enumerate()
-    {
+    fs::write(making.join("kept-as"), kept.file_name().unwrap().as_encoded_bytes()).unwrap();
+    for (at, part) in ["identity.json", "tls", "snap", "db"].into_iter().enumerate() {
         fs::rename(data.join(part), making.join(part)).unwrap();
         if at >= moved {
             fs::rename(kept.join(part), data.join(part)).unwrap();

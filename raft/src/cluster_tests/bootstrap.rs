@@ -21,16 +21,10 @@ fn apart(names: &[&str], expect: usize) -> TestCluster {
     let replicas = names.iter().map(|name| {
         let mut replica = TestReplica::new(name, &overrides);
         replica.config.peers = names.iter().map(|name| format!("{name}.test:1")).collect();
-        replica.config.bootstrap = Some(Bootstrap {
-            expect,
-            secret: Arc::clone(&secret),
-        });
+        replica.config.bootstrap = Some(Bootstrap { expect, secret: Arc::clone(&secret) });
         replica
     });
-    TestCluster {
-        replicas: replicas.collect(),
-        overrides: overrides.clone(),
-    }
+    TestCluster { replicas: replicas.collect(), overrides: overrides.clone() }
 }
 
 fn secret() -> Arc<SealingKeys> {
@@ -50,13 +44,8 @@ async fn three_replicas_that_expect_each_other_become_one_cluster() {
     let created =
         |outcome: &Result<BootstrapOutcome, _>| matches!(outcome, Ok(BootstrapOutcome::Created(_)));
     assert!(created(&outcomes[0]), "{outcomes:?}");
-    assert_eq!(
-        outcomes.iter().filter(|outcome| created(outcome)).count(),
-        1
-    );
-    cluster
-        .until_all("three voters", |now| voters(now) == 3 && !now.joint)
-        .await;
+    assert_eq!(outcomes.iter().filter(|outcome| created(outcome)).count(), 1);
+    cluster.until_all("three voters", |now| voters(now) == 3 && !now.joint).await;
     cluster.replicas[2].add("x", 1).await;
     let mut ids: Vec<u64> = cluster.running().map(|replica| replica.id().0).collect();
     ids.sort_unstable();
@@ -79,16 +68,11 @@ async fn a_replica_that_comes_late_joins_the_cluster_of_the_others() {
     let mut cluster = apart(&["a", "b", "c"], 3);
     let late = cluster.replicas.split_off(2);
     let early = timeout(SEVERAL_ROUNDS, bootstrap_all(&mut cluster)).await;
-    assert!(
-        early.is_err(),
-        "two of three replicas created a cluster: {early:?}"
-    );
+    assert!(early.is_err(), "two of three replicas created a cluster: {early:?}");
     cluster.replicas.extend(late);
     let outcomes = bootstrap_all(&mut cluster).await;
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
-    cluster
-        .until_all("three voters", |now| voters(now) == 3 && !now.joint)
-        .await;
+    cluster.until_all("three voters", |now| voters(now) == 3 && !now.joint).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -116,10 +100,7 @@ async fn a_replica_with_another_secret_is_not_counted() {
     let last = cluster.replicas[2].config.bootstrap.as_mut().unwrap();
     last.secret = secret();
     let waited = timeout(SEVERAL_ROUNDS, bootstrap_all(&mut cluster)).await;
-    assert!(
-        waited.is_err(),
-        "a replica with another secret was counted: {waited:?}"
-    );
+    assert!(waited.is_err(), "a replica with another secret was counted: {waited:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

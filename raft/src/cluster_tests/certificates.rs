@@ -20,10 +20,7 @@ impl Load {
         let stop = Arc::new(AtomicBool::new(false));
         let replicas = cluster.running().map(|replica| replica.replica().clone());
         let tasks = replicas.map(|replica| tokio::spawn(propose(replica, Arc::clone(&stop))));
-        Self {
-            tasks: tasks.collect(),
-            stop,
-        }
+        Self { tasks: tasks.collect(), stop }
     }
 
     /// Returns the number of proposals, none of which failed.
@@ -57,10 +54,7 @@ fn renewed_at(replica: &TestReplica) -> u64 {
 }
 
 fn nothing_is_renewing(status: &Status) -> bool {
-    let mut held = status
-        .members
-        .iter()
-        .map(|member| member.certificate.as_ref());
+    let mut held = status.members.iter().map(|member| member.certificate.as_ref());
     held.all(|held| held.is_some_and(|held| !held.renewing))
 }
 
@@ -72,21 +66,15 @@ async fn certificates_are_renewed_on_request_under_load() {
     let asked = cluster.replicas[2].replica();
     // One replica, then all.
     asked.renew_certificates(&[ReplicaId(1)]).await.unwrap();
-    let [first, others @ ..] = &cluster.replicas[..] else {
-        unreachable!("three replicas")
-    };
+    let [first, others @ ..] = &cluster.replicas[..] else { unreachable!("three replicas") };
     first.until("one renewal", |_| renewed_at(first) > 0).await;
     assert!(others.iter().all(|other| renewed_at(other) == 0));
     let before = renewed_at(first);
     asked.renew_certificates(&[]).await.unwrap();
     for replica in &cluster.replicas {
-        replica
-            .until("all renewals", |_| renewed_at(replica) > before)
-            .await;
+        replica.until("all renewals", |_| renewed_at(replica) > before).await;
     }
-    cluster
-        .until_all("renewals in the status", nothing_is_renewing)
-        .await;
+    cluster.until_all("renewals in the status", nothing_is_renewing).await;
     let unknown = asked.renew_certificates(&[ReplicaId(99)]).await;
     assert!(unknown.unwrap_err().to_string().contains("not a member"));
     assert!(load.finish().await > 0);
@@ -95,9 +83,7 @@ async fn certificates_are_renewed_on_request_under_load() {
     // The next start uses the renewed certificate.
     cluster.replicas[0].kill().await;
     cluster.replicas[0].start().await;
-    cluster
-        .until_all("a leader", |now| now.leader.is_some())
-        .await;
+    cluster.until_all("a leader", |now| now.leader.is_some()).await;
     cluster.replicas[0].add("k", 1).await;
 }
 
@@ -106,9 +92,7 @@ async fn the_authority_is_replaced_under_load_and_old_tokens_say_why_they_do_not
     let mut cluster = TestCluster::three_with(slow_timing).await;
     let token = cluster.token().await;
     let authority = |status: &Status| status.authority.clone().unwrap().sha256;
-    let status = cluster.replicas[0]
-        .until("an authority", |now| now.authority.is_some())
-        .await;
+    let status = cluster.replicas[0].until("an authority", |now| now.authority.is_some()).await;
     let (term, before) = (status.term, authority(&status));
     let load = Load::start(&cluster);
     let asked = cluster.replicas[1].replica();
@@ -144,9 +128,7 @@ async fn the_authority_is_replaced_under_load_and_old_tokens_say_why_they_do_not
     for at in 0..3 {
         cluster.replicas[at].kill().await;
         cluster.replicas[at].start().await;
-        cluster
-            .until_all("a leader", |now| now.leader.is_some())
-            .await;
+        cluster.until_all("a leader", |now| now.leader.is_some()).await;
         cluster.replicas[at].add("k", 1).await;
     }
 }
@@ -160,26 +142,15 @@ async fn a_replacement_waits_for_stopped_members_and_is_completed_by_any_leader(
     let leader = cluster.leader().await;
     let before = cluster.replicas[leader].replica().status().borrow().clone();
     let before = before.authority.unwrap().sha256;
-    cluster.replicas[leader]
-        .replica()
-        .rotate_authority(&before)
-        .await
-        .unwrap();
+    cluster.replicas[leader].replica().rotate_authority(&before).await.unwrap();
     let waits = |now: &Status| {
         let state = now.authority.as_ref();
         state.is_some_and(|state| state.next_is_trusted && state.waits_for == [away])
     };
-    cluster
-        .until_all("waiting for the disconnected replica", waits)
-        .await;
+    cluster.until_all("waiting for the disconnected replica", waits).await;
     cluster.replicas[at].start().await;
-    cluster
-        .until_all("a leader", |now| now.leader.is_some())
-        .await;
-    let _ = cluster.replicas[at]
-        .replica()
-        .transfer_leadership(None, &[])
-        .await;
+    cluster.until_all("a leader", |now| now.leader.is_some()).await;
+    let _ = cluster.replicas[at].replica().transfer_leadership(None, &[]).await;
     let done = |now: &Status| {
         let state = now.authority.as_ref();
         state.is_some_and(|state| state.sha256 != before && !state.old_is_trusted)

@@ -83,11 +83,7 @@ async fn with_one_clock_against_one_writes_go_on_at_the_previous_time() {
     let mut cluster = offsets.cluster().await;
     cluster.replicas[2].kill().await;
     offsets.set(cluster.leader().await, YEAR_MS);
-    cluster
-        .until_all("disagreeing clocks", |now| {
-            now.time_state == TimeState::Unconfirmed
-        })
-        .await;
+    cluster.until_all("disagreeing clocks", |now| now.time_state == TimeState::Unconfirmed).await;
     assert_time(&cluster.replicas[0], 0).await;
 }
 
@@ -98,9 +94,7 @@ async fn a_leap_of_a_single_replica_takes_effect_only_when_it_is_confirmed() {
     let single = &cluster.replicas[0];
     assert_time(single, 0).await;
     offsets.set(0, YEAR_MS);
-    single
-        .until("the leap", |now| now.time_state == TimeState::Unconfirmed)
-        .await;
+    single.until("the leap", |now| now.time_state == TimeState::Unconfirmed).await;
     assert_time(single, 0).await;
     let clocks_ms = single.replica().clocks().unix_ms();
     single.add(SET_TIME, clocks_ms).await;
@@ -114,14 +108,10 @@ async fn time_that_a_majority_moved_ahead_is_reset_under_concurrent_writes() {
     let first = &cluster.replicas[0];
     (0..3).for_each(|at| offsets.set(at, YEAR_MS));
     let ahead_ms = WallClock::default().now_ms() + YEAR_MS;
-    cluster
-        .until_all("the later time", |now| now.time.unix_ms() >= ahead_ms)
-        .await;
+    cluster.until_all("the later time", |now| now.time.unix_ms() >= ahead_ms).await;
     assert_time(first, YEAR_MS).await;
     (0..3).for_each(|at| offsets.set(at, 0));
-    cluster
-        .until_all("time ahead", |now| now.time_state == TimeState::Ahead)
-        .await;
+    cluster.until_all("time ahead", |now| now.time_state == TimeState::Ahead).await;
     let reset = first.add(SET_TIME, first.replica().clocks().unix_ms());
     let writes = futures::future::join_all((0..20).map(|_| first.add("k", 1)));
     let both = timeout(TIMEOUT, async { tokio::join!(reset, writes) });

@@ -92,10 +92,7 @@ async fn a_replica_too_far_behind_catches_up_from_a_snapshot() {
     cluster.replicas[away].kill().await;
     cluster.replicas[away].start().await;
     cluster.applied(after.index).await;
-    assert_eq!(
-        cluster.replicas[away].sums.all(),
-        cluster.replicas[leader].sums.all()
-    );
+    assert_eq!(cluster.replicas[away].sums.all(), cluster.replicas[leader].sums.all());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -120,9 +117,7 @@ async fn a_damaged_snapshot_is_built_again_and_then_sent() {
     }
     cluster.replicas[away].start().await;
     cluster.applied(last).await;
-    let damaged = cluster
-        .running()
-        .map(|it| it.replica().metrics().snapshots_damaged);
+    let damaged = cluster.running().map(|it| it.replica().metrics().snapshots_damaged);
     assert!(damaged.sum::<u64>() > 0);
 }
 
@@ -138,9 +133,7 @@ async fn a_leader_that_stops_hands_over_first() {
     cluster.replicas[other].add("k", 1).await;
     let gap = started.elapsed();
     assert!(gap < Duration::from_secs(5), "a gap of {gap:?}");
-    let now = cluster.replicas[other]
-        .until("the next term", |now| now.term > before)
-        .await;
+    let now = cluster.replicas[other].until("the next term", |now| now.term > before).await;
     assert_eq!(voters(&now), 3);
 }
 

@@ -57,16 +57,11 @@ async fn refusal(replica: &mut TestReplica) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
     let mut cluster = TestCluster::three().await;
-    let (id, saved) = (
-        cluster.replicas[2].id(),
-        snapshot(&mut cluster.replicas[2]).await,
-    );
+    let (id, saved) = (cluster.replicas[2].id(), snapshot(&mut cluster.replicas[2]).await);
     cluster.replicas[1].stop().await;
     cluster.replicas[0].add("k", 1).await;
     cluster.replicas[0].kill().await;
-    let [witness, unaware, old] = &mut cluster.replicas[..] else {
-        unreachable!()
-    };
+    let [witness, unaware, old] = &mut cluster.replicas[..] else { unreachable!() };
     old.kill().await;
     put_back(&saved, old);
     for _ in 0..3 {
@@ -82,10 +77,7 @@ async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
     old.kill().await;
     witness.stop().await;
     let reason = refusal(old).await;
-    assert!(
-        reason.contains(&format!("cluster replace {id}")),
-        "{reason}"
-    );
+    assert!(reason.contains(&format!("cluster replace {id}")), "{reason}");
     // A replica that missed the later history does not lift the refusal.
     unaware.start().await;
     assert_eq!(refusal(old).await, reason);
@@ -165,9 +157,6 @@ async fn a_wiped_replica_is_told_to_replace_itself_and_uses_up_no_token() {
     let wiped = cluster.joiner("c");
     let joined = crate::Replica::join_cluster(&wiped.config, &token).await;
     let reason = super::harness::refused(joined);
-    assert!(
-        reason.contains(&format!("cluster replace {id}")),
-        "{reason}"
-    );
+    assert!(reason.contains(&format!("cluster replace {id}")), "{reason}");
     cluster.joiner("d").join(&token).await;
 }

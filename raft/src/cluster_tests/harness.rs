@@ -53,9 +53,7 @@ impl StateMachine for Sums {
         for row in rows {
             let row = row?;
             let key = String::from_utf8_lossy(&row.key).into_owned();
-            let sum = String::from_utf8_lossy(&row.value)
-                .parse()
-                .map_err(|_| halted("load"))?;
+            let sum = String::from_utf8_lossy(&row.value).parse().map_err(|_| halted("load"))?;
             sums.insert(key, sum);
         }
         *self.sums.lock() = sums;
@@ -72,10 +70,7 @@ impl StateMachine for Sums {
         let sum = sums.entry(key.to_owned()).or_default();
         *sum += addend;
         let value = Bytes::from(sum.to_string());
-        let row = Row {
-            key: Bytes::from(key.to_owned()),
-            value: value.clone(),
-        };
+        let row = Row { key: Bytes::from(key.to_owned()), value: value.clone() };
         Ok(Effects {
             set_time_ms: (key == SET_TIME).then_some(addend),
             writes: vec![RowWrite::Put(row)],
@@ -92,10 +87,7 @@ pub(super) const SET_TIME: &str = "time";
 pub(super) const POISON: &str = "poison";
 
 fn halted(step: &str) -> MachineError {
-    MachineError {
-        message: format!("test state machine failed to {step}"),
-        source: None,
-    }
+    MachineError { message: format!("test state machine failed to {step}"), source: None }
 }
 
 /// A replica that can be stopped and started again; its advertised address leads to each new port.
@@ -117,13 +109,7 @@ impl TestReplica {
         config.request_timeout = Duration::from_secs(15);
         config.disk_failure = DiskFailure::Report;
         let links = overrides.clone();
-        Self {
-            config,
-            sums: Arc::default(),
-            links,
-            running: None,
-            _dir: dir,
-        }
+        Self { config, sums: Arc::default(), links, running: None, _dir: dir }
     }
 
     /// Starts the replica on a new port with an empty state machine.
@@ -273,10 +259,7 @@ impl TestCluster {
         Replica::init_cluster(&first.config).unwrap();
         first.start().await;
         first.until("leadership", Status::is_leader).await;
-        Self {
-            replicas: vec![first],
-            overrides,
-        }
+        Self { replicas: vec![first], overrides }
     }
 
     /// Starts a cluster of three voters.
@@ -293,9 +276,7 @@ impl TestCluster {
             cluster.join(joiner).await;
         }
         cluster
-            .until_all("three voters", |now| {
-                voters(now) == 3 && !now.joint && now.leader.is_some()
-            })
+            .until_all("three voters", |now| voters(now) == 3 && !now.joint && now.leader.is_some())
             .await;
         cluster
     }
@@ -311,9 +292,7 @@ impl TestCluster {
         let id = joiner.join(&token).await;
         joiner.start().await;
         joiner
-            .until("a vote", |now| {
-                now.member(id).is_some_and(|own| own.voter) && !now.joint
-            })
+            .until("a vote", |now| now.member(id).is_some_and(|own| own.voter) && !now.joint)
             .await;
         self.replicas.push(joiner);
         self.replicas.last().unwrap()
@@ -321,10 +300,7 @@ impl TestCluster {
 
     pub(super) async fn token(&self) -> JoinToken {
         let replica = self.running().next().unwrap().replica();
-        replica
-            .create_join_token(Duration::from_secs(600), None)
-            .await
-            .unwrap()
+        replica.create_join_token(Duration::from_secs(600), None).await.unwrap()
     }
 
     /// Returns the running replicas.
@@ -387,19 +363,13 @@ impl TestCluster {
                 }
             }
         };
-        timeout(TIMEOUT, purging)
-            .await
-            .expect("entries are purged in time")
+        timeout(TIMEOUT, purging).await.expect("entries are purged in time")
     }
 
     /// Waits until every running replica has applied `index`.
     pub(super) async fn applied(&self, index: u64) {
         for replica in self.running() {
-            replica
-                .replica()
-                .wait_applied(index, TIMEOUT)
-                .await
-                .unwrap();
+            replica.replica().wait_applied(index, TIMEOUT).await.unwrap();
         }
     }
 }
@@ -421,9 +391,7 @@ pub(super) async fn retry_slow_probes<T>(
             }
         }
     };
-    timeout(TIMEOUT, asked)
-        .await
-        .expect("request completes in time")
+    timeout(TIMEOUT, asked).await.expect("request completes in time")
 }
 
 pub(super) fn voters(status: &Status) -> usize {

@@ -17,33 +17,20 @@ async fn tokens_admit_once_and_refusals_have_a_reason() {
     // Used.
     let other = cluster.joiner("c");
     let reason = refused(Replica::join_cluster(&other.config, &token).await);
-    assert!(
-        reason.contains(&format!("was used by replica {id} already")),
-        "{reason}"
-    );
+    assert!(reason.contains(&format!("was used by replica {id} already")), "{reason}");
     // Unknown, and the right token with a wrong secret.
-    let unknown = JoinToken {
-        token_id: "nonsense".to_owned(),
-        ..token.clone()
-    };
+    let unknown = JoinToken { token_id: "nonsense".to_owned(), ..token.clone() };
     let reason = refused(Replica::join_cluster(&other.config, &unknown).await);
     assert!(reason.contains("unknown"), "{reason}");
     let fresh = cluster.token().await;
-    let guessed = JoinToken {
-        secret: [0; 32],
-        ..fresh.clone()
-    };
+    let guessed = JoinToken { secret: [0; 32], ..fresh.clone() };
     let before = cluster.replicas[0].replica().metrics().proposals_applied;
     let reason = refused(Replica::join_cluster(&other.config, &guessed).await);
     assert!(reason.contains("secret"), "{reason}");
     let after = cluster.replicas[0].replica().metrics().proposals_applied;
     assert_eq!(before, after, "wrong secrets write no entry to the log");
     // Revoked.
-    cluster.replicas[0]
-        .replica()
-        .revoke_join_token(fresh.id())
-        .await
-        .unwrap();
+    cluster.replicas[0].replica().revoke_join_token(fresh.id()).await.unwrap();
     let reason = refused(Replica::join_cluster(&other.config, &fresh).await);
     assert!(reason.contains("revoked"), "{reason}");
     // Expired according to the replicated time.
@@ -59,10 +46,7 @@ async fn tokens_admit_once_and_refusals_have_a_reason() {
     }
     let reason = refused(Replica::join_cluster(&other.config, &short).await);
     assert!(reason.contains("expired"), "{reason}");
-    let endless = cluster.replicas[0]
-        .replica()
-        .create_join_token(Duration::MAX, None)
-        .await;
+    let endless = cluster.replicas[0].replica().create_join_token(Duration::MAX, None).await;
     assert!(matches!(endless, Err(AdminError::Refused { .. })));
     // The folder can still be used with a valid token.
     cluster.join(other).await;
@@ -88,19 +72,13 @@ async fn a_used_folder_is_never_given_to_another_replica() {
     let token = cluster.token().await;
     let own = cluster.replicas[0].config.clone();
     let joined = Replica::join_cluster(&own, &token).await;
-    assert!(
-        matches!(joined, Err(JoinError::Local(InitError::InUse { .. }))),
-        "{joined:?}"
-    );
+    assert!(matches!(joined, Err(JoinError::Local(InitError::InUse { .. }))), "{joined:?}");
     let again = Replica::init_cluster(&own);
     assert!(matches!(again, Err(InitError::InUse { .. })), "{again:?}");
     // A folder that was never initialised.
     let empty = cluster.joiner("b");
     let started = start(&empty.config).await;
-    assert!(
-        matches!(started, Err(StartError::NoIdentity { .. })),
-        "{started:?}"
-    );
+    assert!(matches!(started, Err(StartError::NoIdentity { .. })), "{started:?}");
     // The store of one replica with the identity of another.
     cluster.replicas[0].stop().await;
     let other = TestCluster::single().await;
@@ -109,10 +87,7 @@ async fn a_used_folder_is_never_given_to_another_replica() {
     std::fs::remove_dir_all(other.config.data_dir.join("db")).unwrap();
     std::fs::rename(own.data_dir.join("db"), other.config.data_dir.join("db")).unwrap();
     let started = start(&other.config).await;
-    assert!(
-        matches!(started, Err(StartError::ForeignFolder { .. })),
-        "{started:?}"
-    );
+    assert!(matches!(started, Err(StartError::ForeignFolder { .. })), "{started:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,10 +110,7 @@ async fn a_token_of_another_cluster_does_not_match_the_authority() {
     // The second cluster responds at the address, but with another authority than in the token.
     let joiner = two.joiner("b");
     let joined = Replica::join_cluster(&joiner.config, &token).await;
-    assert!(
-        matches!(joined, Err(JoinError::Unavailable { .. })),
-        "{joined:?}"
-    );
+    assert!(matches!(joined, Err(JoinError::Unavailable { .. })), "{joined:?}");
     let failed = async {
         while two.replicas[0].replica().metrics().handshakes_failed == 0 {
             tokio::task::yield_now().await;
@@ -149,10 +121,7 @@ async fn a_token_of_another_cluster_does_not_match_the_authority() {
     token.cluster_id = two.replicas[0].replica().cluster_id().to_owned();
     let joiner = one.joiner("b");
     let joined = Replica::join_cluster(&joiner.config, &token).await;
-    assert!(
-        matches!(joined, Err(JoinError::Unavailable { .. })),
-        "{joined:?}"
-    );
+    assert!(matches!(joined, Err(JoinError::Unavailable { .. })), "{joined:?}");
 }
 
 async fn start(config: &crate::ReplicaConfig) -> Result<Replica, StartError> {

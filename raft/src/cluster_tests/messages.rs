@@ -39,28 +39,16 @@ async fn messages_arrive_in_order_and_tell_their_sender() {
     let messages = || stream::iter(["one", "two"].map(|text| Bytes::from_static(text.as_bytes())));
     let refused = from.replica().send_messages(to.id(), messages()).await;
     let reason = refused.unwrap_err().reason;
-    assert!(
-        reason.contains("does not accept application messages"),
-        "{reason}"
-    );
+    assert!(reason.contains("does not accept application messages"), "{reason}");
 
     let (received, mut arrived) = mpsc::channel(8);
-    assert!(
-        to.replica()
-            .set_message_handler(Arc::new(ChannelHandler(received.clone())))
-    );
-    assert!(
-        !to.replica()
-            .set_message_handler(Arc::new(ChannelHandler(received)))
-    );
+    assert!(to.replica().set_message_handler(Arc::new(ChannelHandler(received.clone()))));
+    assert!(!to.replica().set_message_handler(Arc::new(ChannelHandler(received))));
     let sent = timeout(TIMEOUT, from.replica().send_messages(to.id(), messages()));
     sent.await.unwrap().unwrap();
     for expected in ["one", "two"] {
         let (sender, message) = arrived.recv().await.unwrap();
-        assert_eq!(
-            (sender, message),
-            (from.id(), Bytes::from_static(expected.as_bytes()))
-        );
+        assert_eq!((sender, message), (from.id(), Bytes::from_static(expected.as_bytes())));
     }
 }
 
@@ -69,11 +57,7 @@ async fn a_stream_ends_with_its_receiver() {
     let mut cluster = TestCluster::three().await;
     let (received, mut arrived) = mpsc::channel(8);
     let to = cluster.replicas[1].id();
-    assert!(
-        cluster.replicas[1]
-            .replica()
-            .set_message_handler(Arc::new(ChannelHandler(received)))
-    );
+    assert!(cluster.replicas[1].replica().set_message_handler(Arc::new(ChannelHandler(received))));
     let from = cluster.replicas[0].replica().clone();
     let sending = tokio::spawn(async move { from.send_messages(to, endless()).await });
     let hello = timeout(TIMEOUT, arrived.recv()).await.unwrap();
@@ -88,10 +72,7 @@ async fn a_stream_of_a_removed_replica_ends_although_its_process_runs() {
     let cluster = TestCluster::three().await;
     let (received, mut arrived) = mpsc::channel(8);
     let to = &cluster.replicas[0];
-    assert!(
-        to.replica()
-            .set_message_handler(Arc::new(ChannelHandler(received)))
-    );
+    assert!(to.replica().set_message_handler(Arc::new(ChannelHandler(received))));
     let gone = cluster.replicas[2].id();
     let (from, to) = (cluster.replicas[2].replica().clone(), to.id());
     let sending = tokio::spawn(async move { from.send_messages(to, endless()).await });

@@ -148,9 +148,7 @@ async fn a_replica_with_a_wrong_address_keeps_replicating_and_the_status_names_t
     follower.kill().await;
     follower.start_with_wrong_address("wrong.test:1").await;
     let is_named = |now: &Status| has_conflict(now, id, "cannot be reached at wrong.test:1");
-    cluster.replicas[leader]
-        .until("the conflict", is_named)
-        .await;
+    cluster.replicas[leader].until("the conflict", is_named).await;
     let index = cluster.replicas[leader].add("k", 1).await.index;
     cluster.applied(index).await;
     let core = cluster.replicas[leader].replica().core();

@@ -35,9 +35,7 @@ async fn a_leader_cut_off_from_all_others_acknowledges_nothing_and_they_go_on() 
     };
     let read = isolated.replica().read_index().await.unwrap_err();
     assert!(matches!(read, ReadError::Unavailable { .. }), "{read}");
-    let cut_off = isolated
-        .until("being cut off", |now| !now.quorum && now.fault().is_some())
-        .await;
+    let cut_off = isolated.until("being cut off", |now| !now.quorum && now.fault().is_some()).await;
     assert!(cut_off.leaderless_ms > 1000);
     // Now the replica knows that it lacks a leader and rejects proposals at once.
     assert!(isolated.replica().refusal().is_some());
@@ -46,9 +44,7 @@ async fn a_leader_cut_off_from_all_others_acknowledges_nothing_and_they_go_on() 
     assert!(matches!(refused, Err(ProposeError::NotProposed { .. })));
     assert!(started.elapsed() < isolated.config.request_timeout / 2);
     links.heal();
-    isolated
-        .until("a leader again", |now| now.leaderless_ms < 1000)
-        .await;
+    isolated.until("a leader again", |now| now.leaderless_ms < 1000).await;
     let healed = isolated.add("k", 1).await;
     cluster.applied(healed.index).await;
     for replica in &cluster.replicas {
@@ -69,12 +65,7 @@ async fn a_link_that_fails_in_one_direction_only_causes_a_short_interruption() {
     links.heal();
     let last = cluster.replicas[follower].add("k", 1).await;
     cluster.applied(last.index).await;
-    assert!(
-        cluster
-            .replicas
-            .iter()
-            .all(|replica| replica.sums.get("k") == 3)
-    );
+    assert!(cluster.replicas.iter().all(|replica| replica.sums.get("k") == 3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -90,16 +81,11 @@ async fn a_follower_that_was_cut_off_does_not_disturb_the_leader_when_it_is_back
         .await;
     cluster.replicas[leader].add("k", 1).await;
     links.heal();
-    cluster.replicas[follower]
-        .until("a leader again", |now| now.leaderless_ms < 1000)
-        .await;
+    cluster.replicas[follower].until("a leader again", |now| now.leaderless_ms < 1000).await;
     let last = cluster.replicas[follower].add("k", 1).await;
     cluster.applied(last.index).await;
     // Pre-vote: a replica that cannot win does not raise the term.
-    assert_eq!(
-        cluster.replicas[leader].replica().status().borrow().term,
-        before
-    );
+    assert_eq!(cluster.replicas[leader].replica().status().borrow().term, before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -109,9 +95,7 @@ async fn a_leader_that_answers_no_replica_is_replaced_before_the_election_timeou
     let leader = cluster.lasting_leader().await;
     links.isolate(leader);
     cluster.replicas[1 + leader % 2].add("k", 1).await;
-    let successions = cluster
-        .running()
-        .map(|it| it.replica().metrics().successions);
+    let successions = cluster.running().map(|it| it.replica().metrics().successions);
     assert!(successions.sum::<u64>() > 0);
 }
 
@@ -124,18 +108,13 @@ async fn three_with_links() -> (TestCluster, Links) {
         let own = DialOverrides::default();
         for to in (0..3).filter(|to| *to != from) {
             let addr = cluster.replicas[to].config.advertise_addr.clone();
-            own.set(
-                addr.clone(),
-                links.open(from, to, addr, cluster.overrides.clone()).await,
-            );
+            own.set(addr.clone(), links.open(from, to, addr, cluster.overrides.clone()).await);
         }
         cluster.replicas[from].stop().await;
         cluster.replicas[from].config.dial_overrides = own;
         cluster.replicas[from].start().await;
     }
-    cluster
-        .until_all("a leader", |now| now.leader.is_some())
-        .await;
+    cluster.until_all("a leader", |now| now.leader.is_some()).await;
     (cluster, links)
 }
 

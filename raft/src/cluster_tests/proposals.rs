@@ -22,11 +22,7 @@ async fn every_replica_takes_writes_and_reads_them_back_at_once() {
             assert_eq!(reader.sums.get("k"), sum, "linearizable elsewhere");
         }
     }
-    let forwarded = cluster
-        .replicas
-        .iter()
-        .map(|r| r.replica().metrics().forwards_sent)
-        .max();
+    let forwarded = cluster.replicas.iter().map(|r| r.replica().metrics().forwards_sent).max();
     assert!(forwarded > Some(0));
 }
 
@@ -53,12 +49,7 @@ async fn concurrent_writes_all_apply_once_and_reads_share_rounds() {
     });
     let mut outcomes: Vec<i64> = Vec::new();
     for outcome in join_all(writes).await {
-        outcomes.push(
-            std::str::from_utf8(&outcome.unwrap())
-                .unwrap()
-                .parse()
-                .unwrap(),
-        );
+        outcomes.push(std::str::from_utf8(&outcome.unwrap()).unwrap().parse().unwrap());
     }
     outcomes.sort_unstable();
     assert_eq!(outcomes, (1..=300).collect::<Vec<_>>());
@@ -102,10 +93,7 @@ async fn nothing_applies_twice_while_leadership_moves_round() {
     }
     cluster.replicas[0].replica().read_index().await.unwrap();
     let sum = cluster.replicas[0].sums.get("k");
-    assert!(
-        (certain..=certain + doubtful).contains(&sum),
-        "{certain} + {doubtful} vs {sum}"
-    );
+    assert!((certain..=certain + doubtful).contains(&sum), "{certain} + {doubtful} vs {sum}");
     assert!(certain > 0);
 }
 
@@ -126,10 +114,7 @@ async fn a_single_replica_restarts_with_everything_and_refuses_what_is_too_large
     assert_eq!(only.sums.get("k"), 5);
     let stopped = only.replica().clone();
     only.kill().await;
-    assert_eq!(
-        stopped.propose(add("k", 1)).await,
-        Err(ProposeError::Stopped)
-    );
+    assert_eq!(stopped.propose(add("k", 1)).await, Err(ProposeError::Stopped));
     assert_eq!(stopped.read_index().await, Err(ReadError::Stopped));
 }
 
@@ -148,15 +133,10 @@ async fn without_a_majority_nothing_is_acknowledged() {
         other.kill().await;
     }
     let written = survivor.replica().propose(add("k", 1)).await.unwrap_err();
-    assert!(
-        written.is_outcome_unknown() || written.is_retryable(),
-        "{written}"
-    );
+    assert!(written.is_outcome_unknown() || written.is_retryable(), "{written}");
     let read = survivor.replica().read_index().await.unwrap_err();
     assert!(matches!(read, ReadError::Unavailable { .. }), "{read}");
-    let cut_off = survivor
-        .until("being cut off", |now| !now.quorum && now.fault().is_some())
-        .await;
+    let cut_off = survivor.until("being cut off", |now| !now.quorum && now.fault().is_some()).await;
     assert!(cut_off.leaderless_ms > 1000);
     assert_eq!(survivor.sums.get("k"), 0);
 }

@@ -20,9 +20,7 @@ fn verify_often(config: &mut ReplicaConfig) {
 
 fn delete(replica: &TestReplica, part: &str) {
     let path = replica.config.data_dir.join(part);
-    fs::remove_file(&path)
-        .or_else(|_| fs::remove_dir_all(&path))
-        .unwrap();
+    fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).unwrap();
 }
 
 async fn until_replaced(cluster: &TestCluster, old: ReplicaId) {
@@ -34,9 +32,7 @@ async fn until_replaced(cluster: &TestCluster, old: ReplicaId) {
 }
 
 async fn until_damaged(replica: &TestReplica) {
-    replica
-        .until("the damage", |_| replica.replica().damage().is_some())
-        .await;
+    replica.until("the damage", |_| replica.replica().damage().is_some()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -49,10 +45,7 @@ async fn a_start_without_a_manifest_is_refused_for_good_and_the_replica_rejoins(
     fs::rename(data.join("db/CURRENT"), data.join("CURRENT")).unwrap();
     assert!(victim.try_start().await.unwrap_err().needs_operator());
     fs::rename(data.join("CURRENT"), data.join("db/CURRENT")).unwrap();
-    assert!(matches!(
-        victim.try_start().await,
-        Err(StartError::Damaged { .. })
-    ));
+    assert!(matches!(victim.try_start().await, Err(StartError::Damaged { .. })));
     timeout(TIMEOUT, victim.rejoin()).await.unwrap().unwrap();
     assert!(data.join("damaged/db/CURRENT").exists());
     until_replaced(&cluster, old).await;
@@ -74,17 +67,10 @@ async fn two_replicas_that_are_damaged_at_once_rejoin_one_after_the_other() {
         }
     };
     let [first, second] = timeout(TIMEOUT, ended).await.unwrap();
-    assert!(
-        timeout(ROUNDS, cluster.replicas[second].replica().fatal())
-            .await
-            .is_err()
-    );
+    assert!(timeout(ROUNDS, cluster.replicas[second].replica().fatal()).await.is_err());
     for at in [first, second] {
         let victim = &mut cluster.replicas[at];
-        let (old, fatal) = (
-            victim.id(),
-            timeout(TIMEOUT, victim.replica().fatal()).await,
-        );
+        let (old, fatal) = (victim.id(), timeout(TIMEOUT, victim.replica().fatal()).await);
         assert!(matches!(fatal, Ok(Fatal::Rejoining { .. })), "{fatal:?}");
         victim.stop().await;
         victim.start().await;
@@ -104,24 +90,18 @@ async fn a_damaged_replica_keeps_running_while_the_quorum_depends_on_it() {
     assert!(timeout(ROUNDS, victim.replica().fatal()).await.is_err());
     victim.add("k", 1).await;
     cluster.replicas[2].start().await;
-    timeout(TIMEOUT, cluster.replicas[1].replica().fatal())
-        .await
-        .unwrap();
+    timeout(TIMEOUT, cluster.replicas[1].replica().fatal()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn identity_files_that_are_deleted_under_a_running_replica_are_written_again() {
     let mut cluster = TestCluster::single_with(verify_often).await;
     let replica = &mut cluster.replicas[0];
-    replica
-        .until("the authority", |now| now.authority.is_some())
-        .await;
+    replica.until("the authority", |now| now.authority.is_some()).await;
     delete(replica, "tls");
     delete(replica, "identity.json");
     let data = replica.config.data_dir.clone();
-    replica
-        .until("the files", |_| Replica::is_initialised(&data).unwrap())
-        .await;
+    replica.until("the files", |_| Replica::is_initialised(&data).unwrap()).await;
     assert_eq!(replica.replica().damage(), None);
     replica.stop().await;
     replica.start().await;
@@ -133,9 +113,7 @@ async fn a_start_completes_an_exchange_that_was_interrupted_after_any_step() {
     let victim = &mut cluster.replicas[2];
     victim.stop().await;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let new = Replica::rejoin_cluster(&victim.config, &listener)
-        .await
-        .unwrap();
+    let new = Replica::rejoin_cluster(&victim.config, &listener).await.unwrap();
     let parts = ["identity.json", "tls", "snap", "db"];
     let away = parts.map(|part| (part.to_owned(), format!("damaged/{part}")));
     let coming = parts.map(|part| (format!("rejoining/{part}"), part.to_owned()));
@@ -187,15 +165,10 @@ async fn the_secret_replaces_only_a_silent_member_with_the_same_name_and_address
     };
     let elsewhere = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let waits = async |replica: TestReplica| {
-        timeout(ROUNDS, Replica::rejoin_cluster(&replica.config, &elsewhere))
-            .await
-            .is_err()
+        timeout(ROUNDS, Replica::rejoin_cluster(&replica.config, &elsewhere)).await.is_err()
     };
     assert!(refused(new(&cluster, "d").rejoin().await).contains("adds no member"));
-    assert!(
-        waits(new(&cluster, "c")).await,
-        "a running member is replaced"
-    );
+    assert!(waits(new(&cluster, "c")).await, "a running member is replaced");
 
     let old = cluster.replicas[2].id();
     cluster.replicas[2].stop().await;
@@ -205,23 +178,14 @@ async fn the_secret_replaces_only_a_silent_member_with_the_same_name_and_address
     let mut guessing = new(&cluster, "c");
     guessing.config.repair.secret_file = Some(other_key);
     assert!(timeout(ROUNDS, guessing.rejoin()).await.is_err());
-    assert!(
-        waits(new(&cluster, "c")).await,
-        "a host at another address is admitted"
-    );
+    assert!(waits(new(&cluster, "c")).await, "a host at another address is admitted");
     assert_eq!(cluster.replicas[0].replica().repairs(), []);
 
     cluster.replicas[2] = new(&cluster, "c");
     cluster.replicas[2].config.repair.secret_file = Some(old_key);
-    let id = timeout(TIMEOUT, cluster.replicas[2].rejoin())
-        .await
-        .unwrap()
-        .unwrap();
+    let id = timeout(TIMEOUT, cluster.replicas[2].rejoin()).await.unwrap().unwrap();
     until_replaced(&cluster, old).await;
-    assert_eq!(
-        cluster.replicas[0].replica().repairs()[0].kind,
-        RepairKind::RejoinWithSecret
-    );
+    assert_eq!(cluster.replicas[0].replica().repairs()[0].kind, RepairKind::RejoinWithSecret);
 
     cluster.replicas[2].stop().await;
     super::harness::retry_slow_probes(async || {
@@ -242,10 +206,7 @@ async fn a_spare_takes_the_vote_of_a_dead_voter_which_returns_as_the_spare() {
     let id = spare.join(&cluster.token().await).await;
     spare.start().await;
     spare
-        .until("its role", |now| {
-            now.member(id)
-                .is_some_and(|it| it.spare && it.zone.is_some())
-        })
+        .until("its role", |now| now.member(id).is_some_and(|it| it.spare && it.zone.is_some()))
         .await;
     cluster.replicas.push(spare);
     let dead = cluster.replicas[0].id();

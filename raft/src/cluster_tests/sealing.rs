@@ -116,10 +116,7 @@ async fn a_replica_that_loses_the_sealing_key_stops_and_names_it() {
     first.config.keyring.replace(KeyFile::new().read());
     let fatal = timeout(TIMEOUT, first.replica().fatal()).await.unwrap();
     let fatal = fatal.to_string();
-    assert!(
-        fatal.contains(&file.current().unwrap().to_string()),
-        "{fatal}"
-    );
+    assert!(fatal.contains(&file.current().unwrap().to_string()), "{fatal}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -142,9 +139,7 @@ async fn a_replica_with_a_state_from_before_a_rotation_restarts_without_the_old_
     cluster.replicas[2].config.keyring = Keyring::default();
     cluster.replicas[2].start().await;
     let unsealed = |now: &Status| now.sealing_key.is_none();
-    cluster.replicas[2]
-        .until("the unsealed secrets", unsealed)
-        .await;
+    cluster.replicas[2].until("the unsealed secrets", unsealed).await;
     cluster.replicas[2].add("k", 1).await;
     let ended = cluster.replicas[2].replica().fatal();
     assert!(ended.now_or_never().is_none());
@@ -156,12 +151,9 @@ async fn give_to_all(cluster: &TestCluster, file: &KeyFile, key: KeyId) {
         replica.config.keyring.replace(file.read());
     }
     let all_have = |now: &Status| {
-        now.members.iter().all(|member| {
-            member
-                .sealing_keys
-                .as_ref()
-                .is_some_and(|keys| keys.contains(&key))
-        })
+        now.members
+            .iter()
+            .all(|member| member.sealing_keys.as_ref().is_some_and(|keys| keys.contains(&key)))
     };
     cluster.until_all("the key on all replicas", all_have).await;
 }

@@ -21,10 +21,7 @@ use crate::{
 };
 
 /// Feature levels of the previous version.
-const OLD: Levels = Levels {
-    max: NEW.min,
-    ..NEW
-};
+const OLD: Levels = Levels { max: NEW.min, ..NEW };
 /// Feature levels of this version.
 const NEW: Levels = FEATURE_LEVELS;
 
@@ -37,9 +34,7 @@ async fn old_cluster(configure: impl Fn(&mut ReplicaConfig)) -> TestCluster {
         configure(config);
     })
     .await;
-    cluster
-        .until_all("the old level", |now| now.feature_level == Some(OLD.max))
-        .await;
+    cluster.until_all("the old level", |now| now.feature_level == Some(OLD.max)).await;
     cluster
 }
 
@@ -63,9 +58,7 @@ async fn restart(cluster: &mut TestCluster, at: usize, levels: Levels) {
     // Every replica must know, since any of them may lead and decide.
     cluster
         .until_all("the new range", |now| {
-            now.members
-                .iter()
-                .all(|member| member.feature_levels.is_some())
+            now.members.iter().all(|member| member.feature_levels.is_some())
                 && now.member(id).and_then(|member| member.feature_levels) == Some(levels)
         })
         .await;
@@ -114,19 +107,10 @@ async fn replicas_upgraded_one_by_one_go_on_and_then_the_level_rises_by_itself()
     for at in 0..2 {
         restart(&mut cluster, at, NEW).await;
         lead_in_turn(&cluster).await;
-        assert_eq!(
-            cluster.replicas[at]
-                .replica()
-                .status()
-                .borrow()
-                .feature_level,
-            Some(OLD.max)
-        );
+        assert_eq!(cluster.replicas[at].replica().status().borrow().feature_level, Some(OLD.max));
     }
     restart(&mut cluster, 2, NEW).await;
-    cluster
-        .until_all("the new level", |now| now.feature_level == Some(NEW.max))
-        .await;
+    cluster.until_all("the new level", |now| now.feature_level == Some(NEW.max)).await;
     lead_in_turn(&cluster).await;
     let last = cluster.replicas[0].add("k", 0).await;
     assert_eq!(last.outcome, (3 * 20 + 3 * 9).to_string());
@@ -157,9 +141,7 @@ async fn one_step_back_is_possible_until_the_level_is_raised_by_command() {
     restart(&mut cluster, 2, NEW).await;
     assert_eq!(finalize(&cluster, 2).await, Ok(NEW.max));
     assert_eq!(finalize(&cluster, 1).await, Ok(NEW.max), "asked again");
-    cluster
-        .until_all("the new level", |now| now.feature_level == Some(NEW.max))
-        .await;
+    cluster.until_all("the new level", |now| now.feature_level == Some(NEW.max)).await;
 
     let back = &mut cluster.replicas[0];
     back.stop().await;
@@ -181,10 +163,7 @@ async fn a_command_above_the_level_is_in_no_log_before_the_level_is_raised() {
     let newer = || add("new", 1);
     for replica in &cluster.replicas {
         let proposed = replica.replica().propose_traced(newer(), NEW.max, "").await;
-        let expected = ProposeError::Level {
-            needed: NEW.max,
-            active: OLD.max,
-        };
+        let expected = ProposeError::Level { needed: NEW.max, active: OLD.max };
         assert_eq!(proposed, Err(expected));
     }
     restart(&mut cluster, 2, NEW).await;
@@ -192,9 +171,7 @@ async fn a_command_above_the_level_is_in_no_log_before_the_level_is_raised() {
     let mut last = 0;
     for replica in &cluster.replicas {
         // A replica that has not applied the raise yet rejects the command.
-        replica
-            .until("the new level", |now| now.feature_level == Some(NEW.max))
-            .await;
+        replica.until("the new level", |now| now.feature_level == Some(NEW.max)).await;
         let proposed = replica.replica().propose_traced(newer(), NEW.max, "").await;
         last = proposed.unwrap().index;
     }
@@ -223,8 +200,7 @@ async fn a_replica_downgraded_during_the_raise_stops_with_the_reason() {
     back.kill().await;
     back.config.levels = NEW;
     back.start().await;
-    back.until("the new level", |now| now.feature_level == Some(NEW.max))
-        .await;
+    back.until("the new level", |now| now.feature_level == Some(NEW.max)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -282,9 +258,7 @@ async fn joiners_of_either_version_fit_a_lower_level_and_old_ones_are_refused_ab
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_cluster_begins_at_the_highest_level_of_its_first_replica() {
     let cluster = TestCluster::single().await;
-    cluster
-        .until_all("the new level", |now| now.feature_level == Some(NEW.max))
-        .await;
+    cluster.until_all("the new level", |now| now.feature_level == Some(NEW.max)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -315,15 +289,10 @@ async fn snapshots_go_from_either_version_to_the_other() {
 async fn a_folder_that_this_version_cannot_read_is_refused_untouched_with_the_way_by_backup() {
     let mut cluster = TestCluster::single().await;
     let single = &mut cluster.replicas[0];
-    single
-        .until("a level", |now| now.feature_level.is_some())
-        .await;
+    single.until("a level", |now| now.feature_level.is_some()).await;
     single.stop().await;
     let folder = single.config.data_dir.clone();
-    let level = LevelRow {
-        level: 2,
-        raised_at_ms: 1,
-    };
+    let level = LevelRow { level: 2, raised_at_ms: 1 };
     let mut batches = [WriteBatch::new(), WriteBatch::new(), WriteBatch::new()];
     batches[0].put(Table::Cluster, "level", level.encode_to_vec());
     batches[1].delete(Table::Cluster, "level");

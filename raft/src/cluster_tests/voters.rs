@@ -44,9 +44,7 @@ async fn a_demoted_voter_follows_without_a_vote_until_it_is_promoted() {
         let demoted = retry_slow_probes(async || asked.set_voting(id, false, None).await);
         demoted.await.unwrap();
     }
-    cluster
-        .until_all("two voters", |now| voters(now) == 2 && is_learner(now, id))
-        .await;
+    cluster.until_all("two voters", |now| voters(now) == 2 && is_learner(now, id)).await;
     let refused = asked.transfer_leadership(Some(id), &[]).await;
     assert_eq!(
         refused,
@@ -59,9 +57,7 @@ async fn a_demoted_voter_follows_without_a_vote_until_it_is_promoted() {
     for _ in 0..2 {
         asked.set_voting(id, true, None).await.unwrap();
     }
-    cluster
-        .until_all("three voters", |now| voters(now) == 3 && !now.joint)
-        .await;
+    cluster.until_all("three voters", |now| voters(now) == 3 && !now.joint).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,12 +71,8 @@ async fn a_joiner_that_wants_no_vote_serves_as_a_learner() {
     joiner.until("a place", |now| is_learner(now, id)).await;
     assert_eq!(joiner.add("k", 2).await.outcome, "2");
     cluster.replicas.push(joiner);
-    cluster
-        .until_all("a learner", |now| is_learner(now, id))
-        .await;
-    let stays = cluster.replicas[0]
-        .replica()
-        .remove_member(ReplicaId(1), None);
+    cluster.until_all("a learner", |now| is_learner(now, id)).await;
+    let stays = cluster.replicas[0].replica().remove_member(ReplicaId(1), None);
     let stays = reason(stays.await);
     assert!(stays.contains("the last voter"), "{stays}");
     let asked = cluster.replicas[1].replica();
@@ -103,9 +95,7 @@ async fn a_new_replica_takes_the_place_of_a_dead_one_and_its_name() {
     joiner.until("a vote", |now| is_voter(now, id)).await;
     cluster.replicas.push(joiner);
     cluster
-        .until_all("three voters", |now| {
-            voters(now) == 3 && !now.joint && now.members.len() == 3
-        })
+        .until_all("three voters", |now| voters(now) == 3 && !now.joint && now.members.len() == 3)
         .await;
     let tokens = cluster.replicas[0].replica().join_tokens().await.unwrap();
     let spent = tokens.iter().find(|known| known.id == token.id()).unwrap();
@@ -118,17 +108,11 @@ async fn a_new_replica_takes_the_place_of_a_dead_one_and_its_name() {
     gone.start().await;
     let fatal = timeout(TIMEOUT, gone.replica().fatal()).await.unwrap();
     assert_eq!(fatal, Fatal::Removed);
-    assert!(
-        fatal.to_string().contains("delete its data folder"),
-        "{fatal}"
-    );
+    assert!(fatal.to_string().contains("delete its data folder"), "{fatal}");
     gone.kill().await;
     let refused = gone.try_start().await.unwrap_err();
     assert!(matches!(refused, StartError::Removed { .. }), "{refused}");
-    assert!(
-        refused.to_string().contains("delete the folder"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("delete the folder"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,9 +164,8 @@ async fn a_change_decided_on_another_membership_is_refused() {
     assert!(refused.contains("the membership has changed"), "{refused}");
     let refused = reason(asked.set_voting(id, false, Some(seen)).await);
     assert!(refused.contains("the membership has changed"), "{refused}");
-    let now = cluster.replicas[leader]
-        .until("four voters", |now| voters(now) == 4 && !now.joint)
-        .await;
+    let now =
+        cluster.replicas[leader].until("four voters", |now| voters(now) == 4 && !now.joint).await;
     let seen_now = Some(now.membership_index);
     let done = retry_slow_probes(async || asked.set_voting(id, false, seen_now).await);
     assert_eq!(done.await, Ok(()));
@@ -194,33 +177,22 @@ async fn a_change_decided_on_another_membership_is_refused() {
 async fn changes_that_would_cost_the_quorum_are_refused_and_dead_replicas_may_be_removed() {
     let mut cluster = TestCluster::three().await;
     let leader = cluster.leader().await;
-    let (dead, alive) = (
-        cluster.replicas[(leader + 1) % 3].id(),
-        cluster.replicas[(leader + 2) % 3].id(),
-    );
+    let (dead, alive) =
+        (cluster.replicas[(leader + 1) % 3].id(), cluster.replicas[(leader + 2) % 3].id());
     cluster.take(dead).kill().await;
     let leader = cluster.leader().await;
     // At once, before any replica notices the failure.
     let asked = cluster.replicas[leader].replica();
-    for refused in [
-        asked.remove_member(alive, None).await,
-        asked.set_voting(alive, false, None).await,
-    ] {
+    for refused in
+        [asked.remove_member(alive, None).await, asked.set_voting(alive, false, None).await]
+    {
         let refused = reason(refused);
-        assert!(
-            refused.contains("2 voters, of which 1 respond"),
-            "{refused}"
-        );
-        assert!(
-            refused.contains(&format!("make replica {dead} reachable")),
-            "{refused}"
-        );
+        assert!(refused.contains("2 voters, of which 1 respond"), "{refused}");
+        assert!(refused.contains(&format!("make replica {dead} reachable")), "{refused}");
     }
     let removed = retry_slow_probes(async || asked.remove_member(dead, None).await);
     removed.await.unwrap();
-    cluster
-        .until_all("two voters", |now| voters(now) == 2 && !now.joint)
-        .await;
+    cluster.until_all("two voters", |now| voters(now) == 2 && !now.joint).await;
     cluster.replicas[0].add("k", 1).await;
 }
 
@@ -237,16 +209,10 @@ async fn a_joint_configuration_is_finished_by_the_next_leader_when_the_first_one
     let stored = core.effective_membership();
     let all: BTreeSet<u64> = stored.voter_ids().collect();
     let kept: BTreeSet<u64> = all.iter().copied().filter(|voter| *voter != id.0).collect();
-    let members: BTreeMap<_, _> = stored
-        .membership()
-        .nodes()
-        .map(|(id, member)| (*id, member.clone()))
-        .collect();
+    let members: BTreeMap<_, _> =
+        stored.membership().nodes().map(|(id, member)| (*id, member.clone())).collect();
     let joint = Membership::new(vec![all, kept], members).unwrap();
-    core.raft
-        .append_membership(joint, EntryPayload::Blank, [])
-        .await
-        .unwrap();
+    core.raft.append_membership(joint, EntryPayload::Blank, []).await.unwrap();
     cluster.running().for_each(|replica| replica.elect(true));
     cluster.take(id).kill().await;
     cluster
@@ -261,17 +227,12 @@ async fn a_joint_configuration_is_finished_by_the_next_leader_when_the_first_one
 async fn a_recorded_removal_waits_while_it_would_cost_the_quorum_and_is_made_then() {
     let mut cluster = TestCluster::three().await;
     let leader = cluster.lasting_leader().await;
-    let (led, removed) = (
-        cluster.replicas[leader].id(),
-        cluster.replicas[(leader + 1) % 3].id(),
-    );
+    let (led, removed) = (cluster.replicas[leader].id(), cluster.replicas[(leader + 1) % 3].id());
     let first = cluster.replicas[leader].replica().clone();
     let core = first.core();
     // Crashes between the record and the change.
     let turn = core.membership.lock().await;
-    let op = admin::Op::RemoveReplica(RemoveReplica {
-        replica_id: removed.0,
-    });
+    let op = admin::Op::RemoveReplica(RemoveReplica { replica_id: removed.0 });
     core.propose_admin(Admin { op: Some(op) }).await.unwrap();
     cluster.running().for_each(|replica| replica.elect(true));
     let mut dead = cluster.take(led);
@@ -279,10 +240,7 @@ async fn a_recorded_removal_waits_while_it_would_cost_the_quorum_and_is_made_the
     drop(turn);
     let leader = cluster.leader().await;
     cluster.replicas[leader].add("k", 1).await;
-    assert_eq!(
-        voters(&cluster.replicas[leader].replica().status().borrow()),
-        3
-    );
+    assert_eq!(voters(&cluster.replicas[leader].replica().status().borrow()), 3);
     // A removal that must wait is accepted and visible in the status.
     let asked = cluster.replicas[leader].replica();
     assert_eq!(asked.remove_member(removed, None).await, Ok(()));
@@ -296,17 +254,12 @@ async fn a_recorded_removal_waits_while_it_would_cost_the_quorum_and_is_made_the
     // Another voter, which the removal waits for, can still join.
     let joiner = cluster.joiner("d");
     cluster.join(joiner).await;
-    let gone = cluster
-        .replicas
-        .iter()
-        .find(|replica| replica.id() == removed);
+    let gone = cluster.replicas.iter().find(|replica| replica.id() == removed);
     let fatal = timeout(TIMEOUT, gone.unwrap().replica().fatal()).await;
     assert_eq!(fatal.unwrap(), Fatal::Removed);
     cluster.take(removed).kill().await;
     cluster
-        .until_all("three voters", |now| {
-            voters(now) == 3 && !now.joint && now.removed == [removed]
-        })
+        .until_all("three voters", |now| voters(now) == 3 && !now.joint && now.removed == [removed])
         .await;
 }
 
@@ -316,18 +269,10 @@ async fn a_leader_that_finds_itself_demoted_hands_over() {
     let leader = &cluster.replicas[cluster.leader().await];
     let id = leader.id();
     // As if it had won an election between the record and the change.
-    let op = admin::Op::SetVoting(SetVoting {
-        replica_id: id.0,
-        voting: false,
-        spare: false,
-    });
+    let op = admin::Op::SetVoting(SetVoting { replica_id: id.0, voting: false, spare: false });
     let core = leader.replica().core();
     core.propose_admin(Admin { op: Some(op) }).await.unwrap();
-    cluster
-        .until_all("the demotion", |now| {
-            voters(now) == 2 && is_learner(now, id)
-        })
-        .await;
+    cluster.until_all("the demotion", |now| voters(now) == 2 && is_learner(now, id)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -335,12 +280,7 @@ async fn two_recorded_removals_one_of_a_dead_voter_do_not_lock_the_cluster_out()
     let mut cluster = TestCluster::three().await;
     let leader = cluster.leader().await;
     let (led, mut others) = (cluster.replicas[leader].id(), Vec::new());
-    others.extend(
-        cluster
-            .running()
-            .map(TestReplica::id)
-            .filter(|id| *id != led),
-    );
+    others.extend(cluster.running().map(TestReplica::id).filter(|id| *id != led));
     others.sort();
     let (alive, dead) = (others[0], others[1]);
     let first = cluster.replicas[leader].replica().clone();
@@ -357,9 +297,7 @@ async fn two_recorded_removals_one_of_a_dead_voter_do_not_lock_the_cluster_out()
     let fatal = timeout(TIMEOUT, fatal.unwrap().replica().fatal()).await;
     assert_eq!(fatal.unwrap(), Fatal::Removed);
     cluster.take(alive).kill().await;
-    cluster
-        .until_all("one voter", |now| voters(now) == 1 && !now.joint)
-        .await;
+    cluster.until_all("one voter", |now| voters(now) == 1 && !now.joint).await;
     cluster.replicas[0].add("k", 1).await;
 }
 
@@ -368,19 +306,13 @@ async fn a_recorded_demotion_may_be_asked_for_again_while_it_waits() {
     let mut cluster = TestCluster::three().await;
     let leader = cluster.lasting_leader().await;
     let led = cluster.replicas[leader].id();
-    let (demoted, dead) = (
-        cluster.replicas[(leader + 1) % 3].id(),
-        cluster.replicas[(leader + 2) % 3].id(),
-    );
+    let (demoted, dead) =
+        (cluster.replicas[(leader + 1) % 3].id(), cluster.replicas[(leader + 2) % 3].id());
     let first = cluster.replicas[leader].replica().clone();
     let core = first.core();
     let turn = core.membership.lock().await;
     cluster.take(dead).kill().await;
-    let op = admin::Op::SetVoting(SetVoting {
-        replica_id: demoted.0,
-        voting: false,
-        spare: false,
-    });
+    let op = admin::Op::SetVoting(SetVoting { replica_id: demoted.0, voting: false, spare: false });
     core.propose_admin(Admin { op: Some(op) }).await.unwrap();
     drop(turn);
     assert_eq!(first.set_voting(demoted, false, Some(1)).await, Ok(()));
@@ -421,18 +353,12 @@ async fn the_place_of_a_joiner_that_never_came_is_free_once_it_is_removed() {
 async fn leadership_is_not_left_to_one_that_is_to_lose_its_vote() {
     let cluster = TestCluster::three().await;
     let leader = cluster.lasting_leader().await;
-    let (demoted, other) = (
-        cluster.replicas[(leader + 1) % 3].id(),
-        cluster.replicas[(leader + 2) % 3].id(),
-    );
+    let (demoted, other) =
+        (cluster.replicas[(leader + 1) % 3].id(), cluster.replicas[(leader + 2) % 3].id());
     let own = cluster.replicas[leader].id();
     let core = cluster.replicas[leader].replica().core();
     let _turn = core.membership.lock().await;
-    let op = admin::Op::SetVoting(SetVoting {
-        replica_id: demoted.0,
-        voting: false,
-        spare: false,
-    });
+    let op = admin::Op::SetVoting(SetVoting { replica_id: demoted.0, voting: false, spare: false });
     core.propose_admin(Admin { op: Some(op) }).await.unwrap();
     let moving = async {
         loop {
@@ -446,8 +372,6 @@ async fn leadership_is_not_left_to_one_that_is_to_lose_its_vote() {
             }
         }
     };
-    let to = timeout(TIMEOUT, moving)
-        .await
-        .expect("leadership is transferred in time");
+    let to = timeout(TIMEOUT, moving).await.expect("leadership is transferred in time");
     assert_eq!(to, other);
 }

@@ -42,10 +42,7 @@ async fn random_bytes_in_every_rpc_are_answered_with_an_error_and_change_nothing
     let mut runner = TestRunner::deterministic();
     let bytes = prop::collection::vec(any::<u8>(), 0..200);
     let mut errors = 0;
-    for method in METHODS
-        .iter()
-        .chain(&["Append", "InstallSnapshot", "NoSuchMethod"])
-    {
+    for method in METHODS.iter().chain(&["Append", "InstallSnapshot", "NoSuchMethod"]) {
         for _ in 0..12 {
             let body = bytes.new_tree(&mut runner).unwrap().current();
             let called = raw_call(channel.clone(), &cluster, method, body.into()).await;
@@ -69,30 +66,17 @@ async fn malformed_messages_are_invalid_arguments_and_counted() {
     let (cluster, channel) = with_member_channel().await;
     let mut client = PeerClient::new(channel);
     let before = cluster.replicas[0].replica().metrics().requests_malformed;
-    let voteless = client
-        .vote(request(&cluster, pb::VoteRequest::default()))
-        .await
-        .unwrap_err();
+    let voteless = client.vote(request(&cluster, pb::VoteRequest::default())).await.unwrap_err();
     assert_eq!(voteless.code(), Code::InvalidArgument);
     assert!(voteless.message().contains("vote"), "{voteless}");
     let headless = futures::stream::iter([pb::SnapshotChunk {
         part: Some(pb::snapshot_chunk::Part::Data(Bytes::from_static(b"x"))),
     }]);
-    let headless = client
-        .install_snapshot(request(&cluster, headless))
-        .await
-        .unwrap_err();
+    let headless = client.install_snapshot(request(&cluster, headless)).await.unwrap_err();
     assert_eq!(headless.code(), Code::InvalidArgument);
     let gap = futures::stream::iter([pb::AppendRequest::default()]);
-    let mut replies = client
-        .append(request(&cluster, gap))
-        .await
-        .unwrap()
-        .into_inner();
-    assert_eq!(
-        replies.message().await.unwrap_err().code(),
-        Code::InvalidArgument
-    );
+    let mut replies = client.append(request(&cluster, gap)).await.unwrap().into_inner();
+    assert_eq!(replies.message().await.unwrap_err().code(), Code::InvalidArgument);
     assert!(cluster.replicas[0].replica().metrics().requests_malformed > before);
 }
 
@@ -114,11 +98,7 @@ async fn a_command_sent_twice_applies_once_and_answers_the_same() {
         traceparent: String::new(),
     };
     for _ in 0..3 {
-        let reply = client
-            .forward(request(&cluster, forward()))
-            .await
-            .unwrap()
-            .into_inner();
+        let reply = client.forward(request(&cluster, forward())).await.unwrap().into_inner();
         let Some(pb::forward_reply::Result::Applied(applied)) = reply.result else {
             panic!("not applied: {reply:?}");
         };
@@ -127,28 +107,11 @@ async fn a_command_sent_twice_applies_once_and_answers_the_same() {
     assert_eq!(cluster.replicas[0].sums.get("k"), 5);
     let mut stale = forward();
     stale.proposal.as_mut().unwrap().seq = 6;
-    let reply = client
-        .forward(request(&cluster, stale))
-        .await
-        .unwrap()
-        .into_inner();
-    assert!(
-        matches!(reply.result, Some(pb::forward_reply::Result::Stale(_))),
-        "{reply:?}"
-    );
-    let anonymous = pb::ForwardRequest {
-        proposal: None,
-        ..forward()
-    };
-    let reply = client
-        .forward(request(&cluster, anonymous))
-        .await
-        .unwrap()
-        .into_inner();
-    assert!(
-        matches!(reply.result, Some(pb::forward_reply::Result::Refused(_))),
-        "{reply:?}"
-    );
+    let reply = client.forward(request(&cluster, stale)).await.unwrap().into_inner();
+    assert!(matches!(reply.result, Some(pb::forward_reply::Result::Stale(_))), "{reply:?}");
+    let anonymous = pb::ForwardRequest { proposal: None, ..forward() };
+    let reply = client.forward(request(&cluster, anonymous)).await.unwrap().into_inner();
+    assert!(matches!(reply.result, Some(pb::forward_reply::Result::Refused(_))), "{reply:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -159,22 +122,12 @@ async fn a_holder_of_a_certificate_that_is_no_member_changes_no_other_members() 
     let ops = [
         Op::RemoveMember(pb::RemoveMember { replica_id: 1 }),
         Op::MoveLeadership(pb::MoveLeadership::default()),
-        Op::ChangeVote(pb::ChangeVote {
-            replica_id: 1,
-            voting: false,
-            spare: false,
-        }),
-        Op::AddLearner(pb::AddLearner {
-            replica_id: 77,
-            ..Default::default()
-        }),
+        Op::ChangeVote(pb::ChangeVote { replica_id: 1, voting: false, spare: false }),
+        Op::AddLearner(pb::AddLearner { replica_id: 77, ..Default::default() }),
     ];
     for op in ops {
-        let asked = pb::ManageRequest {
-            op: Some(op),
-            deadline_ms: 5000,
-            expected_membership: None,
-        };
+        let asked =
+            pb::ManageRequest { op: Some(op), deadline_ms: 5000, expected_membership: None };
         let reply = client.manage(request(&cluster, asked)).await.unwrap();
         match reply.into_inner().result {
             Some(pb::manage_reply::Result::Refused(reason)) => assert!(
@@ -204,15 +157,9 @@ async fn a_change_of_an_unknown_kind_is_refused_and_halts_no_replica() {
         deadline_ms: 5000,
         traceparent: String::new(),
     };
-    let reply = PeerClient::new(channel)
-        .forward(request(&cluster, forward))
-        .await
-        .unwrap()
-        .into_inner();
-    assert!(
-        matches!(reply.result, Some(pb::forward_reply::Result::Refused(_))),
-        "{reply:?}"
-    );
+    let reply =
+        PeerClient::new(channel).forward(request(&cluster, forward)).await.unwrap().into_inner();
+    assert!(matches!(reply.result, Some(pb::forward_reply::Result::Refused(_))), "{reply:?}");
     cluster.replicas[0].add("k", 1).await;
 }
 
@@ -230,17 +177,12 @@ async fn requests_that_do_not_fit_their_certificate_or_receiver_are_refused_with
     ];
     for (field, value, reason) in cases {
         let mut request = request(&cluster, pb::IdentifyRequest::default());
-        request
-            .metadata_mut()
-            .insert(field, MetadataValue::try_from(value).unwrap());
+        request.metadata_mut().insert(field, MetadataValue::try_from(value).unwrap());
         let status = client.identify(request).await.unwrap_err();
         assert_eq!(status.code(), Code::FailedPrecondition, "{field}");
         assert!(status.message().contains(reason), "{field}: {status}");
     }
-    let fine = client
-        .identify(request(&cluster, pb::IdentifyRequest::default()))
-        .await
-        .unwrap();
+    let fine = client.identify(request(&cluster, pb::IdentifyRequest::default())).await.unwrap();
     assert_eq!(fine.into_inner().replica_id, 1);
     assert_eq!(cluster.replicas[0].replica().metrics().requests_refused, 6);
 }
@@ -253,15 +195,10 @@ async fn a_client_without_a_certificate_may_only_join() {
     let name = format!("replica-0.{}", token.cluster_id());
     let channel = channel(&cluster, &name, settings).await.unwrap();
     let mut stranger = PeerClient::new(channel.clone());
-    let status = stranger
-        .identify(request(&cluster, pb::IdentifyRequest::default()))
-        .await
-        .unwrap_err();
+    let status =
+        stranger.identify(request(&cluster, pb::IdentifyRequest::default())).await.unwrap_err();
     assert_eq!(status.code(), Code::FailedPrecondition);
-    assert!(
-        status.message().contains("certificate is required"),
-        "{status}"
-    );
+    assert!(status.message().contains("certificate is required"), "{status}");
     // Its messages are not decoded.
     for method in METHODS {
         let garbage = Bytes::from_static(&[0xff; 64]);
@@ -269,15 +206,9 @@ async fn a_client_without_a_certificate_may_only_join() {
         let status = called.unwrap_err();
         assert_eq!(status.code(), Code::FailedPrecondition, "{method}");
     }
-    let nonsense = JoinClient::new(channel)
-        .join(pb::JoinRequest::default())
-        .await
-        .unwrap();
+    let nonsense = JoinClient::new(channel).join(pb::JoinRequest::default()).await.unwrap();
     let nonsense = nonsense.into_inner().result;
-    assert!(
-        matches!(nonsense, Some(pb::join_reply::Result::Refused(_))),
-        "{nonsense:?}"
-    );
+    assert!(matches!(nonsense, Some(pb::join_reply::Result::Refused(_))), "{nonsense:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -295,9 +226,7 @@ async fn a_replica_of_another_cluster_gets_no_connection() {
     let settings = client_settings(&foreign).unwrap();
     if let Ok(channel) = channel(&cluster, &name, settings).await {
         // With TLS 1.3 the client learns of the rejection only with the first response.
-        let refused = PeerClient::new(channel)
-            .identify(pb::IdentifyRequest::default())
-            .await;
+        let refused = PeerClient::new(channel).identify(pb::IdentifyRequest::default()).await;
         assert_ne!(refused.unwrap_err().code(), Code::FailedPrecondition);
     }
     let first = &cluster.replicas[0];
@@ -316,14 +245,9 @@ async fn bytes_that_are_no_tls_end_the_connection_and_nothing_else() {
     let first = &cluster.replicas[0];
     let addr = cluster.overrides.resolve(&first.config.advertise_addr);
     let mut stream = TcpStream::connect(addr).await.unwrap();
-    stream
-        .write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-        .await
-        .unwrap();
+    stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
     let mut answer = Vec::new();
-    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer))
-        .await
-        .unwrap();
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await.unwrap();
     // Counted once the connection is closed, which may be a moment after the client notices.
     let counted = async {
         while first.replica().metrics().handshakes_failed == 0 {
@@ -341,9 +265,7 @@ async fn with_member_channel() -> (TestCluster, Channel) {
     let mut cluster = TestCluster::single().await;
     let token = cluster.token().await;
     let joiner = cluster.joiner("b");
-    crate::Replica::join_cluster(&joiner.config, &token)
-        .await
-        .unwrap();
+    crate::Replica::join_cluster(&joiner.config, &token).await.unwrap();
     let credentials = credentials(&joiner);
     assert_eq!(sha256(&credentials.authority), token.ca_sha256);
     let name = format!("replica-1.{}", token.cluster_id());
@@ -362,31 +284,20 @@ async fn channel(
     name: &str,
     settings: std::sync::Arc<rustls::ClientConfig>,
 ) -> Result<Channel, tonic::transport::Error> {
-    let addr = cluster
-        .overrides
-        .resolve(&cluster.replicas[0].config.advertise_addr);
+    let addr = cluster.overrides.resolve(&cluster.replicas[0].config.advertise_addr);
     let name = name.to_owned();
     let connector = service_fn(move |_: Uri| {
         let (addr, name, settings) = (addr.clone(), name.clone(), settings.clone());
         async move { connect(&addr, &name, settings, Duration::from_secs(5)).await }
     });
-    Endpoint::from_static("http://replica")
-        .connect_with_connector(connector)
-        .await
+    Endpoint::from_static("http://replica").connect_with_connector(connector).await
 }
 
 /// Creates a request of the joined replica to the first one.
 fn request<T>(cluster: &TestCluster, message: T) -> Request<T> {
-    let identity = |replica: &TestReplica| {
-        Folder::new(&replica.config.data_dir)
-            .identity()
-            .unwrap()
-            .unwrap()
-    };
-    let from = cluster
-        .replicas
-        .get(1)
-        .map_or(2, |joined| identity(joined).replica_id);
+    let identity =
+        |replica: &TestReplica| Folder::new(&replica.config.data_dir).identity().unwrap().unwrap();
+    let from = cluster.replicas.get(1).map_or(2, |joined| identity(joined).replica_id);
     let envelope = crate::replication::network::Envelope {
         cluster_id: identity(&cluster.replicas[0]).cluster_id,
         from,
@@ -409,14 +320,10 @@ async fn raw_call(
     body: Bytes,
 ) -> Result<Bytes, Status> {
     let mut grpc = Grpc::new(channel);
-    grpc.ready()
-        .await
-        .map_err(|error| Status::unavailable(error.to_string()))?;
+    grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let path = PathAndQuery::try_from(format!("/hydrascale.raft.v1.Peer/{method}")).unwrap();
     let call = grpc.unary(request(cluster, body), path, RawCodec);
-    let answered = tokio::time::timeout(TIMEOUT, call)
-        .await
-        .expect("the call ends in time");
+    let answered = tokio::time::timeout(TIMEOUT, call).await.expect("the call ends in time");
     Ok(answered?.into_inner())
 }
 

@@ -32,8 +32,7 @@ impl Reading {
     /// Returns the value that the clock has at `now` unless it was set meanwhile.
     pub(crate) fn ms_at(self, now: Instant) -> i64 {
         let passed = now.saturating_duration_since(self.at).as_millis();
-        self.ms
-            .saturating_add(i64::try_from(passed).unwrap_or(i64::MAX))
+        self.ms.saturating_add(i64::try_from(passed).unwrap_or(i64::MAX))
     }
 }
 
@@ -103,10 +102,8 @@ impl Estimate {
     /// the time for which the replica was stopped.
     pub(super) fn stamp(&self, now: Instant) -> Option<ReplicatedTime> {
         let compared = self.accepted.filter(|_| self.gap.is_zero());
-        compared.map(|_| ReplicatedTime {
-            ms: self.continued_ms(now),
-            epoch: self.replicated.epoch,
-        })
+        compared
+            .map(|_| ReplicatedTime { ms: self.continued_ms(now), epoch: self.replicated.epoch })
     }
 
     pub(super) fn majority_ms(&self, now: Instant) -> Option<i64> {
@@ -155,9 +152,7 @@ impl Estimate {
         self.time = reading(ms, now);
         let is_recent = |it: &Reading| now.saturating_duration_since(it.at) < ACCEPT_STEPS_INTERVAL;
         let had_gap = !std::mem::take(&mut self.gap).is_zero();
-        let kept = self
-            .accepted
-            .filter(|it| is_alone && !had_gap && is_recent(it));
+        let kept = self.accepted.filter(|it| is_alone && !had_gap && is_recent(it));
         self.accepted = kept.or(Some(self.time));
     }
 

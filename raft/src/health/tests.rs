@@ -15,16 +15,10 @@ fn view(voters: u64, broken: &[(u64, u64)]) -> View {
     let report = |from| {
         let link = |to| (to, (!broken.contains(&(from, to))).then_some(ms(1)));
         let links = (1..=voters).filter(|to| *to != from).map(link).collect();
-        let report = Report {
-            links,
-            ..Report::default()
-        };
+        let report = Report { links, ..Report::default() };
         (from, report)
     };
-    View {
-        voters: (1..=voters).collect(),
-        reports: (1..=voters).map(report).collect(),
-    }
+    View { voters: (1..=voters).collect(), reports: (1..=voters).map(report).collect() }
 }
 
 fn changed(mut view: View, ids: &[u64], change: impl Fn(&mut Report)) -> View {
@@ -89,15 +83,10 @@ fn a_leader_that_fails_hands_over_even_to_a_replica_that_rests() {
 #[test]
 fn only_voters_that_commit_count_for_the_tolerance() {
     let tolerated = |voters, failing: &[u64]| {
-        changed(view(voters, &[]), failing, |it| {
-            it.fault = Some("disk".into())
-        })
-        .tolerated_failures()
+        changed(view(voters, &[]), failing, |it| it.fault = Some("disk".into()))
+            .tolerated_failures()
     };
-    assert_eq!(
-        [1, 2, 3, 5].map(|n| tolerated(n, &[])),
-        [0, 0, 1, 2].map(Some)
-    );
+    assert_eq!([1, 2, 3, 5].map(|n| tolerated(n, &[])), [0, 0, 1, 2].map(Some));
     assert_eq!((tolerated(3, &[1]), tolerated(3, &[1, 2])), (Some(0), None));
 }
 
@@ -138,10 +127,7 @@ fn a_step_waits_across_failed_attempts_until_one_succeeds() {
     assert_eq!((step.waited(), step.proven_at()), (ms(800), None));
     step.end(Some(ms(100)));
     assert_eq!(step.proven_at(), Some(start + ms(700)));
-    assert_eq!(
-        [step.waited(), step.usual(), step.expected()],
-        [0, 0, 800].map(ms)
-    );
+    assert_eq!([step.waited(), step.usual(), step.expected()], [0, 0, 800].map(ms));
 }
 
 #[test]

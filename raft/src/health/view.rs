@@ -128,12 +128,7 @@ impl View {
             let log = self.reports.get(id).map(|it| it.last_log_index);
             let time = self.commit_time(*id).unwrap_or_default();
             let margins = time.as_nanos().checked_div(margin.as_nanos());
-            (
-                self.should_lead(*id),
-                self.followers(*id),
-                Reverse(margins),
-                log,
-            )
+            (self.should_lead(*id), self.followers(*id), Reverse(margins), log)
         })
     }
 

@@ -76,9 +76,7 @@ pub(crate) fn log_key(index: u64) -> Bytes {
 
 /// Decodes the index from a log row's key.
 pub(crate) fn log_index(key: &[u8]) -> Result<u64, CodecError> {
-    key.try_into()
-        .map(u64::from_be_bytes)
-        .map_err(|_| CodecError::LogKey(key.len()))
+    key.try_into().map(u64::from_be_bytes).map_err(|_| CodecError::LogKey(key.len()))
 }
 
 /// Encodes a log row.
@@ -93,29 +91,18 @@ pub(crate) fn encode_row(entry: &Entry) -> Bytes {
 
 /// Checks a log row's checksum and returns the message's bytes.
 pub(crate) fn check_row(row: &Bytes) -> Result<Bytes, CodecError> {
-    let length = row
-        .len()
-        .checked_sub(CHECKSUM_BYTES)
-        .ok_or(CodecError::ShortRow(row.len()))?;
+    let length = row.len().checked_sub(CHECKSUM_BYTES).ok_or(CodecError::ShortRow(row.len()))?;
     let message = row.slice(..length);
     let expected = row.slice(length..).get_u32_le();
     let found = crc32c::crc32c(&message);
-    if expected == found {
-        Ok(message)
-    } else {
-        Err(CodecError::Checksum { expected, found })
-    }
+    if expected == found { Ok(message) } else { Err(CodecError::Checksum { expected, found }) }
 }
 
 /// Decodes the log row stored under `index`.
 pub(crate) fn decode_row(index: u64, row: &Bytes) -> Result<Entry, CodecError> {
     let entry = entry_from_proto(pb::Entry::decode(check_row(row)?)?)?;
     let row = entry.log_id.index();
-    if row == index {
-        Ok(entry)
-    } else {
-        Err(CodecError::WrongIndex { key: index, row })
-    }
+    if row == index { Ok(entry) } else { Err(CodecError::WrongIndex { key: index, row }) }
 }
 
 /// Copies an entry into buffers of its own size. A decoded message references the whole network
@@ -132,10 +119,7 @@ pub(crate) fn compact(entry: &Entry) -> Entry {
         }
         EntryPayload::Blank | EntryPayload::Membership(_) => entry.payload.clone(),
     };
-    Entry {
-        log_id: entry.log_id,
-        payload,
-    }
+    Entry { log_id: entry.log_id, payload }
 }
 
 /// Encodes an entry for a message or a row.
@@ -147,10 +131,7 @@ pub(crate) fn entry_to_proto(entry: &Entry) -> pb::Entry {
             pb::entry::Payload::Membership(membership_to_proto(membership))
         }
     };
-    pb::Entry {
-        log_id: Some(log_id_to_proto(&entry.log_id)),
-        payload: Some(payload),
-    }
+    pb::Entry { log_id: Some(log_id_to_proto(&entry.log_id)), payload: Some(payload) }
 }
 
 /// Decodes an entry.
@@ -158,9 +139,7 @@ pub(crate) fn entry_from_proto(entry: pb::Entry) -> Result<Entry, CodecError> {
     let log_id = log_id_from_proto(entry.log_id.ok_or(CodecError::Missing("entry.log_id"))?);
     let payload = match entry.payload {
         None => {
-            return Err(CodecError::UnknownPayload {
-                index: log_id.index(),
-            });
+            return Err(CodecError::UnknownPayload { index: log_id.index() });
         }
         Some(pb::entry::Payload::Blank(pb::Blank {})) => EntryPayload::Blank,
         Some(pb::entry::Payload::Proposal(proposal)) => EntryPayload::Normal(Command(proposal)),
@@ -174,22 +153,12 @@ pub(crate) fn entry_from_proto(entry: pb::Entry) -> Result<Entry, CodecError> {
 /// Encodes a log id.
 pub(crate) fn log_id_to_proto(log_id: &LogId) -> pb::LogId {
     let leader = log_id.committed_leader_id();
-    pb::LogId {
-        term: leader.term,
-        replica_id: leader.node_id,
-        index: log_id.index(),
-    }
+    pb::LogId { term: leader.term, replica_id: leader.node_id, index: log_id.index() }
 }
 
 /// Decodes a log id.
 pub(crate) fn log_id_from_proto(log_id: pb::LogId) -> LogId {
-    LogId::new(
-        LeaderId {
-            term: log_id.term,
-            node_id: log_id.replica_id,
-        },
-        log_id.index,
-    )
+    LogId::new(LeaderId { term: log_id.term, node_id: log_id.replica_id }, log_id.index)
 }
 
 /// Encodes a vote.
@@ -203,14 +172,8 @@ pub(crate) fn vote_to_proto(vote: &Vote) -> pb::Vote {
 
 /// Decodes a vote.
 pub(crate) fn vote_from_proto(vote: pb::Vote) -> Vote {
-    let leader_id = LeaderId {
-        term: vote.term,
-        node_id: vote.replica_id,
-    };
-    Vote {
-        leader_id,
-        committed: vote.committed,
-    }
+    let leader_id = LeaderId { term: vote.term, node_id: vote.replica_id };
+    Vote { leader_id, committed: vote.committed }
 }
 
 /// Encodes a membership.
@@ -223,9 +186,7 @@ pub(crate) fn membership_to_proto(membership: &Membership) -> pb::Membership {
     });
     pb::Membership {
         configs: configs
-            .map(|voters| pb::VoterSet {
-                replica_ids: voters.iter().copied().collect(),
-            })
+            .map(|voters| pb::VoterSet { replica_ids: voters.iter().copied().collect() })
             .collect(),
         members: members.collect(),
     }
@@ -233,23 +194,12 @@ pub(crate) fn membership_to_proto(membership: &Membership) -> pb::Membership {
 
 /// Decodes a membership; every voter must be a member.
 pub(crate) fn membership_from_proto(membership: pb::Membership) -> Result<Membership, CodecError> {
-    let configs: Vec<BTreeSet<u64>> = membership
-        .configs
-        .into_iter()
-        .map(|set| set.replica_ids.into_iter().collect())
-        .collect();
+    let configs: Vec<BTreeSet<u64>> =
+        membership.configs.into_iter().map(|set| set.replica_ids.into_iter().collect()).collect();
     let members: BTreeMap<u64, Member> = membership
         .members
         .into_iter()
-        .map(|m| {
-            (
-                m.replica_id,
-                Member {
-                    name: m.name,
-                    addr: m.addr,
-                },
-            )
-        })
+        .map(|m| (m.replica_id, Member { name: m.name, addr: m.addr }))
         .collect();
     if configs.is_empty() && members.is_empty() {
         return Ok(Membership::default());
@@ -270,10 +220,7 @@ pub(crate) fn stored_membership_from_proto(
     stored: pb::StoredMembership,
 ) -> Result<StoredMembership, CodecError> {
     let membership = membership_from_proto(stored.membership.unwrap_or_default())?;
-    Ok(StoredMembership::new(
-        stored.log_id.map(log_id_from_proto),
-        membership,
-    ))
+    Ok(StoredMembership::new(stored.log_id.map(log_id_from_proto), membership))
 }
 
 const CHECKSUM_BYTES: usize = 4;

@@ -64,28 +64,16 @@ impl Dedup {
     /// outcomes.
     pub(crate) fn load_row(&mut self, (key, value): KeyValue) -> Result<(), DedupError> {
         let bad_key = || DedupError::Key(key.len());
-        let (client, rest) = key
-            .split_first_chunk::<CLIENT_ID_BYTES>()
-            .ok_or_else(bad_key)?;
+        let (client, rest) = key.split_first_chunk::<CLIENT_ID_BYTES>().ok_or_else(bad_key)?;
         if rest.is_empty() {
-            let DedupClient {
-                lowest,
-                last_used_ms,
-            } = DedupClient::decode(value)?;
-            let window = Window {
-                lowest,
-                last_used_ms,
-                outcomes: BTreeMap::new(),
-            };
+            let DedupClient { lowest, last_used_ms } = DedupClient::decode(value)?;
+            let window = Window { lowest, last_used_ms, outcomes: BTreeMap::new() };
             self.clients.insert(*client, window);
             self.by_use.insert((last_used_ms, *client));
             return Ok(());
         }
         let seq = u64::from_be_bytes(rest.try_into().map_err(|_| bad_key())?);
-        let window = self
-            .clients
-            .get_mut(client)
-            .ok_or(DedupError::Orphan(seq))?;
+        let window = self.clients.get_mut(client).ok_or(DedupError::Orphan(seq))?;
         window.outcomes.insert(seq, value);
         Ok(())
     }
@@ -150,11 +138,7 @@ impl Dedup {
         // command is ever applied twice.
         let oldest_kept = seq.saturating_sub(WINDOW - 1);
         window.lowest = window.lowest.max(lowest_unacked).max(oldest_kept);
-        while let Some(first) = window
-            .outcomes
-            .first_entry()
-            .filter(|e| *e.key() < window.lowest)
-        {
+        while let Some(first) = window.outcomes.first_entry().filter(|e| *e.key() < window.lowest) {
             batch.delete(Table::Dedup, outcome_key(client, first.remove_entry().0));
         }
         if seq < window.lowest {
@@ -163,9 +147,7 @@ impl Dedup {
         window
             .outcomes
             .get(&seq)
-            .map_or(DedupDecision::Execute, |seen| {
-                DedupDecision::Stored(seen.clone())
-            })
+            .map_or(DedupDecision::Execute, |seen| DedupDecision::Stored(seen.clone()))
     }
 
     /// Stores the outcome of an executed command.
@@ -186,10 +168,7 @@ impl Dedup {
     pub(crate) fn flush(&mut self, batch: &mut WriteBatch) {
         for client in std::mem::take(&mut self.touched) {
             if let Some(window) = self.clients.get(&client) {
-                let row = DedupClient {
-                    lowest: window.lowest,
-                    last_used_ms: window.last_used_ms,
-                };
+                let row = DedupClient { lowest: window.lowest, last_used_ms: window.last_used_ms };
                 batch.put(Table::Dedup, client.to_vec(), row.encode_to_vec());
             }
         }

@@ -46,14 +46,8 @@ pub(crate) enum Table {
 
 impl Table {
     /// All tables.
-    pub(crate) const ALL: [Self; 6] = [
-        Self::Meta,
-        Self::RaftLog,
-        Self::State,
-        Self::Dedup,
-        Self::StateMeta,
-        Self::Cluster,
-    ];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Meta, Self::RaftLog, Self::State, Self::Dedup, Self::StateMeta, Self::Cluster];
 
     /// Tables that a snapshot replaces.
     pub(crate) const REPLICATED: [Self; 4] =
@@ -116,10 +110,7 @@ impl WriteBatch {
     /// Adds a put.
     pub(crate) fn put(&mut self, table: Table, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         let (key, value) = (key.into(), value.into());
-        self.bytes = self
-            .bytes
-            .saturating_add(key.len())
-            .saturating_add(value.len());
+        self.bytes = self.bytes.saturating_add(key.len()).saturating_add(value.len());
         self.writes.push(Write::Put(table, key, value));
     }
 
@@ -147,8 +138,7 @@ impl WriteBatch {
         lower: impl Into<Bytes>,
         upper: impl Into<Bytes>,
     ) {
-        self.writes
-            .push(Write::DeleteRange(table, lower.into(), upper.into()));
+        self.writes.push(Write::DeleteRange(table, lower.into(), upper.into()));
     }
 
     /// Returns the size of the batch's keys and values in bytes.

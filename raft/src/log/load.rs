@@ -33,10 +33,7 @@ impl Position {
 
     /// Returns the replicated time with its epoch.
     pub(crate) fn time(&self) -> ReplicatedTime {
-        ReplicatedTime {
-            ms: self.now_ms,
-            epoch: self.time_epoch,
-        }
+        ReplicatedTime { ms: self.now_ms, epoch: self.time_epoch }
     }
 
     /// Encodes the position for its row or for a snapshot.
@@ -125,25 +122,18 @@ pub(crate) fn load(engine: &dyn Read, machine: &dyn StateMachine) -> Result<Load
         rows.push(Row { key, value });
     }
     let records = ClusterRecords::load(rows)?;
-    let mut rows = engine
-        .rows(Table::State, KeyRange::all())
-        .map(|row| match row {
-            Ok((key, value)) => {
-                digest.put(Table::State, &key, &value);
-                Ok(Row { key, value })
-            }
-            Err(error) => Err(MachineError {
-                message: "cannot read stored rows".to_owned(),
-                source: Some(Box::new(error)),
-            }),
-        });
+    let mut rows = engine.rows(Table::State, KeyRange::all()).map(|row| match row {
+        Ok((key, value)) => {
+            digest.put(Table::State, &key, &value);
+            Ok(Row { key, value })
+        }
+        Err(error) => Err(MachineError {
+            message: "cannot read stored rows".to_owned(),
+            source: Some(Box::new(error)),
+        }),
+    });
     machine.load(position.index(), &mut rows)?;
     drop(rows);
     machine.publish(position.index());
-    Ok(Loaded {
-        position,
-        dedup,
-        records,
-        rows: digest,
-    })
+    Ok(Loaded { position, dedup, records, rows: digest })
 }

@@ -53,23 +53,9 @@ impl LogStore {
             None => last_purged,
         };
         let vote = meta::vote(&*engine)?;
-        let tail = Tail {
-            last_purged,
-            last,
-            cache: EntryCache::new(CACHE_BYTES),
-            truncations: 0,
-        };
-        let reader = LogReader::new(
-            engine,
-            Arc::new(Mutex::new(tail)),
-            Arc::new(Mutex::new(vote)),
-        );
-        Ok(Self {
-            reader,
-            queue,
-            fatal,
-            sync_append,
-        })
+        let tail = Tail { last_purged, last, cache: EntryCache::new(CACHE_BYTES), truncations: 0 };
+        let reader = LogReader::new(engine, Arc::new(Mutex::new(tail)), Arc::new(Mutex::new(vote)));
+        Ok(Self { reader, queue, fatal, sync_append })
     }
 
     /// Waits for a sync of the disk. With `writes` that sync has data, even if the log is idle.
@@ -87,10 +73,7 @@ impl LogStore {
         if self.fatal.has_failed() {
             return Err(stopped());
         }
-        self.reader
-            .engine()
-            .write(batch)
-            .map_err(|error| self.fail(step, error))
+        self.reader.engine().write(batch).map_err(|error| self.fail(step, error))
     }
 
     fn fail(&self, step: &'static str, error: EngineError) -> io::Error {
@@ -106,10 +89,7 @@ impl LogStore {
         let mut cached = Vec::new();
         for entry in entries {
             let row = codec::encode_row(&entry);
-            cached.push((
-                codec::compact(&entry),
-                row.len().saturating_add(ENTRY_BYTES),
-            ));
+            cached.push((codec::compact(&entry), row.len().saturating_add(ENTRY_BYTES)));
             batch.put(Table::RaftLog, codec::log_key(entry.log_id.index()), row);
         }
         self.write("append to the log", batch)?;
@@ -124,9 +104,7 @@ impl LogStore {
     fn write_purge(&self, upto: LogId) -> io::Result<()> {
         let first = {
             let mut tail = self.reader.tail().lock();
-            let first = tail
-                .last_purged
-                .map_or(0, |id| id.index().saturating_add(1));
+            let first = tail.last_purged.map_or(0, |id| id.index().saturating_add(1));
             tail.last_purged = Some(upto);
             if tail.last.is_none_or(|last| last.index() <= upto.index()) {
                 tail.last = Some(upto);
@@ -135,11 +113,7 @@ impl LogStore {
             first
         };
         let mut batch = WriteBatch::new();
-        batch.put(
-            Table::Meta,
-            meta::LAST_PURGED,
-            codec::log_id_to_proto(&upto).encode_to_vec(),
-        );
+        batch.put(Table::Meta, meta::LAST_PURGED, codec::log_id_to_proto(&upto).encode_to_vec());
         self.write("record the purge", batch)?;
         self.delete_rows(first, upto.index())
     }
@@ -160,11 +134,7 @@ impl LogStore {
                 self.write("purge the log", std::mem::take(&mut batch))?;
             }
         }
-        if batch.is_empty() {
-            Ok(())
-        } else {
-            self.write("purge the log", batch)
-        }
+        if batch.is_empty() { Ok(()) } else { self.write("purge the log", batch) }
     }
 }
 
@@ -173,10 +143,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let tail = self.reader.tail().lock();
-        Ok(LogState {
-            last_purged_log_id: tail.last_purged,
-            last_log_id: tail.last,
-        })
+        Ok(LogState { last_purged_log_id: tail.last_purged, last_log_id: tail.last })
     }
 
     async fn get_log_reader(&mut self) -> LogReader {
@@ -185,11 +152,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let mut batch = WriteBatch::new();
-        batch.put(
-            Table::Meta,
-            meta::VOTE,
-            codec::vote_to_proto(vote).encode_to_vec(),
-        );
+        batch.put(Table::Meta, meta::VOTE, codec::vote_to_proto(vote).encode_to_vec());
         self.write("save the vote", batch)?;
         // Publish the vote before it is durable: readers that compare votes then stop early, never
         // late.
@@ -228,11 +191,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         self.queue.send(Waiter::Append(callback)).await?;
-        if self.sync_append {
-            self.queue.wait_synced().await
-        } else {
-            Ok(())
-        }
+        if self.sync_append { self.queue.wait_synced().await } else { Ok(()) }
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {

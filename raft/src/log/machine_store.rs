@@ -113,16 +113,7 @@ impl MachineStore {
     ) -> Result<Self, load::LoadError> {
         let loaded = published.load(&*engine, &*machine)?;
         published.applied.send_replace(loaded.position.index());
-        Ok(Self {
-            engine,
-            machine,
-            snapshots,
-            loaded,
-            levels,
-            published,
-            fatal,
-            counters,
-        })
+        Ok(Self { engine, machine, snapshots, loaded, levels, published, fatal, counters })
     }
 
     /// Applies the entries of `log` after the current position, committed or not: all of them, or
@@ -137,8 +128,7 @@ impl MachineStore {
             if before.is_some_and(|before| entry.log_id.index() >= before) {
                 break;
             }
-            self.apply_entry(&mut chunk, entry)
-                .map_err(io::Error::other)?;
+            self.apply_entry(&mut chunk, entry).map_err(io::Error::other)?;
             if chunk.is_full() {
                 self.commit(std::mem::take(&mut chunk))?;
             }
@@ -154,27 +144,18 @@ impl MachineStore {
         if self.fatal.has_failed() {
             return Err(stopped());
         }
-        let Chunk {
-            mut batch,
-            answers,
-            records_changed,
-            ..
-        } = chunk;
+        let Chunk { mut batch, answers, records_changed, .. } = chunk;
         self.loaded.dedup.flush(&mut batch);
         self.published.starts.flush(&mut batch);
         let position = self.loaded.position.to_proto().encode_to_vec();
         batch.put(Table::StateMeta, meta::POSITION, position);
-        self.engine
-            .write(batch)
-            .inspect_err(|error| self.fatal.report("apply", error))?;
+        self.engine.write(batch).inspect_err(|error| self.fatal.report("apply", error))?;
         let applied = self.loaded.position.index();
         let time = self.loaded.position.time();
         self.published.time.note_replicated(time);
         self.machine.publish(applied);
         if records_changed {
-            self.published
-                .records
-                .store(Arc::new(self.loaded.records.clone()));
+            self.published.records.store(Arc::new(self.loaded.records.clone()));
         }
         self.published.applied.send_replace(applied);
         for (responder, response) in answers {
@@ -230,21 +211,16 @@ impl MachineStore {
         let client = client_id(&proposal.client_id);
         dedup.expire(now_ms, client, &mut chunk.batch);
         let Some(client) = client else {
-            return Ok(Response::Outcome(self.execute(
-                chunk,
-                index,
-                now_ms,
-                proposal.body,
-            )?));
+            return Ok(Response::Outcome(self.execute(chunk, index, now_ms, proposal.body)?));
         };
         if dedup.make_room(client, &mut chunk.batch) {
             self.counters.proposers_evicted.add_one();
         }
         let (seq, lowest) = (proposal.seq, proposal.lowest_unacked);
         match dedup.admit(now_ms, client, seq, lowest, &mut chunk.batch) {
-            DedupDecision::Stale | DedupDecision::Stored(_) if is_planted(Bug::NoDedup) => Ok(
-                Response::Outcome(self.execute(chunk, index, now_ms, proposal.body)?),
-            ),
+            DedupDecision::Stale | DedupDecision::Stored(_) if is_planted(Bug::NoDedup) => {
+                Ok(Response::Outcome(self.execute(chunk, index, now_ms, proposal.body)?))
+            }
             DedupDecision::Stale => {
                 self.counters.commands_stale.add_one();
                 Ok(Response::Stale)
@@ -255,9 +231,7 @@ impl MachineStore {
             }
             DedupDecision::Execute => {
                 let outcome = self.execute(chunk, index, now_ms, proposal.body)?;
-                self.loaded
-                    .dedup
-                    .record(client, seq, outcome.clone(), &mut chunk.batch);
+                self.loaded.dedup.record(client, seq, outcome.clone(), &mut chunk.batch);
                 Ok(Response::Outcome(outcome))
             }
         }
@@ -272,11 +246,7 @@ impl MachineStore {
     ) -> Result<Bytes, ApplyError> {
         match body {
             Some(proposal::Body::Command(command)) => {
-                let context = ApplyContext {
-                    index,
-                    now_ms,
-                    level: self.loaded.records.level(),
-                };
+                let context = ApplyContext { index, now_ms, level: self.loaded.records.level() };
                 let apply = AssertUnwindSafe(|| self.machine.apply(&context, &command));
                 let effects = catch_unwind(apply)
                     .map_err(|_| ApplyError::Panic { index })?
@@ -383,9 +353,7 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
         let published = self.published.clone();
         let install = move || {
             install::install(&*engine, &snapshots, &snapshot, &fatal)?;
-            published
-                .load(&*engine, &*machine)
-                .map_err(io::Error::other)
+            published.load(&*engine, &*machine).map_err(io::Error::other)
         };
         self.loaded = blocking::run(install).await.map_err(io::Error::other)??;
         // Count the install before the state is published.

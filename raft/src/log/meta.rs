@@ -64,19 +64,11 @@ impl From<MetaError> for std::io::Error {
 /// Reads the log id stored under `key`.
 pub(crate) fn log_id(engine: &dyn Read, key: &[u8]) -> Result<Option<LogId>, MetaError> {
     let decode = |row: Bytes| pb::LogId::decode(row).map(codec::log_id_from_proto);
-    Ok(engine
-        .value(Table::Meta, key)?
-        .map(decode)
-        .transpose()
-        .map_err(CodecError::from)?)
+    Ok(engine.value(Table::Meta, key)?.map(decode).transpose().map_err(CodecError::from)?)
 }
 
 /// Reads the stored vote.
 pub(crate) fn vote(engine: &dyn Read) -> Result<Option<Vote>, MetaError> {
     let decode = |row: Bytes| pb::Vote::decode(row).map(codec::vote_from_proto);
-    Ok(engine
-        .value(Table::Meta, VOTE)?
-        .map(decode)
-        .transpose()
-        .map_err(CodecError::from)?)
+    Ok(engine.value(Table::Meta, VOTE)?.map(decode).transpose().map_err(CodecError::from)?)
 }

@@ -143,10 +143,7 @@ impl ClusterRecords {
     }
 
     fn load_row(&mut self, row: &Row) -> Result<(), RecordsError> {
-        let unreadable = |source| RecordsError::Unreadable {
-            key: lossy(&row.key),
-            source,
-        };
+        let unreadable = |source| RecordsError::Unreadable { key: lossy(&row.key), source };
         if row.key.as_ref() == CLUSTER_KEY {
             self.cluster = Some(ClusterRow::decode(row.value.clone()).map_err(unreadable)?);
         } else if row.key.as_ref() == LEVEL_KEY {
@@ -161,12 +158,10 @@ impl ClusterRecords {
             self.removed.insert(removed.replica_id);
         } else if row.key.starts_with(NON_VOTING_PREFIX) {
             let learner = NonVotingRow::decode(row.value.clone()).map_err(unreadable)?;
-            self.non_voting
-                .insert(learner.replica_id, Duty::new(false, learner.spare));
+            self.non_voting.insert(learner.replica_id, Duty::new(false, learner.spare));
         } else if row.key.starts_with(REPLACEMENT_PREFIX) {
             let replacement = ReplacementRow::decode(row.value.clone()).map_err(unreadable)?;
-            self.replacements
-                .insert(replacement.replica_id, replacement.with);
+            self.replacements.insert(replacement.replica_id, replacement.with);
         } else if row.key.starts_with(RENEWAL_PREFIX) {
             let renewal = RenewalRow::decode(row.value.clone()).map_err(unreadable)?;
             self.renewals.insert(renewal.replica_id, renewal.index);
@@ -177,9 +172,7 @@ impl ClusterRecords {
             let settings = RepairSettings::decode(row.value.clone()).map_err(unreadable)?;
             self.repair_settings.insert(settings.replica_id, settings);
         } else {
-            return Err(RecordsError::UnknownKey {
-                key: lossy(&row.key),
-            });
+            return Err(RecordsError::UnknownKey { key: lossy(&row.key) });
         }
         Ok(())
     }
@@ -346,9 +339,7 @@ pub(crate) enum RecordsError {
 }
 
 fn done_outcome(replica_id: u64) -> AdminOutcome {
-    AdminOutcome {
-        result: Some(admin_outcome::Result::Done(AdminDone { replica_id })),
-    }
+    AdminOutcome { result: Some(admin_outcome::Result::Done(AdminDone { replica_id })) }
 }
 
 fn refused_outcome(reason: Reason) -> AdminOutcome {
@@ -370,10 +361,7 @@ fn is_remembered(token: &JoinTokenRow, now_ms: i64) -> bool {
 }
 
 fn put(key: Bytes, row: &impl Message) -> RowWrite {
-    RowWrite::Put(Row {
-        key,
-        value: row.encode_to_vec().into(),
-    })
+    RowWrite::Put(Row { key, value: row.encode_to_vec().into() })
 }
 
 fn token_key(id: &str) -> Bytes {

@@ -62,11 +62,7 @@ impl SnapshotFile {
 
     /// Returns the file name without its folder.
     pub(crate) fn name(&self) -> String {
-        self.path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned()
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
     /// Logs that the operation `done`, started at `began`, has finished, with the file's size and
@@ -84,10 +80,7 @@ impl SnapshotFile {
 
     /// Converts the handle to openraft's type.
     pub(crate) fn into_raft(self) -> SnapshotOf<TypeConfig, Self> {
-        SnapshotOf::<TypeConfig, Self> {
-            meta: self.meta.clone(),
-            snapshot: self,
-        }
+        SnapshotOf::<TypeConfig, Self> { meta: self.meta.clone(), snapshot: self }
     }
 }
 
@@ -125,9 +118,7 @@ impl SnapshotHeader {
     }
 
     fn from_proto(header: pb::SnapshotFileHeader) -> Result<Self, CodecError> {
-        let state = header
-            .state
-            .ok_or(CodecError::Missing("snapshot_header.state"))?;
+        let state = header.state.ok_or(CodecError::Missing("snapshot_header.state"))?;
         Ok(Self {
             cluster_id: header.cluster_id,
             position: Position::from_proto(state)?,

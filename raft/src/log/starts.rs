@@ -38,18 +38,12 @@ impl Progress {
     }
 
     fn encode(self) -> Vec<u8> {
-        [self.incarnation, self.nonce, self.synced]
-            .map(u64::to_be_bytes)
-            .concat()
+        [self.incarnation, self.nonce, self.synced].map(u64::to_be_bytes).concat()
     }
 
     fn decode(mut row: &[u8]) -> Result<Self, CodecError> {
         let mut next = || row.try_get_u64().or(Err(CodecError::Missing("progress")));
-        Ok(Self {
-            incarnation: next()?,
-            nonce: next()?,
-            synced: next()?,
-        })
+        Ok(Self { incarnation: next()?, nonce: next()?, synced: next()? })
     }
 }
 
@@ -65,11 +59,7 @@ impl FromStr for Progress {
     fn from_str(text: &str) -> Result<Self, ()> {
         let mut parts = text.splitn(3, '.');
         let mut next = || parts.next().and_then(|part| part.parse().ok()).ok_or(());
-        Ok(Self {
-            incarnation: next()?,
-            nonce: next()?,
-            synced: next()?,
-        })
+        Ok(Self { incarnation: next()?, nonce: next()?, synced: next()? })
     }
 }
 
@@ -103,20 +93,13 @@ impl Starts {
             None => 0,
         };
         let incarnation = previous.saturating_add(1);
-        let mut current = Progress {
-            incarnation,
-            nonce: uuid::Uuid::new_v4().as_u64_pair().1,
-            synced: written,
-        };
+        let mut current =
+            Progress { incarnation, nonce: uuid::Uuid::new_v4().as_u64_pair().1, synced: written };
         let mut ended = read(&**engine, meta::START_PREFIX)?;
         let mut batch = WriteBatch::new();
         if let Some(last) = ended.get_mut(&previous) {
             last.synced = written;
-            batch.put(
-                Table::Meta,
-                key(meta::START_PREFIX, previous),
-                last.encode(),
-            );
+            batch.put(Table::Meta, key(meta::START_PREFIX, previous), last.encode());
         }
         if let Some(oldest) = incarnation.checked_sub(STARTS_KEPT) {
             ended.remove(&oldest);
@@ -129,16 +112,9 @@ impl Starts {
         engine.write(batch)?;
         engine.sync()?;
         current.synced = engine.synced();
-        let seen = Seen {
-            by_replica: read(&**engine, meta::SEEN_PREFIX)?,
-            changed: BTreeSet::new(),
-        };
-        Ok(Self {
-            engine: Some(Arc::downgrade(engine)),
-            current,
-            ended,
-            seen: Mutex::new(seen),
-        })
+        let seen =
+            Seen { by_replica: read(&**engine, meta::SEEN_PREFIX)?, changed: BTreeSet::new() };
+        Ok(Self { engine: Some(Arc::downgrade(engine)), current, ended, seen: Mutex::new(seen) })
     }
 
     /// Returns the number of starts of this folder, including this one.
@@ -149,10 +125,7 @@ impl Starts {
     /// Returns the progress of this folder.
     pub(crate) fn progress(&self) -> Progress {
         let synced = self.engine().map(|engine| engine.synced());
-        Progress {
-            synced: synced.unwrap_or(self.current.synced),
-            ..self.current
-        }
+        Progress { synced: synced.unwrap_or(self.current.synced), ..self.current }
     }
 
     /// Returns false if this folder was seen at a point that is not part of its history.
@@ -245,10 +218,7 @@ impl Starts {
 
 /// Reads the rows with this prefix, by the number that follows it.
 fn read(engine: &dyn Engine, prefix: &[u8]) -> Result<BTreeMap<u64, Progress>, MetaError> {
-    let range = KeyRange {
-        lower: key(prefix, 0),
-        upper: Some(key(prefix, u64::MAX)),
-    };
+    let range = KeyRange { lower: key(prefix, 0), upper: Some(key(prefix, u64::MAX)) };
     let mut rows = BTreeMap::new();
     for row in engine.rows(Table::Meta, range) {
         let (key, value) = row?;

@@ -102,10 +102,7 @@ impl Storage {
         config: &StorageConfig,
         machine: Arc<dyn StateMachine>,
     ) -> Result<Self, OpenError> {
-        let folder = |source| OpenError::Folder {
-            dir: config.dir.clone(),
-            source,
-        };
+        let folder = |source| OpenError::Folder { dir: config.dir.clone(), source };
         fs::create_dir_all(&config.dir).map_err(folder)?;
         let database = config.dir.join(DATABASE_FOLDER);
         check::version(&database, config.levels)?;
@@ -149,14 +146,7 @@ impl Storage {
         let sync = SyncThread::spawn(Arc::clone(&engine), fatal.clone(), Arc::clone(counters))
             .map_err(OpenError::Thread)?;
         let log = LogStore::open(Arc::clone(&engine), sync.queue(), fatal, config.sync_append)?;
-        Ok(Self {
-            engine,
-            log,
-            published,
-            machine: Some(store),
-            snapshots,
-            sync,
-        })
+        Ok(Self { engine, log, published, machine: Some(store), snapshots, sync })
     }
 
     /// Returns the log for openraft.
@@ -280,20 +270,14 @@ pub(crate) fn open_stopped(
     levels: Levels,
 ) -> Result<Arc<dyn Engine>, OpenError> {
     let database = dir.join(DATABASE_FOLDER);
-    fs::metadata(&database).map_err(|source| OpenError::Folder {
-        dir: database.clone(),
-        source,
-    })?;
+    fs::metadata(&database)
+        .map_err(|source| OpenError::Folder { dir: database.clone(), source })?;
     check::version(&database, levels)?;
     let engine: Arc<dyn Engine> = Arc::new(RocksEngine::open(&database)?);
     check::format(&*engine)?;
     check::cluster(&*engine, Some(cluster_id))?;
-    let snapshots = SnapshotStore::open(
-        Arc::clone(&engine),
-        snapshot_dir(dir),
-        levels,
-        Arc::default(),
-    )?;
+    let snapshots =
+        SnapshotStore::open(Arc::clone(&engine), snapshot_dir(dir), levels, Arc::default())?;
     install::resume(&*engine, &snapshots)?;
     snapshots.recover()?;
     check::log(&*engine, snapshots.current().as_ref())?;

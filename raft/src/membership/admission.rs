@@ -78,9 +78,7 @@ impl Core {
             };
             match self.ask_to(target, message, timeout).await {
                 ManageResult::Done { .. } => return Ok(()),
-                ManageResult::NotLeader {
-                    leader: Some(leader),
-                } => queue.push(leader),
+                ManageResult::NotLeader { leader: Some(leader) } => queue.push(leader),
                 ManageResult::NotLeader { leader: None } => {
                     last = NotAdmitted::NoLeader;
                 }

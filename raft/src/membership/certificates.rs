@@ -120,10 +120,7 @@ impl Core {
             as_of,
         };
         self.take(trusting).await?;
-        tracing::info!(
-            replica.id = self.id(),
-            "trusted certificate authorities changed"
-        );
+        tracing::info!(replica.id = self.id(), "trusted certificate authorities changed");
         Ok(())
     }
 
@@ -194,11 +191,7 @@ impl Core {
             sha256: digest(&cluster.ca_certificate).to_vec(),
             next_is_trusted: !cluster.next_ca_certificate.is_empty(),
             old_is_trusted: !cluster.retired_ca_certificate.is_empty(),
-            waits_for: if replaced {
-                self.pending_members(cluster)
-            } else {
-                Vec::new()
-            },
+            waits_for: if replaced { self.pending_members(cluster) } else { Vec::new() },
         })
     }
 
@@ -229,9 +222,7 @@ impl Core {
     /// Starts replacing the authority with this SHA-256; the current and later leaders complete it.
     pub(crate) async fn rotate_authority(&self, replaces: &[u8]) -> Result<(), AdminError> {
         let read = self.read_index().await;
-        read.map_err(|error| AdminError::Unavailable {
-            reason: error.to_string(),
-        })?;
+        read.map_err(|error| AdminError::Unavailable { reason: error.to_string() })?;
         let records = self.records.load_full();
         if let Some(joiner) = self.pending_joiner(&records) {
             return Err(AdminError::Refused {
@@ -303,11 +294,8 @@ fn renewed(
 
 /// Returns the trusted authorities other than `own`.
 fn others_than(own: &CertificateDer<'_>, cluster: &ClusterRow) -> Vec<CertificateDer<'static>> {
-    let all = [
-        &cluster.ca_certificate,
-        &cluster.next_ca_certificate,
-        &cluster.retired_ca_certificate,
-    ];
+    let all =
+        [&cluster.ca_certificate, &cluster.next_ca_certificate, &cluster.retired_ca_certificate];
     all.into_iter()
         .filter(|one| !one.is_empty() && one.as_ref() != own.as_ref())
         .map(|one| CertificateDer::from(one.to_vec()))
@@ -316,10 +304,7 @@ fn others_than(own: &CertificateDer<'_>, cluster: &ClusterRow) -> Vec<Certificat
 
 async fn store(folder: Folder, credentials: Arc<Credentials>) -> Result<(), RenewError> {
     let stored = blocking::run(move || folder.renew(&credentials)).await;
-    stored
-        .map_err(std::io::Error::other)
-        .and_then(|stored| stored)
-        .map_err(RenewError::Folder)
+    stored.map_err(std::io::Error::other).and_then(|stored| stored).map_err(RenewError::Folder)
 }
 
 fn digest(certificate: &[u8]) -> bytes::Bytes {

@@ -38,10 +38,7 @@ impl Directory {
     /// Members may exchange their values. A member that does not respond keeps its name to itself,
     /// but not its address, which the network may have assigned to another host.
     fn new(recorded: &Members, configured: &Members) -> Self {
-        let mut directory = Self {
-            members: recorded.clone(),
-            conflicts: BTreeMap::new(),
-        };
+        let mut directory = Self { members: recorded.clone(), conflicts: BTreeMap::new() };
         for (id, member) in &mut directory.members {
             let is_valid =
                 |it: &&Member| is_valid_name(&it.name) && is_printable(&it.addr, ADDR_CHARS_MAX);
@@ -101,9 +98,8 @@ impl Core {
     pub(crate) fn directory_of(&self, recorded: &Members) -> Directory {
         let answers = self.probes.recent(self.timing.reachable_within());
         let answers = answers.into_iter();
-        let mut configured: Members = answers
-            .map(|(id, answer)| (id, Member::clone(&answer.member)))
-            .collect();
+        let mut configured: Members =
+            answers.map(|(id, answer)| (id, Member::clone(&answer.member))).collect();
         configured.insert(self.id(), self.configured_member());
         let mut wrong = BTreeMap::new();
         for (id, member) in &mut configured {
@@ -134,10 +130,7 @@ impl Core {
 
     /// Returns the name and the address in this replica's configuration.
     pub(crate) fn configured_member(&self) -> Member {
-        Member {
-            name: self.config.name.clone(),
-            addr: self.config.advertise_addr.clone(),
-        }
+        Member { name: self.config.name.clone(), addr: self.config.advertise_addr.clone() }
     }
 
     /// Writes changed names and addresses to the membership; returns `None` if there are none. The

@@ -85,11 +85,7 @@ mod tests {
     }
 
     fn demote(replica_id: u64) -> admin::Op {
-        admin::Op::SetVoting(SetVoting {
-            replica_id,
-            voting: false,
-            spare: false,
-        })
+        admin::Op::SetVoting(SetVoting { replica_id, voting: false, spare: false })
     }
 
     /// Observes a cluster led by 1, with the voters 1 to 3 and the learners 4 to 6.

@@ -17,9 +17,7 @@ pub(crate) fn init_cluster(config: &ReplicaConfig, expect: usize) -> Result<Stri
     let authority = Authority::create(&cluster_id, now).map_err(failed)?;
     let key = ReplicaKey::create().map_err(failed)?;
     let name = PeerName::new(cluster_id.clone(), FIRST_REPLICA);
-    let certificate = authority
-        .sign(&name, &key.public_key(), now)
-        .map_err(failed)?;
+    let certificate = authority.sign(&name, &key.public_key(), now).map_err(failed)?;
     let identity = Identity {
         cluster_id: cluster_id.clone(),
         replica_id: FIRST_REPLICA,
@@ -30,9 +28,6 @@ pub(crate) fn init_cluster(config: &ReplicaConfig, expect: usize) -> Result<Stri
     };
     folder
         .settle_first(&identity, &authority, &key, &certificate)
-        .map_err(|source| InitError::Folder {
-            path: config.data_dir.clone(),
-            source,
-        })?;
+        .map_err(|source| InitError::Folder { path: config.data_dir.clone(), source })?;
     Ok(cluster_id)
 }

@@ -127,9 +127,7 @@ fn check_member(core: &Core, id: ReplicaId) -> Result<(), AdminError> {
 /// Returns the stored tokens after a linearizable read.
 pub(crate) async fn list_tokens(core: &Core) -> Result<Vec<JoinTokenStatus>, AdminError> {
     let read = core.read_index().await;
-    read.map_err(|error| AdminError::Unavailable {
-        reason: error.to_string(),
-    })?;
+    read.map_err(|error| AdminError::Unavailable { reason: error.to_string() })?;
     let records = core.records.load();
     Ok(records.tokens().map(describe).collect())
 }
@@ -151,9 +149,7 @@ async fn authority_hash(core: &Core) -> Result<[u8; 32], AdminError> {
     let mut applied = core.applied.clone();
     loop {
         if let Some(cluster) = core.records.load().cluster() {
-            return Ok(sha256(&CertificateDer::from(
-                cluster.ca_certificate.as_ref(),
-            )));
+            return Ok(sha256(&CertificateDer::from(cluster.ca_certificate.as_ref())));
         }
         applied.changed().await.map_err(|_| AdminError::Stopped)?;
     }
@@ -161,11 +157,6 @@ async fn authority_hash(core: &Core) -> Result<[u8; 32], AdminError> {
 
 /// Revokes an unused token.
 pub(crate) async fn revoke_token(core: &Core, token_id: &str) -> Result<(), AdminError> {
-    let op = admin::Op::RevokeJoinToken(RevokeJoinToken {
-        id: token_id.to_owned(),
-    });
-    core.propose_admin(Admin { op: Some(op) })
-        .await
-        .map(drop)
-        .map_err(AdminError::from)
+    let op = admin::Op::RevokeJoinToken(RevokeJoinToken { id: token_id.to_owned() });
+    core.propose_admin(Admin { op: Some(op) }).await.map(drop).map_err(AdminError::from)
 }

@@ -36,13 +36,7 @@ pub(crate) async fn join(
     let settings = join_settings(&token.cluster_id, token.ca_sha256)
         .map_err(|error| JoinError::Local(InitError::Certificates(error.into())))?;
     let granted = ask_all(config, token, &key, &settings).await?;
-    settle(
-        &folder,
-        (&token.cluster_id, token.ca_sha256),
-        &key,
-        granted,
-        expect,
-    )
+    settle(&folder, (&token.cluster_id, token.ca_sha256), &key, granted, expect)
 }
 
 async fn ask_all(
@@ -67,9 +61,7 @@ async fn ask_all(
     if answers.is_empty() {
         answers.push("the token contains no address".to_owned());
     }
-    Err(JoinError::Unavailable {
-        reason: answers.join("; "),
-    })
+    Err(JoinError::Unavailable { reason: answers.join("; ") })
 }
 
 async fn ask(
@@ -89,9 +81,7 @@ async fn ask(
         let reply = dial(config, addr, settings).await?.join(request).await?;
         reply.into_inner().result.ok_or(RequestError::Undecodable)
     };
-    tokio::time::timeout(JOIN_TIMEOUT, joining)
-        .await
-        .map_err(|_| RequestError::TimedOut)?
+    tokio::time::timeout(JOIN_TIMEOUT, joining).await.map_err(|_| RequestError::TimedOut)?
 }
 
 /// Returns the request of this replica, without a token.
@@ -150,14 +140,10 @@ pub(super) fn settle(
     granted: pb::JoinGranted,
     expect: usize,
 ) -> Result<ReplicaId, JoinError> {
-    let untrusted = |reason: &str| JoinError::Untrusted {
-        reason: reason.to_owned(),
-    };
+    let untrusted = |reason: &str| JoinError::Untrusted { reason: reason.to_owned() };
     let authority = CertificateDer::from(granted.ca_certificate.to_vec());
     if !bool::from(sha256(&authority).as_slice().ct_eq(ca_sha256.as_slice())) {
-        return Err(untrusted(
-            "its certificate authority is not the one in the token",
-        ));
+        return Err(untrusted("its certificate authority is not the one in the token"));
     }
     let certificate = CertificateDer::from(granted.certificate.to_vec());
     let expected = PeerName::new(cluster_id, granted.replica_id);
@@ -172,10 +158,7 @@ pub(super) fn settle(
         cluster_id: cluster_id.to_owned(),
         replica_id: granted.replica_id,
         peers: peers
-            .map(|peer| KnownPeer {
-                replica_id: peer.replica_id,
-                addr: peer.addr,
-            })
+            .map(|peer| KnownPeer { replica_id: peer.replica_id, addr: peer.addr })
             .collect(),
         has_store: false,
         removed: false,
@@ -187,10 +170,7 @@ pub(super) fn settle(
 }
 
 pub(super) fn folder_error(folder: &Folder, source: std::io::Error) -> JoinError {
-    JoinError::Local(InitError::Folder {
-        path: folder.path().to_owned(),
-        source,
-    })
+    JoinError::Local(InitError::Folder { path: folder.path().to_owned(), source })
 }
 
 /// Error of a request that a replica sends before it has a certificate.

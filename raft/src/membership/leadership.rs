@@ -66,12 +66,7 @@ impl Core {
             Shortfall::FewerVoters => "it is connected with fewer voters".to_owned(),
         };
         let rest_s = self.health.lock().rest.begin(now()).as_secs();
-        tracing::warn!(
-            replica.id = successor,
-            reason,
-            rest_s,
-            "this replica gives up leadership"
-        );
+        tracing::warn!(replica.id = successor, reason, rest_s, "this replica gives up leadership");
         self.counters.health_handovers.add_one();
         let urging = async {
             sleep(self.timing.probe()).await;

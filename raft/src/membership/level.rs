@@ -60,13 +60,9 @@ impl Core {
     pub(super) async fn raise_when_ready(&self, timer: &mut RaiseTimer) {
         let lately = now().checked_sub(self.timing.reachable_within());
         let next = match (self.level(), self.compare_levels(lately)) {
-            (
-                Some(active),
-                LevelComparison::All {
-                    level,
-                    automatic: true,
-                },
-            ) => Some(level).filter(|level| *level > active),
+            (Some(active), LevelComparison::All { level, automatic: true }) => {
+                Some(level).filter(|level| *level > active)
+            }
             _ => None,
         };
         if !timer.has_passed(next, now(), self.config.upgrade_after) {
@@ -140,11 +136,8 @@ impl Core {
 /// Returns the highest level for all of `members`, from the view of a leader that supports `own`.
 fn compare_levels(active: u32, own: Levels, members: &[MemberLevels]) -> LevelComparison {
     let named = |member: &MemberLevels| format!("replica {} ({})", member.id, member.name);
-    let silent: Vec<String> = members
-        .iter()
-        .filter(|member| member.levels.is_none())
-        .map(named)
-        .collect();
+    let silent: Vec<String> =
+        members.iter().filter(|member| member.levels.is_none()).map(named).collect();
     if !silent.is_empty() {
         return LevelComparison::Silent(format!(
             "{} does not respond, so that its feature levels are unknown; start it, or remove it \
@@ -156,9 +149,7 @@ fn compare_levels(active: u32, own: Levels, members: &[MemberLevels]) -> LevelCo
     let level = members.iter().filter_map(highest).min().unwrap_or(active);
     let top = members.iter().filter_map(highest).max().unwrap_or(own.max);
     if level <= active && top > active {
-        let old = members
-            .iter()
-            .filter(|member| highest(member).is_some_and(|max| max <= active));
+        let old = members.iter().filter(|member| highest(member).is_some_and(|max| max <= active));
         let old: Vec<String> = old
             .map(|member| {
                 let max = highest(member).unwrap_or(active);
@@ -181,28 +172,17 @@ mod tests {
     const NEW: Levels = Levels { min: 1, max: 2 };
 
     fn member(id: u64, levels: Option<Levels>) -> MemberLevels {
-        MemberLevels {
-            id,
-            name: format!("r{id}"),
-            levels,
-            manual_upgrade: false,
-        }
+        MemberLevels { id, name: format!("r{id}"), levels, manual_upgrade: false }
     }
 
     #[test]
     fn the_level_rises_to_what_the_oldest_member_supports() {
         let newer = Levels { min: 2, max: 5 };
         let all = [member(1, Some(newer)), member(2, Some(NEW))];
-        let expected = LevelComparison::All {
-            level: 2,
-            automatic: true,
-        };
+        let expected = LevelComparison::All { level: 2, automatic: true };
         assert_eq!(compare_levels(1, newer, &all), expected);
         let same = [member(1, Some(OLD)), member(2, Some(OLD))];
-        assert!(matches!(
-            compare_levels(1, OLD, &same),
-            LevelComparison::All { level: 1, .. }
-        ));
+        assert!(matches!(compare_levels(1, OLD, &same), LevelComparison::All { level: 1, .. }));
     }
 
     #[test]
@@ -224,10 +204,7 @@ mod tests {
         let mut asks = member(2, Some(NEW));
         asks.manual_upgrade = true;
         let automatic = compare_levels(1, NEW, &[member(1, Some(NEW)), asks]);
-        let expected = LevelComparison::All {
-            level: 2,
-            automatic: false,
-        };
+        let expected = LevelComparison::All { level: 2, automatic: false };
         assert_eq!(automatic, expected);
     }
 

@@ -91,9 +91,7 @@ impl Core {
             if timeout.is_zero() {
                 return Err(match attempts.doubt {
                     Some(reason) => AdminError::Unknown { reason },
-                    None => AdminError::Unavailable {
-                        reason: attempts.last,
-                    },
+                    None => AdminError::Unavailable { reason: attempts.last },
                 });
             }
             if self.stopping.is_cancelled() {
@@ -108,10 +106,7 @@ impl Core {
                 Some(target) if target == self.id() => {
                     self.manage_here(op.clone(), expected, timeout).await
                 }
-                Some(target) => {
-                    self.ask_to_manage(target, op.clone(), expected, timeout)
-                        .await
-                }
+                Some(target) => self.ask_to_manage(target, op.clone(), expected, timeout).await,
             };
             match managed {
                 ManageResult::Done { leader } => return Ok(ReplicaId(leader)),
@@ -134,11 +129,7 @@ impl Core {
         timeout: Duration,
     ) -> ManageResult {
         let deadline_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-        let message = ManageRequest {
-            op: Some(op),
-            deadline_ms,
-            expected_membership,
-        };
+        let message = ManageRequest { op: Some(op), deadline_ms, expected_membership };
         self.ask_to(target, message, timeout).await
     }
 
@@ -151,23 +142,17 @@ impl Core {
     ) -> ManageResult {
         let reply = self
             .lanes
-            .call(
-                target,
-                Lane::Control,
-                timeout,
-                message,
-                |mut client, request| async move { client.manage(request).await },
-            )
+            .call(target, Lane::Control, timeout, message, |mut client, request| async move {
+                client.manage(request).await
+            })
             .await;
         match reply.map(|reply| reply.result) {
-            Ok(Some(manage_reply::Result::Done(done))) => ManageResult::Done {
-                leader: done.leader,
-            },
+            Ok(Some(manage_reply::Result::Done(done))) => {
+                ManageResult::Done { leader: done.leader }
+            }
             Ok(Some(manage_reply::Result::NotLeader(other))) => {
                 self.lanes.set_address(other.leader, &other.leader_addr);
-                ManageResult::NotLeader {
-                    leader: Some(other.leader).filter(|id| *id != 0),
-                }
+                ManageResult::NotLeader { leader: Some(other.leader).filter(|id| *id != 0) }
             }
             Ok(Some(manage_reply::Result::Refused(reason))) => ManageResult::Refused(reason),
             Ok(Some(manage_reply::Result::Unavailable(reason))) => {
@@ -188,9 +173,7 @@ impl Core {
         timeout: Duration,
     ) -> ManageResult {
         if self.leader() != Some(self.id()) {
-            return ManageResult::NotLeader {
-                leader: self.leader(),
-            };
+            return ManageResult::NotLeader { leader: self.leader() };
         }
         if let Op::AddLearner(learner) = &op {
             if learner.replica_id != asker {
@@ -215,9 +198,7 @@ impl Core {
         timeout: Duration,
     ) -> ManageResult {
         if self.leader() != Some(self.id()) {
-            return ManageResult::NotLeader {
-                leader: self.leader(),
-            };
+            return ManageResult::NotLeader { leader: self.leader() };
         }
         // True once something may have been changed.
         let started = AtomicBool::new(false);
@@ -265,11 +246,7 @@ impl Core {
     }
 
     async fn add_learner(&self, learner: AddLearner) -> Result<u64, ManageResult> {
-        let AddLearner {
-            replica_id,
-            name,
-            addr,
-        } = learner;
+        let AddLearner { replica_id, name, addr } = learner;
         let stored = self.effective_membership();
         if let Some(member) = stored.membership().get_node(&replica_id) {
             tracing::debug!(
@@ -359,9 +336,9 @@ impl Core {
         let moved = |now: &ServerMetrics| now.current_leader.is_some_and(|leader| leader != own);
         match self.wait_server(moved, self.timing.transfer()).await {
             Some(now) => Ok(now.current_leader.unwrap_or(to)),
-            None => Err(ManageResult::Unknown(format!(
-                "replica {to} did not take over leadership"
-            ))),
+            None => {
+                Err(ManageResult::Unknown(format!("replica {to} did not take over leadership")))
+            }
         }
     }
 
@@ -396,9 +373,8 @@ impl Core {
     pub(super) fn responsive(&self) -> BTreeSet<u64> {
         let heartbeat = self.metrics().heartbeat.unwrap_or_default();
         let within = self.timing.reachable_within();
-        let responsive = heartbeat
-            .iter()
-            .filter(|(_, last)| last.is_some_and(|at| at.elapsed() < within));
+        let responsive =
+            heartbeat.iter().filter(|(_, last)| last.is_some_and(|at| at.elapsed() < within));
         responsive.map(|(id, _)| *id).collect()
     }
 
@@ -409,9 +385,7 @@ impl Core {
         let replication = self.metrics().replication.unwrap_or_default();
         let responsive = self.responsive();
         let records = self.records.load();
-        let others = voters
-            .iter()
-            .filter(|id| **id != self.id() && responsive.contains(id));
+        let others = voters.iter().filter(|id| **id != self.id() && responsive.contains(id));
         let wanted = others.filter(|id| !avoid.contains(id) && !records.must_not_vote(**id));
         let view = self.view();
         let rank = |id: &&u64| {
@@ -433,10 +407,7 @@ mod tests {
         let reason = || "no route to host".to_owned();
         let refused = CallError::NotConnected { reason: reason() };
         let refused = ManageResult::from(refused);
-        assert!(
-            matches!(refused, ManageResult::Unavailable(_)),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, ManageResult::Unavailable(_)), "{refused:?}");
         let error = ProposeError::NotProposed { reason: reason() };
         let denied = ManageResult::from(AdminDenied::Propose(error));
         assert!(matches!(denied, ManageResult::Unavailable(_)), "{denied:?}");

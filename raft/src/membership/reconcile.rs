@@ -47,10 +47,7 @@ pub(crate) async fn reconcile(core: Arc<Core>) {
         // One step per tick, each based on the result of the previous one.
         let step = core.step(&mut clock_attempts, &mut raise_timer);
         if timeout(core.config.request_timeout, step).await.is_err() {
-            tracing::warn!(
-                raft.term = term,
-                "cluster change timed out and will be retried"
-            );
+            tracing::warn!(raft.term = term, "cluster change timed out and will be retried");
         }
     }
 }
@@ -145,10 +142,9 @@ impl Core {
         let identity = self.identity.clone();
         let read = blocking::run(move || folder.bootstrap(&identity)).await;
         let init = match read {
-            Ok(Ok(Some(init))) => self.sealed(InitCluster {
-                level: self.config.levels.max,
-                ..init
-            }),
+            Ok(Ok(Some(init))) => {
+                self.sealed(InitCluster { level: self.config.levels.max, ..init })
+            }
             Ok(Ok(None)) | Err(_) => return,
             Ok(Err(error)) => {
                 tracing::error!(
@@ -170,10 +166,7 @@ impl Core {
 
     fn sealed(&self, init: InitCluster) -> Result<InitCluster, UnsealError> {
         let ca_private_key = self.seal_authority_key(&init.ca_private_key)?.into();
-        Ok(InitCluster {
-            ca_private_key,
-            ..init
-        })
+        Ok(InitCluster { ca_private_key, ..init })
     }
 
     /// Deletes the local copy of the authority's private key once the cluster has recorded it.
@@ -190,10 +183,7 @@ impl Core {
             *attempts = 0;
             return;
         };
-        tracing::warn!(
-            replica.id = successor,
-            "clock is off, transferring leadership"
-        );
+        tracing::warn!(replica.id = successor, "clock is off, transferring leadership");
         self.counters.clock_handovers.add_one();
         // Counted first: the attempt may be cancelled.
         *attempts = attempts.wrapping_add(1);
@@ -208,12 +198,8 @@ impl Core {
     pub(crate) fn removed_now(&self, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
         let effective = metrics.membership_config.membership();
         let committed = metrics.committed_membership_config.membership();
-        let belongs = |id: &u64| {
-            effective
-                .get_node(id)
-                .or_else(|| committed.get_node(id))
-                .is_some()
-        };
+        let belongs =
+            |id: &u64| effective.get_node(id).or_else(|| committed.get_node(id)).is_some();
         let records = self.records.load();
         records.removed().filter(|id| !belongs(id)).collect()
     }

@@ -113,15 +113,11 @@ impl Core {
 
 /// Returns the addresses at which other members may be.
 fn addresses(config: &ReplicaConfig, identity: Option<&Identity>) -> Vec<String> {
-    let others = identity.into_iter().flat_map(|own| {
-        own.peers
-            .iter()
-            .filter(|peer| peer.replica_id != own.replica_id)
-    });
+    let others = identity
+        .into_iter()
+        .flat_map(|own| own.peers.iter().filter(|peer| peer.replica_id != own.replica_id));
     let all = others.map(|peer| &peer.addr).chain(&config.peers);
-    all.filter(|addr| **addr != config.advertise_addr)
-        .cloned()
-        .collect()
+    all.filter(|addr| **addr != config.advertise_addr).cloned().collect()
 }
 
 fn check_possible(
@@ -138,16 +134,12 @@ fn check_possible(
     } else {
         return Ok(());
     };
-    Err(JoinError::Refused {
-        reason: reason.to_owned(),
-    })
+    Err(JoinError::Refused { reason: reason.to_owned() })
 }
 
 async fn next_key(folder: &Folder) -> Result<ReplicaKey, JoinError> {
     on_disk(folder, |folder| {
-        folder
-            .next_key()
-            .map_err(|error| folder_error(folder, std::io::Error::other(error)))
+        folder.next_key().map_err(|error| folder_error(folder, std::io::Error::other(error)))
     })
     .await
 }
@@ -176,9 +168,8 @@ async fn ask_with_any(
         }
     }
     let file = config.repair.secret_file.clone().unwrap_or_default();
-    let secret = SealingKeys::read(&file).map_err(|error| JoinError::Unavailable {
-        reason: chain(&error),
-    })?;
+    let secret = SealingKeys::read(&file)
+        .map_err(|error| JoinError::Unavailable { reason: chain(&error) })?;
     ask_all(config, addrs, key, &Proof::Secret(secret)).await
 }
 
@@ -200,13 +191,9 @@ async fn ask_all(
         }
         let reply = timeout(JOIN_TIMEOUT, ask(config, &addr, key, proof)).await;
         let reply = reply.unwrap_or(Err(RequestError::TimedOut));
-        let reason = match reply.map(|it| {
-            (
-                it.reply.and_then(|it| it.result),
-                it.cluster_id,
-                it.leader_addr,
-            )
-        }) {
+        let reason = match reply
+            .map(|it| (it.reply.and_then(|it| it.result), it.cluster_id, it.leader_addr))
+        {
             Ok((Some(Answer::Granted(granted)), cluster_id, _)) => {
                 return accept(config, cluster_id, granted).await;
             }
@@ -220,9 +207,7 @@ async fn ask_all(
         };
         reasons.insert(format!("{addr}: {reason}"));
     }
-    Err(JoinError::Unavailable {
-        reason: Vec::from_iter(reasons).join("; "),
-    })
+    Err(JoinError::Unavailable { reason: Vec::from_iter(reasons).join("; ") })
 }
 
 /// Returns all addresses of a name; else the name, so that the request reports the error.
@@ -246,11 +231,9 @@ async fn ask(
         nonce: rand::random::<[u8; 16]>().to_vec().into(),
     };
     let settings = match proof {
-        Proof::Certificate {
-            cluster_id,
-            credentials,
-            ..
-        } => rejoin_settings(cluster_id, credentials),
+        Proof::Certificate { cluster_id, credentials, .. } => {
+            rejoin_settings(cluster_id, credentials)
+        }
         Proof::Secret(_) => uncertified_client(),
     };
     let settings = settings.map_err(|error| RequestError::Seal(error.into()))?;
@@ -272,9 +255,7 @@ async fn accept(
     let folder = Folder::new(&config.data_dir);
     let key = next_key(&folder).await?;
     on_disk(&folder, move |folder| {
-        folder
-            .discard_set_aside()
-            .map_err(|error| folder_error(folder, error))?;
+        folder.discard_set_aside().map_err(|error| folder_error(folder, error))?;
         let ca_sha256 = sha256(&granted.ca_certificate.as_ref().into());
         settle(&folder.next(), (&cluster_id, ca_sha256), &key, granted, 0)
     })
@@ -300,10 +281,7 @@ async fn show_key(listener: &TcpListener, server: Arc<ServerConfig>, timing: Tim
 
 /// Returns the purpose under which the reply to `request` is sealed.
 pub(super) fn reply_purpose(request: &pb::RejoinRequest) -> String {
-    format!(
-        "hydrascale rejoin reply {}",
-        HEXLOWER.encode(&request.nonce)
-    )
+    format!("hydrascale rejoin reply {}", HEXLOWER.encode(&request.nonce))
 }
 
 /// Seals a message with one key of the secret.
@@ -316,9 +294,7 @@ pub(super) fn seal(
     // Without a key, sealing returns its input.
     let key = key.ok_or_else(other_secret)?;
     let sealed = secret.seal(Some(key), purpose, &message.encode_to_vec());
-    Ok(pb::SealedMessage {
-        sealed: sealed.map_err(|_| other_secret())?.into(),
-    })
+    Ok(pb::SealedMessage { sealed: sealed.map_err(|_| other_secret())?.into() })
 }
 
 /// Opens a message that was sealed with any key of the secret.
@@ -329,9 +305,7 @@ pub(super) fn open<M: Message + Default>(
 ) -> Result<M, RequestError> {
     // Unsealing returns unsealed input unchanged.
     sealed_under(&message.sealed).ok_or_else(other_secret)?;
-    let opened = secret
-        .unseal(purpose, &message.sealed)
-        .map_err(|_| other_secret())?;
+    let opened = secret.unseal(purpose, &message.sealed).map_err(|_| other_secret())?;
     M::decode(opened.as_slice()).map_err(|_| RequestError::Undecodable)
 }
 

@@ -57,9 +57,7 @@ impl Repair {
 
 /// Returns true if a write through the member has failed for `duration`.
 fn is_down(member: &MemberStatus, duration: Duration) -> bool {
-    member
-        .down_ms
-        .is_some_and(|ms| Duration::from_millis(ms) >= duration)
+    member.down_ms.is_some_and(|ms| Duration::from_millis(ms) >= duration)
 }
 
 /// Returns true if a repair of this age, whose new member is `with`, should no longer block others.
@@ -101,10 +99,10 @@ impl Core {
     /// Returns the identity with the current members.
     pub(crate) fn current_identity(&self) -> Identity {
         let stored = self.effective_membership();
-        let peers = stored.membership().nodes().map(|(id, member)| KnownPeer {
-            replica_id: *id,
-            addr: member.addr.clone(),
-        });
+        let peers = stored
+            .membership()
+            .nodes()
+            .map(|(id, member)| KnownPeer { replica_id: *id, addr: member.addr.clone() });
         let peers = Some(Vec::from_iter(peers)).filter(|peers| !peers.is_empty());
         Identity {
             peers: peers.unwrap_or_else(|| self.identity.peers.clone()),
@@ -148,8 +146,7 @@ impl Core {
         }
         if let Some(replica_id) = self.unused_id(records) {
             let op = Op::RemoveMember(RemoveMember { replica_id });
-            self.manage_here(op, None, self.config.request_timeout)
-                .await;
+            self.manage_here(op, None, self.config.request_timeout).await;
         }
         let is_dead = |it: &MemberStatus| is_down(it, self.config.repair.spare_after);
         if !self.status.borrow().members.iter().any(is_dead)
@@ -186,8 +183,7 @@ impl Core {
             );
         }
         let number = repair.number;
-        self.propose_repair(admin::Op::EndRepair(EndRepair { number }))
-            .await;
+        self.propose_repair(admin::Op::EndRepair(EndRepair { number })).await;
     }
 
     /// Returns a new id that will never be used, because its replica runs on under the old one.
@@ -195,9 +191,7 @@ impl Core {
         let status = self.status.borrow();
         let mut pending = records.replacements();
         let unused = pending.find(|(old, with)| {
-            status
-                .member(ReplicaId(*old))
-                .is_some_and(|it| it.reachable)
+            status.member(ReplicaId(*old)).is_some_and(|it| it.reachable)
                 && status.member(ReplicaId(*with)).is_none()
                 && records.is_abandoned(*with)
         });
@@ -217,11 +211,8 @@ impl Core {
         let (stored, records) = (self.effective_membership(), self.records.load_full());
         let voters: BTreeSet<u64> = stored.voter_ids().collect();
         let status = self.status.borrow().clone();
-        let is_healthy = |id: &u64| {
-            status
-                .member(ReplicaId(*id))
-                .is_some_and(|it| it.fault.is_none())
-        };
+        let is_healthy =
+            |id: &u64| status.member(ReplicaId(*id)).is_some_and(|it| it.fault.is_none());
         let stays = |id: &u64| {
             *id != absent && !records.must_not_vote(*id) && records.replacement_of(*id).is_none()
         };
@@ -252,12 +243,8 @@ fn due_takeover(
     caught_up: &BTreeSet<u64>,
 ) -> Option<BeginTakeover> {
     // A replica whose state differs may be the one that is right, which an operator decides.
-    let members = || {
-        status
-            .members
-            .iter()
-            .filter(|it| !it.leaving && !it.halted && !it.state_differs)
-    };
+    let members =
+        || status.members.iter().filter(|it| !it.leaving && !it.halted && !it.state_differs);
     // A replica can die between the beginning of its repair and its promotion.
     let has_vote = |it: &MemberStatus| {
         !it.non_voting
@@ -266,21 +253,14 @@ fn due_takeover(
                     && records.repairs().any(|repair| repair.with == it.id.0)))
     };
     let dead = members().find(|it| has_vote(it) && is_dead(it))?;
-    let voters_in = |zone| {
-        members()
-            .filter(|it| it.voter && it.fault.is_none() && it.zone == zone)
-            .count()
-    };
+    let voters_in =
+        |zone| members().filter(|it| it.voter && it.fault.is_none() && it.zone == zone).count();
     let is_free =
         |it: &MemberStatus| it.replaces.is_none() && records.replacement_of(it.id.0).is_none();
     let spares = members()
         .filter(|it| it.spare && it.fault.is_none() && is_free(it) && caught_up.contains(&it.id.0));
     let spare = spares.min_by_key(|it| (it.zone != dead.zone, voters_in(it.zone.clone())))?;
-    Some(BeginTakeover {
-        replica_id: dead.id.0,
-        name: dead.name.clone(),
-        with: spare.id.0,
-    })
+    Some(BeginTakeover { replica_id: dead.id.0, name: dead.name.clone(), with: spare.id.0 })
 }
 
 #[cfg(test)]
@@ -300,17 +280,11 @@ mod tests {
             down_ms: (id == 1).then_some(60_000),
             ..MemberStatus::default()
         });
-        Status {
-            members: members.collect(),
-            ..Status::default()
-        }
+        Status { members: members.collect(), ..Status::default() }
     }
 
     fn spare(status: &Status, caught_up: &[u64]) -> Option<u64> {
-        let (records, caught_up) = (
-            ClusterRecords::default(),
-            caught_up.iter().copied().collect(),
-        );
+        let (records, caught_up) = (ClusterRecords::default(), caught_up.iter().copied().collect());
         due_takeover(status, &records, |it| it.id.0 == 1, &caught_up).map(|it| it.with)
     }
 

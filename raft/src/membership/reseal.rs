@@ -67,9 +67,7 @@ impl Core {
     /// every member must have. Returns `None` if `seal` is false.
     pub(crate) async fn plan_sealing(&self, seal: bool) -> Result<Option<KeyId>, AdminError> {
         let read = self.read_index().await;
-        read.map_err(|error| AdminError::Unavailable {
-            reason: error.to_string(),
-        })?;
+        read.map_err(|error| AdminError::Unavailable { reason: error.to_string() })?;
         if !seal {
             return Ok(None);
         }
@@ -123,9 +121,8 @@ impl Core {
         let resealed = keys
             .unseal(AUTHORITY_KEY, stored)
             .and_then(|secret| keys.seal(key, AUTHORITY_KEY, &secret));
-        let resealed = resealed.map_err(|error| AdminError::Refused {
-            reason: error.to_string(),
-        })?;
+        let resealed =
+            resealed.map_err(|error| AdminError::Refused { reason: error.to_string() })?;
         let op = admin::Op::ResealAuthority(ResealAuthority {
             ca_private_key: resealed.into(),
             replaces_sha256: Sha256::digest(stored).to_vec().into(),

@@ -74,11 +74,8 @@ impl Core {
             self.step_down_if_target(id).await?;
         }
         if !as_wanted {
-            let op = admin::Op::SetVoting(SetVoting {
-                replica_id: id,
-                voting,
-                spare: change.spare,
-            });
+            let op =
+                admin::Op::SetVoting(SetVoting { replica_id: id, voting, spare: change.spare });
             self.record(op).await?;
         }
         // A learner that is to vote is promoted once it has caught up.
@@ -117,10 +114,7 @@ impl Core {
             let after = swapped(&voters, old, with);
             self.check_next(&after).await?;
         }
-        let op = admin::Op::ReplaceReplica(ReplaceReplica {
-            replica_id: old,
-            with,
-        });
+        let op = admin::Op::ReplaceReplica(ReplaceReplica { replica_id: old, with });
         self.record(op).await?;
         Ok(self.id())
     }
@@ -132,9 +126,7 @@ impl Core {
             return Ok(());
         }
         let leader = self.move_leadership(None, &[]).await?;
-        Err(ManageResult::NotLeader {
-            leader: Some(leader),
-        })
+        Err(ManageResult::NotLeader { leader: Some(leader) })
     }
 
     async fn record(&self, op: admin::Op) -> Result<(), ManageResult> {
@@ -184,11 +176,8 @@ impl Core {
         let voter = stored.voter_ids().any(|voter| voter == id);
         self.check_without(&stored, id).await?;
         let ids = BTreeSet::from([id]);
-        let change = if voter {
-            ChangeMembers::RemoveVoters(ids)
-        } else {
-            ChangeMembers::RemoveNodes(ids)
-        };
+        let change =
+            if voter { ChangeMembers::RemoveVoters(ids) } else { ChangeMembers::RemoveNodes(ids) };
         self.change_membership(&stored, change, false).await?;
         tracing::info!(replica.id = id, "replica removed from the membership");
         Ok(())
@@ -227,11 +216,7 @@ impl Core {
         }
         let change = ChangeMembers::ReplaceAllVoters(after);
         self.change_membership(&stored, change, false).await?;
-        tracing::info!(
-            replica.id = with,
-            replaced = old,
-            "replica replaced another one"
-        );
+        tracing::info!(replica.id = with, replaced = old, "replica replaced another one");
         Ok(())
     }
 
@@ -249,21 +234,13 @@ impl Core {
         retain: bool,
     ) -> Result<(), ManageResult> {
         let last_membership_log_id = *seen.log_id();
-        let unchanged = Precondition::LastMembershipLogId {
-            last_membership_log_id,
-        };
-        match self
-            .raft
-            .change_membership_if(change, retain, [unchanged])
-            .await
-        {
+        let unchanged = Precondition::LastMembershipLogId { last_membership_log_id };
+        match self.raft.change_membership_if(change, retain, [unchanged]).await {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(
                 ClientWriteError::ForwardToLeader(forward)
                 | ClientWriteError::LogEntryDiscarded(forward),
-            )) => Err(ManageResult::NotLeader {
-                leader: forward.leader_id,
-            }),
+            )) => Err(ManageResult::NotLeader { leader: forward.leader_id }),
             Err(RaftError::APIError(
                 error @ (ClientWriteError::ChangeMembershipError(_)
                 | ClientWriteError::PreconditionFailed(_)),
@@ -278,10 +255,7 @@ impl Core {
 fn recorded(done: Result<(), ManageResult>) -> Result<(), ManageResult> {
     match done {
         Err(ManageResult::Refused(reason)) => {
-            tracing::warn!(
-                reason,
-                "membership change recorded, waiting until it is safe"
-            );
+            tracing::warn!(reason, "membership change recorded, waiting until it is safe");
             Ok(())
         }
         Err(ManageResult::Unavailable(reason)) => Err(ManageResult::Unknown(reason)),
@@ -331,12 +305,7 @@ fn survives(after: &BTreeSet<u64>, silent: &BTreeSet<u64>) -> Result<(), QuorumE
     if answering >= needed {
         return Ok(());
     }
-    Err(QuorumError::TooFew {
-        voters: after.len(),
-        answering,
-        needed,
-        silent,
-    })
+    Err(QuorumError::TooFew { voters: after.len(), answering, needed, silent })
 }
 
 /// Reason why a set of voters could not commit.
@@ -349,12 +318,7 @@ enum QuorumError {
          commit changes; make replica {} reachable, or remove it first",
         .silent.join(" and ")
     )]
-    TooFew {
-        voters: usize,
-        answering: usize,
-        needed: usize,
-        silent: Vec<String>,
-    },
+    TooFew { voters: usize, answering: usize, needed: usize, silent: Vec<String> },
 }
 
 #[cfg(test)]
@@ -372,10 +336,7 @@ mod tests {
         assert_eq!(check(&[1, 2, 3], &[3]), Ok(()));
         assert_eq!(check(&[1], &[]), Ok(()));
         let refused = check(&[1, 3], &[3]).unwrap_err();
-        assert!(
-            refused.contains("2 voters, of which 1 respond and 2 are needed"),
-            "{refused}"
-        );
+        assert!(refused.contains("2 voters, of which 1 respond and 2 are needed"), "{refused}");
         assert!(refused.contains("make replica 3 reachable"), "{refused}");
         let refused = check(&[1, 2, 3, 4], &[3, 4]).unwrap_err();
         assert!(refused.contains("replica 3 and 4 reachable"), "{refused}");

@@ -23,10 +23,7 @@ impl Acknowledgements {
     /// Returns `None` if no majority has answered: the cause may then be the leader itself.
     pub fn since(&self, earlier: &Self) -> Option<BTreeMap<ReplicaId, bool>> {
         let is_new = |id, at: &Option<_>| at.is_some() && earlier.of_members.get(id) != Some(at);
-        let answers = self
-            .of_members
-            .iter()
-            .map(|(id, at)| (ReplicaId(*id), is_new(id, at)));
+        let answers = self.of_members.iter().map(|(id, at)| (ReplicaId(*id), is_new(id, at)));
         (self.of_majority != earlier.of_majority).then(|| answers.collect())
     }
 }

@@ -81,10 +81,7 @@ impl Connections {
         Self {
             services,
             timing,
-            tasks: Tasks {
-                tasks: tasks.clone(),
-                close: ends.close.clone(),
-            },
+            tasks: Tasks { tasks: tasks.clone(), close: ends.close.clone() },
             drain: ends.drain.clone(),
         }
     }
@@ -131,11 +128,7 @@ impl Connections {
         let (streams, stream_window, connection_window) = if certified {
             (STREAMS_MAX, STREAM_WINDOW, CONNECTION_WINDOW)
         } else {
-            (
-                UNCERTIFIED_STREAMS_MAX,
-                UNCERTIFIED_WINDOW,
-                UNCERTIFIED_WINDOW,
-            )
+            (UNCERTIFIED_STREAMS_MAX, UNCERTIFIED_WINDOW, UNCERTIFIED_WINDOW)
         };
         let connection = http2::Builder::new(self.tasks.clone())
             .timer(TokioTimer::new())

@@ -17,10 +17,7 @@ use crate::trust::tls::Tls;
 
 /// Limits of the peer port: four lanes of each other replica with some reserve, and as many
 /// handshakes and joins.
-const LIMITS: Limits = Limits {
-    connections: 256,
-    anonymous: 128,
-};
+const LIMITS: Limits = Limits { connections: 256, anonymous: 128 };
 
 /// Maximum lifetime of a connection without a certificate; long enough for a join.
 const UNCERTIFIED_LIFETIME: Duration = Duration::from_secs(30);
@@ -45,13 +42,7 @@ impl Listener {
         timing: Timing,
         counters: Arc<Counters>,
     ) -> Self {
-        Self {
-            tls,
-            serving,
-            timing,
-            budget: Budget::new("peer", LIMITS),
-            counters,
-        }
+        Self { tls, serving, timing, budget: Budget::new("peer", LIMITS), counters }
     }
 
     /// Serves until connections are drained or closed.
@@ -94,9 +85,7 @@ impl Listener {
         let accepted = timeout(self.timing.handshake(), acceptor.accept(stream)).await;
         let Ok(Ok(stream)) = accepted else {
             self.counters.handshakes_failed.add_one();
-            return self
-                .budget
-                .report(source, &"TLS handshake failed or timed out");
+            return self.budget.report(source, &"TLS handshake failed or timed out");
         };
         // The handshake verified the chain; only the certificate itself may be absent here.
         let (_, session) = stream.get_ref();
@@ -109,8 +98,7 @@ impl Listener {
         }
         let serving = timeout(UNCERTIFIED_LIFETIME, self.serving.serve(stream, info));
         if serving.await.is_err() {
-            self.budget
-                .report(source, &"connection without a certificate timed out");
+            self.budget.report(source, &"connection without a certificate timed out");
         }
     }
 }

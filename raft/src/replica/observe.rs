@@ -63,8 +63,7 @@ impl Core {
         for (id, member) in metrics.membership_config.membership().nodes() {
             self.lanes.set_address(*id, &member.addr);
         }
-        self.removed_replicas
-            .store(Arc::new(self.removed_now(&metrics)));
+        self.removed_replicas.store(Arc::new(self.removed_now(&metrics)));
         self.lanes.forget(&self.removed_replicas.load());
         let contact = self.leader_contact();
         // A leader that steps down has had a leader until now: itself.
@@ -114,10 +113,7 @@ impl Core {
             replica_id: ReplicaId(self.id()),
             incarnation: self.incarnation,
             role,
-            leader: metrics
-                .current_leader
-                .filter(|_| halted.is_none())
-                .map(ReplicaId),
+            leader: metrics.current_leader.filter(|_| halted.is_none()).map(ReplicaId),
             term: metrics.current_term,
             purged_index: metrics.purged.as_ref().map_or(0, |log| log.index()),
             last_log_index: metrics.last_log_index.unwrap_or(0),
@@ -127,23 +123,9 @@ impl Core {
                 .map_or(0, |log| log.index()),
             applied_index: applied,
             members: self.member_statuses(metrics, applied, &view),
-            membership_index: metrics
-                .membership_config
-                .log_id()
-                .map_or(0, |log| log.index()),
-            removed: self
-                .removed_replicas
-                .load()
-                .iter()
-                .copied()
-                .map(ReplicaId)
-                .collect(),
-            joint: metrics
-                .membership_config
-                .membership()
-                .get_joint_config()
-                .len()
-                > 1,
+            membership_index: metrics.membership_config.log_id().map_or(0, |log| log.index()),
+            removed: self.removed_replicas.load().iter().copied().map(ReplicaId).collect(),
+            joint: metrics.membership_config.membership().get_joint_config().len() > 1,
             leaderless_ms: millis(now().saturating_duration_since(leader_contact)),
             sealing_key: self.sealing_key(),
             authority: self.authority_status(),
@@ -183,10 +165,7 @@ impl Core {
                     .map(|it| it.zone.clone())
                     .filter(|it| !it.is_empty()),
                 leaving: records.is_removed(*id),
-                replaces: records
-                    .replaces(*id)
-                    .find(|old| is_member(*old))
-                    .map(ReplicaId),
+                replaces: records.replaces(*id).find(|old| is_member(*old)).map(ReplicaId),
                 last_contact_ms: contact.filter(|_| !own).map(|at| millis(at.elapsed())),
                 matched_index: matched.map(|log| log.index()),
                 down_ms: self.down_for(*id).map(millis),

@@ -25,9 +25,7 @@ pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> 
     if let Some(next) = folder.next_identity() {
         return Ok(Some(next.cluster_id));
     }
-    let identity = folder
-        .identity()
-        .map_err(|error| identity_error(&folder, error))?;
+    let identity = folder.identity().map_err(|error| identity_error(&folder, error))?;
     if identity.is_none() && folder.is_half_restored() {
         let path = folder.path().to_owned();
         return Err(StartError::HalfRestored(InitError::HalfRestored { path }));
@@ -61,10 +59,7 @@ fn no_identity(folder: &Folder) -> StartError {
     let reason = "it has a store, but identity.json is missing. Keep the folder. If `cluster recover` \
                   was interrupted, run it again; otherwise put that file back from a copy, replace \
                   this replica (`cluster replace` on another one), or restore a backup";
-    StartError::ForeignFolder {
-        path,
-        reason: reason.to_owned(),
-    }
+    StartError::ForeignFolder { path, reason: reason.to_owned() }
 }
 
 /// Reads the replica's credentials.
@@ -97,16 +92,12 @@ pub(super) fn check_folder(folder: &Folder) -> Result<(), StartError> {
     let identity = read_identity(folder)?;
     if let Some(reason) = folder.damage(&identity) {
         let file = folder.damage_file();
-        let hint = format!(
-            "an earlier start found this; to check again, delete {}",
-            file.display()
-        );
+        let hint =
+            format!("an earlier start found this; to check again, delete {}", file.display());
         return Err(damaged(folder.path(), format!("{reason} ({hint})")));
     }
     let credentials = read_credentials(folder, &identity)?;
-    credentials
-        .check()
-        .map_err(|error| damaged(folder.path(), error))?;
+    credentials.check().map_err(|error| damaged(folder.path(), error))?;
     match check_present(&folder.path().join(DATABASE_FOLDER)) {
         Err(error) if identity.has_store && error.source.is::<Damage>() => {
             Err(damaged(folder.path(), error))
@@ -147,10 +138,7 @@ pub(super) async fn open_storage(
     if let Ok(space) = free_space(&config.data_dir)
         && space.is_critical()
     {
-        return Err(StartError::DiskFull {
-            path: config.data_dir.clone(),
-            space,
-        });
+        return Err(StartError::DiskFull { path: config.data_dir.clone(), space });
     }
     let opening = blocking::run(move || open(&settings));
     let opened = opening.await.map_err(|error| StartError::Storage {
@@ -158,26 +146,21 @@ pub(super) async fn open_storage(
         source: error.into(),
     })?;
     opened.map_err(|error| match error {
-        Opening::Lost => damaged(
-            &config.data_dir,
-            "the store is missing although the replica ran before",
-        ),
-        Opening::Foreign(reason) => StartError::ForeignFolder {
-            path: config.data_dir.clone(),
-            reason,
-        },
-        Opening::Failed(error @ OpenError::WrongCluster { .. }) => StartError::ForeignFolder {
-            path: config.data_dir.clone(),
-            reason: error.to_string(),
-        },
-        Opening::Failed(OpenError::Refused(reason)) => StartError::ForeignFolder {
-            path: config.data_dir.clone(),
-            reason,
-        },
-        Opening::Failed(error @ OpenError::Format { .. }) => StartError::OtherVersion {
-            path: config.data_dir.clone(),
-            reason: error.to_string(),
-        },
+        Opening::Lost => {
+            damaged(&config.data_dir, "the store is missing although the replica ran before")
+        }
+        Opening::Foreign(reason) => {
+            StartError::ForeignFolder { path: config.data_dir.clone(), reason }
+        }
+        Opening::Failed(error @ OpenError::WrongCluster { .. }) => {
+            StartError::ForeignFolder { path: config.data_dir.clone(), reason: error.to_string() }
+        }
+        Opening::Failed(OpenError::Refused(reason)) => {
+            StartError::ForeignFolder { path: config.data_dir.clone(), reason }
+        }
+        Opening::Failed(error @ OpenError::Format { .. }) => {
+            StartError::OtherVersion { path: config.data_dir.clone(), reason: error.to_string() }
+        }
         Opening::Failed(OpenError::Level(LevelError::TooNew { active, supported })) => {
             StartError::OtherVersion {
                 path: config.data_dir.clone(),
@@ -185,14 +168,13 @@ pub(super) async fn open_storage(
             }
         }
         Opening::Failed(OpenError::Level(error)) => StartError::Level(error),
-        Opening::Failed(OpenError::Engine(error)) if error.is_in_use() => StartError::InUse {
-            path: config.data_dir.clone(),
-        },
+        Opening::Failed(OpenError::Engine(error)) if error.is_in_use() => {
+            StartError::InUse { path: config.data_dir.clone() }
+        }
         Opening::Failed(error) if error.is_damage() => damaged(&config.data_dir, error),
-        Opening::Failed(error) => StartError::Storage {
-            path: config.data_dir.clone(),
-            source: error.into(),
-        },
+        Opening::Failed(error) => {
+            StartError::Storage { path: config.data_dir.clone(), source: error.into() }
+        }
     })
 }
 
@@ -214,18 +196,12 @@ impl From<OpenError> for Opening {
 
 /// Binds an open store to the identity, or checks that it is bound to it.
 pub(super) fn bind(storage: Storage, identity: &Identity) -> Result<Storage, Opening> {
-    storage
-        .bind_cluster(&identity.cluster_id)
-        .map_err(Opening::Failed)?;
+    storage.bind_cluster(&identity.cluster_id).map_err(Opening::Failed)?;
     let own = identity.replica_id.to_be_bytes();
-    let stored = storage
-        .fact(meta::REPLICA_ID)
-        .map_err(|error| Opening::Failed(error.into()))?;
+    let stored = storage.fact(meta::REPLICA_ID).map_err(|error| Opening::Failed(error.into()))?;
     match stored {
         None if identity.has_store => return Err(Opening::Lost),
-        None => storage
-            .put_facts(&[(meta::REPLICA_ID, &own)])
-            .map_err(Opening::Failed)?,
+        None => storage.put_facts(&[(meta::REPLICA_ID, &own)]).map_err(Opening::Failed)?,
         Some(stored) if stored.as_ref() == own => {}
         Some(_) => {
             let reason = format!(
@@ -235,11 +211,7 @@ pub(super) fn bind(storage: Storage, identity: &Identity) -> Result<Storage, Ope
             return Err(Opening::Foreign(reason));
         }
     }
-    let recorded = storage
-        .records()
-        .load()
-        .cluster()
-        .map(|cluster| cluster.cluster_id.clone());
+    let recorded = storage.records().load().cluster().map(|cluster| cluster.cluster_id.clone());
     match recorded {
         Some(recorded) if recorded != identity.cluster_id => Err(Opening::Foreign(format!(
             "its identity belongs to cluster {}, but its state belongs to cluster {recorded}",
@@ -251,9 +223,7 @@ pub(super) fn bind(storage: Storage, identity: &Identity) -> Result<Storage, Ope
 
 fn disk_hook(on_failure: DiskFailure, fatal: FatalSlot) -> IoErrorHook {
     let report = move |step: &str, reason: &str| {
-        fatal.report(Fatal::Storage {
-            reason: format!("{step}: {reason}"),
-        });
+        fatal.report(Fatal::Storage { reason: format!("{step}: {reason}") });
     };
     match on_failure {
         DiskFailure::Report => Arc::new(report),
@@ -269,17 +239,11 @@ fn disk_hook(on_failure: DiskFailure, fatal: FatalSlot) -> IoErrorHook {
 
 /// A folder whose content cannot be used.
 pub(super) fn unreadable(path: &Path, source: impl Into<crate::Cause>) -> StartError {
-    StartError::Identity {
-        path: path.to_owned(),
-        source: source.into(),
-    }
+    StartError::Identity { path: path.to_owned(), source: source.into() }
 }
 
 fn damaged(path: &Path, source: impl Into<crate::Cause>) -> StartError {
-    StartError::Damaged {
-        path: path.to_owned(),
-        source: source.into(),
-    }
+    StartError::Damaged { path: path.to_owned(), source: source.into() }
 }
 
 fn identity_error(folder: &Folder, error: IdentityError) -> StartError {

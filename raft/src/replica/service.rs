@@ -48,11 +48,7 @@ impl PeerService {
         let forwards = Semaphore::new(FORWARDS_MAX);
         // One at a time: a second one would only compete for the disk.
         let snapshots = Semaphore::new(1);
-        Self {
-            core,
-            forwards,
-            snapshots,
-        }
+        Self { core, forwards, snapshots }
     }
 
     /// Checks the sender and decodes the message.
@@ -71,13 +67,8 @@ impl PeerService {
     }
 
     fn not_leader(&self, leader: Option<u64>) -> pb::NotLeader {
-        let addr = leader
-            .and_then(|id| self.core.member(id))
-            .map(|member| member.addr);
-        pb::NotLeader {
-            leader: leader.unwrap_or(0),
-            leader_addr: addr.unwrap_or_default(),
-        }
+        let addr = leader.and_then(|id| self.core.member(id)).map(|member| member.addr);
+        pb::NotLeader { leader: leader.unwrap_or(0), leader_addr: addr.unwrap_or_default() }
     }
 
     async fn append_forwarded(&self, request: pb::ForwardRequest) -> Appended {
@@ -85,18 +76,13 @@ impl PeerService {
         let Some(proposal) = request.proposal else {
             return Appended::Refused("the proposal is missing".to_owned());
         };
-        let (true, true) = (
-            proposal.body.is_some(),
-            proposal.client_id.len() == CLIENT_ID_BYTES,
-        ) else {
+        let (true, true) = (proposal.body.is_some(), proposal.client_id.len() == CLIENT_ID_BYTES)
+        else {
             return Appended::Refused("the proposal is incomplete".to_owned());
         };
         let span = tracing::debug_span!("propose", traceparent = request.traceparent);
         (self.core.config.continue_trace)(&span, &request.traceparent);
-        self.core
-            .append_here(proposal, timeout)
-            .instrument(span)
-            .await
+        self.core.append_here(proposal, timeout).instrument(span).await
     }
 }
 
@@ -112,11 +98,7 @@ impl Peer for PeerService {
     ) -> Result<Response<AppendReplies>, Status> {
         self.core.guard.admit(&request)?;
         let broken = Arc::new(Mutex::new(None));
-        let requests = decoded(
-            request.into_inner(),
-            Arc::clone(&broken),
-            Arc::clone(&self.core),
-        );
+        let requests = decoded(request.into_inner(), Arc::clone(&broken), Arc::clone(&self.core));
         let core = Arc::clone(&self.core);
         let answers = self.core.raft.stream_append(requests).map(move |answer| {
             let answer = answer.map_err(|fatal| unavailable(&fatal))?;
@@ -190,9 +172,7 @@ impl Peer for PeerService {
         let Caller { replica_id } = self.core.guard.admit(&request)?;
         let Ok(_turn) = self.snapshots.try_acquire() else {
             self.core.counters.snapshots_refused.add_one();
-            return Err(Status::resource_exhausted(
-                "another snapshot is being received",
-            ));
+            return Err(Status::resource_exhausted("another snapshot is being received"));
         };
         let store = self.core.snapshots.load_full();
         let store = store.ok_or_else(|| Status::unavailable("the replica is stopping"))?;
@@ -200,25 +180,15 @@ impl Peer for PeerService {
         let received = snapshot::receive(&store, request.into_inner(), CHUNK_TIMEOUT);
         let (vote, file) = received.await.inspect_err(|status| {
             self.core.counters.snapshots_refused.add_one();
-            tracing::warn!(
-                replica.id = replica_id,
-                error = status.message(),
-                "snapshot rejected"
-            );
+            tracing::warn!(replica.id = replica_id, error = status.message(), "snapshot rejected");
         })?;
         file.note("received", began);
         // Readers see the installed state before the call below returns.
         self.core.counters.snapshots_received.add_one();
         self.core.contact.renew();
-        let installed = self
-            .core
-            .raft
-            .install_full_snapshot(vote, file.into_raft())
-            .await;
+        let installed = self.core.raft.install_full_snapshot(vote, file.into_raft()).await;
         let installed = installed.map_err(|fatal| unavailable(&fatal))?;
-        Ok(Response::new(pb::SnapshotReply {
-            vote: Some(vote_to_proto(&installed.vote)),
-        }))
+        Ok(Response::new(pb::SnapshotReply { vote: Some(vote_to_proto(&installed.vote)) }))
     }
 
     async fn forward(
@@ -229,9 +199,7 @@ impl Peer for PeerService {
         self.core.counters.forwards_received.add_one();
         let Ok(_slot) = self.forwards.try_acquire() else {
             self.core.counters.forwards_refused.add_one();
-            return Err(Status::resource_exhausted(
-                "too many forwarded commands are in flight",
-            ));
+            return Err(Status::resource_exhausted("too many forwarded commands are in flight"));
         };
         let appended = self.append_forwarded(request.into_inner()).await;
         let result = match appended {
@@ -246,9 +214,7 @@ impl Peer for PeerService {
             Appended::Refused(reason) => pb::forward_reply::Result::Refused(reason),
             Appended::Unknown(reason) => pb::forward_reply::Result::Unknown(reason),
         };
-        Ok(Response::new(pb::ForwardReply {
-            result: Some(result),
-        }))
+        Ok(Response::new(pb::ForwardReply { result: Some(result) }))
     }
 
     async fn read_index(
@@ -266,9 +232,7 @@ impl Peer for PeerService {
                 pb::read_index_reply::Result::Unavailable(reason)
             }
         };
-        Ok(Response::new(pb::ReadIndexReply {
-            result: Some(result),
-        }))
+        Ok(Response::new(pb::ReadIndexReply { result: Some(result) }))
     }
 
     async fn manage(
@@ -297,9 +261,7 @@ impl Peer for PeerService {
             // Callers treat an error of the call as an unknown outcome.
             ManageResult::Unknown(reason) => return Err(Status::unknown(reason)),
         };
-        Ok(Response::new(pb::ManageReply {
-            result: Some(result),
-        }))
+        Ok(Response::new(pb::ManageReply { result: Some(result) }))
     }
 
     async fn check_link(
@@ -350,13 +312,8 @@ async fn receive_messages(
     })?;
     let mut sink = handler.open(ReplicaId(from));
     let mut status = core.status.subscribe();
-    let removed = async {
-        drop(
-            status
-                .wait_for(|now| now.removed.contains(&ReplicaId(from)))
-                .await,
-        )
-    };
+    let removed =
+        async { drop(status.wait_for(|now| now.removed.contains(&ReplicaId(from))).await) };
     let mut removed = pin!(removed);
     loop {
         let next = tokio::select! {
@@ -381,27 +338,24 @@ fn decoded(
     broken: Arc<Mutex<Option<Status>>>,
     core: Arc<Core>,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
-    stream::unfold(
-        (requests, broken, core),
-        |(mut requests, broken, core)| async move {
-            let request = requests.message().await.and_then(|request| {
-                let Some(request) = request else {
-                    return Ok(None);
-                };
-                append_from_proto(request).map(Some).map_err(|error| {
-                    core.counters.requests_malformed.add_one();
-                    Status::invalid_argument(error.to_string())
-                })
-            });
-            match request {
-                Ok(request) => request.map(|request| (request, (requests, broken, core))),
-                Err(status) => {
-                    *broken.lock() = Some(status);
-                    None
-                }
+    stream::unfold((requests, broken, core), |(mut requests, broken, core)| async move {
+        let request = requests.message().await.and_then(|request| {
+            let Some(request) = request else {
+                return Ok(None);
+            };
+            append_from_proto(request).map(Some).map_err(|error| {
+                core.counters.requests_malformed.add_one();
+                Status::invalid_argument(error.to_string())
+            })
+        });
+        match request {
+            Ok(request) => request.map(|request| (request, (requests, broken, core))),
+            Err(status) => {
+                *broken.lock() = Some(status);
+                None
             }
-        },
-    )
+        }
+    })
 }
 
 /// Records contact with the leader: a leader whose vote is accepted is alive, even if the logs do
@@ -449,11 +403,7 @@ impl Core {
             certificate: Some(pb::CertificateState {
                 expires_ms: certificate.expires_ms,
                 issuer_sha256: certificate.issuer_sha256.into(),
-                trusted_sha256: certificate
-                    .trusted_sha256
-                    .into_iter()
-                    .map(Into::into)
-                    .collect(),
+                trusted_sha256: certificate.trusted_sha256.into_iter().map(Into::into).collect(),
                 renewed_at: certificate.renewed_at,
             }),
             sealing_key_ids: self.config.keyring.keys().wire_ids(),

@@ -49,10 +49,8 @@ pub(super) async fn start(
     machine: Arc<dyn StateMachine>,
 ) -> Result<Inner, StartError> {
     check_config(&config)?;
-    planted::announce().map_err(|error| StartError::Config {
-        field: PLANTED_BUG,
-        reason: error.to_string(),
-    })?;
+    planted::announce()
+        .map_err(|error| StartError::Config { field: PLANTED_BUG, reason: error.to_string() })?;
     let overrides = config.dial_overrides.clone();
     let timeout = Timing::new(config.timing_multiplier).connect();
     let open = |name: &PeerName, tls: &Tls, addresses: &AddressBook| {
@@ -65,9 +63,7 @@ pub(super) async fn start(
         check_folder(&folder)?;
         Box::pin(prepare(config, machine, open, Storage::open)).await
     };
-    let prepared = prepared
-        .await
-        .inspect_err(|error| remember_damage(&folder, error))?;
+    let prepared = prepared.await.inspect_err(|error| remember_damage(&folder, error))?;
     serve(&prepared, listener);
     let engine = prepared.storage.weak_engine();
     let inner = run(prepared).await?;
@@ -140,13 +136,7 @@ async fn prepare(
         stopping: stops.stopping.clone(),
     };
     let core = Arc::new(build_core(parts, credentials, open, &mut storage).await?);
-    Ok(Prepared {
-        core,
-        storage,
-        stops,
-        tasks: TaskTracker::new(),
-        read_requests,
-    })
+    Ok(Prepared { core, storage, stops, tasks: TaskTracker::new(), read_requests })
 }
 
 /// Logs a warning if this replica cannot unseal the cluster's secrets. Later log entries may have
@@ -202,9 +192,7 @@ fn build_network(
     open: impl FnOnce(&PeerName, &Tls, &AddressBook) -> Arc<dyn Transport>,
     storage: &Storage,
 ) -> Result<Network, StartError> {
-    let Parts {
-        config, identity, ..
-    } = parts;
+    let Parts { config, identity, .. } = parts;
     let addresses = AddressBook::default();
     for peer in &identity.peers {
         addresses.set_listed(peer.replica_id, &peer.addr);
@@ -232,12 +220,7 @@ fn build_network(
         Arc::clone(&parts.counters),
         config.levels,
     );
-    Ok(Network {
-        tls,
-        lanes,
-        guard,
-        removed_replicas,
-    })
+    Ok(Network { tls, lanes, guard, removed_replicas })
 }
 
 /// Builds everything around consensus, which is not running yet.
@@ -248,21 +231,8 @@ async fn build_core(
     storage: &mut Storage,
 ) -> Result<Core, StartError> {
     let network = build_network(&parts, &credentials, open, storage)?;
-    let Network {
-        tls,
-        lanes,
-        guard,
-        removed_replicas,
-    } = network;
-    let Parts {
-        config,
-        folder,
-        identity,
-        fatal,
-        counters,
-        reads,
-        stopping,
-    } = parts;
+    let Network { tls, lanes, guard, removed_replicas } = network;
+    let Parts { config, folder, identity, fatal, counters, reads, stopping } = parts;
     let timing = Timing::new(config.timing_multiplier);
     let incarnation = storage.incarnation();
     let snapshot_failed = Arc::default();
@@ -322,12 +292,10 @@ async fn build_consensus(
     network: NetworkFactory,
     storage: &mut Storage,
 ) -> Result<Consensus, StartError> {
-    let settings = timing
-        .consensus(config)
-        .map_err(|error| StartError::Config {
-            field: "timing_multiplier",
-            reason: error.to_string(),
-        })?;
+    let settings = timing.consensus(config).map_err(|error| StartError::Config {
+        field: "timing_multiplier",
+        reason: error.to_string(),
+    })?;
     let machine = storage
         .machine_store()
         .ok_or_else(|| StartError::Consensus("the state machine was already taken".into()))?;
@@ -370,13 +338,8 @@ fn serve(prepared: &Prepared, listener: TcpListener) {
 }
 
 fn connections(prepared: &Prepared) -> Connections {
-    let Prepared {
-        core, tasks, stops, ..
-    } = prepared;
-    let ends = ConnectionTokens {
-        drain: stops.serving.clone(),
-        close: stops.closing.clone(),
-    };
+    let Prepared { core, tasks, stops, .. } = prepared;
+    let ends = ConnectionTokens { drain: stops.serving.clone(), close: stops.closing.clone() };
     let peer = PeerService::new(Arc::clone(core));
     let join = JoinService::new(Arc::clone(core));
     let incarnations = core.lanes.incarnations().clone();
@@ -387,13 +350,7 @@ fn connections(prepared: &Prepared) -> Connections {
 
 /// Starts consensus and the tasks around it.
 async fn run(prepared: Prepared) -> Result<Inner, StartError> {
-    let Prepared {
-        core,
-        storage,
-        stops,
-        tasks,
-        read_requests,
-    } = prepared;
+    let Prepared { core, storage, stops, tasks, read_requests } = prepared;
     let log = storage.log_store();
     let inner = Inner::new(core, storage, tasks, stops);
     let core = &inner.core;
@@ -412,11 +369,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
     spawn(tasks, stopping, certify(Arc::clone(core)));
     spawn(tasks, stopping, keep_heartbeats(Arc::clone(core)));
     spawn(tasks, stopping, watch_leader(Arc::clone(core)));
-    spawn(
-        tasks,
-        stopping,
-        serve_reads(Arc::clone(core), read_requests),
-    );
+    spawn(tasks, stopping, serve_reads(Arc::clone(core), read_requests));
     spawn(tasks, stopping, request_admission(Arc::clone(core)));
     Ok(inner)
 }
@@ -425,12 +378,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
 async fn initialize_first(core: &Core) -> Result<(), StartError> {
     let unreadable = |error: IdentityError| unreadable(core.folder.path(), error);
     let failed = |error: String| StartError::Consensus(error.into());
-    if core
-        .folder
-        .bootstrap(&core.identity)
-        .map_err(unreadable)?
-        .is_none()
-    {
+    if core.folder.bootstrap(&core.identity).map_err(unreadable)?.is_none() {
         return Ok(());
     }
     let initialized = core.raft.is_initialized().await;
@@ -438,10 +386,7 @@ async fn initialize_first(core: &Core) -> Result<(), StartError> {
         return Ok(());
     }
     let members = BTreeMap::from([(core.id(), core.configured_member())]);
-    core.raft
-        .initialize(members)
-        .await
-        .map_err(|error| failed(error.to_string()))
+    core.raft.initialize(members).await.map_err(|error| failed(error.to_string()))
 }
 
 fn spawn(

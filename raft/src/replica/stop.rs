@@ -44,12 +44,7 @@ impl Inner {
         tasks: TaskTracker,
         stops: StopTokens,
     ) -> Self {
-        Self {
-            core,
-            tasks,
-            stops,
-            storage: Mutex::new(Some(storage)),
-        }
+        Self { core, tasks, stops, storage: Mutex::new(Some(storage)) }
     }
 
     /// Transfers leadership, then stops.
@@ -97,11 +92,7 @@ impl Inner {
         // Waits for the end of the core and has no other result.
         let _ = self.core.raft.shutdown().await;
         self.tasks.close();
-        if drain
-            && timeout(self.core.timing.drain(), self.tasks.wait())
-                .await
-                .is_err()
-        {
+        if drain && timeout(self.core.timing.drain(), self.tasks.wait()).await.is_err() {
             tracing::debug!("connections closed before they drained");
         }
         self.stops.closing.cancel();

@@ -74,9 +74,7 @@ async fn find_damage(core: &Arc<Core>, engine: &Weak<dyn Engine>) -> String {
         if is_complete {
             let took = begin.elapsed();
             core.counters.store_checks.add_one();
-            core.counters
-                .store_check_micros
-                .add(took.as_micros().try_into().unwrap_or(0));
+            core.counters.store_check_micros.add(took.as_micros().try_into().unwrap_or(0));
             let derived = took.saturating_mul(PAUSE_RATIO).clamp(PAUSE_MIN, PAUSE_MAX);
             due = Instant::now() + interval.unwrap_or(derived);
         }

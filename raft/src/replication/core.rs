@@ -127,21 +127,12 @@ impl Core {
 
     /// Returns the membership in force, committed or not.
     pub(crate) fn effective_membership(&self) -> Arc<StoredMembershipOf<TypeConfig>> {
-        Arc::clone(
-            &self
-                .raft
-                .server_metrics()
-                .borrow_watched()
-                .membership_config,
-        )
+        Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config)
     }
 
     /// Returns a member's name and address.
     pub(crate) fn member(&self, id: u64) -> Option<Member> {
-        self.effective_membership()
-            .membership()
-            .get_node(&id)
-            .cloned()
+        self.effective_membership().membership().get_node(&id).cloned()
     }
 
     /// Waits until this replica has applied log index `index`.
@@ -155,10 +146,7 @@ impl Core {
         match reached {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::Stopped),
-            Err(_) => Err(ReadError::Behind {
-                applied: *self.applied.borrow(),
-                needed: index,
-            }),
+            Err(_) => Err(ReadError::Behind { applied: *self.applied.borrow(), needed: index }),
         }
     }
 
@@ -242,11 +230,7 @@ impl Core {
         // A leader that was just elected has the votes of a quorum, but no acknowledgements yet.
         let alone = metrics.membership_config.voter_ids().count() <= 1;
         let acked = metrics.last_quorum_acked.map(|at| std_instant(*at));
-        if alone {
-            now()
-        } else {
-            acked.unwrap_or_else(|| self.contact.last())
-        }
+        if alone { now() } else { acked.unwrap_or_else(|| self.contact.last()) }
     }
 }
 

@@ -54,8 +54,5 @@ pub(crate) async fn send_messages(
         Ok(response) => lanes.answer(to.0, response).map(drop),
         Err(status) => Err(lanes.classify_error(to.0, &status)),
     };
-    ended.map_err(|error: CallError| SendMessagesError {
-        to,
-        reason: error.to_string(),
-    })
+    ended.map_err(|error: CallError| SendMessagesError { to, reason: error.to_string() })
 }

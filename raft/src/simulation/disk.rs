@@ -61,11 +61,7 @@ impl Disk {
     ) -> Result<OpenDisk, Cause> {
         let synced = SyncedMark::open(folder)?;
         synced.check(self.0.written())?;
-        Ok(OpenDisk {
-            disk: Arc::clone(&self.0),
-            allows: Box::new(allows),
-            synced,
-        })
+        Ok(OpenDisk { disk: Arc::clone(&self.0), allows: Box::new(allows), synced })
     }
 }
 

@@ -25,10 +25,7 @@ impl Secrets {
         let keys = folder.join("sealing-keys");
         SealingKeys::add_to_file(&keys).expect("sealing key file can be written");
         let authority = Authority::create(CLUSTER, OffsetDateTime::now_utc());
-        Self {
-            authority: authority.expect("certificate authority can be created"),
-            keys,
-        }
+        Self { authority: authority.expect("certificate authority can be created"), keys }
     }
 
     /// Returns the sealing keys, which are the same on every replica.

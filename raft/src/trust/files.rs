@@ -48,11 +48,7 @@ fn remove_if_exists(path: &Path) -> io::Result<bool> {
 }
 
 fn write_new(path: &Path, owner: Option<u32>, content: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     if owner.is_some() {
         fchown(&file, owner, None)?;
     }

@@ -94,9 +94,7 @@ impl Folder {
             return Ok(None);
         };
         let identity = serde_json::from_str(&text);
-        identity
-            .map(Some)
-            .map_err(|source| IdentityError::Malformed { path, source })
+        identity.map(Some).map_err(|source| IdentityError::Malformed { path, source })
     }
 
     /// Reads the certificates and the key.
@@ -172,9 +170,7 @@ impl Folder {
     pub(crate) fn claim(&self) -> Result<(), InitError> {
         self.check_unowned()?;
         if self.is_half_restored() {
-            return Err(InitError::HalfRestored {
-                path: self.path.clone(),
-            });
+            return Err(InitError::HalfRestored { path: self.path.clone() });
         }
         self.prepare()
     }
@@ -204,26 +200,16 @@ impl Folder {
     }
 
     fn unusable(&self, source: io::Error) -> InitError {
-        InitError::Folder {
-            path: self.path.clone(),
-            source,
-        }
+        InitError::Folder { path: self.path.clone(), source }
     }
 
     fn prepare(&self) -> Result<(), InitError> {
         let folder = |source| self.unusable(source);
         create_private(&self.path).map_err(folder)?;
         for entry in std::fs::read_dir(&self.path).map_err(folder)? {
-            let found = entry
-                .map_err(folder)?
-                .file_name()
-                .to_string_lossy()
-                .into_owned();
+            let found = entry.map_err(folder)?.file_name().to_string_lossy().into_owned();
             if !OWN_LEFTOVERS.contains(&found.as_str()) {
-                return Err(InitError::NotEmpty {
-                    path: self.path.clone(),
-                    found,
-                });
+                return Err(InitError::NotEmpty { path: self.path.clone(), found });
             }
         }
         create_private(&self.path.join(TLS)).map_err(folder)
@@ -238,17 +224,12 @@ impl Folder {
         let path = self.path.join(JOINING);
         // An interrupted `init` leaves the key of an authority that no replica uses.
         self.forget_bootstrap()
-            .map_err(|source| IdentityError::Io {
-                path: self.path.join(CA_KEY),
-                source,
-            })?;
+            .map_err(|source| IdentityError::Io { path: self.path.join(CA_KEY), source })?;
         if read_text(&path)?.is_some() {
             return self.key();
         }
         let key = ReplicaKey::create().map_err(|error| self.damaged(KEY, error))?;
-        let joining = Joining {
-            token_id: token_id.to_owned(),
-        };
+        let joining = Joining { token_id: token_id.to_owned() };
         remove(&path)
             .and_then(|()| write_durably(&self.path.join(KEY), key.to_pem().as_bytes()))
             .and_then(|()| write_durably(&path, &json(&joining)))
@@ -317,10 +298,7 @@ impl Folder {
     /// # Errors
     /// The folder cannot be written.
     pub(crate) fn mark_store(&self, identity: &Identity) -> io::Result<()> {
-        let marked = Identity {
-            has_store: true,
-            ..identity.clone()
-        };
+        let marked = Identity { has_store: true, ..identity.clone() };
         write_durably(&self.path.join(IDENTITY), &json(&marked))
     }
 
@@ -329,11 +307,7 @@ impl Folder {
     /// # Errors
     /// The folder cannot be written.
     pub(crate) fn mark_removed(&self, identity: &Identity) -> io::Result<()> {
-        let marked = Identity {
-            has_store: true,
-            removed: true,
-            ..identity.clone()
-        };
+        let marked = Identity { has_store: true, removed: true, ..identity.clone() };
         write_durably(&self.path.join(IDENTITY), &json(&marked))
     }
 
@@ -344,10 +318,7 @@ impl Folder {
     }
 
     fn damaged(&self, name: &str, source: impl Into<Cause>) -> IdentityError {
-        IdentityError::Damaged {
-            path: self.path.join(name),
-            source: source.into(),
-        }
+        IdentityError::Damaged { path: self.path.join(name), source: source.into() }
     }
 }
 
@@ -384,13 +355,5 @@ const DAMAGE: &str = "damage.json";
 
 /// Files that an interrupted `init` or `join` or a repair leaves, and folders that file systems
 /// create by themselves.
-const OWN_LEFTOVERS: [&str; 8] = [
-    TLS,
-    JOINING,
-    "joining.tmp",
-    "identity.tmp",
-    REJOINING,
-    SET_ASIDE,
-    DAMAGE,
-    "lost+found",
-];
+const OWN_LEFTOVERS: [&str; 8] =
+    [TLS, JOINING, "joining.tmp", "identity.tmp", REJOINING, SET_ASIDE, DAMAGE, "lost+found"];

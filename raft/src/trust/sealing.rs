@@ -122,13 +122,11 @@ impl SealingKeys {
         };
         let cipher = self.key(id)?;
         let damaged = UnsealError::Damaged { id };
-        let parts = stored
-            .split_at_checked(HEADER_BYTES)
-            .and_then(|(head, rest)| {
-                let nonce: [u8; NONCE_BYTES] = *head.last_chunk()?;
-                let (text, tag) = rest.split_last_chunk::<TAG_BYTES>()?;
-                Some((nonce, text, *tag))
-            });
+        let parts = stored.split_at_checked(HEADER_BYTES).and_then(|(head, rest)| {
+            let nonce: [u8; NONCE_BYTES] = *head.last_chunk()?;
+            let (text, tag) = rest.split_last_chunk::<TAG_BYTES>()?;
+            Some((nonce, text, *tag))
+        });
         let (nonce, text, tag) = parts.ok_or(damaged)?;
         let mut text = Zeroizing::new(text.to_vec());
         cipher
@@ -152,9 +150,8 @@ impl SealingKeys {
 
     fn key(&self, id: KeyId) -> Result<XChaCha20Poly1305, UnsealError> {
         let mut keys = self.keys.iter();
-        let (_, key) = keys
-            .find(|(known, _)| *known == id)
-            .ok_or(UnsealError::MissingKey { id })?;
+        let (_, key) =
+            keys.find(|(known, _)| *known == id).ok_or(UnsealError::MissingKey { id })?;
         Ok(XChaCha20Poly1305::new((&**key).into()))
     }
 }
@@ -223,10 +220,7 @@ mod tests {
         assert_ne!(both.current(), old.current());
         assert_eq!(*both.unseal("a secret", &sealed).unwrap(), b"secret");
         // Sealing the same secret again gives different bytes.
-        assert_ne!(
-            sealed,
-            old.seal(old.current(), "a secret", b"secret").unwrap()
-        );
+        assert_ne!(sealed, old.seal(old.current(), "a secret", b"secret").unwrap());
     }
 
     #[test]
@@ -271,10 +265,7 @@ mod tests {
     fn debug_shows_ids_and_no_key() {
         let keys = keys(&[NEW, OLD]);
         let text = format!("{keys:?}");
-        assert!(
-            text.contains(&keys.current().unwrap().to_string()),
-            "{text}"
-        );
+        assert!(text.contains(&keys.current().unwrap().to_string()), "{text}");
         assert!(!text.contains("00000000"), "{text}");
     }
 }

@@ -47,9 +47,7 @@ impl FunnelNames {
 
     fn all(&self, basis: &Basis) -> BTreeSet<String> {
         let nodes = basis.funnel_nodes().filter(|_| !self.addresses.is_empty());
-        nodes
-            .map(|node| format!("{}.{}", node.given_name, self.base_domain))
-            .collect()
+        nodes.map(|node| format!("{}.{}", node.given_name, self.base_domain)).collect()
     }
 }
 
@@ -86,14 +84,7 @@ impl FunnelPublisher {
         provider: Box<dyn Provider>,
         metrics: DnsMetrics,
     ) -> Self {
-        Self {
-            cluster,
-            names,
-            provider,
-            metrics,
-            confirmed: BTreeSet::new(),
-            term: 0,
-        }
+        Self { cluster, names, provider, metrics, confirmed: BTreeSet::new(), term: 0 }
     }
 
     /// Updates the records while this replica is the leader. Never returns.
@@ -129,9 +120,7 @@ impl FunnelPublisher {
         let wanted = self.names.all(&basis);
         self.confirmed.retain(|name| wanted.contains(name));
         let state = self.cluster.state();
-        let withdrawn = state
-            .funnel_record_names()
-            .filter(|it| !wanted.contains(*it));
+        let withdrawn = state.funnel_record_names().filter(|it| !wanted.contains(*it));
         let outdated = wanted.iter().filter(|name| {
             !self.confirmed.contains(*name) || *state.funnel_records(name) != self.names.addresses
         });
@@ -159,12 +148,7 @@ impl FunnelPublisher {
     /// may have, whenever this replica stops.
     async fn update(&mut self, name: &str) -> Result<(), SyncError> {
         self.confirmed.remove(name);
-        let stored = self
-            .cluster
-            .linearizable()
-            .await?
-            .funnel_records(name)
-            .clone();
+        let stored = self.cluster.linearizable().await?.funnel_records(name).clone();
         let is_wanted = self.names.contains(&*self.basis().await?, name);
         if !self.cluster.leads() {
             return Err(SyncError::NotLeader);
@@ -174,18 +158,11 @@ impl FunnelPublisher {
         if !wanted.is_subset(&stored) {
             self.store(name, &(&stored | &wanted)).await?;
         }
-        let update = AddressUpdate {
-            name,
-            add: &wanted,
-            delete: &(&stored - &wanted),
-        };
+        let update = AddressUpdate { name, add: &wanted, delete: &(&stored - &wanted) };
         if let Err(error) = self.provider.update_addresses(update).await {
             self.metrics.provider_failures.inc();
             // The record of an earlier base domain may be outside the zone.
-            if name
-                .split_once('.')
-                .is_some_and(|it| it.1 == self.names.base_domain)
-            {
+            if name.split_once('.').is_some_and(|it| it.1 == self.names.base_domain) {
                 return Err(error.into());
             }
             tracing::warn!(name, "address records of Funnel left at the DNS provider");

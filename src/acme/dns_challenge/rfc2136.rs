@@ -46,9 +46,7 @@ impl Rfc2136 {
 
     /// Sends an update that adds and deletes these records.
     async fn update(&self, add: Vec<Record>, delete: Vec<Record>) -> Result<(), ProviderError> {
-        let Rfc2136Config {
-            server, zone, key, ..
-        } = &self.config;
+        let Rfc2136Config { server, zone, key, .. } = &self.config;
         let mut request = query(zone, RecordType::SOA);
         request.metadata.op_code = OpCode::Update;
         for mut record in delete {
@@ -61,11 +59,7 @@ impl Rfc2136 {
         let problem = if response.response_code != ResponseCode::NoError {
             let signature = response.signature().and_then(|tsig| tsig.data.error);
             let signature = signature.map(|error| format!(", {error:?}"));
-            format!(
-                "{:?}{}",
-                response.response_code,
-                signature.unwrap_or_default()
-            )
+            format!("{:?}{}", response.response_code, signature.unwrap_or_default())
         } else if verifier.is_some_and(|mut verifier| verifier.verify(&bytes).is_ok()) {
             return Ok(());
         } else {

@@ -13,7 +13,5 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
 
 pub(super) async fn write(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
-    stream
-        .write_all(&[&length.to_be_bytes(), message].concat())
-        .await
+    stream.write_all(&[&length.to_be_bytes(), message].concat()).await
 }

@@ -25,10 +25,7 @@ use super::zone::{Transport, Zone};
 use super::*;
 
 const NAME: &str = "_acme-challenge.web.tn.example";
-const RECORD: TxtRecord<'_> = TxtRecord {
-    name: NAME,
-    value: "one",
-};
+const RECORD: TxtRecord<'_> = TxtRecord { name: NAME, value: "one" };
 
 #[tokio::test]
 async fn a_lagging_replica_answers_with_both_values_in_the_case_of_the_query() {
@@ -49,12 +46,7 @@ async fn a_lagging_replica_answers_with_both_values_in_the_case_of_the_query() {
 async fn names_of_nodes_and_unknown_names_get_the_same_negative_answer() {
     let dns = TestDns::new().await;
     for host in ["web", "none", "_acme-challenge.web", "_acme-challenge.none"] {
-        for kind in [
-            RecordType::A,
-            RecordType::CAA,
-            RecordType::TXT,
-            RecordType::NS,
-        ] {
+        for kind in [RecordType::A, RecordType::CAA, RecordType::TXT, RecordType::NS] {
             let response = dns.ask(&query(&format!("{host}.tn.example"), kind)).await;
             assert_eq!(response.response_code, ResponseCode::NoError);
             assert!(response.authoritative && response.answers.is_empty());
@@ -130,10 +122,7 @@ async fn a_failing_provider_is_an_alarm_and_is_retried_for_a_day() {
     let warnings = || dns.cluster.report().warnings.join("\n");
     dns.publish("one").await.unwrap();
     dns.provider.lock().is_down = true;
-    assert!(matches!(
-        dns.publish("two").await,
-        Err(PublishError::Provider)
-    ));
+    assert!(matches!(dns.publish("two").await, Err(PublishError::Provider)));
     assert!(warnings().contains("DNS provider: on replica 1: down"));
     assert_eq!(dns.publisher.metrics().provider_failures.get(), 1);
     assert_eq!(dns.clean_up_after(11).await, (2, 1));
@@ -217,13 +206,7 @@ impl TestDns {
             cluster: lagging,
             metrics: DnsMetrics::default(),
         };
-        Self {
-            cluster,
-            control,
-            provider,
-            publisher,
-            zone,
-        }
+        Self { cluster, control, provider, publisher, zone }
     }
 
     async fn publish(&self, value: &str) -> Result<(), PublishError> {
@@ -240,10 +223,7 @@ impl TestDns {
 
     /// Returns the numbers of challenges that remain in the state and at the provider.
     async fn clean_up_after(&self, minutes: u64) -> (usize, usize) {
-        let now = self
-            .control
-            .now()
-            .saturating_add(Duration::from_mins(minutes));
+        let now = self.control.now().saturating_add(Duration::from_mins(minutes));
         let _ = self.publisher.clean_up(now).await;
         let stored = self.cluster.state().dns_challenges().count();
         (stored, self.provider.lock().values.len())
@@ -274,11 +254,7 @@ type Outcome<'a> = BoxFuture<'a, Result<(), ProviderError>>;
 impl Records {
     fn run(&mut self, action: impl FnOnce(&mut BTreeSet<String>) -> bool) -> Outcome<'static> {
         let works = !self.is_down && action(&mut self.values);
-        Box::pin(ready(
-            works
-                .then_some(())
-                .ok_or_else(|| ProviderError("down".into())),
-        ))
+        Box::pin(ready(works.then_some(()).ok_or_else(|| ProviderError("down".into()))))
     }
 }
 
@@ -315,10 +291,7 @@ async fn rfc2136() -> (TcpListener, Rfc2136) {
         zone: name("tn.example"),
         key: TSigner::new(vec![1; 32], TsigAlgorithm::HmacSha256, name("acme"), 300).unwrap(),
     };
-    (
-        listener,
-        Rfc2136::new(config, || Timestamp::from_unix_ms(1_800_000_000_000)),
-    )
+    (listener, Rfc2136::new(config, || Timestamp::from_unix_ms(1_800_000_000_000)))
 }
 
 fn name(text: &str) -> Name {

@@ -72,10 +72,7 @@ impl Zone {
         // Resolvers randomise the case of the name, and expect it unchanged.
         response.queries.clone_from(&request.queries);
         if request.edns.is_some() {
-            response
-                .edns
-                .insert(Edns::new())
-                .set_max_payload(DEFAULT_MAX_PAYLOAD_LEN);
+            response.edns.insert(Edns::new()).set_max_payload(DEFAULT_MAX_PAYLOAD_LEN);
         }
         let further = self.zone_of_further_tailnet(&request).await;
         match further.as_ref().unwrap_or(self).answers(&request).await {
@@ -102,10 +99,7 @@ impl Zone {
         let (cluster, funnel) = self.further.as_ref()?(&name).await?;
         let zone = Name::from_ascii(format!("{}.", funnel.base_domain)).ok()?;
         Some(Self {
-            config: BuiltinDnsConfig {
-                zone,
-                ..self.config.clone()
-            },
+            config: BuiltinDnsConfig { zone, ..self.config.clone() },
             cluster,
             funnel,
             metrics: self.metrics.clone(),
@@ -121,12 +115,8 @@ impl Zone {
         if request.version() != 0 {
             return Err(ResponseCode::BADVERS);
         }
-        let Query {
-            name,
-            query_type,
-            query_class,
-            ..
-        } = request.queries.first().ok_or(ResponseCode::FormErr)?;
+        let Query { name, query_type, query_class, .. } =
+            request.queries.first().ok_or(ResponseCode::FormErr)?;
         if *query_class != DNSClass::IN {
             return Err(ResponseCode::Refused);
         }
@@ -194,10 +184,7 @@ impl Zone {
         let is_usable = self.cluster.has_caught_up()
             && self.cluster.halted().is_none()
             && self.cluster.state_age() <= STATE_AGE_MAX;
-        let newest = timeout(
-            READ_TIMEOUT,
-            (self.funnel.basis_at)(self.cluster.changed().0),
-        );
+        let newest = timeout(READ_TIMEOUT, (self.funnel.basis_at)(self.cluster.changed().0));
         let Some(basis) = newest.await.ok().flatten().filter(|_| is_usable) else {
             self.metrics.query_failures.inc();
             return Err(ResponseCode::ServFail);
@@ -213,18 +200,8 @@ impl Zone {
     /// Returns the SOA record. No server transfers the zone, so its serial and timers are unused.
     fn soa(&self, zone: &Name, ttl_s: u32) -> Record {
         let primary = self.config.nameservers.first().unwrap_or(zone).clone();
-        let mailbox = zone
-            .prepend_label("hostmaster")
-            .unwrap_or_else(|_| zone.clone());
-        let soa = SOA::new(
-            primary,
-            mailbox,
-            1,
-            86_400,
-            7200,
-            3_600_000,
-            CHALLENGE_TTL_S,
-        );
+        let mailbox = zone.prepend_label("hostmaster").unwrap_or_else(|_| zone.clone());
+        let soa = SOA::new(primary, mailbox, 1, 86_400, 7200, 3_600_000, CHALLENGE_TTL_S);
         Record::from_rdata(zone.clone(), ttl_s, RData::SOA(soa))
     }
 }
@@ -232,10 +209,7 @@ impl Zone {
 /// Decodes a request with one question and the few records that a request can have.
 fn decode(header: &Header, bytes: &[u8]) -> Option<Message> {
     let counts = header.counts;
-    let records = counts
-        .answers
-        .max(counts.authorities)
-        .max(counts.additionals);
+    let records = counts.answers.max(counts.authorities).max(counts.additionals);
     if counts.queries != 1 || records > 2 || bytes.len() > REQUEST_BYTES_MAX {
         return None;
     }

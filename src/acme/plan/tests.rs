@@ -10,10 +10,7 @@ fn issued(days: i64) -> AcmeProgress {
         account: Some(Default::default()),
         ..AcmeProgress::default()
     };
-    let certificate = AcmeCertificate {
-        not_after_ms: days * DAY_MS,
-        ..AcmeCertificate::default()
-    };
+    let certificate = AcmeCertificate { not_after_ms: days * DAY_MS, ..AcmeCertificate::default() };
     complete(&mut progress, certificate);
     progress
 }
@@ -34,17 +31,10 @@ fn a_certificate_is_renewed_at_two_thirds_of_its_lifetime() {
 #[test]
 fn a_window_moves_the_renewal_but_causes_neither_a_series_of_orders_nor_an_expiry() {
     let mut certificate = issued(90).certificate.unwrap();
-    for (start, end, random, due) in [
-        (-2, 0, 0.5, 30),
-        (40, 44, 0.5, 42),
-        (40, 44, 0.0, 42),
-        (95, 99, 0.5, 75),
-        (1, 3, 0.5, 2),
-    ] {
-        let window = AcmeWindow {
-            start_ms: start * DAY_MS,
-            end_ms: end * DAY_MS,
-        };
+    for (start, end, random, due) in
+        [(-2, 0, 0.5, 30), (40, 44, 0.5, 42), (40, 44, 0.0, 42), (95, 99, 0.5, 75), (1, 3, 0.5, 2)]
+    {
+        let window = AcmeWindow { start_ms: start * DAY_MS, end_ms: end * DAY_MS };
         apply_renewal_window(&mut certificate, window, random);
         assert_eq!(certificate.renew_at_ms, due * DAY_MS, "{window:?}");
     }
@@ -87,12 +77,7 @@ fn an_outage_keeps_the_order_and_doubles_the_delay() {
 fn a_request_ends_the_own_delay_but_not_that_of_the_authority() {
     let (mut progress, settings) = (issued(90), AcmeSettings::default());
     progress.order = Some(Default::default());
-    fail(
-        &mut progress,
-        &Failure::of_order("invalid"),
-        Duration::from_secs(7),
-        START,
-    );
+    fail(&mut progress, &Failure::of_order("invalid"), Duration::from_secs(7), START);
     assert_eq!(progress.failure.as_ref().unwrap().retry_at_ms, 120_000);
     adopt(&mut progress, None, 0, START);
     adopt(&mut progress, Some(&settings), 1, START);
@@ -105,10 +90,7 @@ fn turning_off_withdraws_the_challenge_and_does_nothing_else() {
     let mut progress = issued(0);
     (progress.order, progress.challenge) = (Some(Default::default()), Some(Default::default()));
     adopt(&mut progress, None, 0, START);
-    assert_eq!(
-        next_step(&progress, false, START, START),
-        Some(Step::WithdrawChallenge)
-    );
+    assert_eq!(next_step(&progress, false, START, START), Some(Step::WithdrawChallenge));
     progress.challenge = None;
     assert_eq!(next_step(&progress, false, START, START), None);
 }

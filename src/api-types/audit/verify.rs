@@ -93,11 +93,7 @@ impl Verifier {
     pub fn finish(self) -> Result<Vec<ChainSummary>, VerifyError> {
         let chains: Vec<ChainSummary> = self.chains.into_values().collect();
         let is_present = |name: &str| chains.iter().any(|it| it.chain == name);
-        let absent = self
-            .starts
-            .keys()
-            .map(String::as_str)
-            .find(|name| !is_present(name));
+        let absent = self.starts.keys().map(String::as_str).find(|name| !is_present(name));
         let is_cut =
             |it: &&ChainSummary| !it.is_complete && self.starts.get(it.chain) < Some(&it.first_id);
         if let Some(name) = absent.or_else(|| Some(chains.iter().find(is_cut)?.chain)) {

@@ -66,11 +66,7 @@ impl<'a> Gap<'a> {
 
     /// Creates a gap within an item, which neither starts nor ends with empty lines.
     pub(super) const fn inner(text: &'a str, depth: usize) -> Self {
-        Self {
-            trims_start: true,
-            trims_end: true,
-            ..Self::new(text, depth)
-        }
+        Self { trims_start: true, trims_end: true, ..Self::new(text, depth) }
     }
 
     pub(super) fn print(&self) -> String {
@@ -135,9 +131,7 @@ fn push_comment(out: &mut String, comment: &str, depth: usize) {
     let mut lines = comment.split('\n').map(str::trim_end);
     out.extend(lines.next());
     let is_only_end = |line: &str| line.trim_start_matches(SPACE) == "*/";
-    let texts = lines
-        .clone()
-        .filter(|it| !it.is_empty() && !is_only_end(it));
+    let texts = lines.clone().filter(|it| !it.is_empty() && !is_only_end(it));
     let common = texts.map(margin).reduce(common_start).map_or(0, str::len);
     let lines = lines.map(|line| match is_only_end(line) {
         true => "*/",

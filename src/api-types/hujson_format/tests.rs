@@ -44,10 +44,7 @@ const FORMATTED: &str = r#"// Policy
 #[test]
 fn a_policy_gets_tabs_aligned_values_and_trailing_commas() {
     assert_eq!(format(WITH_SPACES).unwrap(), FORMATTED);
-    assert_eq!(
-        format(&WITH_SPACES.replace('\n', "\r\n")).unwrap(),
-        FORMATTED
-    );
+    assert_eq!(format(&WITH_SPACES.replace('\n', "\r\n")).unwrap(), FORMATTED);
     assert_eq!(format(FORMATTED).unwrap(), FORMATTED);
 }
 

@@ -111,10 +111,7 @@ impl Item<'_> {
             Value::Container(inner) => inner.span,
         };
         let rest = [value, Span::of_gap(self.trail), Span::line(", ".len())];
-        [Span::of_gap(self.lead)]
-            .into_iter()
-            .chain(name)
-            .chain(rest)
+        [Span::of_gap(self.lead)].into_iter().chain(name).chain(rest)
     }
 }
 
@@ -133,23 +130,13 @@ impl<'a> Container<'a> {
             span.last = Some(1);
         }
         let has_break = (is_expanded && !items.is_empty()) || items.iter().any(Item::has_break);
-        Self {
-            brackets,
-            items,
-            end,
-            is_expanded,
-            has_break,
-            span,
-        }
+        Self { brackets, items, end, is_expanded, has_break, span }
     }
 }
 
 impl<'a> Tree<'a> {
     pub(super) fn parse(text: &'a str) -> Option<Self> {
-        let mut parser = Parser {
-            rest: text,
-            is_plain_json: true,
-        };
+        let mut parser = Parser { rest: text, is_plain_json: true };
         let (before, root, after) = (parser.gap(), parser.value(0)?, parser.gap());
         parser.rest.is_empty().then_some(Self {
             before,
@@ -204,11 +191,7 @@ impl<'a> Parser<'a> {
             let lead = self.gap();
             if self.take(brackets.1) {
                 self.is_plain_json &= items.is_empty();
-                break if items.is_empty() {
-                    commented(lead)
-                } else {
-                    lead
-                };
+                break if items.is_empty() { commented(lead) } else { lead };
             }
             let name = match brackets.0 {
                 "{" => Some(self.name()?.into()),
@@ -231,11 +214,7 @@ impl<'a> Parser<'a> {
 
     fn name(&mut self) -> Option<Name<'a>> {
         let (text, before_colon) = (self.scalar()?, commented(self.gap()));
-        self.take(":").then(|| Name {
-            text,
-            before_colon,
-            after_colon: self.gap(),
-        })
+        self.take(":").then(|| Name { text, before_colon, after_colon: self.gap() })
     }
 
     /// Reads a number, a keyword or a string. A string keeps only the escapes that JSON requires.

@@ -54,11 +54,7 @@ impl Document {
     /// Returns a digest of the parts that only headscale changes: not the policy and the tags that
     /// follow from it, because its file stays in use.
     pub fn digest(&self) -> String {
-        let nodes: Vec<_> = self
-            .nodes
-            .iter()
-            .map(|it| (it.node_key, it.last_seen))
-            .collect();
+        let nodes: Vec<_> = self.nodes.iter().map(|it| (it.node_key, it.last_seen)).collect();
         let json = serde_json::to_vec(&(&self.users, nodes, &self.pre_auth_keys, &self.api_keys));
         blake3::hash(&json.unwrap_or_default()).to_string()
     }
@@ -125,10 +121,7 @@ pub struct Node {
 
 impl Node {
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> + use<> {
-        self.ipv4
-            .map(IpAddr::V4)
-            .into_iter()
-            .chain(self.ipv6.map(IpAddr::V6))
+        self.ipv4.map(IpAddr::V4).into_iter().chain(self.ipv6.map(IpAddr::V6))
     }
 
     pub fn subject(&self) -> String {

@@ -16,21 +16,14 @@ use crate::parameter::{Kind, Parameter, query};
 use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
 
-const FIELDS: Parameter = query(
-    "fields",
-    Kind::OneOf(&["default", "all"]),
-    "all adds the routes and the connectivity.",
-);
+const FIELDS: Parameter =
+    query("fields", Kind::OneOf(&["default", "all"]), "all adds the routes and the connectivity.");
 
-pub const LIST_DEVICES: Endpoint<NoBody, DevicesResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/devices",
-    Read(Devices),
-    "node.list",
-)
-.expensive()
-.openapi("listDevices", "List devices; FIELD=VALUE filters them")
-.parameters(&[TAILNET, FIELDS]);
+pub const LIST_DEVICES: Endpoint<NoBody, DevicesResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/devices", Read(Devices), "node.list")
+        .expensive()
+        .openapi("listDevices", "List devices; FIELD=VALUE filters them")
+        .parameters(&[TAILNET, FIELDS]);
 
 pub const GET_DEVICE: Endpoint<NoBody, DeviceJson, 1> =
     Endpoint::v2(Get, "/device/{id}", Read(Devices), "node.get")
@@ -42,14 +35,10 @@ pub const DELETE_DEVICE: Endpoint<NoBody, Empty, 1> =
         .openapi("deleteDevice", "Delete a device")
         .parameters(&[DEVICE]);
 
-pub const SET_AUTHORIZED: Endpoint<AuthorizedRequest, Empty, 1> = Endpoint::v2(
-    Post,
-    "/device/{id}/authorized",
-    Write(Devices),
-    "node.set_approval",
-)
-.openapi("setDeviceAuthorized", "Give or revoke the approval")
-.parameters(&[DEVICE]);
+pub const SET_AUTHORIZED: Endpoint<AuthorizedRequest, Empty, 1> =
+    Endpoint::v2(Post, "/device/{id}/authorized", Write(Devices), "node.set_approval")
+        .openapi("setDeviceAuthorized", "Give or revoke the approval")
+        .parameters(&[DEVICE]);
 
 pub const SET_NAME: Endpoint<NameRequest, Empty, 1> =
     Endpoint::v2(Post, "/device/{id}/name", Write(Devices), "node.rename")
@@ -84,15 +73,11 @@ pub const GET_ROUTES: Endpoint<NoBody, RoutesResponse, 1> =
         .openapi("getDeviceRoutes", "List the routes of a device")
         .parameters(&[DEVICE]);
 
-pub const SET_ROUTES: Endpoint<RoutesRequest, RoutesResponse, 1> = Endpoint::v2(
-    Post,
-    "/device/{id}/routes",
-    Write(Routes),
-    "node.set_routes",
-)
-.validated_field("body.routes")
-.openapi("setDeviceRoutes", "Replace the approved routes")
-.parameters(&[DEVICE]);
+pub const SET_ROUTES: Endpoint<RoutesRequest, RoutesResponse, 1> =
+    Endpoint::v2(Post, "/device/{id}/routes", Write(Routes), "node.set_routes")
+        .validated_field("body.routes")
+        .openapi("setDeviceRoutes", "Replace the approved routes")
+        .parameters(&[DEVICE]);
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct AuthorizedRequest {

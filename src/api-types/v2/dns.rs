@@ -11,113 +11,65 @@ use crate::Method::{Delete, Get, Patch, Post, Put};
 use crate::Permission::{Read, Write};
 use crate::{Endpoint, NoBody};
 
-pub const GET_NAMESERVERS: Endpoint<NoBody, GlobalResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/dns/nameservers",
-    Read(Dns),
-    "dns.get",
-)
-.openapi("getNameservers", "List the global name servers")
-.parameters(&[TAILNET]);
+pub const GET_NAMESERVERS: Endpoint<NoBody, GlobalResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/dns/nameservers", Read(Dns), "dns.get")
+        .openapi("getNameservers", "List the global name servers")
+        .parameters(&[TAILNET]);
 
-pub const SET_NAMESERVERS: Endpoint<GlobalRequest, GlobalResponse, 1> = Endpoint::v2(
-    Post,
-    "/tailnet/{tailnet}/dns/nameservers",
-    Write(Dns),
-    "dns.set",
-)
-.openapi("setNameservers", "Replace the global name servers")
-.parameters(&[TAILNET]);
+pub const SET_NAMESERVERS: Endpoint<GlobalRequest, GlobalResponse, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/dns/nameservers", Write(Dns), "dns.set")
+        .openapi("setNameservers", "Replace the global name servers")
+        .parameters(&[TAILNET]);
 
-pub const GET_SEARCH_PATHS: Endpoint<NoBody, SearchResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/dns/searchpaths",
-    Read(Dns),
-    "dns.get",
-)
-.openapi("getSearchPaths", "List the search domains")
-.parameters(&[TAILNET]);
+pub const GET_SEARCH_PATHS: Endpoint<NoBody, SearchResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/dns/searchpaths", Read(Dns), "dns.get")
+        .openapi("getSearchPaths", "List the search domains")
+        .parameters(&[TAILNET]);
 
-pub const SET_SEARCH_PATHS: Endpoint<SearchRequest, SearchResponse, 1> = Endpoint::v2(
-    Post,
-    "/tailnet/{tailnet}/dns/searchpaths",
-    Write(Dns),
-    "dns.set",
-)
-.openapi("setSearchPaths", "Replace the search domains")
-.parameters(&[TAILNET]);
+pub const SET_SEARCH_PATHS: Endpoint<SearchRequest, SearchResponse, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/dns/searchpaths", Write(Dns), "dns.set")
+        .openapi("setSearchPaths", "Replace the search domains")
+        .parameters(&[TAILNET]);
 
-pub const GET_PREFERENCES: Endpoint<NoBody, MagicDns, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/dns/preferences",
-    Read(Dns),
-    "dns.get",
-)
-.openapi("getDnsPreferences", "Show if MagicDNS is on")
-.parameters(&[TAILNET]);
+pub const GET_PREFERENCES: Endpoint<NoBody, MagicDns, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/dns/preferences", Read(Dns), "dns.get")
+        .openapi("getDnsPreferences", "Show if MagicDNS is on")
+        .parameters(&[TAILNET]);
 
-pub const SET_PREFERENCES: Endpoint<MagicDns, MagicDns, 1> = Endpoint::v2(
-    Post,
-    "/tailnet/{tailnet}/dns/preferences",
-    Write(Dns),
-    "dns.set",
-)
-.openapi("setDnsPreferences", "Turn MagicDNS on or off")
-.parameters(&[TAILNET]);
+pub const SET_PREFERENCES: Endpoint<MagicDns, MagicDns, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/dns/preferences", Write(Dns), "dns.set")
+        .openapi("setDnsPreferences", "Turn MagicDNS on or off")
+        .parameters(&[TAILNET]);
 
-pub const GET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/dns/configuration",
-    Read(Dns),
-    "dns.get",
-)
-.openapi("getDnsConfiguration", "Show all DNS settings")
-.parameters(&[TAILNET]);
+pub const GET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/dns/configuration", Read(Dns), "dns.get")
+        .openapi("getDnsConfiguration", "Show all DNS settings")
+        .parameters(&[TAILNET]);
 
-pub const SET_CONFIGURATION: Endpoint<Configuration, ConfigurationResponse, 1> = Endpoint::v2(
-    Post,
-    "/tailnet/{tailnet}/dns/configuration",
-    Write(Dns),
-    "dns.set",
-)
-.openapi("setDnsConfiguration", "Replace all DNS settings")
-.parameters(&[TAILNET]);
+pub const SET_CONFIGURATION: Endpoint<Configuration, ConfigurationResponse, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/dns/configuration", Write(Dns), "dns.set")
+        .openapi("setDnsConfiguration", "Replace all DNS settings")
+        .parameters(&[TAILNET]);
 
-pub const RESET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> = Endpoint::v2(
-    Delete,
-    "/tailnet/{tailnet}/dns/configuration",
-    Write(Dns),
-    "dns.reset",
-)
-.openapi("resetDnsConfiguration", "Use the configuration file again")
-.parameters(&[TAILNET]);
+pub const RESET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> =
+    Endpoint::v2(Delete, "/tailnet/{tailnet}/dns/configuration", Write(Dns), "dns.reset")
+        .openapi("resetDnsConfiguration", "Use the configuration file again")
+        .parameters(&[TAILNET]);
 
-pub const GET_SPLIT_DNS: Endpoint<NoBody, SplitResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/dns/split-dns",
-    Read(Dns),
-    "dns.get",
-)
-.openapi("getSplitDns", "List name servers by domain")
-.parameters(&[TAILNET]);
+pub const GET_SPLIT_DNS: Endpoint<NoBody, SplitResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/dns/split-dns", Read(Dns), "dns.get")
+        .openapi("getSplitDns", "List name servers by domain")
+        .parameters(&[TAILNET]);
 
-pub const SET_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> = Endpoint::v2(
-    Put,
-    "/tailnet/{tailnet}/dns/split-dns",
-    Write(Dns),
-    "dns.set",
-)
-.openapi("setSplitDns", "Replace the name servers of all domains")
-.parameters(&[TAILNET]);
+pub const SET_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> =
+    Endpoint::v2(Put, "/tailnet/{tailnet}/dns/split-dns", Write(Dns), "dns.set")
+        .openapi("setSplitDns", "Replace the name servers of all domains")
+        .parameters(&[TAILNET]);
 
-pub const UPDATE_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> = Endpoint::v2(
-    Patch,
-    "/tailnet/{tailnet}/dns/split-dns",
-    Write(Dns),
-    "dns.update_split",
-)
-.openapi("updateSplitDns", "Change some domains; null deletes")
-.parameters(&[TAILNET]);
+pub const UPDATE_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> =
+    Endpoint::v2(Patch, "/tailnet/{tailnet}/dns/split-dns", Write(Dns), "dns.update_split")
+        .openapi("updateSplitDns", "Change some domains; null deletes")
+        .parameters(&[TAILNET]);
 
 /// List in a request. Go encodes an empty one as null.
 pub type List<T> = Option<Vec<T>>;
@@ -178,10 +130,7 @@ pub struct Resolver {
 
 impl From<String> for Resolver {
     fn from(address: String) -> Self {
-        Self {
-            address,
-            use_with_exit_node: false,
-        }
+        Self { address, use_with_exit_node: false }
     }
 }
 

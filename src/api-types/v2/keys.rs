@@ -35,23 +35,15 @@ pub const GET_KEY: Endpoint<NoBody, KeyJson, 2> =
         .openapi("getKey", "Show a key")
         .parameters(&[TAILNET, ID]);
 
-pub const UPDATE_KEY: Endpoint<KeyRequest, KeyJson, 2> = Endpoint::v2(
-    Put,
-    "/tailnet/{tailnet}/keys/{id}",
-    WriteClients,
-    "key.update",
-)
-.openapi("updateKey", "Change an OAuth client or federated identity")
-.parameters(&[TAILNET, ID]);
+pub const UPDATE_KEY: Endpoint<KeyRequest, KeyJson, 2> =
+    Endpoint::v2(Put, "/tailnet/{tailnet}/keys/{id}", WriteClients, "key.update")
+        .openapi("updateKey", "Change an OAuth client or federated identity")
+        .parameters(&[TAILNET, ID]);
 
-pub const DELETE_KEY: Endpoint<NoBody, Warnings, 2> = Endpoint::v2(
-    Delete,
-    "/tailnet/{tailnet}/keys/{id}",
-    WriteKeys,
-    "key.delete",
-)
-.openapi("deleteKey", "Revoke a key")
-.parameters(&[TAILNET, ID]);
+pub const DELETE_KEY: Endpoint<NoBody, Warnings, 2> =
+    Endpoint::v2(Delete, "/tailnet/{tailnet}/keys/{id}", WriteKeys, "key.delete")
+        .openapi("deleteKey", "Revoke a key")
+        .parameters(&[TAILNET, ID]);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct KeysResponse {
@@ -174,9 +166,7 @@ impl KeyJson {
         let lifetime_ms = |end: Timestamp| end.unix_ms().saturating_sub(key.created_at.unix_ms());
         let rounded_seconds = |ms: i64| ms.max(0).saturating_add(500) / 1000;
         Self {
-            capabilities: Capabilities {
-                devices: DeviceCapabilities { create },
-            },
+            capabilities: Capabilities { devices: DeviceCapabilities { create } },
             created: key.created_at,
             description: key.description.clone(),
             expires: key.expires_at,
@@ -186,10 +176,7 @@ impl KeyJson {
             key_type: "auth".to_owned(),
             revoked: key.revoked_at,
             tags: key.tags.clone(),
-            user_id: key
-                .user_id
-                .filter(|_| !key.is_tagged())
-                .map(|id| id.to_string()),
+            user_id: key.user_id.filter(|_| !key.is_tagged()).map(|id| id.to_string()),
             ..Default::default()
         }
     }

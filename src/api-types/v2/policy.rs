@@ -11,11 +11,8 @@ use crate::Permission::{Read, Write};
 use crate::parameter::{Kind, Parameter, header, query};
 use crate::{Endpoint, File, NoBody};
 
-const DETAILS: Parameter = query(
-    "details",
-    Kind::Flag,
-    "Return the policy in base64, with its warnings.",
-);
+const DETAILS: Parameter =
+    query("details", Kind::Flag, "Return the policy in base64, with its warnings.");
 const IF_MATCH: Parameter = header("If-Match", Kind::Text, "ETag of the policy to replace.");
 
 pub const GET_POLICY: Endpoint<NoBody, File, 1> =
@@ -30,16 +27,12 @@ pub const SET_POLICY: Endpoint<File, File, 1> =
         .openapi("setPolicy", "Replace the policy")
         .parameters(&[TAILNET, IF_MATCH, DETAILS]);
 
-pub const VALIDATE_POLICY: Endpoint<File, ValidationResponse, 1> = Endpoint::v2(
-    Post,
-    "/tailnet/{tailnet}/acl/validate",
-    Read(Policy),
-    "policy.check",
-)
-.body_bytes_max(POLICY_BYTES_MAX)
-.expensive()
-.openapi("validatePolicy", "Validate a policy and run its tests")
-.parameters(&[TAILNET]);
+pub const VALIDATE_POLICY: Endpoint<File, ValidationResponse, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/acl/validate", Read(Policy), "policy.check")
+        .body_bytes_max(POLICY_BYTES_MAX)
+        .expensive()
+        .openapi("validatePolicy", "Validate a policy and run its tests")
+        .parameters(&[TAILNET]);
 
 /// Response of [`GET_POLICY`] and [`SET_POLICY`] with `?details=true`.
 #[derive(Clone, Serialize, Deserialize)]

@@ -17,24 +17,16 @@ use crate::{Empty, Endpoint, NoBody};
 
 const ATTRIBUTE: Parameter = path("attribute", Kind::Text, "Name, such as custom:tier.");
 
-pub const LIST_ATTRIBUTES: Endpoint<NoBody, AttributesResponse, 1> = Endpoint::v2(
-    Get,
-    "/device/{id}/attributes",
-    Read(Posture),
-    "node.get_posture",
-)
-.openapi("listAttributes", "List posture attributes")
-.parameters(&[DEVICE]);
+pub const LIST_ATTRIBUTES: Endpoint<NoBody, AttributesResponse, 1> =
+    Endpoint::v2(Get, "/device/{id}/attributes", Read(Posture), "node.get_posture")
+        .openapi("listAttributes", "List posture attributes")
+        .parameters(&[DEVICE]);
 
-pub const SET_ATTRIBUTE: Endpoint<SetRequest, AttributesResponse, 2> = Endpoint::v2(
-    Post,
-    "/device/{id}/attributes/{attribute}",
-    Write(Posture),
-    "node.set_posture",
-)
-.validated_field("body.value")
-.openapi("setAttribute", "Set a posture attribute")
-.parameters(&[DEVICE, ATTRIBUTE]);
+pub const SET_ATTRIBUTE: Endpoint<SetRequest, AttributesResponse, 2> =
+    Endpoint::v2(Post, "/device/{id}/attributes/{attribute}", Write(Posture), "node.set_posture")
+        .validated_field("body.value")
+        .openapi("setAttribute", "Set a posture attribute")
+        .parameters(&[DEVICE, ATTRIBUTE]);
 
 pub const DELETE_ATTRIBUTE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Delete,

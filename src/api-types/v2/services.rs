@@ -14,71 +14,43 @@ use crate::{Empty, Endpoint, NoBody};
 
 const NAME: Parameter = path("name", Kind::Text, "Name of the service, such as svc:web.");
 
-pub const LIST_SERVICES: Endpoint<NoBody, ServicesResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/services",
-    Read(Services),
-    "service.list",
-)
-.openapi("listServices", "List services")
-.parameters(&[TAILNET]);
+pub const LIST_SERVICES: Endpoint<NoBody, ServicesResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/services", Read(Services), "service.list")
+        .openapi("listServices", "List services")
+        .parameters(&[TAILNET]);
 
-pub const GET_SERVICE: Endpoint<NoBody, ServiceJson, 2> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/services/{name}",
-    Read(Services),
-    "service.get",
-)
-.openapi("getService", "Show a service")
-.parameters(&[TAILNET, NAME]);
+pub const GET_SERVICE: Endpoint<NoBody, ServiceJson, 2> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/services/{name}", Read(Services), "service.get")
+        .openapi("getService", "Show a service")
+        .parameters(&[TAILNET, NAME]);
 
-pub const SET_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> = Endpoint::v2(
-    Put,
-    "/tailnet/{tailnet}/services/{name}",
-    Write(Services),
-    "service.set",
-)
-.openapi("setService", "Create or replace a service")
-.parameters(&[TAILNET, NAME]);
+pub const SET_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> =
+    Endpoint::v2(Put, "/tailnet/{tailnet}/services/{name}", Write(Services), "service.set")
+        .openapi("setService", "Create or replace a service")
+        .parameters(&[TAILNET, NAME]);
 
-pub const DELETE_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
-    Delete,
-    "/tailnet/{tailnet}/services/{name}",
-    Write(Services),
-    "service.delete",
-)
-.openapi("deleteService", "Delete a service")
-.parameters(&[TAILNET, NAME]);
+pub const DELETE_SERVICE: Endpoint<NoBody, Empty, 2> =
+    Endpoint::v2(Delete, "/tailnet/{tailnet}/services/{name}", Write(Services), "service.delete")
+        .openapi("deleteService", "Delete a service")
+        .parameters(&[TAILNET, NAME]);
 
 /// Older path of [`LIST_SERVICES`].
-pub const LIST_VIP_SERVICES: Endpoint<NoBody, ServicesResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/vip-services",
-    Read(Services),
-    "service.list",
-)
-.openapi("listVipServices", "Older form of listServices")
-.parameters(&[TAILNET]);
+pub const LIST_VIP_SERVICES: Endpoint<NoBody, ServicesResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/vip-services", Read(Services), "service.list")
+        .openapi("listVipServices", "Older form of listServices")
+        .parameters(&[TAILNET]);
 
 /// Older path of [`GET_SERVICE`].
-pub const GET_VIP_SERVICE: Endpoint<NoBody, ServiceJson, 2> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/vip-services/{name}",
-    Read(Services),
-    "service.get",
-)
-.openapi("getVipService", "Older form of getService")
-.parameters(&[TAILNET, NAME]);
+pub const GET_VIP_SERVICE: Endpoint<NoBody, ServiceJson, 2> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/vip-services/{name}", Read(Services), "service.get")
+        .openapi("getVipService", "Older form of getService")
+        .parameters(&[TAILNET, NAME]);
 
 /// Older path of [`SET_SERVICE`].
-pub const SET_VIP_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> = Endpoint::v2(
-    Put,
-    "/tailnet/{tailnet}/vip-services/{name}",
-    Write(Services),
-    "service.set",
-)
-.openapi("setVipService", "Older form of setService")
-.parameters(&[TAILNET, NAME]);
+pub const SET_VIP_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> =
+    Endpoint::v2(Put, "/tailnet/{tailnet}/vip-services/{name}", Write(Services), "service.set")
+        .openapi("setVipService", "Older form of setService")
+        .parameters(&[TAILNET, NAME]);
 
 /// Older path of [`DELETE_SERVICE`].
 pub const DELETE_VIP_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
@@ -91,14 +63,10 @@ pub const DELETE_VIP_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
 .parameters(&[TAILNET, NAME]);
 
 /// Unlike [`SET_SERVICE`], it refuses a name that exists. Not part of Tailscale's API.
-pub const CREATE_SERVICE: Endpoint<ServiceJson, ServiceJson, 1> = Endpoint::v2(
-    Post,
-    "/tailnet/{tailnet}/services",
-    Write(Services),
-    "service.create",
-)
-.openapi("createService", "Create a service")
-.parameters(&[TAILNET]);
+pub const CREATE_SERVICE: Endpoint<ServiceJson, ServiceJson, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/services", Write(Services), "service.create")
+        .openapi("createService", "Create a service")
+        .parameters(&[TAILNET]);
 
 pub const LIST_HOSTS: Endpoint<NoBody, HostsResponse, 2> = Endpoint::v2(
     Get,

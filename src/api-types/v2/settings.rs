@@ -10,35 +10,20 @@ use crate::Method::{Delete, Get, Patch};
 use crate::Permission::{Read, Write};
 use crate::{Endpoint, NoBody};
 
-pub const GET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/settings",
-    Read(Settings),
-    "settings.get",
-)
-.openapi("getSettings", "Show the settings")
-.parameters(&[TAILNET]);
+pub const GET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/settings", Read(Settings), "settings.get")
+        .openapi("getSettings", "Show the settings")
+        .parameters(&[TAILNET]);
 
-pub const UPDATE_SETTINGS: Endpoint<UpdateRequest, SettingsJson, 1> = Endpoint::v2(
-    Patch,
-    "/tailnet/{tailnet}/settings",
-    Write(Settings),
-    "settings.update",
-)
-.openapi("updateSettings", "Change some settings")
-.parameters(&[TAILNET]);
+pub const UPDATE_SETTINGS: Endpoint<UpdateRequest, SettingsJson, 1> =
+    Endpoint::v2(Patch, "/tailnet/{tailnet}/settings", Write(Settings), "settings.update")
+        .openapi("updateSettings", "Change some settings")
+        .parameters(&[TAILNET]);
 
-pub const RESET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> = Endpoint::v2(
-    Delete,
-    "/tailnet/{tailnet}/settings",
-    Write(Settings),
-    "settings.reset",
-)
-.openapi(
-    "resetSettings",
-    "Use the configuration file again, and turn off device approval",
-)
-.parameters(&[TAILNET]);
+pub const RESET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> =
+    Endpoint::v2(Delete, "/tailnet/{tailnet}/settings", Write(Settings), "settings.reset")
+        .openapi("resetSettings", "Use the configuration file again, and turn off device approval")
+        .parameters(&[TAILNET]);
 
 /// New values by the names of their settings.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -26,17 +26,10 @@ pub const CREATE_TAILNET: Endpoint<NewTailnet, CreatedTailnet, 1> =
         .parameters(&[ORGANIZATION])
         .validated_field("body.displayName");
 
-pub const DELETE_TAILNET: Endpoint<NoBody, Empty, 1> = Endpoint::v2(
-    Delete,
-    "/tailnet/{tailnet}",
-    Operate(Settings),
-    "tailnet.delete",
-)
-.openapi(
-    "deleteTailnet",
-    "Delete the caller's tailnet; needs the scope all",
-)
-.parameters(&[TAILNET]);
+pub const DELETE_TAILNET: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v2(Delete, "/tailnet/{tailnet}", Operate(Settings), "tailnet.delete")
+        .openapi("deleteTailnet", "Delete the caller's tailnet; needs the scope all")
+        .parameters(&[TAILNET]);
 
 /// It has no other member, such as a cursor: Tailscale's Go client 2.12.0 would fail to decode it.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

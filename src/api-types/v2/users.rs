@@ -13,11 +13,8 @@ use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody};
 
 const ID: Parameter = path("id", Kind::Id, "Id of the user.");
-const TYPE: Parameter = query(
-    "type",
-    Kind::OneOf(&["all", "member", "shared"]),
-    "Only users of this type.",
-);
+const TYPE: Parameter =
+    query("type", Kind::OneOf(&["all", "member", "shared"]), "Only users of this type.");
 const ROLE: Parameter = query("role", Kind::Text, "Only users with this role.");
 
 pub const LIST_USERS: Endpoint<NoBody, UsersResponse, 1> =

@@ -14,23 +14,15 @@ use crate::{Empty, Endpoint, NoBody};
 
 const ID: Parameter = path("id", Kind::Text, "Id of the webhook.");
 
-pub const LIST_WEBHOOKS: Endpoint<NoBody, WebhooksResponse, 1> = Endpoint::v2(
-    Get,
-    "/tailnet/{tailnet}/webhooks",
-    Read(Webhooks),
-    "webhook.list",
-)
-.openapi("listWebhooks", "List webhooks")
-.parameters(&[TAILNET]);
+pub const LIST_WEBHOOKS: Endpoint<NoBody, WebhooksResponse, 1> =
+    Endpoint::v2(Get, "/tailnet/{tailnet}/webhooks", Read(Webhooks), "webhook.list")
+        .openapi("listWebhooks", "List webhooks")
+        .parameters(&[TAILNET]);
 
-pub const CREATE_WEBHOOK: Endpoint<CreateRequest, WebhookJson, 1> = Endpoint::v2(
-    Post,
-    "/tailnet/{tailnet}/webhooks",
-    Write(Webhooks),
-    "webhook.create",
-)
-.openapi("createWebhook", "Create a webhook")
-.parameters(&[TAILNET]);
+pub const CREATE_WEBHOOK: Endpoint<CreateRequest, WebhookJson, 1> =
+    Endpoint::v2(Post, "/tailnet/{tailnet}/webhooks", Write(Webhooks), "webhook.create")
+        .openapi("createWebhook", "Create a webhook")
+        .parameters(&[TAILNET]);
 
 pub const GET_WEBHOOK: Endpoint<NoBody, WebhookJson, 1> =
     Endpoint::v2(Get, "/webhooks/{id}", Read(Webhooks), "webhook.get")
@@ -53,14 +45,10 @@ pub const TEST_WEBHOOK: Endpoint<NoBody, Empty, 1> =
         .parameters(&[ID])
         .status(202);
 
-pub const ROTATE_SECRET: Endpoint<NoBody, WebhookJson, 1> = Endpoint::v2(
-    Post,
-    "/webhooks/{id}/rotate",
-    Write(Webhooks),
-    "webhook.rotate",
-)
-.openapi("rotateWebhookSecret", "Replace the secret of a webhook")
-.parameters(&[ID]);
+pub const ROTATE_SECRET: Endpoint<NoBody, WebhookJson, 1> =
+    Endpoint::v2(Post, "/webhooks/{id}/rotate", Write(Webhooks), "webhook.rotate")
+        .openapi("rotateWebhookSecret", "Replace the secret of a webhook")
+        .parameters(&[ID]);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

@@ -36,31 +36,18 @@ async fn list(
         Some(id) => state.user(id).map(|user| user.login_name()),
         None => Some(stored.clone()),
     };
-    let shown = |all: &[String]| {
-        all.iter()
-            .filter(|_| view.reads_all())
-            .filter_map(name)
-            .collect()
-    };
-    let groups = state
-        .requestable_groups()
-        .iter()
-        .map(|it| RequestableGroupJson {
-            name: it.name.clone(),
-            description: it.description.clone(),
-            max_duration_ms: it.max_duration_ms,
-            requesters: shown(&it.requesters),
-            approvers: shown(&it.approvers),
-            can_request: is_listed(
-                &it.requesters,
-                &view.matched(&it.name, caller.person().ok()),
-            ),
-        });
+    let shown = |all: &[String]| all.iter().filter(|_| view.reads_all()).filter_map(name).collect();
+    let groups = state.requestable_groups().iter().map(|it| RequestableGroupJson {
+        name: it.name.clone(),
+        description: it.description.clone(),
+        max_duration_ms: it.max_duration_ms,
+        requesters: shown(&it.requesters),
+        approvers: shown(&it.approvers),
+        can_request: is_listed(&it.requesters, &view.matched(&it.name, caller.person().ok())),
+    });
     let groups =
         groups.filter(|it| it.can_request || view.reads_all() || view.is_approver(&it.name));
-    Ok(Json(RequestableGroups {
-        groups: groups.collect(),
-    }))
+    Ok(Json(RequestableGroups { groups: groups.collect() }))
 }
 
 async fn put(
@@ -85,9 +72,7 @@ async fn put(
         description: body.description,
         name,
     });
-    api.cluster
-        .propose(PutRequestableGroup { group }.into())
-        .await?;
+    api.cluster.propose(PutRequestableGroup { group }.into()).await?;
     Ok(Json(Empty {}))
 }
 
@@ -95,8 +80,6 @@ async fn delete(
     AxumState(api): AxumState<ApiState>,
     Path(name): Path<String>,
 ) -> Result<Json<Empty>, ApiError> {
-    api.cluster
-        .propose(DeleteRequestableGroup { name }.into())
-        .await?;
+    api.cluster.propose(DeleteRequestableGroup { name }.into()).await?;
     Ok(Json(Empty {}))
 }

@@ -23,22 +23,13 @@ async fn an_approved_request_opens_the_rules_of_its_group() {
     let explain = "/policy/explain?src=laptop&dst=db:5432";
     let text = tailnet.ok("GET", explain, json!({})).await.to_string();
     assert!(text.contains("you can request group:prod"), "{text}");
-    assert_eq!(
-        ask(&tailnet, &ann, "group:prod").await.1["state"],
-        "waiting"
-    );
+    assert_eq!(ask(&tailnet, &ann, "group:prod").await.1["state"], "waiting");
     let (_, approved) = call(&tailnet, &bob, "POST /access/request/1/approve", json!({})).await;
-    assert_eq!(
-        (&approved["state"], &approved["decidedBy"]),
-        (&json!("active"), &json!("bob"))
-    );
+    assert_eq!((&approved["state"], &approved["decidedBy"]), (&json!("active"), &json!("bob")));
     assert!(approved.get("warnings").is_none(), "{approved}");
     let found = get(&tailnet, &ann, "/me/reachable?name=d").await;
     assert_eq!(found["destinations"][0]["name"], "db");
-    assert_eq!(
-        status(&tailnet, &ann, "POST /access/request/1/end").await,
-        200
-    );
+    assert_eq!(status(&tailnet, &ann, "POST /access/request/1/end").await, 200);
     let found = get(&tailnet, &ann, "/me/reachable?name=d").await;
     assert_eq!(found["destinations"], json!([]));
 }
@@ -61,15 +52,9 @@ async fn nobody_approves_their_own_request() {
     let body = json!({"scopes": ["policy_file"], "lifetimeMs": 60_000});
     let (_, made) = call(&tailnet, &bob, "POST /apikey/scoped", body).await;
     for key in [&bob, made["apiKey"].as_str().unwrap()] {
-        assert_eq!(
-            status(&tailnet, key, "POST /access/request/1/approve").await,
-            403
-        );
+        assert_eq!(status(&tailnet, key, "POST /access/request/1/approve").await, 403);
         let grant = json!({"user": 2, "group": "group:prod", "reason": "x", "durationMs": 1000});
-        assert_eq!(
-            call(&tailnet, key, "POST /access/grant", grant).await.0,
-            403
-        );
+        assert_eq!(call(&tailnet, key, "POST /access/grant", grant).await.0, 403);
     }
 }
 
@@ -77,27 +62,17 @@ async fn nobody_approves_their_own_request() {
 async fn foreign_groups_and_requests_get_the_answers_for_absent_ones() {
     let (tailnet, [ann, _, carol]) = with_group().await;
     ask(&tailnet, &ann, "group:prod").await;
-    assert_eq!(
-        get(&tailnet, &carol, "/access/group").await["groups"],
-        json!([])
-    );
-    assert_eq!(
-        get(&tailnet, &carol, "/access/request").await["requests"],
-        json!([])
-    );
-    let (hidden, absent) = (
-        ask(&tailnet, &carol, "group:prod").await,
-        ask(&tailnet, &carol, "group:none").await,
-    );
+    assert_eq!(get(&tailnet, &carol, "/access/group").await["groups"], json!([]));
+    assert_eq!(get(&tailnet, &carol, "/access/request").await["requests"], json!([]));
+    let (hidden, absent) =
+        (ask(&tailnet, &carol, "group:prod").await, ask(&tailnet, &carol, "group:none").await);
     assert_eq!(
         (hidden.0, hidden.1.to_string().replace("prod", "none")),
         (404, absent.1.to_string())
     );
-    for request in [
-        "GET /access/request/ID",
-        "POST /access/request/ID/approve",
-        "POST /access/request/ID/end",
-    ] {
+    for request in
+        ["GET /access/request/ID", "POST /access/request/ID/approve", "POST /access/request/ID/end"]
+    {
         for id in ["1", "2"] {
             let (status, body) =
                 call(&tailnet, &carol, &request.replace("ID", id), json!({})).await;

@@ -32,9 +32,7 @@ pub async fn trim(cluster: &Cluster, retention: AuditRetention, now: Timestamp) 
     let AuditRetention { age_max, bytes_max } = retention;
     let next = || {
         let state = cluster.state();
-        state
-            .audit_log()
-            .trim_command(age_max, bytes_max, cluster.replica_id(), now)
+        state.audit_log().trim_command(age_max, bytes_max, cluster.replica_id(), now)
     };
     for limits in std::iter::from_fn(next).take(COMMANDS_MAX) {
         if let Err(error) = cluster.propose(Op::TrimAudit(limits)).await {

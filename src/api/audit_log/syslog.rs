@@ -42,11 +42,8 @@ impl Exporter {
         let (mut last_id, mut socket) = (self.read_position().await, None);
         let mut has_failed = false;
         loop {
-            let sent = timeout(
-                BATCH_TIMEOUT,
-                self.send_batch(&address, &mut socket, last_id),
-            )
-            .await;
+            let sent =
+                timeout(BATCH_TIMEOUT, self.send_batch(&address, &mut socket, last_id)).await;
             match sent.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                 Ok(id) => {
                     (last_id, has_failed) = (id, false);
@@ -123,9 +120,7 @@ impl Exporter {
         };
         let (priority, json) = (FACILITY | severity, serde_json::to_string(record)?);
         let (time, host) = (record.time, &self.host_name);
-        Ok(format!(
-            "<{priority}>1 {time} {host} hydrascale - audit - {json}"
-        ))
+        Ok(format!("<{priority}>1 {time} {host} hydrascale - audit - {json}"))
     }
 }
 

@@ -17,13 +17,7 @@ async fn a_record_has_the_values_before_and_after() {
     tailnet.node("alice", "laptop", &[]).await;
     for (path, object, field, before, after) in [
         ("/node/1/rename/desk", "node 1", "name", "laptop", "desk"),
-        (
-            "/user/1/role/it-admin",
-            "user 1",
-            "role",
-            "member",
-            "it-admin",
-        ),
+        ("/user/1/role/it-admin", "user 1", "role", "member", "it-admin"),
         ("/user/1/suspend", "user 1", "suspended by", "", "admin"),
     ] {
         tailnet.ok("POST", path, json!({})).await;
@@ -40,10 +34,7 @@ async fn an_edited_or_removed_record_is_detected() {
     let mut removed = records.clone();
     removed.remove(1);
     assert_eq!(verify(&removed), Err(VerifyError::Removed(1, 3)));
-    assert_eq!(
-        verify(&[&records[..], &records[3..]].concat()),
-        Err(VerifyError::Order(4))
-    );
+    assert_eq!(verify(&[&records[..], &records[3..]].concat()), Err(VerifyError::Order(4)));
     let edits: [fn(&mut AuditRecord); 4] = [
         |record| record.actor = "another".to_owned(),
         |record| record.changes.clear(),
@@ -69,10 +60,7 @@ async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported(
     assert_eq!(records.remove(2).chain, "refusals");
     assert_eq!(verify(&records), Err(VerifyError::Removed(2, 4)));
 
-    let limits = AuditRetention {
-        age_max: Duration::from_secs(1),
-        bytes_max: u64::MAX,
-    };
+    let limits = AuditRetention { age_max: Duration::from_secs(1), bytes_max: u64::MAX };
     tailnet.control.advance(Duration::from_secs(7200));
     tailnet.user("carol").await;
     retention::trim(&tailnet.cluster, limits, tailnet.control.now()).await;
@@ -82,10 +70,7 @@ async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported(
     let truncated = |name: &str| Err(VerifyError::Truncated(name.to_owned()));
     assert_eq!(verify(&records[1..]), truncated("refusals"));
     assert_eq!(verify(&records[..2]), truncated("changes"));
-    assert_eq!(
-        verify(&[records[0].clone(), records[2].clone()]),
-        truncated("changes")
-    );
+    assert_eq!(verify(&[records[0].clone(), records[2].clone()]), truncated("changes"));
 }
 
 #[tokio::test]
@@ -133,8 +118,6 @@ async fn export(tailnet: &TestTailnet) -> Vec<AuditRecord> {
 /// Returns the number of verified records.
 fn verify(records: &[AuditRecord]) -> Result<u64, VerifyError> {
     let mut verifier = Verifier::default();
-    records
-        .iter()
-        .try_for_each(|record| verifier.push(record))?;
+    records.iter().try_for_each(|record| verifier.push(record))?;
     Ok(verifier.finish()?.iter().map(|chain| chain.records).sum())
 }

@@ -13,10 +13,7 @@ use super::super::error::ApiError;
 use super::super::state::ApiState;
 
 fn changed(api: &ApiState, leader: ReplicaId) -> Json<MembershipChanged> {
-    Json(MembershipChanged {
-        leader,
-        membership_index: api.cluster.status().membership_index,
-    })
+    Json(MembershipChanged { leader, membership_index: api.cluster.status().membership_index })
 }
 
 /// Makes a replica a voter, once it has caught up.
@@ -33,24 +30,9 @@ pub(super) async fn demote(
     id: Path<String>,
     JsonBody(body): JsonBody<DemoteMember>,
 ) -> Result<Json<MembershipChanged>, ApiError> {
-    let DemoteMember {
-        spare,
-        expected_membership,
-    } = body;
-    let role = if spare {
-        MemberChange::Spare
-    } else {
-        MemberChange::Demote
-    };
-    change(
-        api,
-        &id,
-        ChangeMember {
-            expected_membership,
-        },
-        role,
-    )
-    .await
+    let DemoteMember { spare, expected_membership } = body;
+    let role = if spare { MemberChange::Spare } else { MemberChange::Demote };
+    change(api, &id, ChangeMember { expected_membership }, role).await
 }
 
 /// Removes a replica permanently; it stops when it learns of the removal.
@@ -80,10 +62,8 @@ pub(super) async fn replace(
     Path(id): Path<String>,
     JsonBody(body): JsonBody<ReplaceMember>,
 ) -> Result<Json<MembershipChanged>, ApiError> {
-    let change = MemberChange::Replace {
-        id: ReplicaId(parse_id(&id, "path.id")?),
-        with: body.with,
-    };
+    let change =
+        MemberChange::Replace { id: ReplicaId(parse_id(&id, "path.id")?), with: body.with };
     let expected = body.expected_membership;
     let leader = api.cluster.change_member(change, expected).await?;
     Ok(changed(&api, leader))

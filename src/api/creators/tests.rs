@@ -9,9 +9,7 @@ use crate::tests::permissions::{call, person, start};
 async fn tailnet() -> (TestTailnet, String) {
     let tailnet = start().await;
     let policy = "{\n\"tagOwners\": {\"tag:ci\": [\"admin@\"]}, \"grants\": []}";
-    tailnet
-        .ok("PUT", "/policy", json!({"policy": policy}))
-        .await;
+    tailnet.ok("PUT", "/policy", json!({"policy": policy})).await;
     let admin = person(&tailnet, "admin").await;
     let key = json!({"aclTags": ["tag:ci"], "expiration": tailnet.after(Duration::from_secs(60))});
     assert_eq!(call(&tailnet, &admin, "POST /preauthkey", key).await.0, 200);
@@ -23,20 +21,14 @@ async fn tailnet() -> (TestTailnet, String) {
 #[tokio::test]
 async fn a_plain_deletion_says_what_it_leaves_and_a_revocation_can_follow() {
     let (tailnet, _) = tailnet().await;
-    let deleted = tailnet
-        .ok("DELETE", "/apikey/010101010101", json!({}))
-        .await;
+    let deleted = tailnet.ok("DELETE", "/apikey/010101010101", json!({})).await;
     let warning = "what api-key:1 has created stays: 1 of the kind auth-key, 1 of the kind client; if \
                    it was stolen, run `credentials revoke api-key:1`";
     assert_eq!(deleted["warnings"], json!([warning]));
-    let preview = tailnet
-        .ok("GET", "/lineage/api-key:010101010101", json!({}))
-        .await;
+    let preview = tailnet.ok("GET", "/lineage/api-key:010101010101", json!({})).await;
     assert_eq!(preview["creators"][0]["name"], "user 1 (admin)");
     assert_eq!(preview["descendants"][0]["details"], "tag:ci");
-    let revoked = tailnet
-        .ok("POST", "/credential/api-key:1/revoke", json!({}))
-        .await;
+    let revoked = tailnet.ok("POST", "/credential/api-key:1/revoke", json!({})).await;
     assert_eq!(revoked["ended"].as_array().unwrap().len(), 2, "{revoked}");
     assert_eq!(tailnet.call("GET", "/lineage/node:9", None).await.0, 404);
 }
@@ -45,48 +37,15 @@ async fn a_plain_deletion_says_what_it_leaves_and_a_revocation_can_follow() {
 async fn offboarding_lists_the_mentions_and_warns_of_a_kept_secret_until_it_is_rotated() {
     let (tailnet, client) = tailnet().await;
     let preview = tailnet.ok("GET", "/user/1/offboard", json!({})).await;
-    assert_eq!(
-        preview["leftovers"].as_array().unwrap().len(),
-        3,
-        "{preview}"
-    );
-    assert_eq!(
-        preview["mentions"],
-        json!([r#"line 2, column 26: "admin@""#])
-    );
-    assert_eq!(
-        tailnet
-            .call("POST", "/user/1/offboard", Some(json!({})))
-            .await
-            .0,
-        400
-    );
+    assert_eq!(preview["leftovers"].as_array().unwrap().len(), 3, "{preview}");
+    assert_eq!(preview["mentions"], json!([r#"line 2, column 26: "admin@""#]));
+    assert_eq!(tailnet.call("POST", "/user/1/offboard", Some(json!({}))).await.0, 400);
     let body = json!({"end": ["all"], "handOver": ["client"]});
     let done = tailnet.ok("POST", "/user/1/offboard", body).await;
-    assert!(
-        done["warnings"][0]
-            .as_str()
-            .unwrap()
-            .contains("oauth-clients rotate"),
-        "{done}"
-    );
-    let rotated = tailnet
-        .ok("POST", &format!("/oauth-client/{client}/rotate"), json!({}))
-        .await;
-    assert!(
-        rotated["key"]
-            .as_str()
-            .unwrap()
-            .starts_with(&format!("hskey-client-{client}-"))
-    );
-    assert_eq!(
-        tailnet
-            .cluster
-            .state()
-            .exposed_secrets(tailnet.control.now())
-            .count(),
-        0
-    );
+    assert!(done["warnings"][0].as_str().unwrap().contains("oauth-clients rotate"), "{done}");
+    let rotated = tailnet.ok("POST", &format!("/oauth-client/{client}/rotate"), json!({})).await;
+    assert!(rotated["key"].as_str().unwrap().starts_with(&format!("hskey-client-{client}-")));
+    assert_eq!(tailnet.cluster.state().exposed_secrets(tailnet.control.now()).count(), 0);
 }
 
 #[tokio::test]
@@ -100,10 +59,7 @@ async fn only_the_local_socket_names_the_creator_of_a_client() {
     assert_eq!(tailnet.call("POST", path, Some(client(2))).await.0, 404);
     tailnet.ok("POST", path, client(1)).await;
     let preview = tailnet.ok("GET", "/user/1/offboard", json!({})).await;
-    assert_eq!(
-        preview["leftovers"][1]["entity"]["kind"], "client",
-        "{preview}"
-    );
+    assert_eq!(preview["leftovers"][1]["entity"]["kind"], "client", "{preview}");
 }
 
 #[tokio::test]
@@ -112,14 +68,8 @@ async fn a_policy_that_removes_a_tag_in_use_gets_a_warning_once() {
     let warning =
         "tag:ci has left tagOwners and joins no new node, but these still have it: auth-key:1";
     for (policy, is_new) in [(r#"{"grants": []}"#, true), (r#"{"grants": [ ]}"#, false)] {
-        let answer = tailnet
-            .ok("PUT", "/policy", json!({"policy": policy}))
-            .await;
-        assert_eq!(
-            answer["warnings"].to_string().contains(warning),
-            is_new,
-            "{answer}"
-        );
+        let answer = tailnet.ok("PUT", "/policy", json!({"policy": policy})).await;
+        assert_eq!(answer["warnings"].to_string().contains(warning), is_new, "{answer}");
     }
 }
 
@@ -139,9 +89,6 @@ async fn a_refusal_by_a_rule_on_rights_is_audited_with_its_reason_but_invalid_in
         let record = &page["records"][0];
         let text = record["reason"].as_str().unwrap();
         assert_eq!(record["result"], "refused", "{record}");
-        assert!(
-            text.contains(reason) && !text.contains("hunter2"),
-            "{record}"
-        );
+        assert!(text.contains(reason) && !text.contains("hunter2"), "{record}");
     }
 }

@@ -43,9 +43,7 @@ async fn list(
 ) -> Json<ProfilesResponse> {
     let policy = api.cluster.policy(&state).await;
     let profiles = state.dns_profiles().iter();
-    Json(ProfilesResponse {
-        profiles: profiles.map(|it| show(&state, &policy, it)).collect(),
-    })
+    Json(ProfilesResponse { profiles: profiles.map(|it| show(&state, &policy, it)).collect() })
 }
 
 fn show(state: &State, policy: &ParsedPolicy, profile: &DnsProfile) -> ProfileJson {
@@ -65,15 +63,11 @@ async fn set(
     JsonBody(body): JsonBody<ProfileRequest>,
 ) -> Result<Json<ProfileResponse>, ApiError> {
     let profile = parse(target, body)?;
-    let op = PutDnsProfile {
-        profile: Some(profile.clone()),
-    };
+    let op = PutDnsProfile { profile: Some(profile.clone()) };
     api.cluster.propose(op.into()).await?;
     let state = api.cluster.state();
     let policy = api.cluster.policy(&state).await;
-    Ok(Json(ProfileResponse {
-        profile: show(&state, &policy, &profile),
-    }))
+    Ok(Json(ProfileResponse { profile: show(&state, &policy, &profile) }))
 }
 
 fn parse(target: String, body: ProfileRequest) -> Result<DnsProfile, ApiError> {
@@ -85,10 +79,7 @@ fn parse(target: String, body: ProfileRequest) -> Result<DnsProfile, ApiError> {
                       domain, or delete the profile";
         return Err(ApiError::bad_request(detail).at("body"));
     }
-    let split = body
-        .split
-        .into_iter()
-        .map(|(name, list)| (name, Some(list)));
+    let split = body.split.into_iter().map(|(name, list)| (name, Some(list)));
     Ok(DnsProfile {
         target,
         priority: body.priority.unwrap_or(DEFAULT_PRIORITY),
@@ -114,9 +105,7 @@ async fn delete(
     AxumState(api): AxumState<ApiState>,
     Path(target): Path<String>,
 ) -> Result<Json<Empty>, ApiError> {
-    api.cluster
-        .propose(DeleteDnsProfile { target }.into())
-        .await?;
+    api.cluster.propose(DeleteDnsProfile { target }.into()).await?;
     Ok(Json(Empty {}))
 }
 
@@ -126,10 +115,7 @@ async fn of_node(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Result<Json<NodeDns>, ApiError> {
-    caller.require(
-        Rights::read(Area::Devices),
-        "reading the DNS settings of a node",
-    )?;
+    caller.require(Rights::read(Area::Devices), "reading the DNS settings of a node")?;
     let basis = api.basis().await?;
     let node = find(&basis.state, &id)?;
     let now = basis.state.effective_now(api.clock.now());
@@ -175,9 +161,7 @@ mod tests {
 
     async fn set_groups(tailnet: &TestTailnet, groups: Value) -> Value {
         let policy = json!({"groups": groups, "grants": []}).to_string();
-        tailnet
-            .ok("PUT", "/policy", json!({ "policy": policy }))
-            .await
+        tailnet.ok("PUT", "/policy", json!({ "policy": policy })).await
     }
 
     #[tokio::test]
@@ -188,11 +172,7 @@ mod tests {
             ("group:", profile(), "path.target"),
             ("tag:Web", profile(), "path.target"),
             ("tag:web", json!({"priority": 1}), "body"),
-            (
-                "tag:web",
-                json!({"nameservers": [{"address": "x"}]}),
-                "body.nameservers",
-            ),
+            ("tag:web", json!({"nameservers": [{"address": "x"}]}), "body.nameservers"),
             ("tag:web", json!({"splitDNS": {"a b": []}}), "body.splitDNS"),
             ("tag:web", json!({"searchPaths": ["*"]}), "body.searchPaths"),
         ] {
@@ -209,9 +189,7 @@ mod tests {
         let tailnet = TestTailnet::new().await;
         let warns = |warnings: &Value| warnings.to_string().contains("profile of group:eng");
         let status = async || tailnet.call("GET", "/cluster/status", None).await.1;
-        assert!(warns(
-            &tailnet.ok("PUT", ENG, profile()).await["profile"]["warnings"]
-        ));
+        assert!(warns(&tailnet.ok("PUT", ENG, profile()).await["profile"]["warnings"]));
         assert!(warns(&status().await["warnings"]));
         set_groups(&tailnet, json!({"group:eng": []})).await;
         assert!(!warns(&status().await["warnings"]));

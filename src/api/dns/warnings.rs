@@ -12,9 +12,7 @@ const WARNINGS_MAX: usize = 10;
 pub(crate) async fn warnings(cluster: &Cluster) -> Vec<String> {
     let state = &cluster.state();
     let profiles = profile_warnings(cluster, state).await;
-    let aliases = state
-        .dns_aliases()
-        .filter_map(|it| alias_warning(state, it));
+    let aliases = state.dns_aliases().filter_map(|it| alias_warning(state, it));
     aliases.take(WARNINGS_MAX).chain(profiles).collect()
 }
 
@@ -35,11 +33,7 @@ pub(super) fn profile_warning(
     policy: &ParsedPolicy,
     target: &str,
 ) -> Option<String> {
-    let has_tag = || {
-        state
-            .nodes()
-            .any(|node| node.tags.iter().any(|it| it == target))
-    };
+    let has_tag = || state.nodes().any(|node| node.tags.iter().any(|it| it == target));
     let cause = if policy.has_group_or_tag(target) || has_tag() {
         return None;
     } else if target.starts_with("tag:") {

@@ -30,10 +30,8 @@ impl World {
     async fn new() -> Self {
         let first = TestTailnet::new().await;
         let api = first.api_state(Access::ApiKey);
-        let (mut tailnets, mut routers) = (
-            BTreeMap::from([("default", first.cluster.clone())]),
-            BTreeMap::new(),
-        );
+        let (mut tailnets, mut routers) =
+            (BTreeMap::from([("default", first.cluster.clone())]), BTreeMap::new());
         for name in &NAMES[1..] {
             let cluster = first.cluster.create_tailnet(name).await;
             let streams = api.streams.for_tailnet(
@@ -46,10 +44,8 @@ impl World {
                 &WebhookOptions::for_tests(),
                 (Default::default(), ""),
             );
-            let quotas = vec![pb::QuotaValue {
-                quota: pb::Quota::ChangesPerSecond.into(),
-                max: 1_000_000,
-            }];
+            let quotas =
+                vec![pb::QuotaValue { quota: pb::Quota::ChangesPerSecond.into(), max: 1_000_000 }];
             first
                 .propose(pb::UpdateTailnet {
                     id: cluster.state().id().0,
@@ -61,26 +57,15 @@ impl World {
             tailnets.insert(*name, cluster);
         }
         for (device, (name, cluster)) in (1..).zip(&tailnets) {
-            let (name, auth_id) = (
-                format!("{name}-secret"),
-                format!("hskey-authreq-{device:024x}"),
-            );
+            let (name, auth_id) =
+                (format!("{name}-secret"), format!("hskey-authreq-{device:024x}"));
             let user_id = cluster.ok(op::create_user(&name)).await.id;
             cluster.ok(op::set_role(user_id, pb::UserRole::Owner)).await;
             let hostinfo_json = json!({ "Hostname": name }).to_string().into();
             cluster
-                .ok(pb::StartLogin {
-                    hostinfo_json,
-                    ..login(&auth_id, device, device + 100)
-                })
+                .ok(pb::StartLogin { hostinfo_json, ..login(&auth_id, device, device + 100) })
                 .await;
-            cluster
-                .ok(pb::ApproveLogin {
-                    auth_id,
-                    user_id,
-                    ..Default::default()
-                })
-                .await;
+            cluster.ok(pb::ApproveLogin { auth_id, user_id, ..Default::default() }).await;
         }
         let open: OpenRoutes =
             Arc::new(move |id| Box::pin(std::future::ready(routers.get(&id).cloned())));
@@ -88,12 +73,7 @@ impl World {
             with_further_tailnets(crate::router(api.clone()), api, Arc::clone(&open))
         };
         let (local, remote) = (front(api.local()), front(api));
-        Self {
-            _first: first,
-            tailnets,
-            remote,
-            local,
-        }
+        Self { _first: first, tailnets, remote, local }
     }
 
     /// Returns a new API key of a tailnet.
@@ -102,10 +82,7 @@ impl World {
         let secret = SecretText::from_random(SecretKind::ApiKey, rand::random(), &rand::random());
         let op = pb::CreateApiKey {
             prefix: secret.prefix().to_owned(),
-            secret_hash: secret
-                .hash(cluster.state().secret_pepper().unwrap())
-                .to_vec()
-                .into(),
+            secret_hash: secret.hash(cluster.state().secret_pepper().unwrap()).to_vec().into(),
             scopes: scopes.iter().map(|it| (*it).to_owned()).collect(),
             ..Default::default()
         };
@@ -117,9 +94,8 @@ impl World {
     /// a text is a form.
     async fn send(&self, key: &str, line: &str, body: &Value) -> (u16, String) {
         let (method, uri) = line.split_once(' ').unwrap();
-        let mut request = Request::builder()
-            .method(Method::from_bytes(method.as_bytes()).unwrap())
-            .uri(uri);
+        let mut request =
+            Request::builder().method(Method::from_bytes(method.as_bytes()).unwrap()).uri(uri);
         if body.is_string() {
             request = request.header("content-type", "application/x-www-form-urlencoded");
         } else if !key.is_empty() {
@@ -128,14 +104,8 @@ impl World {
         // Each request has its own source, so that refusals reach no limit.
         let source =
             ClientAddress(std::net::Ipv4Addr::from(rand::random::<u32>() >> 8 | 11 << 24).into());
-        let body = body
-            .as_str()
-            .map_or_else(|| body.to_string(), str::to_owned);
-        let routes = if key.is_empty() {
-            &self.local
-        } else {
-            &self.remote
-        };
+        let body = body.as_str().map_or_else(|| body.to_string(), str::to_owned);
+        let routes = if key.is_empty() { &self.local } else { &self.remote };
         let response = routes
             .clone()
             .oneshot(request.extension(source).body(Body::from(body)).unwrap())
@@ -159,10 +129,7 @@ impl World {
     /// Returns the rows of a tailnet, except the records of refused requests.
     fn rows(&self, tailnet: &str) -> Vec<hydrascale_machine::Row> {
         let state = self.tailnets[tailnet].state();
-        state
-            .rows()
-            .filter(|row| table_name(&row.key) != Some("audit"))
-            .collect()
+        state.rows().filter(|row| table_name(&row.key) != Some("audit")).collect()
     }
 }
 
@@ -183,40 +150,21 @@ impl Names {
             _ if placeholder.to_lowercase().contains("id") => id.clone(),
             _ => name.clone(),
         });
-        let prefix = if is_in_path {
-            format!("/t/{tailnet}")
-        } else {
-            String::new()
-        };
+        let prefix = if is_in_path { format!("/t/{tailnet}") } else { String::new() };
         let body = json!({ "user": id, "userId": id, "nodeId": id, "nodeIds": [id] });
-        (
-            format!("{} {prefix}{}", route.method.as_str(), route.fill(values)),
-            body,
-        )
+        (format!("{} {prefix}{}", route.method.as_str(), route.fill(values)), body)
     }
 
     fn without(&self, text: &str) -> String {
-        text.replace(&self.name, "NAME")
-            .replace(&self.id, "ID")
-            .replace(&self.tailnet, "TAILNET")
+        text.replace(&self.name, "NAME").replace(&self.id, "ID").replace(&self.tailnet, "TAILNET")
     }
 }
 
 /// Calls every route with the IDs of the victim's objects, at the plain URL and at the victim's.
 async fn attack(attacker: &str, scopes: &[&str], victim: &str) {
     let world = World::new().await;
-    let id = world.tailnets[victim]
-        .state()
-        .nodes()
-        .next()
-        .unwrap()
-        .id
-        .to_string();
-    let real = Names {
-        tailnet: victim.to_owned(),
-        id,
-        name: format!("{victim}-secret"),
-    };
+    let id = world.tailnets[victim].state().nodes().next().unwrap().id.to_string();
+    let real = Names { tailnet: victim.to_owned(), id, name: format!("{victim}-secret") };
     let absent = Names {
         tailnet: "void".to_owned(),
         id: "7777777777".to_owned(),
@@ -228,10 +176,8 @@ async fn attack(attacker: &str, scopes: &[&str], victim: &str) {
         for is_in_path in [true, false] {
             let mut answers = Vec::new();
             for names in [&real, &absent] {
-                let ((line, body), key) = (
-                    names.request(route, is_in_path),
-                    world.key(attacker, scopes).await,
-                );
+                let ((line, body), key) =
+                    (names.request(route, is_in_path), world.key(attacker, scopes).await);
                 let (status, text) = world.send(&key, &line, &body).await;
                 let may_repeat = names.name == real.name && !line.contains(&real.name);
                 assert!(
@@ -247,16 +193,9 @@ async fn attack(attacker: &str, scopes: &[&str], victim: &str) {
                 answers.push((status, names.without(&text)));
             }
             let names_object = is_in_path
-                || route
-                    .path
-                    .replace("{tailnet}", "")
-                    .replace("{organization}", "")
-                    .contains('{');
+                || route.path.replace("{tailnet}", "").replace("{organization}", "").contains('{');
             let (line, _) = real.request(route, is_in_path);
-            assert!(
-                !names_object || answers[0].0 == answers[1].0,
-                "{line}: {answers:?}"
-            );
+            assert!(!names_object || answers[0].0 == answers[1].0, "{line}: {answers:?}");
             // A short ID also occurs in other words.
             assert!(
                 !names_object
@@ -265,10 +204,7 @@ async fn attack(attacker: &str, scopes: &[&str], victim: &str) {
                     || answers[0] == answers[1],
                 "{line}: {answers:?}"
             );
-            assert!(
-                !is_in_path || [401, 403].contains(&answers[0].0),
-                "{line}: {answers:?}"
-            );
+            assert!(!is_in_path || [401, 403].contains(&answers[0].0), "{line}: {answers:?}");
         }
     }
     assert!(world.rows(victim) == before, "the victim has changed");
@@ -295,9 +231,7 @@ async fn a_key_decides_its_tailnet_at_the_plain_url() {
     for name in NAMES {
         let key = world.key(name, &[]).await;
         for prefix in [String::new(), format!("/t/{name}")] {
-            let users = world
-                .ok(&key, &format!("GET {prefix}/api/v1/user"), json!({}))
-                .await;
+            let users = world.ok(&key, &format!("GET {prefix}/api/v1/user"), json!({})).await;
             assert_eq!(users["users"][0]["name"], format!("{name}-secret"));
         }
     }
@@ -311,17 +245,11 @@ async fn the_routes_of_operators_do_not_exist_in_a_further_tailnet() {
         .iter()
         .filter(|it| it.permission.rights().within(Rights::OF_OPERATORS) != Rights::NONE);
     for route in of_operators {
-        let line = format!(
-            "{} {}",
-            route.method.as_str(),
-            route.fill(std::iter::repeat("1".to_owned()))
-        );
+        let line =
+            format!("{} {}", route.method.as_str(), route.fill(std::iter::repeat("1".to_owned())));
         assert_eq!(world.status(&key, &line).await, 404, "{line}");
     }
-    assert_eq!(
-        world.status("", "GET /t/acme/api/v1/cluster/status").await,
-        400
-    );
+    assert_eq!(world.status("", "GET /t/acme/api/v1/cluster/status").await, 400);
 }
 
 #[tokio::test]
@@ -331,9 +259,7 @@ async fn the_reads_and_changes_of_an_operator_are_in_the_audit_log_of_the_tailne
     for _ in 0..2 {
         world.ok(&key, "GET /t/acme/api/v1/node", json!({})).await;
     }
-    world
-        .ok(&key, "POST /t/acme/api/v1/user", json!({ "name": "bob" }))
-        .await;
+    world.ok(&key, "POST /t/acme/api/v1/user", json!({ "name": "bob" })).await;
     let state = world.tailnets["acme"].state();
     let entries = state.audit_log().after(0).flat_map(|it| &it.entry);
     let of_operator = entries.filter(|it| it.actor.starts_with("operator: API key "));
@@ -352,13 +278,7 @@ async fn the_keys_of_a_suspended_tailnet_end_but_an_operator_comes_in() {
     let world = World::new().await;
     let key = world.key("acme", &[]).await;
     for (suspended, status) in [(true, 401), (false, 200)] {
-        world
-            .ok(
-                "",
-                "PATCH /api/v1/tailnet/acme",
-                json!({ "suspended": suspended }),
-            )
-            .await;
+        world.ok("", "PATCH /api/v1/tailnet/acme", json!({ "suspended": suspended })).await;
         assert_eq!(world.status(&key, "GET /api/v1/node").await, status);
         assert_eq!(world.status("", "GET /t/acme/api/v1/node").await, 200);
     }
@@ -371,23 +291,14 @@ async fn a_client_with_the_scope_gets_a_token_for_one_tailnet_and_can_delete_it(
         let body = json!({ "keyType": "client", "scopes": [scope] });
         let client = world.ok("", "POST /api/v2/tailnet/-/keys", body).await;
         let form = json!(format!("client_secret={}", client["key"].as_str().unwrap()));
-        world
-            .send("remote", "POST /api/v2/oauth/token?tailnet=2", &form)
-            .await
+        world.send("remote", "POST /api/v2/oauth/token?tailnet=2", &form).await
     };
     assert_eq!(token("all").await.0, 400);
     let answer: Value = serde_json::from_str(&token("tailnets").await.1).unwrap();
     let token = answer["access_token"].as_str().unwrap();
-    let users = world
-        .ok(token, "GET /api/v2/tailnet/-/users", json!({}))
-        .await;
+    let users = world.ok(token, "GET /api/v2/tailnet/-/users", json!({})).await;
     assert_eq!(users["users"][0]["loginName"], "acme-secret");
-    assert_eq!(
-        world
-            .status(token, "GET /t/evil/api/v2/tailnet/-/users")
-            .await,
-        404
-    );
+    assert_eq!(world.status(token, "GET /t/evil/api/v2/tailnet/-/users").await, 404);
     assert_eq!(world.status(token, "DELETE /api/v2/tailnet/3").await, 404);
     world.ok(token, "DELETE /api/v2/tailnet/2", json!({})).await;
     assert!(world.tailnets["acme"].state().is_deleted());
@@ -397,21 +308,13 @@ async fn a_client_with_the_scope_gets_a_token_for_one_tailnet_and_can_delete_it(
 #[tokio::test]
 async fn a_repeated_creation_gives_no_second_client() {
     let world = World::new().await;
-    let create = || {
-        world.ok(
-            "",
-            "POST /api/v2/organizations/-/tailnets",
-            json!({ "displayName": "Acme" }),
-        )
-    };
+    let create =
+        || world.ok("", "POST /api/v2/organizations/-/tailnets", json!({ "displayName": "Acme" }));
     let (new, again) = (create().await, create().await);
     assert_eq!(
         (&new["dnsName"], &new["alreadyExists"]),
         (&json!("acme-1.ts.internal"), &json!(false))
     );
     assert!(new["oauthClient"]["secret"].is_string() && again["oauthClient"].is_null());
-    assert_eq!(
-        (&again["id"], &again["alreadyExists"]),
-        (&new["id"], &json!(true))
-    );
+    assert_eq!((&again["id"], &again["alreadyExists"]), (&new["id"], &json!(true)));
 }

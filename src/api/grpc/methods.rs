@@ -29,9 +29,7 @@ pub(super) fn build_request(route: &Route, mut fields: Fields) -> Result<Request
     let body = if route.openapi.is_some_and(|it| (it.request)().is_some()) {
         Body::from(Value::Object(fields).to_string())
     } else {
-        let pairs = fields
-            .iter()
-            .map(|(name, value)| format!("{name}={}", escape(value)));
+        let pairs = fields.iter().map(|(name, value)| format!("{name}={}", escape(value)));
         uri = format!("{uri}?{}", pairs.collect::<Vec<_>>().join("&"));
         Body::empty()
     };
@@ -42,9 +40,7 @@ pub(super) fn build_request(route: &Route, mut fields: Fields) -> Result<Request
 
 /// Encodes letters too, so that no value selects another route, as `expire` would in `/apikey/`.
 fn escape(value: &Value) -> String {
-    let text = value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned);
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let encode = |byte: u8| match byte {
         b'0'..=b'9' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),

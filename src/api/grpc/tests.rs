@@ -38,19 +38,11 @@ async fn a_value_selects_no_other_route_or_parameter() {
     tailnet.node("ann", "laptop", &[]).await;
     for (name, request, code) in [
         ("DeleteApiKey", json!({"prefix": "expire"}), Code::NotFound),
-        (
-            "DeleteApiKey",
-            json!({"prefix": "../node/1"}),
-            Code::NotFound,
-        ),
+        ("DeleteApiKey", json!({"prefix": "../node/1"}), Code::NotFound),
         ("DeleteApiKey", json!({"id": "9"}), Code::NotFound),
         ("DeleteApiKey", json!({}), Code::InvalidArgument),
         ("ListNodes", json!({"user": "ann&a=b"}), Code::NotFound),
-        (
-            "ListNodes",
-            json!({"user": "a".repeat(30_000)}),
-            Code::InvalidArgument,
-        ),
+        ("ListNodes", json!({"user": "a".repeat(30_000)}), Code::InvalidArgument),
         ("RenameNode", json!({"nodeId": "1"}), Code::InvalidArgument),
     ] {
         let refused = call(&tailnet, name, &request).await.unwrap_err();
@@ -62,24 +54,17 @@ async fn a_value_selects_no_other_route_or_parameter() {
 async fn a_malformed_call_is_refused_and_not_read_without_a_key() {
     let tailnet = TestTailnet::new().await;
     // The time is 2^56 seconds.
-    let far = vec![
-        0, 0, 0, 0, 12, 10, 10, 8, 128, 128, 128, 128, 128, 128, 128, 128, 1,
-    ];
+    let far = vec![0, 0, 0, 0, 12, 10, 10, 8, 128, 128, 128, 128, 128, 128, 128, 128, 1];
     for (body, code) in [
         (vec![], Code::InvalidArgument),
         (vec![0; 10], Code::InvalidArgument),
         (vec![0, 0, 0, 0, 1, 255], Code::InvalidArgument),
         (far, Code::InvalidArgument),
         (vec![1, 0, 0, 0, 0], Code::Unimplemented),
-        (
-            vec![0; wire::REQUEST_BYTES_MAX + 1],
-            Code::ResourceExhausted,
-        ),
+        (vec![0; wire::REQUEST_BYTES_MAX + 1], Code::ResourceExhausted),
     ] {
-        for (access, code) in [
-            (Access::LocalTrust, code),
-            (Access::ApiKey, Code::Unauthenticated),
-        ] {
+        for (access, code) in [(Access::LocalTrust, code), (Access::ApiKey, Code::Unauthenticated)]
+        {
             let sent = send(tailnet.router(access), "CreateApiKey", body.clone().into()).await;
             assert_eq!(sent.unwrap_err().code(), code);
         }
@@ -101,8 +86,6 @@ async fn call(tailnet: &TestTailnet, name: &str, request: &Value) -> Result<Valu
 
 async fn send(rest: Router, name: &str, message: Bytes) -> Result<Body, Status> {
     let request = Request::post(format!("/{SERVICE}/{name}")).body(Body::from(message));
-    let Ok(response) = router(rest, &GrpcMetrics::default())
-        .oneshot(request.unwrap())
-        .await;
+    let Ok(response) = router(rest, &GrpcMetrics::default()).oneshot(request.unwrap()).await;
     Status::from_header_map(response.headers()).map_or_else(|| Ok(response.into_body()), Err)
 }

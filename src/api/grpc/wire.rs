@@ -40,9 +40,7 @@ pub(super) async fn read(kind: MessageDescriptor, body: Body) -> Result<Fields, 
         _ => return Err(invalid("a call must contain exactly one")),
     };
     let message = DynamicMessage::decode(kind, message).map_err(invalid)?;
-    serde_json::to_value(message)
-        .and_then(serde_json::from_value)
-        .map_err(invalid)
+    serde_json::to_value(message).and_then(serde_json::from_value).map_err(invalid)
 }
 
 /// Encodes JSON as a message with its prefix. Fields that headscale lacks are omitted.
@@ -71,12 +69,7 @@ pub(super) fn status(json: &[u8]) -> Status {
         #[serde(default)]
         errors: serde_json::Value,
     }
-    let Ok(Problem {
-        code,
-        mut message,
-        errors,
-    }) = serde_json::from_slice(json)
-    else {
+    let Ok(Problem { code, mut message, errors }) = serde_json::from_slice(json) else {
         return Status::internal("the refusal has no gRPC code");
     };
     if message.len() > TEXT_BYTES_MAX {
@@ -85,10 +78,7 @@ pub(super) fn status(json: &[u8]) -> Status {
     }
     let mut status = Status::new(Code::from_i32(code), message);
     let location = errors[0]["location"].as_str().unwrap_or_default();
-    if let Some(field) = location
-        .split_once('.')
-        .and_then(|(_, name)| name.parse().ok())
-    {
+    if let Some(field) = location.split_once('.').and_then(|(_, name)| name.parse().ok()) {
         status.metadata_mut().insert("invalid-field", field);
     }
     status
@@ -99,8 +89,5 @@ fn invalid(error: impl Display) -> ApiError {
 }
 
 pub(super) fn internal(error: impl Display) -> ApiError {
-    ApiError::new(
-        ErrorKind::Internal,
-        format!("cannot convert the response: {error}"),
-    )
+    ApiError::new(ErrorKind::Internal, format!("cannot convert the response: {error}"))
 }

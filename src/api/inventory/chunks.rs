@@ -73,26 +73,15 @@ impl Chunks {
                 None => by_start.remove(&start),
             };
         }
-        *self = Self {
-            state,
-            routes,
-            base_domain: base_domain.to_owned(),
-            by_start,
-        };
+        *self = Self { state, routes, base_domain: base_domain.to_owned(), by_start };
         Ok(())
     }
 
     /// Returns the response for a caller that has the chunks with these digests.
     pub(super) fn changes(&self, mut known: BTreeSet<String>) -> serde_json::Result<Vec<u8>> {
-        let lacking = self
-            .by_start
-            .values()
-            .filter(|it| !known.remove(&it.digest));
+        let lacking = self.by_start.values().filter(|it| !known.remove(&it.digest));
         let added = lacking.collect();
-        serde_json::to_vec(&Changes {
-            added,
-            removed: known,
-        })
+        serde_json::to_vec(&Changes { added, removed: known })
     }
 }
 

@@ -22,33 +22,19 @@ pub(crate) async fn start() -> (TestTailnet, [String; 3]) {
     tailnet.node("bob", "desk", &[]).await;
     tailnet.node("carol", "wiki", &["tag:wiki"]).await;
     tailnet.node("dave", "db", &["tag:db"]).await;
-    tailnet
-        .ok("PUT", "/policy", json!({"policy": POLICY}))
-        .await;
-    let sessions = [
-        session(&tailnet, 1).await,
-        session(&tailnet, 2).await,
-        session(&tailnet, 3).await,
-    ];
+    tailnet.ok("PUT", "/policy", json!({"policy": POLICY})).await;
+    let sessions =
+        [session(&tailnet, 1).await, session(&tailnet, 2).await, session(&tailnet, 3).await];
     (tailnet, sessions)
 }
 
 async fn session(tailnet: &TestTailnet, user: u8) -> String {
     let secret = SecretText::from_random(SecretKind::ApiKey, [user; 6], &[user; 32]);
     let id = secret.prefix().to_owned();
-    let start = StartCliLogin {
-        id: id.clone(),
-        user_id: Some(user.into()),
-        ..Default::default()
-    };
+    let start = StartCliLogin { id: id.clone(), user_id: Some(user.into()), ..Default::default() };
     tailnet.propose(start).await;
     let secret_hash = secret.hash(&PEPPER).to_vec().into();
-    let redeem = RedeemCliLogin {
-        prefix: id.clone(),
-        id,
-        secret_hash,
-        lifetime_ms: 86_400_000,
-    };
+    let redeem = RedeemCliLogin { prefix: id.clone(), id, secret_hash, lifetime_ms: 86_400_000 };
     tailnet.propose(redeem).await;
     secret.expose().to_string()
 }
@@ -63,39 +49,23 @@ pub(crate) async fn get(tailnet: &TestTailnet, key: &str, path: &str) -> Value {
 async fn a_member_sees_own_nodes_with_their_problems_and_only_what_they_reach() {
     let (tailnet, [ann, ..]) = start().await;
     let nodes = get(&tailnet, &ann, "/me/node").await["nodes"].take();
-    assert_eq!(
-        (&nodes[0]["name"], &nodes[1]),
-        (&json!("laptop"), &Value::Null)
-    );
+    assert_eq!((&nodes[0]["name"], &nodes[1]), (&json!("laptop"), &Value::Null));
     let problem =
         "Some rules need posture:managed, which requires custom:managed == true (it is not set).";
     assert_eq!(nodes[0]["problems"], json!([problem]));
     let found = get(&tailnet, &ann, "/me/reachable").await["destinations"].take();
-    assert_eq!(
-        (&found[0]["name"], &found[1]),
-        (&json!("wiki"), &Value::Null)
-    );
+    assert_eq!((&found[0]["name"], &found[1]), (&json!("wiki"), &Value::Null));
     assert_eq!(status(&tailnet, &ann, "POST /me/node/1/expire").await, 200);
-    assert_eq!(
-        get(&tailnet, &ann, "/me/reachable").await["destinations"],
-        json!([])
-    );
+    assert_eq!(get(&tailnet, &ann, "/me/reachable").await["destinations"], json!([]));
 }
 
 #[tokio::test]
 async fn a_foreign_node_gets_the_answer_for_an_absent_one() {
     let (tailnet, [ann, ..]) = start().await;
-    for request in [
-        "DELETE /me/node/ID",
-        "POST /me/node/ID/expire",
-        "POST /me/node/ID/rename/x",
-    ] {
+    for request in ["DELETE /me/node/ID", "POST /me/node/ID/expire", "POST /me/node/ID/rename/x"] {
         for id in ["2", "4", "9"] {
             let (status, body) = call(&tailnet, &ann, &request.replace("ID", id), json!({})).await;
-            assert_eq!(
-                (status, &body["detail"]),
-                (404, &json!(format!("you have no node {id}")))
-            );
+            assert_eq!((status, &body["detail"]), (404, &json!(format!("you have no node {id}"))));
         }
     }
     let (status, body) = call(&tailnet, &ann, "POST /me/node/1/rename/db", json!({})).await;
@@ -108,16 +78,10 @@ async fn a_foreign_node_gets_the_answer_for_an_absent_one() {
 #[tokio::test]
 async fn a_member_changes_own_nodes_until_the_page_is_turned_off() {
     let (tailnet, [ann, bob, _]) = start().await;
-    assert_eq!(
-        status(&tailnet, &ann, "POST /me/node/1/rename/work").await,
-        200
-    );
+    assert_eq!(status(&tailnet, &ann, "POST /me/node/1/rename/work").await, 200);
     assert_eq!(status(&tailnet, &ann, "DELETE /node/1").await, 403);
     assert_eq!(status(&tailnet, &ann, "DELETE /me/node/1").await, 200);
-    let off = OverrideSettings {
-        member_page: Some(false),
-        ..Default::default()
-    };
+    let off = OverrideSettings { member_page: Some(false), ..Default::default() };
     tailnet.propose(off).await;
     for request in ["GET /me/node", "DELETE /me/node/2"] {
         assert_eq!(status(&tailnet, &bob, request).await, 403);

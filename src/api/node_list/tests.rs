@@ -8,9 +8,7 @@ use crate::testing::TestTailnet;
 fn follow(encoded: &mut Encoded, state: Arc<State>, second: i64) -> Vec<Bytes> {
     let now = Timestamp::from_unix_ms(second * 1000);
     let routes = RouteTable::of(&state);
-    let nodes = state
-        .nodes()
-        .map(|node| NodeJson::new(&state, node, NodeView::List(&routes), now));
+    let nodes = state.nodes().map(|node| NodeJson::new(&state, node, NodeView::List(&routes), now));
     let nodes = serde_json::to_string(&nodes.collect::<Vec<_>>()).unwrap();
     encoded.update(state, now).unwrap();
     let text = String::from_utf8(encoded.parts().concat()).unwrap();
@@ -20,11 +18,7 @@ fn follow(encoded: &mut Encoded, state: Arc<State>, second: i64) -> Vec<Bytes> {
 
 async fn connect(tailnet: &TestTailnet, id: u64) {
     let known = tailnet.cluster.newest_stream(NodeId(id));
-    tailnet
-        .cluster
-        .record_stream(NodeId(id), known, 0)
-        .await
-        .unwrap();
+    tailnet.cluster.record_stream(NodeId(id), known, 0).await.unwrap();
 }
 
 #[tokio::test]
@@ -39,12 +33,7 @@ async fn the_list_is_exact_after_any_step_between_two_states() {
         connect(&tailnet, node_id).await;
         states.push(tailnet.cluster.state());
         let hostinfo_json = r#"{"RoutableIPs": ["10.0.0.0/8"]}"#.into();
-        let update = UpdateNode {
-            node_id,
-            hostinfo_json,
-            replica_id: 1,
-            ..Default::default()
-        };
+        let update = UpdateNode { node_id, hostinfo_json, replica_id: 1, ..Default::default() };
         tailnet.propose(update).await;
     }
     let routes = json!({"routes": ["10.0.0.0/8"]});
@@ -60,11 +49,7 @@ async fn the_list_is_exact_after_any_step_between_two_states() {
         tailnet.ok(method, path, body).await;
         states.push(tailnet.cluster.state());
     }
-    assert!(
-        !RouteTable::of(&tailnet.cluster.state())
-            .primary(NodeId(2))
-            .is_empty()
-    );
+    assert!(!RouteTable::of(&tailnet.cluster.state()).primary(NodeId(2)).is_empty());
     let mut encoded = Encoded::default();
     for from in &states {
         for (second, to) in (0..).zip(&states) {

@@ -22,26 +22,16 @@ pub(super) async fn get(
     let namesakes = hydrascale_cluster::namesakes(&state);
     Json(OidcStatus {
         redirect_url: format!("{}/oidc/callback", split_tailnet_url(&api.server_url).0),
-        providers: config
-            .providers
-            .iter()
-            .map(|it| provider(&state, it))
-            .collect(),
+        providers: config.providers.iter().map(|it| provider(&state, it)).collect(),
         warnings: former_issuers(&state, &config).chain(namesakes).collect(),
     })
 }
 
 fn provider(state: &State, config: &ProviderConfig) -> ProviderStatus {
     let claims = &config.claims;
-    let claims = [
-        ("name", &claims.name),
-        ("email", &claims.email),
-        ("groups", &claims.groups),
-    ];
+    let claims = [("name", &claims.name), ("email", &claims.email), ("groups", &claims.groups)];
     let verified = config.claims.email_verified.iter();
-    let claims = claims
-        .into_iter()
-        .chain(verified.map(|it| ("email_verified", it)));
+    let claims = claims.into_iter().chain(verified.map(|it| ("email_verified", it)));
     let roles = config.roles.iter().map(|(role, groups)| RoleMapping {
         role: role_name(*role).to_owned(),
         groups: groups.clone(),
@@ -55,16 +45,11 @@ fn provider(state: &State, config: &ProviderConfig) -> ProviderStatus {
         allowed_domains: config.allowed_domains.clone(),
         allowed_users: config.allowed_users.clone(),
         allowed_groups: config.allowed_groups.clone(),
-        claims: claims
-            .map(|(key, name)| (key.to_owned(), name.clone()))
-            .collect(),
+        claims: claims.map(|(key, name)| (key.to_owned(), name.clone())).collect(),
         roles: roles.collect(),
         refresh_interval_ms: interval.and_then(|it| it.as_millis().try_into().ok()),
         last_refresh: state.last_refresh(&config.name),
-        scim: config
-            .scim
-            .as_ref()
-            .map(|it| scim(state, &config.name, it.required)),
+        scim: config.scim.as_ref().map(|it| scim(state, &config.name, it.required)),
         alarms: alarms_of(state, &config.name),
     }
 }

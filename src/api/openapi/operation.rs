@@ -46,13 +46,7 @@ impl Schemas {
 
 /// Adds a route to the paths of the document, if it has an OpenAPI operation.
 pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
-    let Some(Operation {
-        id,
-        summary,
-        request,
-        response,
-    }) = route.openapi
-    else {
+    let Some(Operation { id, summary, request, response }) = route.openapi else {
         return;
     };
     let name = id[..1].to_uppercase() + &id[1..];

@@ -48,10 +48,9 @@ fn describe(
     if !own.is_empty() {
         page = page.command(own);
     }
-    for (label, body) in [
-        ("Request", &operation["requestBody"]),
-        ("Response", &operation["responses"]["200"]),
-    ] {
+    for (label, body) in
+        [("Request", &operation["requestBody"]), ("Response", &operation["responses"]["200"])]
+    {
         let Some((_, content)) = members(&body["content"]).next() else {
             continue;
         };
@@ -67,12 +66,7 @@ fn describe(
 fn parameters<'a>(all: impl Iterator<Item = &'a Value>) -> String {
     all.map(|it| {
         let name = format!("{}.{}", text(&it["in"]), text(&it["name"]));
-        line(
-            &name,
-            it["required"] == true,
-            &it["schema"],
-            &it["description"],
-        )
+        line(&name, it["required"] == true, &it["schema"], &it["description"])
     })
     .collect()
 }
@@ -83,12 +77,7 @@ fn fields(schema: &Value) -> String {
     }
     let lines = members(&schema["properties"]).map(|(name, field)| {
         let is_required = items(&schema["required"]).any(|it| it == name);
-        line(
-            &format!("  {name}"),
-            is_required,
-            field,
-            &field["description"],
-        )
+        line(&format!("  {name}"), is_required, field, &field["description"])
     });
     format!("{{\n{}}}", lines.collect::<String>())
 }
@@ -113,9 +102,7 @@ fn type_name(schema: &Value) -> String {
         .map(type_name)
         .chain(items(&schema["enum"]).map(Value::to_string))
         .chain(items(&schema["type"]).map(|name| text(name).to_owned()));
-    let single = schema["format"]
-        .as_str()
-        .or_else(|| schema["type"].as_str());
+    let single = schema["format"].as_str().or_else(|| schema["type"].as_str());
     choices
         .reduce(|all, next| format!("{all} | {next}"))
         .unwrap_or_else(|| single.unwrap_or("any").to_owned())

@@ -23,10 +23,7 @@ fn assert_routes(prefix: &str, document: &Value, token_routes: usize) {
         assert_eq!(described, route.path.matches('{').count(), "{}", route.path);
     }
     let paths: BTreeSet<_> = routes().map(|route| route.path).collect();
-    assert_eq!(
-        document["paths"].as_object().unwrap().len(),
-        paths.len() + token_routes
-    );
+    assert_eq!(document["paths"].as_object().unwrap().len(), paths.len() + token_routes);
 }
 
 #[test]

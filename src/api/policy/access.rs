@@ -25,9 +25,5 @@ pub(super) async fn preview(
     let (text, warnings) = validate(Arc::clone(&state), body.policy).await?;
     let changes = run_blocking(move || explain::access_changes(&text, &state)).await?;
     let changes = changes.map_err(|errors| invalid_policy(&errors))?;
-    Ok(Json(Preview {
-        gained: changes.gained,
-        lost: changes.lost,
-        warnings,
-    }))
+    Ok(Json(Preview { gained: changes.gained, lost: changes.lost, warnings }))
 }

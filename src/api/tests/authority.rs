@@ -22,9 +22,7 @@ async fn a_lesser_role_gets_no_node_of_an_admin_and_no_tag_that_it_does_not_own(
     tailnet.pending_login(AUTH, "new").await;
     let policy =
         json!({"tagOwners": {"tag:prod": [], "tag:it": ["it-admin@"], "tag:kiosk": ["tag:it"]}});
-    tailnet
-        .ok("PUT", "/policy", json!({"policy": policy.to_string()}))
-        .await;
+    tailnet.ok("PUT", "/policy", json!({"policy": policy.to_string()})).await;
     let scoped = local_key(&tailnet, json!(["auth_keys"])).await;
     for (key, request, body, expected) in [
         (&it, "POST /preauthkey", json!({"user": 1}), 403),
@@ -32,51 +30,16 @@ async fn a_lesser_role_gets_no_node_of_an_admin_and_no_tag_that_it_does_not_own(
         (&network, "POST /preauthkey", json!({"user": 2}), 403),
         (&scoped, "POST /preauthkey", json!({"user": 1}), 403),
         (&it, "POST /node/1/user", json!({"user": 1}), 403),
-        (
-            &it,
-            "POST /auth/register",
-            json!({"user": "admin", "authId": AUTH}),
-            403,
-        ),
-        (
-            &it,
-            "POST /apikey",
-            json!({"scopes": ["auth_keys", "user:1"]}),
-            403,
-        ),
-        (
-            &it,
-            "POST /apikey",
-            json!({"scopes": ["auth_keys", "tag:prod"]}),
-            403,
-        ),
-        (
-            &it,
-            "POST /preauthkey",
-            json!({"aclTags": ["tag:prod"]}),
-            403,
-        ),
+        (&it, "POST /auth/register", json!({"user": "admin", "authId": AUTH}), 403),
+        (&it, "POST /apikey", json!({"scopes": ["auth_keys", "user:1"]}), 403),
+        (&it, "POST /apikey", json!({"scopes": ["auth_keys", "tag:prod"]}), 403),
+        (&it, "POST /preauthkey", json!({"aclTags": ["tag:prod"]}), 403),
         (&it, "POST /node/1/tags", json!({"tags": ["tag:prod"]}), 403),
         (&it, "POST /preauthkey", json!({"user": 2}), 200),
         (&it, "POST /preauthkey", json!({"user": 4}), 200),
-        (
-            &it,
-            "POST /auth/register",
-            json!({"user": "bob", "authId": AUTH}),
-            200,
-        ),
-        (
-            &it,
-            "POST /node/1/tags",
-            json!({"tags": ["tag:kiosk"]}),
-            200,
-        ),
-        (
-            &network,
-            "POST /preauthkey",
-            json!({"aclTags": ["tag:prod"]}),
-            200,
-        ),
+        (&it, "POST /auth/register", json!({"user": "bob", "authId": AUTH}), 200),
+        (&it, "POST /node/1/tags", json!({"tags": ["tag:kiosk"]}), 200),
+        (&network, "POST /preauthkey", json!({"aclTags": ["tag:prod"]}), 200),
     ] {
         let (found, answer) = call(&tailnet, key, request, body.clone()).await;
         assert_eq!(found, expected, "{request} {body}: {answer}");
@@ -118,28 +81,14 @@ async fn the_maximum_lifetime_depends_on_the_interface_and_not_on_the_callers_ex
         (&root, "POST /apikey", v1(9000), 200),
         (&root, "POST /apikey/link", v1(2), 400),
         (&root, "POST /api/v2/tailnet/-/keys", v2(90 * 86_400), 200),
-        (
-            &root,
-            "POST /api/v2/tailnet/-/keys",
-            v2(90 * 86_400 + 1),
-            400,
-        ),
+        (&root, "POST /api/v2/tailnet/-/keys", v2(90 * 86_400 + 1), 400),
     ] {
         let (found, answer) = call(&tailnet, key, request, body.clone()).await;
         assert_eq!(found, expected, "{request} {body}: {answer}");
     }
     let bearer = format!("Bearer {root}");
-    let headers = [
-        ("authorization", bearer.as_str()),
-        ("x-hydrascale-console", "1"),
-    ];
-    let (_, answer) = tailnet
-        .send(Access::ApiKey, "POST", "/apikey", &headers, Some(v1(366)))
-        .await;
-    assert!(
-        answer
-            .to_string()
-            .contains("365 days (max_lifetime.console)"),
-        "{answer}"
-    );
+    let headers = [("authorization", bearer.as_str()), ("x-hydrascale-console", "1")];
+    let (_, answer) =
+        tailnet.send(Access::ApiKey, "POST", "/apikey", &headers, Some(v1(366))).await;
+    assert!(answer.to_string().contains("365 days (max_lifetime.console)"), "{answer}");
 }

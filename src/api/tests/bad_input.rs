@@ -39,9 +39,7 @@ async fn a_time_outside_the_years_of_rfc_3339_leaves_the_lists_readable() {
         ("9999-12-31T23:59:59-01:00", "9999-12-31T23:59:59.999Z"),
     ] {
         let tailnet = TestTailnet::new().await;
-        tailnet
-            .ok("POST", "/apikey", json!({"expiration": given}))
-            .await;
+        tailnet.ok("POST", "/apikey", json!({"expiration": given})).await;
         let (_, list) = tailnet.call("GET", "/apikey", None).await;
         assert_eq!(list["apiKeys"][0]["expiration"], shown);
     }

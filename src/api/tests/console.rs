@@ -19,10 +19,7 @@ async fn only_a_caller_who_can_decide_a_login_sees_its_id() {
         let headers = [("authorization", key.as_str())];
         let sent = tailnet.send(Access::ApiKey, "GET", "/auth", &headers, None);
         let login = &sent.await.1["registrations"][0];
-        assert_eq!(
-            (&login["hostname"], &login["authId"]),
-            (&json!("laptop"), &id)
-        );
+        assert_eq!((&login["hostname"], &login["authId"]), (&json!("laptop"), &id));
     }
     let decision = json!({ "authId": AUTH_ID });
     tailnet.ok("POST", "/auth/reject", decision).await;
@@ -66,11 +63,7 @@ async fn a_caller_with_the_inventory_gets_only_the_chunk_that_changed() {
     }
     let first = tailnet.ok("POST", "/inventory", json!({})).await;
     let digests = [0, 1].map(|index| &first["added"][index]["digest"]);
-    let changes = async || {
-        tailnet
-            .ok("POST", "/inventory", json!({ "known": digests }))
-            .await
-    };
+    let changes = async || tailnet.ok("POST", "/inventory", json!({ "known": digests })).await;
     assert_eq!(changes().await, json!({ "added": [], "removed": [] }));
 
     tailnet.ok("POST", "/node/16/rename/db", json!({})).await;
@@ -81,16 +74,10 @@ async fn a_caller_with_the_inventory_gets_only_the_chunk_that_changed() {
     assert_eq!(names, ["db"]);
 
     tailnet.ok("DELETE", "/node/16", json!({})).await;
-    assert_eq!(
-        changes().await,
-        json!({ "added": [], "removed": [digests[1]] })
-    );
+    assert_eq!(changes().await, json!({ "added": [], "removed": [digests[1]] }));
 
     tailnet.ok("POST", "/user/1/rename/ann", json!({})).await;
-    assert_eq!(
-        changes().await["added"][0]["nodes"][0]["node"]["user"]["name"],
-        "ann"
-    );
+    assert_eq!(changes().await["added"][0]["nodes"][0]["node"]["user"]["name"], "ann");
 }
 
 #[tokio::test]
@@ -116,29 +103,18 @@ async fn the_history_of_the_policy_has_the_reason_for_each_version() {
     let tailnet = TestTailnet::new().await;
     let first = json!({ "policy": "{}", "comment": "ticket 12" });
     tailnet.ok("PUT", "/policy", first).await;
-    tailnet
-        .ok("PUT", "/policy", json!({ "policy": "{ }" }))
-        .await;
-    tailnet
-        .ok("POST", "/policy/rollback", json!({ "version": 1 }))
-        .await;
+    tailnet.ok("PUT", "/policy", json!({ "policy": "{ }" })).await;
+    tailnet.ok("POST", "/policy/rollback", json!({ "version": 1 })).await;
     let (_, history) = tailnet.call("GET", "/policy/history", None).await;
     let comments = [0, 1, 2].map(|index| history["versions"][index]["comment"].as_str());
-    assert_eq!(
-        comments,
-        [Some("Return to version 1"), None, Some("ticket 12")]
-    );
+    assert_eq!(comments, [Some("Return to version 1"), None, Some("ticket 12")]);
 }
 
 #[tokio::test]
 async fn a_session_tells_its_limit_and_the_roles_that_it_can_give() {
     let tailnet = start().await;
     for (scopes, limit, roles) in [
-        (
-            json!(["devices:core", "tag:ci"]),
-            json!(["tag:ci"]),
-            json!([]),
-        ),
+        (json!(["devices:core", "tag:ci"]), json!(["tag:ci"]), json!([])),
         (json!(["users"]), json!(null), json!(["member"])),
     ] {
         let key = format!("Bearer {}", local_key(&tailnet, scopes).await);
@@ -167,21 +143,12 @@ async fn a_name_in_the_policy_is_locked_for_a_caller_who_cannot_change_the_polic
 #[tokio::test]
 async fn the_inventory_is_compressed_only_for_a_caller_that_accepts_it() {
     let tailnet = TestTailnet::new().await;
-    for (accepted, is_compressed) in [
-        ("gzip, br, zstd", true),
-        ("gzip", false),
-        ("zstd;q=0", false),
-    ] {
+    for (accepted, is_compressed) in
+        [("gzip, br, zstd", true), ("gzip", false), ("zstd;q=0", false)]
+    {
         let headers = [("accept-encoding", accepted)];
-        let (response, json) = tailnet
-            .send(
-                Access::LocalTrust,
-                "POST",
-                "/inventory",
-                &headers,
-                Some(json!({})),
-            )
-            .await;
+        let (response, json) =
+            tailnet.send(Access::LocalTrust, "POST", "/inventory", &headers, Some(json!({}))).await;
         assert_eq!(
             response.headers().contains_key("content-encoding"),
             is_compressed,
@@ -194,9 +161,7 @@ async fn the_inventory_is_compressed_only_for_a_caller_that_accepts_it() {
 #[test]
 fn the_console_has_a_sentence_for_each_action_with_an_effect() {
     let sentences = include_str!("../../console/app/audit/sentence.ts");
-    let routes = crate::routes::SERVED
-        .iter()
-        .filter(|it| it.permission.has_effect());
+    let routes = crate::routes::SERVED.iter().filter(|it| it.permission.has_effect());
     let lacking = routes.filter(|it| !sentences.contains(&format!("'{}':", it.action)));
     assert_eq!(Vec::from_iter(lacking.map(|it| it.action)), [""; 0]);
 }
@@ -207,23 +172,12 @@ async fn nodes_are_found_by_name_address_and_unapproved_routes() {
     tailnet.node("ann", "laptop", &[]).await;
     tailnet.node("bob", "router", &[]).await;
     let hostinfo = r#"{"Hostname": "router", "RoutableIPs": ["10.1.0.0/16"]}"#;
-    tailnet
-        .propose(hydrascale_state::testing::op::report_hostinfo(2, hostinfo))
-        .await;
-    for (query, count) in [
-        ("name=router", 1),
-        ("name=100.64.0.2", 1),
-        ("name=rout", 0),
-        ("unapprovedRoutes=1", 1),
-    ] {
-        let nodes = tailnet
-            .ok("GET", &format!("/node?{query}"), json!({}))
-            .await["nodes"]
-            .take();
+    tailnet.propose(hydrascale_state::testing::op::report_hostinfo(2, hostinfo)).await;
+    for (query, count) in
+        [("name=router", 1), ("name=100.64.0.2", 1), ("name=rout", 0), ("unapprovedRoutes=1", 1)]
+    {
+        let nodes = tailnet.ok("GET", &format!("/node?{query}"), json!({})).await["nodes"].take();
         let nodes = nodes.as_array().unwrap();
-        assert!(
-            nodes.len() == count && nodes.iter().all(|it| it["id"] == "2"),
-            "{query}"
-        );
+        assert!(nodes.len() == count && nodes.iter().all(|it| it["id"] == "2"), "{query}");
     }
 }

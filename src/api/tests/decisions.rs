@@ -30,10 +30,7 @@ async fn a_limited_key_does_not_lift_or_postpone_an_expiry() {
     for decision in [at(100), json!({})] {
         tailnet.ok("POST", "/node/1/expire", decision).await;
         for body in [json!({"disableExpiry": true}), at(200)] {
-            assert_eq!(
-                call(&tailnet, &key, "POST /node/1/expire", body).await.0,
-                403
-            );
+            assert_eq!(call(&tailnet, &key, "POST /node/1/expire", body).await.0, 403);
         }
         let tags = json!({"tags": ["tag:ci"]});
         let (_, tagged) = call(&tailnet, &key, "POST /node/1/tags", tags).await;
@@ -51,10 +48,7 @@ async fn a_limited_key_does_not_tag_the_node_of_a_suspended_user() {
     tailnet.ok("POST", "/user/1/suspend", json!({})).await;
     let tags = json!({"tags": ["tag:ci"]});
     let (status, body) = call(&tailnet, &key, "POST /node/1/tags", tags).await;
-    assert!(
-        status == 403 && body.to_string().contains("suspended"),
-        "{body}"
-    );
+    assert!(status == 403 && body.to_string().contains("suspended"), "{body}");
 }
 
 #[tokio::test]
@@ -93,26 +87,14 @@ async fn a_name_that_the_policy_uses_moves_only_with_the_right_to_change_the_pol
         let body = json!({"policy": policy.to_string()});
         tailnet.ok("PUT", "/policy", body).await;
         let (status, body) = call(&tailnet, &key, "POST /user/1/rename/old", json!({})).await;
-        assert!(
-            status == 403 && body.to_string().contains("policy_file"),
-            "{policy}"
-        );
+        assert!(status == 403 && body.to_string().contains("policy_file"), "{policy}");
     }
     assert_eq!(status(&tailnet, &key, "DELETE /user/1").await, 200);
-    assert_eq!(
-        status(&tailnet, &key, "POST /user/2/rename/alice").await,
-        403
-    );
-    for user in [
-        json!({"name": "alice"}),
-        json!({"name": "eve", "email": "alice"}),
-    ] {
+    assert_eq!(status(&tailnet, &key, "POST /user/2/rename/alice").await, 403);
+    for user in [json!({"name": "alice"}), json!({"name": "eve", "email": "alice"})] {
         assert_eq!(call(&tailnet, &key, "POST /user", user).await.0, 403);
     }
     assert_eq!(status(&tailnet, &key, "POST /user/2/rename/bob").await, 200);
     let both = local_key(&tailnet, json!(["users", "policy_file"])).await;
-    assert_eq!(
-        status(&tailnet, &both, "POST /user/2/rename/alice").await,
-        200
-    );
+    assert_eq!(status(&tailnet, &both, "POST /user/2/rename/alice").await, 200);
 }

@@ -24,10 +24,7 @@ fn client(tailnet: &TestTailnet) -> impl AsyncFn(&str, &str) -> Response {
 #[tokio::test(start_paused = true)]
 async fn a_caller_with_too_many_unfinished_requests_is_refused_alone() {
     let tailnet = TestTailnet::new().await;
-    let (key, other) = (
-        tailnet.api_key(1, None).await,
-        tailnet.api_key(2, None).await,
-    );
+    let (key, other) = (tailnet.api_key(1, None).await, tailnet.api_key(2, None).await);
     let get = client(&tailnet);
     for (path, limit) in [("/node", REQUESTS_MAX), ("/audit", EXPENSIVE_MAX)] {
         let mut unread = Vec::new();

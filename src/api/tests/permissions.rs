@@ -18,10 +18,7 @@ async fn every_route_needs_exactly_its_permission() {
     let tailnet = start().await;
     let member = person(&tailnet, "member").await;
     let auditor = person(&tailnet, "auditor").await;
-    for route in SERVED
-        .iter()
-        .filter(|it| it.permission.rights() != Rights::NONE)
-    {
+    for route in SERVED.iter().filter(|it| it.permission.rights() != Rights::NONE) {
         let (method, prefix, need) = (route.method.as_str(), route.prefix, route.permission);
         let path = route.path.replace("{tailnet}", "-").replace(['{', '}'], "");
         let request = format!("{method} {prefix}{path}");
@@ -34,11 +31,7 @@ async fn every_route_needs_exactly_its_permission() {
         assert_eq!(status(&tailnet, &member, &request).await, 403, "{request}");
         let is_refused = status(&tailnet, &auditor, &request).await == 403;
         let is_of_operators = need.rights().within(Rights::write(Area::Tailnets)) != Rights::NONE;
-        assert_eq!(
-            is_refused,
-            need.has_effect() || is_of_operators,
-            "{request}"
-        );
+        assert_eq!(is_refused, need.has_effect() || is_of_operators, "{request}");
         // The deletion of a tailnet needs every right in it.
         let scoped = match route.path {
             "/tailnet/{tailnet}" => local_key(&tailnet, json!(["all"])).await,
@@ -59,9 +52,7 @@ async fn an_explanation_shows_posture_values_only_to_who_may_read_them() {
     tailnet.node("bob", "desk", &[]).await;
     let policy = r#"{"postures": {"posture:new": ["custom:tier == 'new'"]},
         "grants": [{"src": ["ann@"], "dst": ["bob@"], "ip": ["22"], "srcPosture": ["posture:new"]}]}"#;
-    tailnet
-        .ok("PUT", "/policy", json!({"policy": policy}))
-        .await;
+    tailnet.ok("PUT", "/policy", json!({"policy": policy})).await;
     for (scope, is_shown) in [("policy_file:read", false), ("all:read", true)] {
         let key = local_key(&tailnet, json!([scope])).await;
         let request = "GET /policy/explain?src=laptop&dst=desk:22";
@@ -75,18 +66,13 @@ async fn an_explanation_shows_posture_values_only_to_who_may_read_them() {
 async fn a_key_cannot_create_or_revoke_a_stronger_key() {
     let tailnet = start().await;
     let root = tailnet.api_key(9, None).await;
-    let key = create(&tailnet, &root, json!(["api_access_tokens", "dns:read"]))
-        .await
-        .unwrap();
+    let key = create(&tailnet, &root, json!(["api_access_tokens", "dns:read"])).await.unwrap();
     assert_eq!(create(&tailnet, &key, json!(["dns"])).await, Err(403));
     assert_eq!(create(&tailnet, &key, json!(["nodes"])).await, Err(400));
     let child = create(&tailnet, &key, json!([])).await.unwrap();
     assert_eq!(status(&tailnet, &child, "GET /dns/record").await, 200);
     assert_eq!(status(&tailnet, &child, "HEAD /node").await, 403);
-    assert_eq!(
-        status(&tailnet, &key, "DELETE /apikey/090909090909").await,
-        403
-    );
+    assert_eq!(status(&tailnet, &key, "DELETE /apikey/090909090909").await, 403);
     let expired = call(&tailnet, &key, "POST /apikey/expire", json!({"id": 1})).await;
     assert_eq!(expired.0, 403);
 }
@@ -125,11 +111,7 @@ async fn a_key_made_by_a_person_follows_role_suspension_and_deletion() {
         ("DELETE", "/user/1", 401),
     ] {
         tailnet.ok(method, change, json!({})).await;
-        assert_eq!(
-            status(&tailnet, &key, "GET /node").await,
-            expected,
-            "{change}"
-        );
+        assert_eq!(status(&tailnet, &key, "GET /node").await, expected, "{change}");
     }
 }
 
@@ -142,9 +124,7 @@ async fn changes_and_refusals_are_listed_in_pages_without_secrets() {
     status(&tailnet, &key, &format!("DELETE /apikey/{key}")).await;
     tokio::time::sleep(Duration::from_secs(10)).await;
     let list = async |query: &str| {
-        let page = tailnet
-            .ok("GET", &format!("/audit?{query}"), json!({}))
-            .await;
+        let page = tailnet.ok("GET", &format!("/audit?{query}"), json!({})).await;
         let line = |record: &Value| {
             let fields = ["action", "target", "result", "reason"];
             fields.map(|name| record[name].as_str().unwrap()).join("|")
@@ -154,14 +134,8 @@ async fn changes_and_refusals_are_listed_in_pages_without_secrets() {
     };
     let refused = "apikey.delete||refused|apikey.delete needs the permission api_access_tokens, \
                    but your role is auditor; ask an administrator for another role";
-    assert_eq!(
-        list("limit=2").await,
-        json!([[refused, "join_token.create||requested|"], "3"])
-    );
-    let older = [
-        "user.set_role|user 1 (auditor), role auditor|done|",
-        "user.create|user 1|done|",
-    ];
+    assert_eq!(list("limit=2").await, json!([[refused, "join_token.create||requested|"], "3"]));
+    let older = ["user.set_role|user 1 (auditor), role auditor|done|", "user.create|user 1|done|"];
     assert_eq!(list("limit=2&before=3").await, json!([older, null]));
     assert_eq!(list("actor=auditor").await, json!([[refused], null]));
     assert_eq!(list("since=2030-01-01T00:00:00Z").await, json!([[], null]));
@@ -173,22 +147,10 @@ async fn a_record_shows_the_access_that_was_given() {
     let mut tailnet = start().await;
     tailnet.node("alice", "laptop", &[]).await;
     for (path, body, end) in [
-        (
-            "/node/1/expire",
-            json!({"disableExpiry": true}),
-            "(laptop), expiry never",
-        ),
+        ("/node/1/expire", json!({"disableExpiry": true}), "(laptop), expiry never"),
         ("/node/1/user", json!({"user": 1}), ", to user 1"),
-        (
-            "/node/1/approve_routes",
-            json!({"routes": ["10.0.0.0/8"]}),
-            ", routes [10.0.0.0/8]",
-        ),
-        (
-            "/preauthkey",
-            json!({"user": 1, "preapproved": true}),
-            ", user 1, preapproved",
-        ),
+        ("/node/1/approve_routes", json!({"routes": ["10.0.0.0/8"]}), ", routes [10.0.0.0/8]"),
+        ("/preauthkey", json!({"user": 1, "preapproved": true}), ", user 1, preapproved"),
         ("/apikey", json!({"scopes": ["dns"]}), ", scopes [dns]"),
     ] {
         tailnet.ok("POST", path, body).await;
@@ -202,10 +164,7 @@ async fn a_record_shows_the_access_that_was_given() {
 async fn missing_scopes_do_not_give_a_scoped_key_all_rights() {
     let tailnet = start().await;
     for body in [json!({"scope": ["dns"]}), json!({"scopes": []})] {
-        assert_eq!(
-            tailnet.call("POST", "/apikey/scoped", Some(body)).await.0,
-            400
-        );
+        assert_eq!(tailnet.call("POST", "/apikey/scoped", Some(body)).await.0, 400);
     }
 }
 
@@ -214,9 +173,7 @@ async fn a_whole_key_as_prefix_is_revoked_and_not_repeated() {
     let tailnet = start().await;
     let key = tailnet.api_key(9, None).await;
     for expected in [200, 404] {
-        let (status, body) = tailnet
-            .call("DELETE", &format!("/apikey/{key}"), None)
-            .await;
+        let (status, body) = tailnet.call("DELETE", &format!("/apikey/{key}"), None).await;
         assert_eq!(status, expected);
         assert!(!body.to_string().contains("-0909"), "{body}");
     }
@@ -232,9 +189,7 @@ pub(crate) async fn start() -> TestTailnet {
 pub(crate) async fn person(tailnet: &TestTailnet, role: &str) -> String {
     let created = tailnet.ok("POST", "/user", json!({ "name": role })).await;
     let id: u8 = created["user"]["id"].as_str().unwrap().parse().unwrap();
-    tailnet
-        .ok("POST", &format!("/user/{id}/role/{role}"), json!({}))
-        .await;
+    tailnet.ok("POST", &format!("/user/{id}/role/{role}"), json!({})).await;
     let secret = SecretText::from_random(SecretKind::ApiKey, [id; 6], &[id; 32]);
     let hash = secret.hash(tailnet.cluster.state().secret_pepper().unwrap());
     let key = CreateApiKey {

@@ -40,9 +40,7 @@ async fn assert_listed(tailnet: &TestTailnet, online: bool) {
 }
 
 async fn v2(tailnet: &TestTailnet, path: &str) -> Value {
-    tailnet
-        .ok("GET", &format!("/api/v2{path}"), Value::Null)
-        .await
+    tailnet.ok("GET", &format!("/api/v2{path}"), Value::Null).await
 }
 
 #[tokio::test]

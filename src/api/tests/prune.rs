@@ -13,12 +13,7 @@ use crate::testing::TestTailnet;
 /// Node 1 is connected. The others have been absent for `hours`; node 3 has `tag:ci`.
 async fn tailnet(hours: u32) -> TestTailnet {
     let mut tailnet = start().await;
-    for (user, tags) in [
-        ("ann", &[][..]),
-        ("bob", &[]),
-        ("cy", &["tag:ci"]),
-        ("dan", &[]),
-    ] {
+    for (user, tags) in [("ann", &[][..]), ("bob", &[]), ("cy", &["tag:ci"]), ("dan", &[])] {
         tailnet.node(user, user, tags).await;
     }
     tailnet.propose(op::open_stream(1, 1, 1)).await;
@@ -37,11 +32,9 @@ fn ids(preview: &Value) -> Value {
 #[tokio::test]
 async fn only_nodes_of_the_preview_that_are_still_absent_are_deleted() {
     let tailnet = tailnet(24).await;
-    for (filter, expected) in [
-        ("", json!(["2", "3", "4"])),
-        ("&user=bob", json!(["2"])),
-        ("&tag=tag:ci", json!(["3"])),
-    ] {
+    for (filter, expected) in
+        [("", json!(["2", "3", "4"])), ("&user=bob", json!(["2"])), ("&tag=tag:ci", json!(["3"]))]
+    {
         let path = format!("/node/prune?notSeen=1d{filter}");
         assert_eq!(ids(&tailnet.ok("GET", &path, json!({})).await), expected);
     }
@@ -52,10 +45,7 @@ async fn only_nodes_of_the_preview_that_are_still_absent_are_deleted() {
     assert_eq!(tailnet.cluster.state().node_count(), 3);
     let page = tailnet.ok("GET", "/audit?action=node.delete", json!({}));
     let page = page.await.to_string();
-    assert!(
-        page.contains("node 2 (bob)") && page.contains("local"),
-        "{page}"
-    );
+    assert!(page.contains("node 2 (bob)") && page.contains("local"), "{page}");
 }
 
 #[tokio::test]

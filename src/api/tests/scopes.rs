@@ -32,10 +32,7 @@ A test sends every request with a key of every scope, and writes this file with 
 #[tokio::test]
 async fn every_scope_reaches_exactly_the_routes_in_the_table() {
     let tailnet = start().await;
-    let (keys, router) = (
-        keys_of_all_scopes(&tailnet).await,
-        tailnet.router(Access::ApiKey),
-    );
+    let (keys, router) = (keys_of_all_scopes(&tailnet).await, tailnet.router(Access::ApiKey));
     let mut routes: Vec<_> = SERVED.iter().collect();
     // This one deletes the key.
     routes.sort_by_key(|route| route.action == "session.delete");
@@ -49,9 +46,7 @@ async fn every_scope_reaches_exactly_the_routes_in_the_table() {
         };
         let mut accepted = Vec::new();
         for (name, rights, key) in &keys {
-            let request = Request::builder()
-                .method(method)
-                .uri(format!("{prefix}{uri}"));
+            let request = Request::builder().method(method).uri(format!("{prefix}{uri}"));
             let request = request.header("authorization", format!("Bearer {key}"));
             let request = request.body(Body::from(body)).unwrap();
             let status = router.clone().oneshot(request).await.unwrap().status();
@@ -80,10 +75,7 @@ async fn every_scope_reaches_exactly_the_routes_in_the_table() {
 #[tokio::test]
 async fn only_a_key_made_for_them_reaches_the_secrets_of_the_cluster() {
     let tailnet = start().await;
-    let (owner, old) = (
-        person(&tailnet, "owner").await,
-        tailnet.api_key(9, None).await,
-    );
+    let (owner, old) = (person(&tailnet, "owner").await, tailnet.api_key(9, None).await);
     let secrets = json!(["cluster:secrets"]);
     for key in [&old, &owner] {
         assert_eq!(create(&tailnet, key, secrets.clone()).await, Err(403));
@@ -112,10 +104,9 @@ async fn a_key_of_a_user_or_tag_sees_and_changes_only_their_nodes_and_keys() {
     tailnet.node("dave", "both", &["tag:ci", "tag:db"]).await;
     let policy = json!({"policy": r#"{"tagOwners": {"tag:ci": [], "tag:db": []}}"#});
     tailnet.ok("PUT", "/policy", policy).await;
-    for (limit, own, new_key) in [
-        ("user:1", 1, json!({"user": 1})),
-        ("tag:ci", 3, json!({"aclTags": ["tag:ci"]})),
-    ] {
+    for (limit, own, new_key) in
+        [("user:1", 1, json!({"user": 1})), ("tag:ci", 3, json!({"aclTags": ["tag:ci"]}))]
+    {
         let key = local_key(&tailnet, json!(["devices:core", "auth_keys", limit])).await;
         let (_, nodes) = call(&tailnet, &key, "GET /node", json!({})).await;
         assert_eq!(ids(&nodes["nodes"]), [own]);
@@ -127,36 +118,17 @@ async fn a_key_of_a_user_or_tag_sees_and_changes_only_their_nodes_and_keys() {
         let (_, made) = call(&tailnet, &key, "POST /preauthkey", new_key).await;
         let (_, keys) = call(&tailnet, &key, "GET /preauthkey", json!({})).await;
         assert!(keys["preAuthKeys"].as_array().unwrap().len() <= 2);
-        let delete = format!(
-            "DELETE /preauthkey?id={}",
-            ids(&json!([made["preAuthKey"]]))[0]
-        );
+        let delete = format!("DELETE /preauthkey?id={}", ids(&json!([made["preAuthKey"]]))[0]);
         assert_eq!(status(&tailnet, &key, &delete).await, 200);
         for (request, body, expected) in [
             ("DELETE /preauthkey?id=2", json!({}), 404),
             ("POST /preauthkey/expire", json!({"id": 2}), 404),
             ("POST /preauthkey", json!({"user": 2}), 403),
-            (
-                "POST /preauthkey",
-                json!({"user": 1, "preapproved": true}),
-                403,
-            ),
-            (
-                "POST /preauthkey",
-                json!({"user": 1, "aclTags": ["tag:db"]}),
-                403,
-            ),
-            (
-                &format!("POST /node/{own}/tags"),
-                json!({"tags": ["tag:db"]}),
-                403,
-            ),
+            ("POST /preauthkey", json!({"user": 1, "preapproved": true}), 403),
+            ("POST /preauthkey", json!({"user": 1, "aclTags": ["tag:db"]}), 403),
+            (&format!("POST /node/{own}/tags"), json!({"tags": ["tag:db"]}), 403),
         ] {
-            assert_eq!(
-                call(&tailnet, &key, request, body).await.0,
-                expected,
-                "{request}"
-            );
+            assert_eq!(call(&tailnet, &key, request, body).await.0, expected, "{request}");
         }
     }
 }
@@ -173,11 +145,7 @@ async fn a_limit_needs_a_scope_that_it_can_limit() {
         json!(["auth_keys", "tag:"]),
     ] {
         let body = json!({ "scopes": scopes });
-        assert_eq!(
-            tailnet.call("POST", "/apikey", Some(body)).await.0,
-            400,
-            "{scopes}"
-        );
+        assert_eq!(tailnet.call("POST", "/apikey", Some(body)).await.0, 400, "{scopes}");
     }
 }
 
@@ -206,11 +174,7 @@ async fn a_request_whose_body_arrives_after_the_revocation_is_refused() {
     });
     let request = Request::post("/api/v1/apikey").header("authorization", bearer);
     let request = request.body(Body::from_stream(body)).unwrap();
-    let response = tailnet
-        .router(Access::ApiKey)
-        .oneshot(request)
-        .await
-        .unwrap();
+    let response = tailnet.router(Access::ApiKey).oneshot(request).await.unwrap();
     assert_eq!(response.status(), 401);
     assert_eq!(tailnet.cluster.state().api_keys().count(), 0);
 }
@@ -219,10 +183,7 @@ async fn a_request_whose_body_arrives_after_the_revocation_is_refused() {
 async fn a_whole_key_of_headscale_in_a_refused_request_is_not_recorded() {
     let tailnet = start().await;
     let key = local_key(&tailnet, json!(["dns"])).await;
-    assert_eq!(
-        status(&tailnet, &key, "DELETE /apikey/Abc-efg.secret").await,
-        403
-    );
+    assert_eq!(status(&tailnet, &key, "DELETE /apikey/Abc-efg.secret").await, 403);
     tokio::time::sleep(Duration::from_secs(1)).await;
     let page = tailnet.ok("GET", "/audit", json!({})).await;
     assert_eq!(page["records"][0]["target"], "prefix Abc-efg");
@@ -233,20 +194,12 @@ async fn keys_of_all_scopes(tailnet: &TestTailnet) -> Vec<(String, Rights, Strin
     let mut kinds = Vec::new();
     for scope in Rights::scope_names().chain(["all"]) {
         for name in [format!("{scope}:read"), scope.to_owned()] {
-            kinds.push((
-                name.clone(),
-                Rights::of_scope(&name).unwrap(),
-                json!([name]),
-            ));
+            kinds.push((name.clone(), Rights::of_scope(&name).unwrap(), json!([name])));
         }
     }
     let limited = ["devices:core", "auth_keys", "tag:ci"].map(str::to_owned);
     kinds.push(("unscoped".to_owned(), Rights::ALL, json!([])));
-    kinds.push((
-        "limited".to_owned(),
-        Rights::of_scopes(&limited),
-        json!(limited),
-    ));
+    kinds.push(("limited".to_owned(), Rights::of_scopes(&limited), json!(limited)));
     let mut keys = Vec::new();
     for (name, rights, scopes) in kinds {
         keys.push((name, rights, local_key(tailnet, scopes).await));

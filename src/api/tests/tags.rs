@@ -28,9 +28,7 @@ async fn an_administrator_sets_any_tag_that_the_policy_defines() {
     assert_eq!(answer["node"]["user"], json!(null));
     let list = tailnet.ok("GET", "/node", json!(null)).await;
     assert_eq!(list["nodes"][0]["user"]["name"], "tagged-devices");
-    let answer = tailnet
-        .ok("POST", "/node/1/tags", json!({"tags": ["tag:web"]}))
-        .await;
+    let answer = tailnet.ok("POST", "/node/1/tags", json!({"tags": ["tag:web"]})).await;
     assert_eq!(answer["node"]["tags"], json!(["tag:web"]));
 }
 
@@ -47,10 +45,7 @@ async fn tags_that_are_not_defined_and_no_tags_are_refused() {
         let body = Some(json!({ "tags": tags }));
         let (status, problem) = tailnet.call("POST", "/node/1/tags", body).await;
         assert_eq!(status, 400);
-        assert!(
-            problem["detail"].as_str().unwrap().starts_with(text),
-            "{problem}"
-        );
+        assert!(problem["detail"].as_str().unwrap().starts_with(text), "{problem}");
     }
     let state = tailnet.cluster.state();
     assert!(state.nodes().all(|node| !node.is_tagged()));
@@ -62,15 +57,10 @@ async fn a_login_gives_the_tags_that_its_user_owns() {
     tailnet.user("bob").await;
     let hostinfo = json!({"Hostname": "gw", "RequestTags": ["tag:web"]});
     tailnet
-        .propose(StartLogin {
-            hostinfo_json: hostinfo.to_string().into(),
-            ..login(AUTH, 50, 51)
-        })
+        .propose(StartLogin { hostinfo_json: hostinfo.to_string().into(), ..login(AUTH, 50, 51) })
         .await;
     let as_user = |user: &str| json!({"user": user, "authId": AUTH});
-    let (status, problem) = tailnet
-        .call("POST", "/auth/register", Some(as_user("bob")))
-        .await;
+    let (status, problem) = tailnet.call("POST", "/auth/register", Some(as_user("bob"))).await;
     assert_eq!(
         (status, &problem["detail"]),
         (

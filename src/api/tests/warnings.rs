@@ -26,17 +26,9 @@ async fn a_client_that_is_too_old_for_pinned_relays_is_named() {
             ..Default::default()
         })
         .await;
-    tailnet
-        .propose(op::open_stream(node_id, replica_id, incarnation))
-        .await;
+    tailnet.propose(op::open_stream(node_id, replica_id, incarnation)).await;
     assert!(tailnet.cluster.report().warnings.is_empty());
-    tailnet
-        .propose(pb::UpdateNode {
-            node_id,
-            capver: Some(113),
-            ..Default::default()
-        })
-        .await;
+    tailnet.propose(pb::UpdateNode { node_id, capver: Some(113), ..Default::default() }).await;
     let warnings = tailnet.cluster.report().warnings.concat();
     assert!(warnings.contains("node 1 (laptop)"), "{warnings}");
 }
@@ -82,18 +74,14 @@ async fn a_node_whose_funnel_does_not_work_is_listed_with_the_reason() {
     let hostinfo = r#"{"Hostname": "web", "IngressEnabled": true}"#;
     tailnet.propose(op::report_hostinfo(1, hostinfo)).await;
     let allowed = r#"{"nodeAttrs": [{"target": ["*"], "attr": ["funnel"]}]}"#;
-    for (policy, list, reason) in [
-        ("{}", "notices", "does not allow Funnel"),
-        (allowed, "warnings", "has no ingress"),
-    ] {
+    for (policy, list, reason) in
+        [("{}", "notices", "does not allow Funnel"), (allowed, "warnings", "has no ingress")]
+    {
         tailnet.propose(op::set_policy(policy)).await;
         let (_, funnel) = tailnet.call("GET", "/funnel", None).await;
         assert_eq!(funnel["problems"][0]["nodeId"], "1");
         assert!(funnel.to_string().contains(reason), "{funnel}");
         let lines = status(&tailnet).await[list].to_string();
-        assert!(
-            lines.contains("web (1)") && lines.contains(reason),
-            "{lines}"
-        );
+        assert!(lines.contains("web (1)") && lines.contains(reason), "{lines}");
     }
 }

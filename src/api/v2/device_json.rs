@@ -104,23 +104,19 @@ impl<'a> DeviceView<'a> {
         let mut device = self.default_fields(node, &node.full_hostinfo());
         add_routes_and_ssh(&mut device, node);
         let device = json!(device);
-        self.filters
-            .iter()
-            .all(|(name, wanted)| match &device[name] {
-                Value::Array(items) => wanted.iter().all(|one| items.iter().any(|it| it == one)),
-                Value::String(text) => wanted.contains(text),
-                Value::Bool(flag) => wanted.contains(&flag.to_string()),
-                Value::Null | Value::Number(_) | Value::Object(_) => false,
-            })
+        self.filters.iter().all(|(name, wanted)| match &device[name] {
+            Value::Array(items) => wanted.iter().all(|one| items.iter().any(|it| it == one)),
+            Value::String(text) => wanted.contains(text),
+            Value::Bool(flag) => wanted.contains(&flag.to_string()),
+            Value::Null | Value::Number(_) | Value::Object(_) => false,
+        })
     }
 
     fn default_fields(&self, node: &Node, hostinfo: &Hostinfo) -> DeviceJson {
         let state = self.state;
         let addresses = [node.ipv4.map(IpAddr::V4), node.ipv6.map(IpAddr::V6)];
-        let owner = user_profile(
-            state,
-            node.user_id.unwrap_or_else(|| state.id().tagged_devices()),
-        );
+        let owner =
+            user_profile(state, node.user_id.unwrap_or_else(|| state.id().tagged_devices()));
         let lock_key = state.lock().key_of(node.id).map(|key| key.to_string());
         let lock_error = state.lock().locks_out(node).then_some("no valid signature");
         let name = node_name(node, self.base_domain);
@@ -162,10 +158,8 @@ impl<'a> DeviceView<'a> {
         let latencies = self.regions.iter().filter_map(|(id, region)| {
             let measured = [4, 6].map(|version| net.derp_latency.get(&format!("{id}-v{version}")));
             let seconds = measured.into_iter().flatten().copied().reduce(f64::min)?;
-            let latency = Latency {
-                latency_ms: seconds * 1000.0,
-                preferred: node.home_derp == Some(*id),
-            };
+            let latency =
+                Latency { latency_ms: seconds * 1000.0, preferred: node.home_derp == Some(*id) };
             Some((region.region_name.clone(), latency))
         });
         let home = node.home_derp.and_then(|id| self.regions.get(&id));
@@ -197,11 +191,7 @@ pub(super) fn routes_of(node: &Node) -> RoutesResponse {
     RoutesResponse {
         advertised_routes: node.hostinfo.routable_ips.clone(),
         enabled_routes: match node.routes_as_written.as_slice() {
-            [] => node
-                .approved_routes
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            [] => node.approved_routes.iter().map(ToString::to_string).collect(),
             written => written.to_vec(),
         },
     }

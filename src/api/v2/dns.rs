@@ -29,26 +29,16 @@ use crate::state::{ApiState, ReadState};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .serve(endpoints::GET_NAMESERVERS, |api, state| {
-            get(api, state, show_global)
-        })
+        .serve(endpoints::GET_NAMESERVERS, |api, state| get(api, state, show_global))
         .serve(endpoints::SET_NAMESERVERS, set_global)
-        .serve(endpoints::GET_SEARCH_PATHS, |api, state| {
-            get(api, state, show_search)
-        })
+        .serve(endpoints::GET_SEARCH_PATHS, |api, state| get(api, state, show_search))
         .serve(endpoints::SET_SEARCH_PATHS, set_search)
-        .serve(endpoints::GET_PREFERENCES, |api, state| {
-            get(api, state, show_magic_dns)
-        })
+        .serve(endpoints::GET_PREFERENCES, |api, state| get(api, state, show_magic_dns))
         .serve(endpoints::SET_PREFERENCES, set_magic_dns)
-        .serve(endpoints::GET_CONFIGURATION, |api, state| {
-            get(api, state, show_all)
-        })
+        .serve(endpoints::GET_CONFIGURATION, |api, state| get(api, state, show_all))
         .serve(endpoints::SET_CONFIGURATION, set_all)
         .serve(endpoints::RESET_CONFIGURATION, reset)
-        .serve(endpoints::GET_SPLIT_DNS, |api, state| {
-            get(api, state, show_split)
-        })
+        .serve(endpoints::GET_SPLIT_DNS, |api, state| get(api, state, show_split))
         .serve(endpoints::SET_SPLIT_DNS, set_split)
         .serve(endpoints::UPDATE_SPLIT_DNS, patch_split)
 }
@@ -66,10 +56,7 @@ fn settings(api: &ApiState, state: &State) -> DnsSettings {
 }
 
 fn show_global(dns: DnsSettings) -> GlobalResponse {
-    GlobalResponse {
-        dns: addresses(&dns.global),
-        magic_dns: None,
-    }
+    GlobalResponse { dns: addresses(&dns.global), magic_dns: None }
 }
 
 fn show_search(dns: DnsSettings) -> SearchResponse {
@@ -122,25 +109,16 @@ async fn set_global(
     JsonBody(body): JsonBody<GlobalRequest>,
 ) -> Result<Json<GlobalResponse>, ApiError> {
     let servers = parse_servers(body.dns, "body.dns")?;
-    let set = DnsOverrides {
-        global: Some(Nameservers { servers }),
-        ..Default::default()
-    };
+    let set = DnsOverrides { global: Some(Nameservers { servers }), ..Default::default() };
     let dns = propose(&api, Some(set)).await?;
-    Ok(Json(GlobalResponse {
-        magic_dns: Some(dns.magic_dns),
-        ..show_global(dns)
-    }))
+    Ok(Json(GlobalResponse { magic_dns: Some(dns.magic_dns), ..show_global(dns) }))
 }
 
 async fn set_search(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<SearchRequest>,
 ) -> Result<Json<SearchResponse>, ApiError> {
-    let set = DnsOverrides {
-        search: Some(parse_search(body.domains)?),
-        ..Default::default()
-    };
+    let set = DnsOverrides { search: Some(parse_search(body.domains)?), ..Default::default() };
     Ok(Json(show_search(propose(&api, Some(set)).await?)))
 }
 
@@ -148,10 +126,7 @@ async fn set_magic_dns(
     AxumState(api): AxumState<ApiState>,
     JsonBody(body): JsonBody<MagicDns>,
 ) -> Result<Json<MagicDns>, ApiError> {
-    let set = DnsOverrides {
-        magic_dns: Some(body.magic_dns),
-        ..Default::default()
-    };
+    let set = DnsOverrides { magic_dns: Some(body.magic_dns), ..Default::default() };
     Ok(Json(show_magic_dns(propose(&api, Some(set)).await?)))
 }
 
@@ -161,10 +136,7 @@ async fn set_split(
 ) -> Result<Json<SplitResponse>, ApiError> {
     let mut domains = parse_split(body.unwrap_or_default(), "body")?;
     domains.retain(|it| !it.servers.is_empty());
-    let set = DnsOverrides {
-        split: Some(SplitDns { domains }),
-        ..Default::default()
-    };
+    let set = DnsOverrides { split: Some(SplitDns { domains }), ..Default::default() };
     Ok(Json(show_split(propose(&api, Some(set)).await?)))
 }
 
@@ -226,20 +198,11 @@ async fn propose(api: &ApiState, set: Option<DnsOverrides>) -> Result<DnsSetting
 fn describe(set: &DnsOverrides) -> String {
     let split = set.split.as_ref();
     let values = [
-        (
-            "nameservers",
-            set.global.as_ref().map(|it| json!(addresses(&it.servers))),
-        ),
+        ("nameservers", set.global.as_ref().map(|it| json!(addresses(&it.servers)))),
         ("magicDNS", set.magic_dns.map(Value::from)),
         ("overrideLocalDNS", set.override_local_dns.map(Value::from)),
-        (
-            "searchPaths",
-            set.search.as_ref().map(|it| json!(it.domains)),
-        ),
-        (
-            "splitDNS",
-            split.map(|it| json!(by_domain(&it.domains, addresses))),
-        ),
+        ("searchPaths", set.search.as_ref().map(|it| json!(it.domains))),
+        ("splitDNS", split.map(|it| json!(by_domain(&it.domains, addresses)))),
     ];
     let parts = values.map(|(name, value)| Some(format!("{name} {}", value?)));
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")

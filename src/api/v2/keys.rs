@@ -62,11 +62,7 @@ async fn list(
     let has_details = params.flag("details")?;
     let (mut keys, now) = (Vec::new(), api.clock.now());
     if caller.rights().covers(Rights::read(AuthKeys)) {
-        keys.extend(
-            state
-                .pre_auth_keys()
-                .map(|key| KeyJson::of_auth_key(key, now)),
-        );
+        keys.extend(state.pre_auth_keys().map(|key| KeyJson::of_auth_key(key, now)));
     }
     let clients = state.oauth_clients();
     let clients = clients.filter(|client| caller.rights().covers(Rights::read(area_of(client))));
@@ -149,15 +145,10 @@ async fn create_auth_key(
     let devices = body.capabilities.unwrap_or_default().devices.create;
     let tags = devices.tags;
     let at_tags = |error: ApiError| error.at("body.capabilities.devices.create.tags");
-    check_tags(api, state, caller, &tags)
-        .await
-        .map_err(at_tags)?;
+    check_tags(api, state, caller, &tags).await.map_err(at_tags)?;
     let user_id = tags.is_empty().then(|| owner(caller).map_err(at_tags));
     let seconds = body.expiry_seconds.filter(|seconds| *seconds != 0);
-    let max = state
-        .settings()
-        .map(|it| it.max_lifetimes)
-        .unwrap_or_default();
+    let max = state.settings().map(|it| it.max_lifetimes).unwrap_or_default();
     let limits = [max.api_v2, max.auth_key].into_iter().flatten();
     let default = limits.fold(DEFAULT_LIFETIME, Duration::min).as_secs();
     let (secret, secret_hash) = new_secret(SecretKind::PreAuthKey, state)?;
@@ -178,9 +169,7 @@ async fn create_auth_key(
     AuditEvent::set_target(describe(&op));
     let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;
     let state = api.cluster.state();
-    let stored = state
-        .pre_auth_key(done.id)
-        .ok_or_else(|| not_found(&done.id.to_string()))?;
+    let stored = state.pre_auth_key(done.id).ok_or_else(|| not_found(&done.id.to_string()))?;
     let mut key = KeyJson::of_auth_key(stored, api.clock.now());
     key.key = Some(secret.expose().to_string());
     Ok(key)
@@ -192,14 +181,10 @@ fn owner(caller: &Caller) -> Result<u64, ApiError> {
         let detail = "an OAuth client must create auth keys with tags";
         return Err(ApiError::new(ErrorKind::Forbidden, detail));
     }
-    let user = caller
-        .key
-        .as_ref()
-        .and_then(|key| key.user_id.or(key.owner_id));
+    let user = caller.key.as_ref().and_then(|key| key.user_id.or(key.owner_id));
     let detail = "a key without tags needs the API key of a user: add a tag, or run \
                   `preauthkeys create --user`";
-    user.map(|id| id.0)
-        .ok_or_else(|| ApiError::bad_request(detail))
+    user.map(|id| id.0).ok_or_else(|| ApiError::bad_request(detail))
 }
 
 async fn create_client(
@@ -264,10 +249,7 @@ async fn delete(
         }
         Key::Auth(key) => {
             let (key_id, revoke) = (key.id, true);
-            (
-                Entity::AuthKey(key_id),
-                ExpirePreAuthKey { key_id, revoke }.into(),
-            )
+            (Entity::AuthKey(key_id), ExpirePreAuthKey { key_id, revoke }.into())
         }
         Key::Client(_) => (Entity::Client(id.clone()), DeleteOauthClient { id }.into()),
     };
@@ -288,10 +270,7 @@ async fn checked_client(
         Some(_) => "federated identity",
         None => trust::require_none(&body).map(|()| "OAuth client")?,
     };
-    let (mut scopes, tags) = (
-        body.scopes.unwrap_or_default(),
-        body.tags.unwrap_or_default(),
-    );
+    let (mut scopes, tags) = (body.scopes.unwrap_or_default(), body.tags.unwrap_or_default());
     let mut seen = BTreeSet::new();
     scopes.retain(|name| seen.insert(name.clone()));
     if scopes.is_empty() {
@@ -325,10 +304,7 @@ async fn checked_client(
 async fn store_client(api: &ApiState, id: &str, op: Op) -> Result<KeyJson, ApiError> {
     api.cluster.propose(op).await?;
     let state = api.cluster.state();
-    state
-        .oauth_client(id)
-        .map(KeyJson::of_client)
-        .ok_or_else(|| not_found(id))
+    state.oauth_client(id).map(KeyJson::of_client).ok_or_else(|| not_found(id))
 }
 
 /// Refuses tags that the policy does not define, as Tailscale's API does. Keys of headscale, which an
@@ -343,12 +319,10 @@ async fn check_tags(
         return Ok(());
     }
     let permissions = permissions(api, state).await?;
-    tags.iter()
-        .find(|tag| !permissions.defines(tag))
-        .map_or(Ok(()), |tag| {
-            let detail = format!("{tag:.64} is not defined: add it to tagOwners in the policy");
-            Err(ApiError::bad_request(detail))
-        })
+    tags.iter().find(|tag| !permissions.defines(tag)).map_or(Ok(()), |tag| {
+        let detail = format!("{tag:.64} is not defined: add it to tagOwners in the policy");
+        Err(ApiError::bad_request(detail))
+    })
 }
 
 fn requested_area(body: &KeyRequest, default: Area) -> Result<Area, ApiError> {
@@ -389,10 +363,7 @@ fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<Key<'a>, ApiE
         return Ok(Key::Client(client));
     }
     let key = id.parse().ok().and_then(|id| state.pre_auth_key(id));
-    Ok(Key::Auth(
-        key.filter(|_| reads(AuthKeys))
-            .ok_or_else(|| not_found(id))?,
-    ))
+    Ok(Key::Auth(key.filter(|_| reads(AuthKeys)).ok_or_else(|| not_found(id))?))
 }
 
 fn not_found(id: &str) -> ApiError {

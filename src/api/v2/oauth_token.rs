@@ -103,14 +103,8 @@ async fn issue(
         .count_unknown(&api.cluster.state(), &secret, extensions.get())
         .inspect_err(|error| api.record_refusal(&extensions, error))?;
     api.cluster.linearizable().await.map_err(ApiError::from)?;
-    let state = api
-        .cluster
-        .verify_imported(&secret)
-        .await
-        .map_err(ApiError::from)?;
-    let client = state
-        .oauth_client(secret.prefix())
-        .filter(|_| state.has_secret(&secret));
+    let state = api.cluster.verify_imported(&secret).await.map_err(ApiError::from)?;
+    let client = state.oauth_client(secret.prefix()).filter(|_| state.has_secret(&secret));
     let client = client
         .ok_or_else(invalid_client)
         .inspect_err(|error| api.record_refusal(&extensions, error))?;
@@ -192,10 +186,7 @@ fn other_tailnet(
 
 pub(super) async fn read_form(request: Request) -> Result<TokenRequest, TokenError> {
     let query = Query::<TokenRequest>::try_from_uri(request.uri()).unwrap_or_default();
-    let form = timeout(
-        FORM_WAIT_MAX,
-        Form::<TokenRequest>::from_request(request, &()),
-    );
+    let form = timeout(FORM_WAIT_MAX, Form::<TokenRequest>::from_request(request, &()));
     let Ok(Ok(Form(mut form))) = form.await else {
         return Err(invalid_form());
     };
@@ -219,25 +210,16 @@ pub(crate) async fn client_id(request: Request) -> Option<String> {
         return Some(read(request).await.ok()?.1.prefix().to_owned());
     }
     let user = read_basic(request.headers()).map(|(user, _)| user);
-    Some(read_form(request).await.ok()?.client_id)
-        .filter(|it| !it.is_empty())
-        .or(user)
+    Some(read_form(request).await.ok()?.client_id).filter(|it| !it.is_empty()).or(user)
 }
 
 async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError> {
     let (_, password) = read_basic(request.headers()).unwrap_or_default();
     let form = read_form(request).await?;
     if !matches!(form.grant_type.as_str(), "" | "client_credentials") {
-        return Err(refusal(
-            "unsupported_grant_type",
-            "grant_type must be client_credentials",
-        ));
+        return Err(refusal("unsupported_grant_type", "grant_type must be client_credentials"));
     }
-    let text = if form.client_secret.is_empty() {
-        &password
-    } else {
-        &form.client_secret
-    };
+    let text = if form.client_secret.is_empty() { &password } else { &form.client_secret };
     // Options of `tailscale up` or the line break of a file may follow, percent-encoded in a password.
     let text = text.trim().split(['?', '%']).next().unwrap_or_default();
     let secret = SecretText::parse(SecretKind::OauthClient, text).map_err(|_| invalid_client())?;
@@ -265,14 +247,8 @@ fn select(
     code: &'static str,
 ) -> Result<Vec<String>, TokenError> {
     let wanted: BTreeSet<_> = wanted.split_whitespace().map(str::to_owned).collect();
-    match wanted
-        .iter()
-        .find(|name| !own.contains(name) && !is_implied(name))
-    {
-        Some(name) => Err(refusal(
-            code,
-            format!("the client does not have {name:.64}"),
-        )),
+    match wanted.iter().find(|name| !own.contains(name) && !is_implied(name)) {
+        Some(name) => Err(refusal(code, format!("the client does not have {name:.64}"))),
         None if wanted.is_empty() => Ok(own.to_vec()),
         None => Ok(wanted.into_iter().collect()),
     }
@@ -289,10 +265,7 @@ pub(crate) struct TokenError {
 
 impl From<ApiError> for TokenError {
     fn from(error: ApiError) -> Self {
-        Self {
-            code: "invalid_request",
-            error,
-        }
+        Self { code: "invalid_request", error }
     }
 }
 
@@ -307,19 +280,13 @@ impl IntoResponse for TokenError {
         };
         tracing::debug!(reason = code, "oauth token refused");
         parts.headers.remove(CONTENT_TYPE);
-        let body = TokenProblem {
-            error: code,
-            error_description: description,
-        };
+        let body = TokenProblem { error: code, error_description: description };
         (parts, Json(body)).into_response()
     }
 }
 
 fn refusal(code: &'static str, detail: impl Into<String>) -> TokenError {
-    TokenError {
-        code,
-        error: ApiError::bad_request(detail),
-    }
+    TokenError { code, error: ApiError::bad_request(detail) }
 }
 
 fn invalid_client() -> ApiError {

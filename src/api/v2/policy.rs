@@ -47,11 +47,8 @@ async fn get(
 }
 
 fn details(text: &str, warnings: Vec<String>) -> Response {
-    let body = DetailsResponse {
-        acl: BASE64.encode(text.as_bytes()),
-        errors: Vec::new(),
-        warnings,
-    };
+    let body =
+        DetailsResponse { acl: BASE64.encode(text.as_bytes()), errors: Vec::new(), warnings };
     ([(ETAG, quoted_etag(text))], Json(body)).into_response()
 }
 
@@ -64,10 +61,7 @@ async fn set(
     body: FileBody,
 ) -> Result<Response, ApiError> {
     // Unlike in v1, there is always a policy: the default one.
-    if headers
-        .get(IF_MATCH)
-        .is_some_and(|tag| tag == "*" || tag == "\"*\"")
-    {
+    if headers.get(IF_MATCH).is_some_and(|tag| tag == "*" || tag == "\"*\"") {
         headers.remove(IF_MATCH);
     }
     let (text, author) = (into_text(body)?, policy::author(None, &caller));

@@ -64,11 +64,7 @@ async fn set(
     Path((_, name)): ServicePath,
     JsonBody(body): JsonBody<ServiceJson>,
 ) -> Result<Json<ServiceJson>, ApiError> {
-    if body
-        .name
-        .as_ref()
-        .is_some_and(|it| !it.is_empty() && *it != name)
-    {
+    if body.name.as_ref().is_some_and(|it| !it.is_empty() && *it != name) {
         let detail = "the name differs from the name in the path, and a service cannot be renamed: \
                       create a new service and delete the old one";
         return Err(ApiError::bad_request(detail).at("body.name"));

@@ -69,9 +69,7 @@ async fn update(
     let mut op = OverrideSettings::default();
     for (name, value) in &body {
         let invalid = |detail: &str| ApiError::bad_request(detail).at(format!("body.{name:.64}"));
-        let flag = value
-            .as_bool()
-            .ok_or_else(|| invalid("must be true or false"));
+        let flag = value.as_bool().ok_or_else(|| invalid("must be true or false"));
         match name.as_str() {
             "devicesApprovalOn" => op.device_approval = Some(flag?),
             "devicesAutoUpdatesOn" => op.auto_update = Some(flag?),
@@ -105,11 +103,7 @@ fn unchangeable(name: &str) -> ApiError {
 /// Returns to the configuration file, and turns off device approval, which has no key there.
 /// Tailscale's API has no such route.
 async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<SettingsJson>, ApiError> {
-    let op = OverrideSettings {
-        reset: true,
-        device_approval: Some(false),
-        ..Default::default()
-    };
+    let op = OverrideSettings { reset: true, device_approval: Some(false), ..Default::default() };
     propose(&api, op).await
 }
 

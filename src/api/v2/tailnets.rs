@@ -38,11 +38,7 @@ async fn list(
 ) -> Result<Json<TailnetList>, ApiError> {
     check_organization(&organization)?;
     let all = api.cluster.tailnets();
-    let tailnets = all
-        .iter()
-        .filter(|it| !it.is_deleted())
-        .map(|it| describe(it))
-        .collect();
+    let tailnets = all.iter().filter(|it| !it.is_deleted()).map(|it| describe(it)).collect();
     Ok(Json(TailnetList { tailnets }))
 }
 
@@ -57,34 +53,19 @@ async fn create(
         return Err(ApiError::bad_request("the tailnet needs a display name"));
     }
     let all = api.cluster.tailnets();
-    let has_name = |state: &State| {
-        state
-            .entry()
-            .is_some_and(|it| it.display_name == display_name)
-    };
-    let old = all
-        .iter()
-        .find(|it| has_name(it) && !it.is_deleted())
-        .cloned();
+    let has_name = |state: &State| state.entry().is_some_and(|it| it.display_name == display_name);
+    let old = all.iter().find(|it| has_name(it) && !it.is_deleted()).cloned();
     let already_exists = old.is_some();
     let state = match old {
         Some(state) => state,
         None => {
             let name = name_of(&display_name, &all);
-            create_tailnet(
-                &api,
-                v1::NewTailnet {
-                    name,
-                    display_name,
-                    ..v1::NewTailnet::default()
-                },
-            )
-            .await?
+            create_tailnet(&api, v1::NewTailnet { name, display_name, ..v1::NewTailnet::default() })
+                .await?
         }
     };
-    let is_unused = [Quota::Keys, Quota::Users, Quota::Nodes]
-        .iter()
-        .all(|it| state.usage(*it) == Some(0));
+    let is_unused =
+        [Quota::Keys, Quota::Users, Quota::Nodes].iter().all(|it| state.usage(*it) == Some(0));
     Ok(Json(CreatedTailnet {
         tailnet: describe(&state),
         already_exists,
@@ -101,11 +82,7 @@ fn name_of(display_name: &str, all: &Tailnets) -> String {
         true => label_of(display_name),
         false => label_of(&format!("tailnet-{display_name}")),
     };
-    free_label(&label, |it| {
-        all.find(it)
-            .or_else(|| all.find(&default_domain(it)))
-            .is_some()
-    })
+    free_label(&label, |it| all.find(it).or_else(|| all.find(&default_domain(it))).is_some())
 }
 
 async fn create_client(api: &ApiState, state: &State) -> Result<TailnetClient, ApiError> {
@@ -122,10 +99,7 @@ async fn create_client(api: &ApiState, state: &State) -> Result<TailnetClient, A
     AuditEvent::set_target(format!("OAuth client {}", op.id));
     // The caller's credential has no meaning in the new tailnet.
     with_caller(pb::Caller::default(), tailnet.propose(op.into())).await?;
-    Ok(TailnetClient {
-        id: secret.prefix().to_owned(),
-        secret: secret.expose().to_string(),
-    })
+    Ok(TailnetClient { id: secret.prefix().to_owned(), secret: secret.expose().to_string() })
 }
 
 async fn delete(
@@ -147,20 +121,13 @@ fn check_organization(text: &str) -> Result<(), ApiError> {
 
 fn describe(state: &State) -> TailnetJson {
     let entry = state.entry();
-    let name = entry.map(|it| {
-        if it.display_name.is_empty() {
-            &it.name
-        } else {
-            &it.display_name
-        }
-    });
+    let name = entry.map(|it| if it.display_name.is_empty() { &it.name } else { &it.display_name });
     TailnetJson {
         id: state.id().to_string(),
         display_name: name.map_or(FIRST_TAILNET_NAME, String::as_str).to_owned(),
         org_id: ORGANIZATION.to_owned(),
         dns_name: state.base_domain().to_owned(),
-        created_at: entry.map_or(Timestamp::GO_ZERO, |it| {
-            Timestamp::from_unix_ms(it.created_at_ms)
-        }),
+        created_at: entry
+            .map_or(Timestamp::GO_ZERO, |it| Timestamp::from_unix_ms(it.created_at_ms)),
     }
 }

@@ -42,9 +42,9 @@ fn has_null(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Array(items) => items.iter().any(has_null),
-        Value::Object(members) => members
-            .iter()
-            .any(|(name, value)| name != "clientSupports" && has_null(value)),
+        Value::Object(members) => {
+            members.iter().any(|(name, value)| name != "clientSupports" && has_null(value))
+        }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
     }
 }
@@ -65,9 +65,7 @@ async fn no_list_is_null() {
     let reads = SERVED.iter().filter(|it| it.prefix == V2);
     for route in reads.filter(|it| it.method == Method::Get) {
         let path = route.path.replace("{tailnet}", "-").replace("{id}", "1");
-        let path = path
-            .replace("{name}", "svc:web")
-            .replace("{organization}", "-");
+        let path = path.replace("{name}", "svc:web").replace("{organization}", "-");
         let body = api.ok(&format!("GET {path}?fields=all")).await;
         assert!(!has_null(&body), "{path}: {body}");
     }

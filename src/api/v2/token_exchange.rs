@@ -70,10 +70,8 @@ async fn verify<'a>(
     let found = client.and_then(|client| Some((client, client.trust.as_ref()?)));
     let (client, trust) = found.ok_or(Denial::UnknownIdentity)?;
     let verified = federation::verify(form.jwt.trim(), trust, &api.issuers, state, &api.clock);
-    let workload = verified.await.map_err(|cause| Denial::Token {
-        identity: client_name(client),
-        cause,
-    })?;
+    let workload =
+        verified.await.map_err(|cause| Denial::Token { identity: client_name(client), cause })?;
     Ok((client, workload))
 }
 
@@ -81,10 +79,9 @@ async fn verify<'a>(
 fn refuse(api: &ApiState, request: &Extensions, denial: Denial) -> ApiError {
     let (target, cause) = match denial {
         // The ID is not recorded: it may be a secret, and invented IDs would displace other records.
-        Denial::UnknownIdentity => (
-            String::new(),
-            "no federated identity has this client ID".to_owned(),
-        ),
+        Denial::UnknownIdentity => {
+            (String::new(), "no federated identity has this client ID".to_owned())
+        }
         Denial::Token { identity, cause } => (identity, cause.to_string()),
     };
     report_refusal(request, &cause.escape_debug());

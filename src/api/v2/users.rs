@@ -48,9 +48,7 @@ async fn list(
             .users()
             .filter(|user| lists_members && role.is_none_or(|role| user.role == role))
             .map(|user| user_json(&state, user, now));
-        Json(UsersResponse {
-            users: users.collect(),
-        })
+        Json(UsersResponse { users: users.collect() })
     };
     run_blocking(build).await
 }
@@ -104,11 +102,7 @@ fn user_json(state: &State, user: &User, now: Timestamp) -> UserJson {
     let nodes = || state.nodes_by_user(user.id);
     let is_connected = nodes().any(|node| state.is_connected(node));
     let last_seen = nodes().filter_map(|node| node.last_seen).max();
-    let status = if user.is_suspended() {
-        "suspended"
-    } else {
-        "active"
-    };
+    let status = if user.is_suspended() { "suspended" } else { "active" };
     let last_seen = is_connected.then_some(now).or(last_seen);
     UserJson {
         id: user.id.to_string(),

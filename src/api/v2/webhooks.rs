@@ -78,10 +78,7 @@ async fn create(
     }
     AuditEvent::set_target(format!("webhook for {}", redacted(&url)));
     let secret = new_secret();
-    let user = caller
-        .user
-        .as_ref()
-        .and_then(|it| user_profile(&state, it.id));
+    let user = caller.user.as_ref().and_then(|it| user_profile(&state, it.id));
     let op = Op::CreateWebhook(CreateWebhook {
         provider: parse_provider(&body.provider_type.unwrap_or_default())?.into(),
         subscriptions: checked_subscriptions(&caller, body.subscriptions)?,

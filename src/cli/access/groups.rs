@@ -54,10 +54,7 @@ pub struct SetArgs {
 
 /// Accepts the name of a group also without `group:`.
 pub(super) fn parse_name(text: &str) -> Result<String, Infallible> {
-    Ok(format!(
-        "group:{}",
-        text.strip_prefix("group:").unwrap_or(text)
-    ))
+    Ok(format!("group:{}", text.strip_prefix("group:").unwrap_or(text)))
 }
 
 pub(super) async fn run(
@@ -68,10 +65,7 @@ pub(super) async fn run(
         GroupsCommand::List => list(context).await,
         GroupsCommand::Set(args) => set(args, context).await,
         GroupsCommand::Delete { group } => {
-            let answer = context
-                .api()?
-                .call(DELETE_REQUESTABLE_GROUP.call([&group]))
-                .await?;
+            let answer = context.api()?.call(DELETE_REQUESTABLE_GROUP.call([&group])).await?;
             let sentence =
                 format!("{group} is no longer requestable, and all access on request has ended");
             context.out.result(&sentence, &answer)
@@ -80,25 +74,11 @@ pub(super) async fn run(
 }
 
 async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let groups = context
-        .api()?
-        .call(LIST_REQUESTABLE_GROUPS.call([]))
-        .await?
-        .groups;
+    let groups = context.api()?.call(LIST_REQUESTABLE_GROUPS.call([])).await?.groups;
     let (requesters, approvers, max_ms, description) =
         match groups.into_iter().find(|it| it.name == args.group) {
-            Some(it) => (
-                it.requesters,
-                it.approvers,
-                it.max_duration_ms,
-                it.description,
-            ),
-            None => (
-                vec!["autogroup:member".to_owned()],
-                Vec::new(),
-                DEFAULT_MS,
-                String::new(),
-            ),
+            Some(it) => (it.requesters, it.approvers, it.max_duration_ms, it.description),
+            None => (vec!["autogroup:member".to_owned()], Vec::new(), DEFAULT_MS, String::new()),
         };
     let body = GroupDeclaration {
         requesters: args.requesters.map_or(requesters, without_empty),
@@ -106,10 +86,7 @@ async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()>
         max_duration_ms: args.max.map_or(max_ms, time::lifetime_ms),
         description: args.description.unwrap_or(description),
     };
-    context
-        .api()?
-        .send(PUT_REQUESTABLE_GROUP.call([&args.group]), &body)
-        .await?;
+    context.api()?.send(PUT_REQUESTABLE_GROUP.call([&args.group]), &body).await?;
     let mut approvers = body.approvers.clone();
     approvers.push("whoever may change the policy".to_owned());
     let sentence = format!(
@@ -123,11 +100,7 @@ async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()>
 }
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let groups = context
-        .api()?
-        .call(LIST_REQUESTABLE_GROUPS.call([]))
-        .await?
-        .groups;
+    let groups = context.api()?.call(LIST_REQUESTABLE_GROUPS.call([])).await?.groups;
     let mut table = Table::new(&["Group", "Longest time"]);
     for it in &groups {
         table.row([it.name.as_str().into(), length(it.max_duration_ms).into()]);

@@ -32,21 +32,13 @@ impl Address {
         if let Some(path) = text.strip_prefix("unix://") {
             return Ok(Self::Socket(PathBuf::from(path)));
         }
-        let url = if text.contains("://") {
-            text.to_owned()
-        } else {
-            format!("https://{text}")
-        };
+        let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
         let has_path = url.split('/').skip(3).any(|part| !part.is_empty());
         let url = ServerUrl::parse(&url).map_err(|it| AddressError::Url(text.to_owned(), it))?;
         if has_path {
             return Err(AddressError::Path(text.to_owned()));
         }
-        Ok(Self::Host {
-            tls: url.is_https(),
-            host: url.host().to_owned(),
-            port: url.port(),
-        })
+        Ok(Self::Host { tls: url.is_https(), host: url.host().to_owned(), port: url.port() })
     }
 
     pub(super) fn host_header(&self) -> String {
@@ -63,12 +55,7 @@ impl fmt::Display for Address {
         match self {
             Self::Socket(path) => write!(f, "{}", path.display()),
             Self::Host { tls, .. } => {
-                write!(
-                    f,
-                    "{}://{}",
-                    if *tls { "https" } else { "http" },
-                    self.host_header()
-                )
+                write!(f, "{}://{}", if *tls { "https" } else { "http" }, self.host_header())
             }
         }
     }
@@ -81,10 +68,7 @@ mod tests {
     #[test]
     fn a_path_is_not_ignored() {
         for text in ["https://a/t/acme", "a:1/console", "http://a//x"] {
-            assert!(
-                matches!(Address::parse(text), Err(AddressError::Path(_))),
-                "{text}"
-            );
+            assert!(matches!(Address::parse(text), Err(AddressError::Path(_))), "{text}");
         }
     }
 

@@ -51,9 +51,8 @@ impl ApiClient {
             ConnectError::Tls(reason) => Attempt::Answered(Err(ClientError::Tls(reason))),
             ConnectError::Unreachable(reason) => Attempt::Next(reason),
         })?;
-        let request = self
-            .build(address, request)
-            .map_err(|error| Attempt::Answered(Err(error)))?;
+        let request =
+            self.build(address, request).map_err(|error| Attempt::Answered(Err(error)))?;
         let asking = async {
             let io = TokioIo::new(stream);
             let (mut sender, connection) = hyper::client::conn::http1::handshake(io).await?;
@@ -85,10 +84,7 @@ async fn receive(
     mut body: Incoming,
     out: &mut dyn Write,
 ) -> Result<u64, ClientError> {
-    let broken = |reason: String| ClientError::Interrupted {
-        address: address.to_string(),
-        reason,
-    };
+    let broken = |reason: String| ClientError::Interrupted { address: address.to_string(), reason };
     let mut bytes: u64 = 0;
     loop {
         let frame = tokio::time::timeout(IDLE_TIMEOUT, body.frame()).await;

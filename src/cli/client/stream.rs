@@ -42,11 +42,7 @@ pub(super) async fn connect(
             let retry_for = if is_only { timeout } else { Duration::ZERO };
             connect_socket(path, retry_for).await
         }
-        Address::Host {
-            tls: wanted,
-            host,
-            port,
-        } => {
+        Address::Host { tls: wanted, host, port } => {
             let tls = wanted.then_some(tls);
             let connected = tokio::time::timeout(timeout, connect_host(host, *port, tls)).await;
             let late = || ConnectError::Unreachable(format!("no connection within {timeout:?}"));
@@ -104,9 +100,7 @@ async fn connect_host(
         };
         ConnectError::Unreachable(format!("{error}{hint}"))
     };
-    let tcp = TcpStream::connect((host, port))
-        .await
-        .map_err(unreachable)?;
+    let tcp = TcpStream::connect((host, port)).await.map_err(unreachable)?;
     let Some(connector) = tls else {
         return Ok(Box::new(tcp));
     };
@@ -126,10 +120,8 @@ mod tests {
     async fn a_busy_host_does_not_hide_why_the_socket_cannot_be_opened() {
         let address = Address::Socket("/nonexistent/replica.sock".into());
         let (timeout, tls) = (Duration::from_secs(1), Connector::new(false));
-        let (result, ()) = tokio::join!(
-            connect(&address, true, timeout, &tls),
-            tokio::time::advance(2 * timeout)
-        );
+        let (result, ()) =
+            tokio::join!(connect(&address, true, timeout, &tls), tokio::time::advance(2 * timeout));
         let error = format!("{:?}", result.err());
         assert!(error.contains("check that a replica is running"), "{error}");
     }

@@ -34,10 +34,7 @@ pub(super) struct Connector {
 
 impl Connector {
     pub(super) const fn new(insecure: bool) -> Self {
-        Self {
-            insecure,
-            config: OnceLock::new(),
-        }
+        Self { insecure, config: OnceLock::new() }
     }
 
     pub(super) fn for_host(
@@ -57,14 +54,9 @@ fn build(insecure: bool) -> Result<Arc<ClientConfig>, TlsError> {
         .with_safe_default_protocol_versions()?;
     let mut config = if insecure {
         let verifier = Arc::new(AcceptAll(provider));
-        builder
-            .dangerous()
-            .with_custom_certificate_verifier(verifier)
-            .with_no_client_auth()
+        builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
     } else {
-        builder
-            .with_root_certificates(native_roots()?)
-            .with_no_client_auth()
+        builder.with_root_certificates(native_roots()?).with_no_client_auth()
     };
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))

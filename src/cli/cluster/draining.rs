@@ -53,11 +53,7 @@ pub(super) async fn drain_before_removal(
         return Ok(false);
     }
     let drained = follow(context, wait, |report| {
-        Some(format!(
-            "{}: {}",
-            member.label,
-            still_served(report, member)?
-        ))
+        Some(format!("{}: {}", member.label, still_served(report, member)?))
     });
     if !drained.await? {
         check_drained(member, context).await?;
@@ -105,9 +101,7 @@ async fn begin_drain(member: &MemberRef, context: &mut Context<'_, '_>) -> anyho
     match change(context, DRAIN_REPLICA.call([&member.id]), &NoBody).await {
         Ok(_) => Ok(true),
         Err(error) if is_refusal(&error) && context.is_forced() => {
-            context
-                .out
-                .note(&format!("{} is not drained: {error:#}", member.label));
+            context.out.note(&format!("{} is not drained: {error:#}", member.label));
             Ok(false)
         }
         Err(error) if is_refusal(&error) => Err(error.context(format!(
@@ -125,9 +119,7 @@ async fn check_drained(member: &MemberRef, context: &mut Context<'_, '_>) -> any
         return Ok(());
     };
     if context.is_forced() {
-        context
-            .out
-            .note(&format!("removing {} now: {left}", member.label));
+        context.out.note(&format!("removing {} now: {left}", member.label));
         return Ok(());
     }
     bail!(
@@ -206,10 +198,7 @@ mod tests {
         let now = report(STATUS);
         assert_eq!(still_served(&now, &member(&now, 3)), None);
         let left = still_served(&now, &member(&now, 2));
-        assert_eq!(
-            left.as_deref(),
-            Some("3 map streams left, home relay of 2 nodes")
-        );
+        assert_eq!(left.as_deref(), Some("3 map streams left, home relay of 2 nodes"));
         let leads = still_served(&now, &member(&now, 1)).unwrap();
         assert!(leads.ends_with(", still leader"), "{leads}");
         assert_eq!(still_served(&now, &member(&now, 4)), None);

@@ -126,9 +126,7 @@ pub(super) async fn change<Q: Serialize, R: DeserializeOwned>(
     for _ in 1..ATTEMPTS {
         match context.api()?.send_if(&call, body, None).await {
             Err(error @ ClientError::Unknown { .. }) => {
-                context
-                    .out
-                    .note(&format!("{error}; retrying, which is safe for this change"));
+                context.out.note(&format!("{error}; retrying, which is safe for this change"));
             }
             answered => return Ok(answered?),
         }
@@ -178,14 +176,12 @@ pub(super) async fn follow_member(
     progress: impl Fn(&ClusterReport, &MemberReport) -> Option<String>,
 ) -> anyhow::Result<bool> {
     let removed = Cell::new(false);
-    let finished = follow(context, wait, |report| {
-        match member.follow_state(report, &progress) {
-            FollowState::Pending(line) => Some(line),
-            FollowState::Done => None,
-            FollowState::Removed => {
-                removed.set(true);
-                None
-            }
+    let finished = follow(context, wait, |report| match member.follow_state(report, &progress) {
+        FollowState::Pending(line) => Some(line),
+        FollowState::Done => None,
+        FollowState::Removed => {
+            removed.set(true);
+            None
         }
     });
     let finished = finished.await?;
@@ -206,9 +202,7 @@ pub(super) fn print_result(
     pending: &str,
     answer: &impl Serialize,
 ) -> anyhow::Result<()> {
-    context
-        .out
-        .result(if finished { done } else { pending }, answer)
+    context.out.result(if finished { done } else { pending }, answer)
 }
 
 #[cfg(test)]

@@ -37,10 +37,7 @@ fn render(history: &ClusterHistory, color: bool) -> String {
         false => events.render(color),
     };
     let (since, totals) = (time::format(first.from), totals(&history.samples));
-    format!(
-        "History since {since} UTC\n{}\n\n{events}\n",
-        totals.render(color)
-    )
+    format!("History since {since} UTC\n{}\n\n{events}\n", totals.render(color))
 }
 
 fn totals(samples: &[HistorySample]) -> Table {
@@ -66,11 +63,7 @@ fn totals(samples: &[HistorySample]) -> Table {
             totals.name.into(),
             seconds(totals.leader).into(),
             seconds(totals.down).into(),
-            format!(
-                "{:.1} MiB",
-                totals.relayed_bytes as f64 / f64::from(1 << 20)
-            )
-            .into(),
+            format!("{:.1} MiB", totals.relayed_bytes as f64 / f64::from(1 << 20)).into(),
         ]);
     }
     table

@@ -83,9 +83,7 @@ pub(super) async fn rotate_certificates(
     };
     let body = RenewCertificates { replica };
     let answer = change(context, RENEW_PEER_CERTIFICATES.call([]), &body).await?;
-    let finished = follow(context, args.follow.wait, |report| {
-        renewal_progress(report, replica)
-    });
+    let finished = follow(context, args.follow.wait, |report| renewal_progress(report, replica));
     let finished = finished.await?;
     print_result(
         context,
@@ -104,9 +102,7 @@ fn renewal_progress(report: &ClusterReport, of: Option<ReplicaId>) -> Option<Str
         let certificate = member.certificate.as_ref();
         is_selected(member) && certificate.is_some_and(|current| current.renewing)
     });
-    let unknown = names(report, |member| {
-        is_selected(member) && member.certificate.is_none()
-    });
+    let unknown = names(report, |member| is_selected(member) && member.certificate.is_none());
     let mut lines = Vec::new();
     if !renewing.is_empty() {
         lines.push(format!("waiting for new certificates on {renewing}"));
@@ -126,18 +122,12 @@ pub(super) async fn rotate_authority(
 ) -> anyhow::Result<()> {
     let before = status(context).await?;
     if authority_step(&before).is_some() {
-        context
-            .out
-            .note("a replacement of the certificate authority is already in progress");
+        context.out.note("a replacement of the certificate authority is already in progress");
     }
     let authority = before.status.authority.clone().unwrap_or_default();
-    let body = RotateAuthority {
-        replaces: HEXLOWER.encode(&authority.sha256),
-    };
+    let body = RotateAuthority { replaces: HEXLOWER.encode(&authority.sha256) };
     let answer = change(context, ROTATE_AUTHORITY.call([]), &body).await?;
-    let finished = follow(context, args.wait, |report| {
-        replacement_progress(&before, report)
-    });
+    let finished = follow(context, args.wait, |report| replacement_progress(&before, report));
     let finished = finished.await?;
     print_result(
         context,
@@ -173,13 +163,9 @@ fn authority_step(report: &ClusterReport) -> Option<String> {
         false => format!(", waiting for {waiting}"),
     };
     if authority.next_is_trusted {
-        Some(format!(
-            "distributing the next certificate authority{waiting}"
-        ))
+        Some(format!("distributing the next certificate authority{waiting}"))
     } else if authority.old_is_trusted {
-        Some(format!(
-            "issuing certificates of the new authority{waiting}"
-        ))
+        Some(format!("issuing certificates of the new authority{waiting}"))
     } else {
         None
     }
@@ -212,10 +198,8 @@ fn expiry_date(member: &MemberStatus) -> Option<String> {
 
 fn names(report: &ClusterReport, selected: impl Fn(&MemberStatus) -> bool) -> String {
     let members = report.status.members.iter().map(|member| &member.status);
-    let names: Vec<&str> = members
-        .filter(|member| selected(member))
-        .map(|member| member.name.as_str())
-        .collect();
+    let names: Vec<&str> =
+        members.filter(|member| selected(member)).map(|member| member.name.as_str()).collect();
     names.join(", ")
 }
 
@@ -224,10 +208,7 @@ pub(super) async fn rotate_token_key(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let body = RotateTokenKey { revoke };
-    let answer = context
-        .api()?
-        .send(ROTATE_TOKEN_KEY.call([]), &body)
-        .await?;
+    let answer = context.api()?.send(ROTATE_TOKEN_KEY.call([]), &body).await?;
     context.out.result("Token key rotated", &answer)
 }
 
@@ -252,10 +233,7 @@ mod tests {
     fn a_replacement_asked_for_again_in_its_last_step_ends_with_it() {
         let before = with_authority(2, false, true);
         let going_on = replacement_progress(&before, &before).unwrap();
-        assert_eq!(
-            going_on,
-            "issuing certificates of the new authority, waiting for b"
-        );
+        assert_eq!(going_on, "issuing certificates of the new authority, waiting for b");
         let after = with_authority(2, false, false);
         assert_eq!(replacement_progress(&before, &after), None);
     }
@@ -290,10 +268,7 @@ mod tests {
         assert_eq!(all, format!("waiting for new certificates on b; {unheard}"));
         let renewed = with_certificates(false);
         assert_eq!(renewal_progress(&renewed, None).unwrap(), unheard);
-        assert_eq!(
-            renewal_progress(&renewed, Some(ReplicaId(3))).unwrap(),
-            unheard
-        );
+        assert_eq!(renewal_progress(&renewed, Some(ReplicaId(3))).unwrap(), unheard);
         assert_eq!(renewal_progress(&renewed, Some(ReplicaId(2))), None);
     }
 

@@ -35,9 +35,7 @@ pub struct TransferArgs {
 
 pub(super) async fn promote(args: MemberArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let member = find(context, &args.replica).await?;
-    let body = ChangeMember {
-        expected_membership: member.membership,
-    };
+    let body = ChangeMember { expected_membership: member.membership };
     let answer = change(context, PROMOTE_REPLICA.call([&member.id]), &body).await?;
     let finished = follow_member(context, &member, args.follow.wait, |report, now| {
         (!now.status.voter).then(|| catch_up_progress(report, now, &member.label))
@@ -78,15 +76,10 @@ pub(super) async fn demote(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let member = find(context, &args.replica).await?;
-    let body = DemoteMember {
-        spare,
-        expected_membership: member.membership,
-    };
+    let body = DemoteMember { spare, expected_membership: member.membership };
     let answer = change(context, DEMOTE_REPLICA.call([&member.id]), &body).await?;
-    let recorded = format!(
-        "demotion of {} to non-voting is recorded; {PENDING_NOTE}",
-        member.label
-    );
+    let recorded =
+        format!("demotion of {} to non-voting is recorded; {PENDING_NOTE}", member.label);
     let finished = follow_member(context, &member, args.follow.wait, |_, now| {
         now.status.voter.then(|| format!("the {recorded}"))
     });
@@ -118,9 +111,7 @@ pub(super) async fn transfer(
     let body = TransferLeadership { to: Some(to) };
     let answer = change(context, TRANSFER_LEADERSHIP.call([]), &body).await?;
     let leader = answer.leader;
-    context
-        .out
-        .result(&format!("Replica {leader} is the leader"), &answer)
+    context.out.result(&format!("Replica {leader} is the leader"), &answer)
 }
 
 /// Returns the most caught-up voter that can take over leadership.

@@ -93,13 +93,7 @@ pub(super) async fn remove(args: RemoveArgs, context: &mut Context<'_, '_>) -> a
          is not reused",
         member.capitalized_label()
     );
-    print_result(
-        context,
-        finished,
-        &done,
-        &format!("The {recorded}"),
-        &answer,
-    )
+    print_result(context, finished, &done, &format!("The {recorded}"), &answer)
 }
 
 /// Removes the replica of this host permanently. Works over the local socket only: over an address,
@@ -132,10 +126,7 @@ async fn leave_here(wait: Duration, context: &mut Context<'_, '_>) -> anyhow::Re
         bail!("replica {own} is not a member of the cluster yet: see `cluster status`");
     };
     let member = MemberRef::new(&report, member);
-    let question = format!(
-        "Drain {} and remove it from the cluster permanently?",
-        member.label
-    );
+    let question = format!("Drain {} and remove it from the cluster permanently?", member.label);
     if !context.confirm(&question, "Replica not removed")? {
         return Ok(());
     }
@@ -242,16 +233,11 @@ async fn drain_and_remove(
     let expected_membership = member.membership;
     let changed = match with {
         None => {
-            let body = ChangeMember {
-                expected_membership,
-            };
+            let body = ChangeMember { expected_membership };
             change(context, REMOVE_REPLICA.call([&member.id]), &body).await
         }
         Some(with) => {
-            let body = ReplaceMember {
-                with: with.id,
-                expected_membership,
-            };
+            let body = ReplaceMember { with: with.id, expected_membership };
             change(context, REPLACE_REPLICA.call([&member.id]), &body).await
         }
     };

@@ -42,10 +42,9 @@ pub(super) async fn reset_time(
 fn describe(reset: &TimeReset, color: bool) -> String {
     let TimeReset { previous, time, .. } = reset;
     let mut text = format!("The cluster time is {previous}, and the clocks show {time}.");
-    for (keys, heading) in [
-        (&reset.unexpired, "These keys become valid again"),
-        (&reset.expired, "These keys expire"),
-    ] {
+    for (keys, heading) in
+        [(&reset.unexpired, "These keys become valid again"), (&reset.expired, "These keys expire")]
+    {
         if !keys.is_empty() {
             text.push_str(&format!("\n{heading}:\n{}", table(keys).render(color)));
         }

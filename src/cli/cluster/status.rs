@@ -38,8 +38,7 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
 /// Returns the name of a replica; its id if it is not a member.
 fn name_of(report: &ClusterReport, id: ReplicaId) -> String {
     let name = report.member(id).map(|member| member.status.name.clone());
-    name.filter(|it| !it.is_empty())
-        .unwrap_or_else(|| id.to_string())
+    name.filter(|it| !it.is_empty()).unwrap_or_else(|| id.to_string())
 }
 
 fn headline(report: &ClusterReport) -> String {
@@ -57,10 +56,7 @@ fn headline(report: &ClusterReport) -> String {
         1 => "accepts writes, tolerates 1 failure".to_owned(),
         count => format!("accepts writes, tolerates {count} failures"),
     };
-    let own = status
-        .members
-        .iter()
-        .find(|it| it.status.id == status.replica_id);
+    let own = status.members.iter().find(|it| it.status.id == status.replica_id);
     let own = match own.is_some_and(|it| it.status.fault.is_some()) && status.quorum {
         true => "; THIS REPLICA IS NOT READY",
         false => "",
@@ -109,10 +105,7 @@ fn member_table(report: &ClusterReport) -> Table {
             name(member).into(),
             status.addr.clone().into(),
             role(report, member).into(),
-            Cell::status(
-                if status.reachable { "yes" } else { "no" },
-                status.reachable,
-            ),
+            Cell::status(if status.reachable { "yes" } else { "no" }, status.reachable),
             or_empty(members::lag(report, member)).into(),
             contact.unwrap_or_default().into(),
             or_empty(status.round_trip_ms.map(|ms| format!("{ms} ms"))).into(),

@@ -86,10 +86,7 @@ async fn create(
         lifetime_ms: Some(time::lifetime_ms(lifetime)),
         replaces,
     };
-    Ok(context
-        .api()?
-        .send(CREATE_JOIN_TOKEN.call([]), &body)
-        .await?)
+    Ok(context.api()?.send(CREATE_JOIN_TOKEN.call([]), &body).await?)
 }
 
 /// Creates a join token for the replacement of a replica, then revokes the earlier ones: they
@@ -167,10 +164,8 @@ mod tests {
             let token = format!("{{{members}}}");
             state(&serde_json::from_str(&token).unwrap(), now)
         };
-        let (later, now) = (
-            r#""expiration":"2025-06-15T12:00:01Z""#,
-            r#""expiration":"2025-06-15T12:00:00Z""#,
-        );
+        let (later, now) =
+            (r#""expiration":"2025-06-15T12:00:01Z""#, r#""expiration":"2025-06-15T12:00:00Z""#);
         assert_eq!(state(later), "open");
         assert_eq!(state(now), "expired");
         assert_eq!(state(&format!(r#"{now},"revoked":true"#)), "revoked");

@@ -47,10 +47,8 @@ pub(super) async fn run(
 
 async fn check(args: CheckArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let obstacles = |report: &ClusterReport| report.upgrade.waits_for.join("; ");
-    follow(context, args.wait, |report| {
-        Some(obstacles(report)).filter(|text| !text.is_empty())
-    })
-    .await?;
+    follow(context, args.wait, |report| Some(obstacles(report)).filter(|text| !text.is_empty()))
+        .await?;
     let report = status(context).await?;
     if !report.upgrade.safe {
         bail!("do not restart a replica now: {}", obstacles(&report));

@@ -90,10 +90,7 @@ fn request(args: ProfileArgs) -> ProfileRequest {
     let use_with_exit_node = args.use_with_exit_node;
     let resolvers = |addresses: Vec<String>| {
         let addresses = without_empty(addresses).into_iter();
-        addresses.map(move |address| Resolver {
-            address,
-            use_with_exit_node,
-        })
+        addresses.map(move |address| Resolver { address, use_with_exit_node })
     };
     let mut request = ProfileRequest {
         priority: Some(args.priority),
@@ -102,23 +99,14 @@ fn request(args: ProfileArgs) -> ProfileRequest {
         ..ProfileRequest::default()
     };
     for (domain, addresses) in args.split {
-        request
-            .split
-            .entry(domain)
-            .or_default()
-            .extend(resolvers(addresses));
+        request.split.entry(domain).or_default().extend(resolvers(addresses));
     }
     request
 }
 
 fn table(profiles: &[ProfileJson]) -> Table {
-    let mut table = Table::new(&[
-        "Target",
-        "Priority",
-        "Name servers",
-        "Split DNS",
-        "Search domains",
-    ]);
+    let mut table =
+        Table::new(&["Target", "Priority", "Name servers", "Split DNS", "Search domains"]);
     for profile in profiles {
         let split = profile.split.iter();
         let split = split.map(|(domain, servers)| format!("{domain}: {}", joined(servers)));

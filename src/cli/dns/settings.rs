@@ -125,9 +125,7 @@ pub(super) async fn reset(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     }
     let call = RESET_CONFIGURATION.call([&OWN_TAILNET]);
     let dns = context.api()?.call(call).await?;
-    context
-        .out
-        .result("DNS settings reset; added records and profiles stay", &dns)
+    context.out.result("DNS settings reset; added records and profiles stay", &dns)
 }
 
 async fn get(api: &ApiClient) -> Result<ConfigurationResponse, ClientError> {
@@ -140,11 +138,8 @@ async fn set_global(api: &ApiClient, addresses: Vec<String>) -> anyhow::Result<(
         dns.nameservers = servers;
         return set_all(api, dns).await;
     }
-    let body = GlobalRequest {
-        dns: Some(addresses),
-    };
-    api.send(SET_NAMESERVERS.call([&OWN_TAILNET]), &body)
-        .await?;
+    let body = GlobalRequest { dns: Some(addresses) };
+    api.send(SET_NAMESERVERS.call([&OWN_TAILNET]), &body).await?;
     Ok(())
 }
 
@@ -163,8 +158,7 @@ async fn set_split(api: &ApiClient, domain: String, addresses: Vec<String>) -> a
         return set_all(api, dns).await;
     }
     let body = Some([(domain, Some(addresses))].into());
-    api.send(UPDATE_SPLIT_DNS.call([&OWN_TAILNET]), &body)
-        .await?;
+    api.send(UPDATE_SPLIT_DNS.call([&OWN_TAILNET]), &body).await?;
     Ok(())
 }
 
@@ -188,8 +182,7 @@ async fn set_all(api: &ApiClient, dns: ConfigurationResponse) -> anyhow::Result<
         search_paths: Some(dns.search_paths),
         preferences: Some(dns.preferences),
     };
-    api.send(SET_CONFIGURATION.call([&OWN_TAILNET]), &body)
-        .await?;
+    api.send(SET_CONFIGURATION.call([&OWN_TAILNET]), &body).await?;
     Ok(())
 }
 
@@ -202,10 +195,7 @@ fn table(dns: &ConfigurationResponse) -> Table {
     }
     row("search-domains", &dns.search_paths.join(", "));
     row("magic-dns", on_or_off(dns.preferences.magic_dns));
-    row(
-        "override-local-dns",
-        on_or_off(dns.preferences.override_local_dns),
-    );
+    row("override-local-dns", on_or_off(dns.preferences.override_local_dns));
     table
 }
 

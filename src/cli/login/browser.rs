@@ -54,9 +54,7 @@ pub(super) async fn log_in(
         out.note("warning: cannot start a browser; if this host has none, use --device-code");
     }
     let callback = within_lifetime(receive(listener, state)).await?;
-    let code = callback
-        .code
-        .ok_or_else(|| refusal(&callback.error_description))?;
+    let code = callback.code.ok_or_else(|| refusal(&callback.error_description))?;
     let grant = [
         ("grant_type", "authorization_code"),
         ("code", &code),

@@ -61,15 +61,9 @@ impl Server {
             .tls_danger_accept_invalid_certs(config.insecure)
             .build()?;
         let name = config.tailnet.as_deref().or(name);
-        let tailnet_url = name.map_or_else(
-            || url.as_str().to_owned(),
-            |name| tailnet_url(url.as_str(), name),
-        );
-        Ok(Self {
-            url,
-            tailnet_url,
-            http,
-        })
+        let tailnet_url =
+            name.map_or_else(|| url.as_str().to_owned(), |name| tailnet_url(url.as_str(), name));
+        Ok(Self { url, tailnet_url, http })
     }
 
     /// Sends a form. The inner error is a refusal with status 400.
@@ -90,10 +84,7 @@ impl Server {
         let unexpected =
             || format!("{url} answered {status}: check that the server has single sign-on");
         if status == StatusCode::OK {
-            return serde_json::from_slice(&body)
-                .ok()
-                .map(Ok)
-                .with_context(unexpected);
+            return serde_json::from_slice(&body).ok().map(Ok).with_context(unexpected);
         }
         match serde_json::from_slice::<OauthError>(&body) {
             Ok(error) if status == StatusCode::BAD_REQUEST => Ok(Err(error)),
@@ -137,8 +128,5 @@ pub(super) async fn within_lifetime<T>(
 }
 
 pub(super) fn refusal(description: &str) -> anyhow::Error {
-    anyhow!(
-        "login refused: {}",
-        description.replace(char::is_control, " ")
-    )
+    anyhow!("login refused: {}", description.replace(char::is_control, " "))
 }

@@ -84,14 +84,10 @@ impl Edit {
     ) -> anyhow::Result<Self> {
         let api = context.api()?;
         Ok(match find(api, node.text()).await {
-            Ok(node) => Self {
-                id: node.id,
-                before: Some(node),
-            },
-            Err(error) if matches!(error.downcast_ref(), Some(ClientError::Refused(_))) => Self {
-                id: find_id(api, node.text()).await?,
-                before: None,
-            },
+            Ok(node) => Self { id: node.id, before: Some(node) },
+            Err(error) if matches!(error.downcast_ref(), Some(ClientError::Refused(_))) => {
+                Self { id: find_id(api, node.text()).await?, before: None }
+            }
             Err(error) => return Err(error),
         })
     }

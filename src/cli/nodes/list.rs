@@ -115,9 +115,7 @@ impl ColumnName {
             Self::LastSeen => LAST_SEEN,
             Self::Expiration => EXPIRY_DAY,
             Self::Created => ("Created", |node| time::shown(node.created_at).into()),
-            Self::Routes => ("Approved routes", |node| {
-                node.approved_routes.join("\n").into()
-            }),
+            Self::Routes => ("Approved routes", |node| node.approved_routes.join("\n").into()),
             Self::Os => ("OS", |_| "".into()),
             Self::Version => ("Version", |_| "".into()),
         }
@@ -263,15 +261,8 @@ async fn fetch(
 async fn fetch_devices(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<BTreeMap<String, DeviceJson>> {
-    let answer = context
-        .api()?
-        .call(LIST_DEVICES.call([&OWN_TAILNET]))
-        .await?;
-    Ok(answer
-        .devices
-        .into_iter()
-        .map(|it| (it.id.clone(), it))
-        .collect())
+    let answer = context.api()?.call(LIST_DEVICES.call([&OWN_TAILNET])).await?;
+    Ok(answer.devices.into_iter().map(|it| (it.id.clone(), it)).collect())
 }
 
 fn user_name(user: Option<&UserJson>) -> Cell {
@@ -301,8 +292,7 @@ fn online(node: &NodeJson) -> Cell {
 }
 
 pub(super) fn is_expired(node: &NodeJson) -> bool {
-    node.expiry
-        .is_some_and(|at| !at.is_go_zero() && at <= clock::now())
+    node.expiry.is_some_and(|at| !at.is_go_zero() && at <= clock::now())
 }
 
 /// Returns whether the node is connected, followed by the reasons for which it has no access.
@@ -354,11 +344,7 @@ mod tests {
 
     #[test]
     fn the_narrow_table_fits_120_columns_and_wraps_only_long_names() {
-        let usual = node(
-            "ip-10-120-130-140-eu-central",
-            "tag:production",
-            "100.100.200.200",
-        );
+        let usual = node("ip-10-120-130-140-eu-central", "tag:production", "100.100.200.200");
         assert_eq!(
             narrow_table(&[usual]).render(false).lines().nth(1).unwrap(),
             "100000 | ip-10-120-130-140-eu-central | tag:production | 100.100.200.200 | offline | \

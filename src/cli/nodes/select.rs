@@ -20,10 +20,7 @@ pub struct NodeArgs {
 
 impl NodeArgs {
     pub(crate) fn text(&self) -> &str {
-        self.node
-            .as_deref()
-            .or(self.identifier.as_deref())
-            .unwrap_or_default()
+        self.node.as_deref().or(self.identifier.as_deref()).unwrap_or_default()
     }
 }
 
@@ -35,18 +32,11 @@ pub(crate) async fn find(api: &ApiClient, text: &str) -> anyhow::Result<NodeJson
     // The API ignores an empty filter, and would return all nodes.
     let mut found = match text {
         "" => Vec::new(),
-        _ => {
-            api.call(LIST_NODES.call([]).query("name", text))
-                .await?
-                .nodes
-        }
+        _ => api.call(LIST_NODES.call([]).query("name", text)).await?.nodes,
     };
     let unknown =
         || format!("there is no node with the name or address {text:?}: see `nodes list`");
-    found
-        .pop()
-        .filter(|_| found.is_empty())
-        .with_context(unknown)
+    found.pop().filter(|_| found.is_empty()).with_context(unknown)
 }
 
 /// Like [`find`], but an id needs no request, and so no right to read nodes.

@@ -31,10 +31,7 @@ pub(super) async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
 }
 
 pub(super) async fn preview(policy: String, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let body = PolicyRequest {
-        policy,
-        ..PolicyRequest::default()
-    };
+    let body = PolicyRequest { policy, ..PolicyRequest::default() };
     let api = evaluating_client(context)?;
     let preview = api.send(PREVIEW_POLICY.call([]), &body).await?;
     context.warn(&preview.warnings);
@@ -98,11 +95,7 @@ fn describe(end: &AccessEnd, list: &AccessList, names: &Names) -> String {
     let Some(hosts) = list.hosts.get(end.hosts) else {
         return end.selector.clone();
     };
-    let name = |id: &String| {
-        names
-            .get(id)
-            .map_or_else(|| format!("node {id}"), String::clone)
-    };
+    let name = |id: &String| names.get(id).map_or_else(|| format!("node {id}"), String::clone);
     let networks = hosts.networks.iter().cloned();
     let all = hosts.nodes.iter().map(name).chain(networks);
     let first = all.take(HOSTS_MAX).collect::<Vec<_>>().join(", ");

@@ -50,10 +50,7 @@ fn text(explained: &Explanation) -> String {
     let more = explained.more_answers;
     if more != 0 {
         lines.0.push('\n');
-        lines.add(
-            0,
-            &format!("and {more} more results: specify fewer nodes to see them"),
-        );
+        lines.add(0, &format!("and {more} more results: specify fewer nodes to see them"));
     }
     lines.0
 }
@@ -79,10 +76,7 @@ fn headline(explained: &Explanation) -> String {
         0 => String::new(),
         more => format!(" ({more} more pairs were not evaluated: specify fewer nodes)"),
     };
-    format!(
-        "{} to {}{port}{protocol}: {verdict}{unjudged}\n",
-        explained.src, explained.dst,
-    )
+    format!("{} to {}{port}{protocol}: {verdict}{unjudged}\n", explained.src, explained.dst,)
 }
 
 struct Lines(String);
@@ -155,10 +149,7 @@ impl Lines {
             self.add(1, "Not in each other's netmap");
         } else if let Some(reverse) = &answer.reverse {
             let rule = reverse.place();
-            self.add(
-                1,
-                &format!("In each other's netmap: {rule} allows the other direction"),
-            );
+            self.add(1, &format!("In each other's netmap: {rule} allows the other direction"));
         } else if answer.visible == Some(true) {
             self.add(1, "In each other's netmap");
         }

@@ -16,10 +16,7 @@ struct Checked {
 
 pub(super) fn check(text: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let found = check_offline(text)?;
-    let checked = Checked {
-        warnings: found.warnings.lines(),
-        not_checked: found.not_checked,
-    };
+    let checked = Checked { warnings: found.warnings.lines(), not_checked: found.not_checked };
     context.warn(&checked.warnings);
     for line in &checked.not_checked {
         context.out.hint(&format!("not checked: {line}"));

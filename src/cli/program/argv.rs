@@ -32,9 +32,9 @@ pub fn reorder(root: &Command, argv: &[String]) -> Vec<String> {
         if is_flag(&arg) {
             let value = match arity(command, &arg) {
                 Some(Arity::Value) => true,
-                Some(Arity::Either) => args
-                    .peek()
-                    .is_some_and(|next| command.find_subcommand(next).is_none()),
+                Some(Arity::Either) => {
+                    args.peek().is_some_and(|next| command.find_subcommand(next).is_none())
+                }
                 Some(Arity::Switch) | None => false,
             };
             flags.push(arg);
@@ -86,10 +86,9 @@ pub(super) fn output_format(argv: &[String]) -> Format {
         let value = match arg.as_str() {
             "--" => break,
             "-o" | "--output" => args.next().map(String::as_str),
-            _ => arg.strip_prefix("--output=").or_else(|| {
-                arg.strip_prefix("-o")
-                    .map(|rest| rest.trim_start_matches('='))
-            }),
+            _ => arg
+                .strip_prefix("--output=")
+                .or_else(|| arg.strip_prefix("-o").map(|rest| rest.trim_start_matches('='))),
         };
         if let Some(value) = value {
             format = Format::parse(value);
@@ -118,27 +117,16 @@ fn arity(command: &Command, arg: &str) -> Option<Arity> {
         }
     };
     let own = command.get_arguments().filter(|flag| {
-        let longs = flag
-            .get_long()
-            .into_iter()
-            .chain(flag.get_all_aliases().unwrap_or_default());
-        let shorts = flag
-            .get_short()
-            .into_iter()
-            .chain(flag.get_all_short_aliases().unwrap_or_default());
+        let longs = flag.get_long().into_iter().chain(flag.get_all_aliases().unwrap_or_default());
+        let shorts =
+            flag.get_short().into_iter().chain(flag.get_all_short_aliases().unwrap_or_default());
         long.is_some_and(|name| longs.into_iter().any(|other| other == name))
             || short.is_some_and(|letter| shorts.into_iter().any(|other| other == letter))
     });
-    let own = own.map(|flag| {
-        if flag.get_action().takes_values() {
-            Arity::Value
-        } else {
-            Arity::Switch
-        }
-    });
+    let own =
+        own.map(|flag| if flag.get_action().takes_values() { Arity::Value } else { Arity::Switch });
     let below = command.get_subcommands().filter_map(|sub| arity(sub, arg));
-    own.chain(below)
-        .reduce(|left, right| if left == right { left } else { Arity::Either })
+    own.chain(below).reduce(|left, right| if left == right { left } else { Arity::Either })
 }
 
 #[cfg(test)]
@@ -158,18 +146,12 @@ mod tests {
     #[test]
     fn leaf_flags_move_behind_the_words() {
         for (given, expected) in [
-            (
-                "h -u alice nodes register --key k",
-                "h nodes register -u alice --key k",
-            ),
+            ("h -u alice nodes register --key k", "h nodes register -u alice --key k"),
             ("h -n guest node ls -t", "h node ls -n guest -t"),
             ("h nodes -o json list", "h nodes list -o json"),
             ("h -uNAME nodes ls", "h nodes ls -uNAME"),
             ("h --user=a --force nodes ls", "h nodes ls --user=a --force"),
-            (
-                "h preauthkeys -u 1 create --reusable",
-                "h preauthkeys create -u 1 --reusable",
-            ),
+            ("h preauthkeys -u 1 create --reusable", "h preauthkeys create -u 1 --reusable"),
             ("h users create -d x bob", "h users create -d x bob"),
             ("h -d nodes expire -i 1", "h nodes expire -d -i 1"),
             ("h --unknown nodes ls", "h nodes ls --unknown"),
@@ -183,10 +165,7 @@ mod tests {
     #[test]
     fn switches_take_the_boolean_values_of_go() {
         for (given, expected) in [
-            (
-                "h pre c --reusable=true --ephemeral=0",
-                "h pre c --reusable",
-            ),
+            ("h pre c --reusable=true --ephemeral=0", "h pre c --reusable"),
             ("h --force nodes del --force=false", "h nodes del"),
             ("h -d=T nodes expire", "h nodes expire -d"),
             ("h users create -d=true a=1", "h users create -d=true a=1"),

@@ -34,10 +34,7 @@ use crate::{
 
 // Commands that need no part of the server. clap would print a doc comment as the program's description.
 #[derive(Debug, Subcommand)]
-#[expect(
-    missing_docs,
-    reason = "the text would replace the description of the program"
-)]
+#[expect(missing_docs, reason = "the text would replace the description of the program")]
 pub enum CommonCommand {
     /// Print the version of this program
     Version,
@@ -128,12 +125,7 @@ pub enum CommonCommand {
 impl CommonCommand {
     /// Runs the command.
     pub fn run(self, invocation: Invocation<'_, '_>) -> anyhow::Result<()> {
-        let Invocation {
-            global,
-            mut tree,
-            environment,
-            out,
-        } = invocation;
+        let Invocation { global, mut tree, environment, out } = invocation;
         if let Self::Completion { shell, .. } = self {
             return completion::script(shell, &mut tree, out);
         }
@@ -144,10 +136,7 @@ impl CommonCommand {
             return version::print(tree.get_name(), form, out);
         }
         let form = default_form(&self, tree.get_name());
-        block_on(call(
-            self,
-            &mut Context::new(environment, global, out, form),
-        ))
+        block_on(call(self, &mut Context::new(environment, global, out, form)))
     }
 }
 

@@ -26,10 +26,7 @@ pub(super) fn script(
 ) -> anyhow::Result<()> {
     let (name, shells) = (command.get_name().to_owned(), Shells::builtins());
     let mut script = Vec::new();
-    match shells
-        .completer(&shell.to_string())
-        .filter(|_| name != "headscale")
-    {
+    match shells.completer(&shell.to_string()).filter(|_| name != "headscale") {
         Some(shell) => {
             shell.write_registration(SHELL_VARIABLE, &name, &name, &name, &mut script)?
         }
@@ -80,21 +77,15 @@ impl Source {
     fn of(words: &[String], environment: &Environment) -> Self {
         let mut pairs = words.iter().zip(words.iter().skip(1));
         let config = pairs.find(|(flag, _)| matches!(flag.as_str(), "-c" | "--config"));
-        Self {
-            environment: environment.clone(),
-            config: config.map(|(_, file)| file.into()),
-        }
+        Self { environment: environment.clone(), config: config.map(|(_, file)| file.into()) }
     }
 
     /// Returns `None` if the API does not answer in time: a shell has no place for an error.
     fn fetch(&self, names: Names) -> Option<Vec<String>> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let fetching = names.fetch(&self.environment, self.config.clone());
-        let fetched = runtime
-            .ok()?
-            .block_on(async { tokio::time::timeout(NAMES_TIMEOUT, fetching).await });
+        let fetched =
+            runtime.ok()?.block_on(async { tokio::time::timeout(NAMES_TIMEOUT, fetching).await });
         fetched.ok()?.ok()
     }
 }

@@ -9,11 +9,7 @@ use super::Cli;
 pub const EXAMPLES: &str = include_str!("examples.txt");
 /// Number of examples in the help of a command that has subcommands, each of another one.
 const OVERVIEW_EXAMPLES_MAX: usize = 3;
-const FIRST_EXAMPLES: [&str; 3] = [
-    "login https://vpn.example.com",
-    "nodes list",
-    "cluster status",
-];
+const FIRST_EXAMPLES: [&str; 3] = ["login https://vpn.example.com", "nodes list", "cluster status"];
 /// Commands that only tests need.
 const TEST_TOOLS: [&str; 2] = ["mockoidc", "debug create-node"];
 
@@ -45,10 +41,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
             "credentials",
         ],
     ),
-    (
-        "Monitoring",
-        &["audit", "webhooks", "health", "doctor", "debug"],
-    ),
+    ("Monitoring", &["audit", "webhooks", "health", "doctor", "debug"]),
     (
         "Cluster",
         &[
@@ -63,17 +56,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
         ],
     ),
     ("Servers", &["serve", "ingress", "stun", "demo"]),
-    (
-        "This program",
-        &[
-            "login",
-            "logout",
-            "whoami",
-            "generate",
-            "completion",
-            "version",
-        ],
-    ),
+    ("This program", &["login", "logout", "whoami", "generate", "completion", "version"]),
 ];
 
 /// Returns the command tree of the program with this name.
@@ -121,9 +104,7 @@ fn with_examples(command: Command, parents: &str) -> Command {
     if command.is_hide_set() || TEST_TOOLS.contains(&path.trim_end()) {
         return command.hide(true);
     }
-    let own = EXAMPLES
-        .lines()
-        .filter(|line| format!("{line} ").starts_with(&path));
+    let own = EXAMPLES.lines().filter(|line| format!("{line} ").starts_with(&path));
     let mut examples = Vec::from_iter(own);
     if command.has_subcommands() {
         let next_word = |line: &&'static str| line.get(path.len()..)?.split(' ').next();
@@ -139,8 +120,6 @@ fn with_examples(command: Command, parents: &str) -> Command {
 }
 
 fn examples_text<'a>(lines: impl IntoIterator<Item = &'a str>) -> String {
-    let lines = lines
-        .into_iter()
-        .map(|line| format!("\n  hydrascale {line}"));
+    let lines = lines.into_iter().map(|line| format!("\n  hydrascale {line}"));
     format!("Examples:{}", String::from_iter(lines))
 }

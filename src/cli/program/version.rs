@@ -15,19 +15,15 @@ pub(super) fn print(
     let info = VersionInfo::of_program();
     let platform = format!("{}/{}", info.toolchain.os, info.toolchain.arch);
     if name != "headscale" {
-        return out.result(
-            &format!("{name} version {}\nbuilt for: {platform}", info.version),
-            &info,
-        );
+        return out
+            .result(&format!("{name} version {}\nbuilt for: {platform}", info.version), &info);
     }
     let info = info.as_headscale(match form {
         Some(OutputForm::RestApi) => HEADSCALE_API,
         Some(OutputForm::Protobuf) | None => HEADSCALE_CLI,
     });
     // headscale's lines. A build has no commit and no time, so that equal sources give an equal file.
-    let text = format!(
-        "{name} version {}\ncommit: \nbuild time: \nbuilt with:  {platform}",
-        info.version
-    );
+    let text =
+        format!("{name} version {}\ncommit: \nbuild time: \nbuilt with:  {platform}", info.version);
     out.result(&text, &info)
 }

@@ -57,10 +57,7 @@ pub struct SetArgs {
 struct InvalidRole;
 
 fn parse_role(text: &str) -> Result<(String, String), InvalidRole> {
-    let (role, group) = text
-        .split_once('=')
-        .filter(|it| !it.1.is_empty())
-        .ok_or(InvalidRole)?;
+    let (role, group) = text.split_once('=').filter(|it| !it.1.is_empty()).ok_or(InvalidRole)?;
     Ok((role.replace('_', "-"), group.to_owned()))
 }
 
@@ -68,14 +65,11 @@ pub(super) async fn run(command: SsoCommand, context: &mut Context<'_, '_>) -> a
     match command {
         SsoCommand::Set(args) => set(args, context).await,
         SsoCommand::Remove(Selection { name, provider }) => {
-            let answer = context
-                .api()?
-                .call(DELETE_TAILNET_PROVIDER.call([&name, &provider]))
-                .await?;
-            context.out.result(
-                &format!("Nobody can sign in to {name} at {provider} any more"),
-                &answer,
-            )
+            let answer =
+                context.api()?.call(DELETE_TAILNET_PROVIDER.call([&name, &provider])).await?;
+            context
+                .out
+                .result(&format!("Nobody can sign in to {name} at {provider} any more"), &answer)
         }
     }
 }
@@ -92,10 +86,7 @@ async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()>
     for (role, group) in args.role {
         rules.roles.entry(role).or_default().push(group);
     }
-    let answer = context
-        .api()?
-        .send(SET_TAILNET_PROVIDER.call([&name, &provider]), &rules)
-        .await?;
+    let answer = context.api()?.send(SET_TAILNET_PROVIDER.call([&name, &provider]), &rules).await?;
     let url = &answer.tailnet.url;
     let mut text = format!("Sign-in at {url} by {}", describe(&provider, &rules));
     if let Some(token) = &answer.scim_token {
@@ -114,10 +105,7 @@ pub(super) fn describe(provider: &str, rules: &ProviderRules) -> String {
     let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
     let mut parts = Vec::from_iter(lists.map(|(name, list)| format!("{name} {}", list.join(", "))));
     parts.extend(
-        rules
-            .roles
-            .iter()
-            .map(|(role, groups)| format!("{role} for {}", groups.join(", "))),
+        rules.roles.iter().map(|(role, groups)| format!("{role} for {}", groups.join(", "))),
     );
     parts.extend(rules.scim.then(|| "SCIM".to_owned()));
     format!("{provider}: {}", parts.join("; "))

@@ -57,19 +57,13 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
     if count(&links) == 0 {
         bail!("no user can be changed; the table has the reasons");
     }
-    if !context.confirm(
-        &format!("Change {} users?", count(&links)),
-        "No user changed",
-    )? {
+    if !context.confirm(&format!("Change {} users?", count(&links)), "No user changed")? {
         return Ok(());
     }
     body.preview = false;
     let links = context.api()?.send(LINK_USERS.call([]), &body).await?.links;
     let (changed, skipped) = (count(&links), links.len() - count(&links));
-    context.out.result(
-        &format!("Users changed: {changed}, skipped: {skipped}"),
-        &links,
-    )
+    context.out.result(&format!("Users changed: {changed}, skipped: {skipped}"), &links)
 }
 
 fn table(links: &[LinkJson]) -> Table {

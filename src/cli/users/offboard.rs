@@ -64,10 +64,7 @@ pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> an
     let call = OFFBOARD_USER.call([&user.id]);
     let answer = context.api()?.send(call, &body).await?;
     context.warn(&answer.warnings);
-    let (ended, kept) = (
-        section("Ended", &answer.ended),
-        section("Kept", &answer.kept),
-    );
+    let (ended, kept) = (section("Ended", &answer.ended), section("Kept", &answer.kept));
     let text = format!("User off-boarded\n{ended}\n{kept}");
     context.out.result(&text, &answer)
 }
@@ -82,9 +79,7 @@ async fn with_node_ids(api: &ApiClient, entries: &[String]) -> anyhow::Result<Ve
 
 fn preview(left: &LeftoversResponse, request: &OffboardRequest) -> String {
     let mut table = table(left.leftovers.iter().map(|it| &it.entity));
-    table.optional_column("Decision", &left.leftovers, |it| {
-        decision(it, &left.leftovers, request)
-    });
+    table.optional_column("Decision", &left.leftovers, |it| decision(it, &left.leftovers, request));
     let mut lines = vec![match left.leftovers.is_empty() {
         true => "The user leaves no credential, node or approval behind.".to_owned(),
         false => table.render(false),

@@ -37,12 +37,7 @@ impl AtomicFile {
             io::Error::new(io::ErrorKind::ResourceBusy, "another process is writing it")
         })?;
         file.set_len(0)?;
-        Ok(Self {
-            file,
-            temporary,
-            path: path.to_owned(),
-            finished: false,
-        })
+        Ok(Self { file, temporary, path: path.to_owned(), finished: false })
     }
 
     /// Returns the final name of the unfinished file `name`; `None` for other files.

@@ -80,11 +80,8 @@ impl Recorder {
         now_ms: i64,
     ) -> Vec<(ReplicaId, Envelope)> {
         self.multiplier = timing_multiplier.into();
-        let tick = Tick {
-            at_ms: now_ms,
-            quorum: status.quorum,
-            members: members(status, load).count(),
-        };
+        let tick =
+            Tick { at_ms: now_ms, quorum: status.quorum, members: members(status, load).count() };
         let before = self.last_tick.replace(tick);
         let was_paused = before.is_none_or(|it| now_ms - it.at_ms > PAUSE_MS * self.multiplier);
         let has_grown = |it: Tick| (tick.quorum && !it.quorum) || tick.members > it.members;
@@ -123,20 +120,11 @@ impl Recorder {
             Kind::Request(Request {}) => {
                 let mut samples = self.samples.clone();
                 // The requester also needs the time since the last tick.
-                if let Some(last) = samples
-                    .last_mut()
-                    .filter(|it| !self.is_gap(it.to_ms, now_ms))
-                {
+                if let Some(last) = samples.last_mut().filter(|it| !self.is_gap(it.to_ms, now_ms)) {
                     last.to_ms = now_ms;
                 }
-                let reply = Reply {
-                    requested_ms: envelope.sent_ms,
-                    samples,
-                };
-                Some(Envelope {
-                    sent_ms: now_ms,
-                    kind: Some(Kind::Reply(reply)),
-                })
+                let reply = Reply { requested_ms: envelope.sent_ms, samples };
+                Some(Envelope { sent_ms: now_ms, kind: Some(Kind::Reply(reply)) })
             }
             Kind::Reply(mut reply) => {
                 let asked_ms = self.wanted.get(&from)?.last_ms?;
@@ -165,10 +153,7 @@ impl Recorder {
 
     /// Returns the id of the leader, if it works.
     fn leader(&self, status: &Status) -> Option<u64> {
-        let leader = status
-            .members
-            .iter()
-            .find(|it| Some(it.id) == status.leader)?;
+        let leader = status.members.iter().find(|it| Some(it.id) == status.leader)?;
         let has_contact = status.leaderless_ms <= (LEADERLESS_MS * self.multiplier).unsigned_abs();
         (status.quorum && leader.reachable && has_contact).then_some(leader.id.0)
     }
@@ -192,11 +177,7 @@ impl Recorder {
             id: member.id.0,
             name: member.name.clone(),
             reachable: member.reachable,
-            streams: if member.reachable {
-                load.streams(member.id)
-            } else {
-                0
-            },
+            streams: if member.reachable { load.streams(member.id) } else { 0 },
             relayed_bytes: 0,
         };
         let replicas: Vec<_> = members(status, load).map(replica).collect();
@@ -220,8 +201,7 @@ impl Recorder {
         let Some(Sample { replicas, .. }) = self.samples.last_mut() else {
             return;
         };
-        self.counters
-            .retain(|id, _| replicas.iter().any(|it| it.id == *id && it.reachable));
+        self.counters.retain(|id, _| replicas.iter().any(|it| it.id == *id && it.reachable));
         for replica in replicas.iter_mut().filter(|it| it.reachable) {
             if let Some(total) = load.relayed_bytes(ReplicaId(replica.id))
                 && let Some(before) = self.counters.insert(replica.id, total)
@@ -234,10 +214,7 @@ impl Recorder {
     }
 
     fn want_samples(&mut self, status: &Status) {
-        let others = status
-            .members
-            .iter()
-            .filter(|it| it.id != status.replica_id);
+        let others = status.members.iter().filter(|it| it.id != status.replica_id);
         self.wanted = others.map(|it| (it.id, Requests::default())).collect();
     }
 
@@ -252,13 +229,7 @@ impl Recorder {
                 requests.count += 1;
                 requests.last_ms = Some(now_ms);
                 let kind = Some(Kind::Request(Request {}));
-                due.push((
-                    member.id,
-                    Envelope {
-                        sent_ms: now_ms,
-                        kind,
-                    },
-                ));
+                due.push((member.id, Envelope { sent_ms: now_ms, kind }));
             }
         }
         due
@@ -267,8 +238,5 @@ impl Recorder {
 
 /// Returns the members, without those that wait for their first start.
 fn members<'a>(status: &'a Status, load: &impl Load) -> impl Iterator<Item = &'a MemberStatus> {
-    status
-        .members
-        .iter()
-        .filter(|it| it.reachable || load.has_started(it.id))
+    status.members.iter().filter(|it| it.reachable || load.has_started(it.id))
 }

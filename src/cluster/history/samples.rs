@@ -41,15 +41,9 @@ fn fill_gaps(samples: &mut Vec<Sample>, sample: &Sample) {
 
 /// Returns a part of a sample, with its share of the traffic.
 fn part(sample: &Sample, from_ms: i64, to_ms: i64) -> Sample {
-    let mut part = Sample {
-        from_ms,
-        to_ms,
-        ..sample.clone()
-    };
+    let mut part = Sample { from_ms, to_ms, ..sample.clone() };
     for replica in &mut part.replicas {
-        let product = replica
-            .relayed_bytes
-            .saturating_mul(to_ms.abs_diff(from_ms));
+        let product = replica.relayed_bytes.saturating_mul(to_ms.abs_diff(from_ms));
         replica.relayed_bytes = product / sample.to_ms.abs_diff(sample.from_ms);
     }
     part

@@ -4,11 +4,8 @@ use super::recorder::REQUESTS_MAX;
 use super::samples::SAMPLES_MAX;
 use super::*;
 
-const FAILOVER: [&str; 3] = [
-    "10 r1 stopped answering",
-    "10 r2 became the leader",
-    "30 r1 answers again",
-];
+const FAILOVER: [&str; 3] =
+    ["10 r1 stopped answering", "10 r2 became the leader", "30 r1 answers again"];
 
 /// Load that every replica has.
 struct EqualLoad {
@@ -45,10 +42,7 @@ impl Observer {
             id: ReplicaId(id),
             recorder: Recorder::default(),
             elapsed_ms: 0,
-            load: EqualLoad {
-                streams: 7,
-                relayed_bytes: 0,
-            },
+            load: EqualLoad { streams: 7, relayed_bytes: 0 },
             requests: Vec::new(),
         }
     }
@@ -97,58 +91,32 @@ impl Observer {
 
     /// Delivers the last request for `other` at once, and its reply after a delay.
     fn asks(&mut self, other: &mut Self, delay_ms: i64) {
-        let (_, request) = self
-            .requests
-            .drain(..)
-            .rfind(|(to, _)| *to == other.id)
-            .unwrap();
+        let (_, request) = self.requests.drain(..).rfind(|(to, _)| *to == other.id).unwrap();
         let (sent_ms, age_ms) = (request.sent_ms, self.now_ms() - request.sent_ms);
-        let reply = other
-            .recorder
-            .receive(self.id, request, other.now_ms() - age_ms);
-        self.recorder
-            .receive(other.id, reply.unwrap(), sent_ms + delay_ms);
+        let reply = other.recorder.receive(self.id, request, other.now_ms() - age_ms);
+        self.recorder.receive(other.id, reply.unwrap(), sent_ms + delay_ms);
     }
 
     fn report(&self) -> ClusterHistory {
         let samples = self.recorder.samples();
-        assert!(
-            samples
-                .iter()
-                .flat_map(|it| [it.from_ms, it.to_ms])
-                .is_sorted()
-        );
-        view::report(
-            samples,
-            self.now_ms(),
-            Timestamp::from_unix_ms(self.elapsed_ms),
-        )
+        assert!(samples.iter().flat_map(|it| [it.from_ms, it.to_ms]).is_sorted());
+        view::report(samples, self.now_ms(), Timestamp::from_unix_ms(self.elapsed_ms))
     }
 
     fn events(&self) -> Vec<String> {
         let events = self.report().events.into_iter();
-        events
-            .map(|it| format!("{} {}", it.time.unix_ms() / 1000, it.text))
-            .collect()
+        events.map(|it| format!("{} {}", it.time.unix_ms() / 1000, it.text)).collect()
     }
 
     fn relayed_by(&self, index: usize) -> u64 {
-        self.report()
-            .samples
-            .iter()
-            .map(|it| it.replicas[index].relayed_bytes)
-            .sum()
+        self.report().samples.iter().map(|it| it.replicas[index].relayed_bytes).sum()
     }
 }
 
 #[test]
 fn a_restarted_replica_learns_its_own_outage_from_a_replica_with_another_clock() {
     let (mut restarted, mut other) = (Observer::new(1), Observer::of_failover());
-    restarted
-        .pauses(30)
-        .sees("+--", 1)
-        .sees("+L-", 1)
-        .sees("+L+", 8);
+    restarted.pauses(30).sees("+--", 1).sees("+L-", 1).sees("+L+", 8);
     restarted.asks(&mut other, 0);
     assert_eq!(other.events(), FAILOVER);
     assert_eq!(restarted.events(), FAILOVER);
@@ -158,12 +126,7 @@ fn a_restarted_replica_learns_its_own_outage_from_a_replica_with_another_clock()
 #[test]
 fn a_frozen_replica_invents_no_outage_and_learns_its_own() {
     let mut frozen = Observer::new(1);
-    frozen
-        .sees("L++", 10)
-        .pauses(20)
-        .sees("L--", 1)
-        .sees("+L-", 1)
-        .sees("+L+", 8);
+    frozen.sees("L++", 10).pauses(20).sees("L--", 1).sees("+L-", 1).sees("+L+", 8);
     assert_eq!(frozen.events(), ["32 r2 became the leader"]);
     frozen.asks(&mut Observer::of_failover(), 0);
     assert_eq!(frozen.events(), FAILOVER);
@@ -174,11 +137,7 @@ fn a_frozen_replica_invents_no_outage_and_learns_its_own() {
 #[test]
 fn the_view_of_a_quorum_replaces_the_view_of_a_replica_that_was_cut_off() {
     let (mut cut_off, mut other) = (Observer::new(1), Observer::of_failover());
-    cut_off
-        .sees("L++", 10)
-        .sees("+--", 20)
-        .sees("+L-", 1)
-        .sees("+L+", 9);
+    cut_off.sees("L++", 10).sees("+--", 20).sees("+L-", 1).sees("+L+", 9);
     cut_off.asks(&mut other, 0);
     assert_eq!(cut_off.events(), FAILOVER);
 }
@@ -210,12 +169,7 @@ fn a_lost_quorum_is_learned_from_the_only_survivor() {
 #[test]
 fn a_joining_replica_and_a_missed_heartbeat_are_no_events() {
     let mut observer = Observer::new(2);
-    observer
-        .sees("L+", 10)
-        .sees("L+-", 1)
-        .sees("L++-", 60)
-        .sees("++++", 9)
-        .sees("L+++", 1);
+    observer.sees("L+", 10).sees("L+-", 1).sees("L++-", 60).sees("++++", 9).sees("L+++", 1);
     assert!(observer.events().is_empty());
 }
 
@@ -231,9 +185,7 @@ fn a_late_reply_is_ignored_and_requested_again() {
 #[test]
 fn requests_end_with_a_reply_or_at_their_limit() {
     let mut observer = Observer::new(1);
-    observer
-        .sees("L++", 1)
-        .asks(Observer::new(2).sees("L++", 1), 0);
+    observer.sees("L++", 1).asks(Observer::new(2).sees("L++", 1), 0);
     observer.sees("L++", 600);
     let asked: Vec<_> = observer.requests.iter().map(|(to, _)| to.0).collect();
     assert_eq!(asked, [3; REQUESTS_MAX as usize - 1]);

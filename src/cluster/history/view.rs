@@ -55,10 +55,7 @@ fn events(samples: &[Sample], time_of: impl Fn(i64) -> Timestamp) -> Vec<History
             (true, true) | (false, false) => {}
         }
         // An observer can miss the leader for a moment, which is no change of the leader.
-        if let Some(new) = sample
-            .replicas
-            .iter()
-            .find(|it| Some(it.id) == sample.leader)
+        if let Some(new) = sample.replicas.iter().find(|it| Some(it.id) == sample.leader)
             && leader.replace(new.id) != Some(new.id)
         {
             add("leader", Some(new), "became the leader");

@@ -11,13 +11,8 @@ use crate::Cluster;
 impl Cluster {
     /// Imports one row.
     pub async fn import_row(&self, change: Change) {
-        let steps = vec![ImportStep {
-            change: Some(change),
-            ..Default::default()
-        }];
-        self.propose(Op::ImportRows(ImportRows { steps }))
-            .await
-            .unwrap();
+        let steps = vec![ImportStep { change: Some(change), ..Default::default() }];
+        self.propose(Op::ImportRows(ImportRows { steps })).await.unwrap();
     }
 }
 

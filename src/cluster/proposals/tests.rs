@@ -42,9 +42,7 @@ impl Consensus for Gated {
         self.seen.lock().push(command.clone());
         async move {
             self.gate.acquire().await.unwrap().forget();
-            let done = || pb::Outcome {
-                result: Some(outcome::Result::Done(pb::Done::default())),
-            };
+            let done = || pb::Outcome { result: Some(outcome::Result::Done(pb::Done::default())) };
             let outcome = match pb::Command::decode(command).unwrap().op {
                 Some(Op::Batch(batch)) => pb::Outcome {
                     result: Some(outcome::Result::Batch(pb::BatchOutcome {
@@ -119,10 +117,7 @@ async fn without_a_leader_a_change_is_refused_at_once() {
     let error = cluster.propose(op::tick()).await.unwrap_err();
     assert!(error.is_retryable());
     assert!(error.to_string().contains("no leader for 3.5 s"), "{error}");
-    assert_eq!(
-        (start.elapsed(), log.seen.lock().len()),
-        (Duration::ZERO, 0)
-    );
+    assert_eq!((start.elapsed(), log.seen.lock().len()), (Duration::ZERO, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,22 +166,15 @@ async fn a_batch_never_outgrows_its_bytes() {
     let (results, ()) = tokio::join!(all, open);
     assert!(results.iter().all(Result::is_ok));
     assert_eq!(log.entries()[IN_FLIGHT_MAX..], [2, 1, 1, 1]);
-    assert!(
-        log.seen
-            .lock()
-            .iter()
-            .all(|entry| entry.len() <= COMMAND_BYTES_MAX)
-    );
+    assert!(log.seen.lock().iter().all(|entry| entry.len() <= COMMAND_BYTES_MAX));
 }
 
 #[tokio::test]
 async fn a_change_that_no_entry_can_hold_is_invalid_and_fails_no_other() {
     let log = Gated::new(100);
     let cluster = cluster(&log);
-    let (large, small) = tokio::join!(
-        cluster.propose(report(COMMAND_BYTES_MAX)),
-        cluster.propose(op::tick())
-    );
+    let (large, small) =
+        tokio::join!(cluster.propose(report(COMMAND_BYTES_MAX)), cluster.propose(op::tick()));
     let Err(ProposeError::Refused(refusal)) = large else {
         panic!("{large:?}");
     };
@@ -206,10 +194,7 @@ async fn a_report_that_no_entry_can_hold_is_not_proposed_for_ever() {
     while cluster.metrics().limit_hits(Limit::CommandBytes) == 0 {
         tokio::task::yield_now().await;
     }
-    cluster.update_node(pb::UpdateNode {
-        node_id: 2,
-        ..Default::default()
-    });
+    cluster.update_node(pb::UpdateNode { node_id: 2, ..Default::default() });
     while log.seen.lock().is_empty() {
         tokio::task::yield_now().await;
     }
@@ -280,9 +265,7 @@ async fn proposals_during_a_commit_share_the_next_entry_unless_the_commit_is_slo
 async fn an_audited_command_is_counted_under_its_own_name() {
     let cluster = cluster(&Gated::new(2));
     let audited = Op::Audited(Box::new(pb::Audited {
-        command: Some(Box::new(pb::Command {
-            op: Some(op::tick()),
-        })),
+        command: Some(Box::new(pb::Command { op: Some(op::tick()) })),
         ..Default::default()
     }));
     cluster.ok(audited).await;

@@ -19,10 +19,7 @@ async fn cluster(id: &str, url: &str, pepper: u8) -> (Cluster, LocalControl) {
     control.set_cluster_id(id);
     let cluster = control.handle(ReplicaId(1));
     let secret_pepper = vec![pepper; 32].into();
-    let tailnet = InitTailnet {
-        secret_pepper,
-        ..init()
-    };
+    let tailnet = InitTailnet { secret_pepper, ..init() };
     cluster.ok(tailnet).await;
     drop(cluster.introducer(&ServerUrl::parse(url).unwrap()));
     (cluster, control)
@@ -84,8 +81,7 @@ async fn recorded_and_forged_messages_raise_no_alarm() {
     let (origin, _) = cluster("a", URL, 1).await;
     let (copy, control) = cluster("b", URL, 1).await;
     let recorded = Bytes::from(origin.introduce(&anonymous_question()).unwrap());
-    copy.meet(&former(), |_| ready(Some(recorded.clone())))
-        .await;
+    copy.meet(&former(), |_| ready(Some(recorded.clone()))).await;
     let mut reflected = Question {
         caller: Signed::decode(recorded).ok(),
         answered_at_ms: copy.now().unix_ms(),
@@ -101,12 +97,7 @@ async fn recorded_and_forged_messages_raise_no_alarm() {
 
 #[test]
 fn the_answer_of_another_program_is_no_introduction() {
-    for answer in [
-        "",
-        "404 page not found",
-        "<html></html>",
-        r#"{"status":"pass"}"#,
-    ] {
+    for answer in ["", "404 page not found", "<html></html>", r#"{"status":"pass"}"#] {
         assert_eq!(read_introduction(answer.as_bytes()), None);
     }
 }

@@ -64,8 +64,7 @@ impl Sightings {
             }
         }
         self.0.push(new);
-        self.0
-            .sort_by_cached_key(|it| (Reverse(it.strength()), it.other.cluster_id.clone()));
+        self.0.sort_by_cached_key(|it| (Reverse(it.strength()), it.other.cluster_id.clone()));
         self.0.truncate(SIGHTINGS_MAX);
     }
 
@@ -76,10 +75,7 @@ impl Sightings {
     pub(super) fn verdict(&self, own: &Introduction) -> Verdict {
         let winner = self.0.iter().find(|it| it.displaces(own));
         let mut named = BTreeSet::from_iter(winner.map(|it| &it.other.cluster_id));
-        let others = self
-            .0
-            .iter()
-            .filter(|it| named.insert(&it.other.cluster_id));
+        let others = self.0.iter().filter(|it| named.insert(&it.other.cluster_id));
         Verdict {
             yields: winner.map(|it| it.describe(own)),
             warnings: others.map(|it| it.describe(own)).collect(),
@@ -159,12 +155,7 @@ mod tests {
     }
 
     fn sighting(other: &Introduction, trust: Trust) -> Sighting {
-        Sighting {
-            other: other.clone(),
-            trust,
-            at: String::new(),
-            seen: Instant::now(),
-        }
+        Sighting { other: other.clone(), trust, at: String::new(), seen: Instant::now() }
     }
 
     fn yields(own: &Introduction, other: &Introduction, trust: Trust) -> bool {

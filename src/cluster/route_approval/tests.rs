@@ -28,12 +28,7 @@ impl Approver {
         let changes = cluster.subscribe();
         let mut tasks = JoinSet::new();
         spawn_route_approval(cluster.clone(), &mut tasks);
-        Self {
-            cluster,
-            log,
-            changes,
-            tasks,
-        }
+        Self { cluster, log, changes, tasks }
     }
 
     async fn policy(&self, text: &str) {
@@ -78,18 +73,13 @@ fn hostinfo(routes: &str) -> String {
 async fn routes_are_approved_at_registration_when_advertised_later_and_for_new_tags() {
     let mut approver = Approver::new().await;
     approver.policy(POLICY).await;
-    let node = approver
-        .router(1, r#"["10.1.0.0/16","192.168.1.0/24"]"#)
-        .await;
+    let node = approver.router(1, r#"["10.1.0.0/16","192.168.1.0/24"]"#).await;
     approver.wait_for(node, &["10.1.0.0/16"]).await;
     let update = op::report_hostinfo(node, &hostinfo(r#"["192.168.1.0/24","0.0.0.0/0","::/0"]"#));
     approver.cluster.ok(update).await;
     let more = ["0.0.0.0/0", "10.1.0.0/16", "::/0"];
     approver.wait_for(node, &more).await;
-    approver
-        .cluster
-        .ok(op::set_tags(node, &["tag:router"]))
-        .await;
+    approver.cluster.ok(op::set_tags(node, &["tag:router"])).await;
     let all = ["0.0.0.0/0", "10.1.0.0/16", "192.168.1.0/24", "::/0"];
     approver.wait_for(node, &all).await;
     approver.tasks.abort_all();
@@ -113,9 +103,7 @@ async fn a_new_policy_or_user_approves_what_was_advertised_before() {
     approver.policy("{}").await;
     approver.set_routes(many[0], &["172.16.0.0/12"]).await;
     approver.policy(&POLICY.replace("alice", "carol")).await;
-    approver
-        .wait_for(many[0], &["10.1.0.0/16", "172.16.0.0/12"])
-        .await;
+    approver.wait_for(many[0], &["10.1.0.0/16", "172.16.0.0/12"]).await;
 }
 
 #[tokio::test]
@@ -174,8 +162,5 @@ async fn the_routes_of_an_offline_connector_are_withdrawn_with_the_last_applicat
     approver.wait_for(node, &all[..1]).await;
     let state = approver.cluster.state();
     let record = state.audit_log().before(u64::MAX).next().unwrap();
-    assert_eq!(
-        record.entry.as_ref().unwrap().action,
-        AUDIT_WITHDRAWAL_ACTION
-    );
+    assert_eq!(record.entry.as_ref().unwrap().action, AUDIT_WITHDRAWAL_ACTION);
 }

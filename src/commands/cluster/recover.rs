@@ -41,15 +41,11 @@ pub(super) async fn recover(
     check_data_owner(&config.cluster.data_dir)?;
     let raft = raft_config(&config.cluster)?;
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
-        context
-            .out
-            .note("completing an interrupted recovery of this data folder");
+        context.out.note("completing an interrupted recovery of this data folder");
     } else {
         let progress = context.out.progress();
         let asking = Box::pin(hydrascale_raft::examine(&raft, args.before_index));
-        let loss = progress
-            .run("contacting the other replicas", &Count::default(), asking)
-            .await?;
+        let loss = progress.run("contacting the other replicas", &Count::default(), asking).await?;
         context.out.note(&report(&loss, args.before_index));
         check_no_member_running(&loss.others)?;
         // The cluster may have other members than this replica knows.
@@ -74,11 +70,7 @@ async fn finish(
     let folder = raft.data_dir.display().to_string();
     let progress = context.out.progress();
     let recovering = progress.run_blocking("recovering", move |_| recover_readable(&raft, before));
-    let Recovered {
-        cluster_id,
-        replica,
-        kept,
-    } = recovering.await??;
+    let Recovered { cluster_id, replica, kept } = recovering.await??;
     let (replica, kept) = (replica.to_string(), kept.display().to_string());
     let limit = before.map(|index| format!(" before index {index}"));
     let limit = limit.unwrap_or_default();
@@ -145,10 +137,7 @@ fn named(member: &LostMember) -> String {
 }
 
 fn report(loss: &Loss, before: Option<u64>) -> String {
-    let mut lines = vec![format!(
-        "Replica {} of cluster {}",
-        loss.replica, loss.cluster_id
-    )];
+    let mut lines = vec![format!("Replica {} of cluster {}", loss.replica, loss.cluster_id)];
     for other in &loss.others {
         let vote = if other.voter { "voter" } else { "non-voting" };
         let answer = match &other.contact {
@@ -215,9 +204,7 @@ mod tests {
     }
 
     fn silent() -> ContactResult {
-        ContactResult::NoConnection {
-            reason: "Connection refused".to_owned(),
-        }
+        ContactResult::NoConnection { reason: "Connection refused".to_owned() }
     }
 
     #[test]
@@ -241,17 +228,11 @@ mod tests {
             refused.unwrap_err().to_string()
         };
         let answers = refusal(ContactResult::Member);
-        assert!(
-            answers.starts_with("replica 5 (b, b:7443) is still running"),
-            "{answers}"
-        );
-        let stranger = refusal(ContactResult::Unknown {
-            reason: "another certificate".to_owned(),
-        });
-        for part in [
-            "at the address of replica 5 (b, b:7443) (another certificate)",
-            "stop it permanently",
-        ] {
+        assert!(answers.starts_with("replica 5 (b, b:7443) is still running"), "{answers}");
+        let stranger = refusal(ContactResult::Unknown { reason: "another certificate".to_owned() });
+        for part in
+            ["at the address of replica 5 (b, b:7443) (another certificate)", "stop it permanently"]
+        {
             assert!(stranger.contains(part), "{stranger}");
         }
     }

@@ -53,9 +53,7 @@ async fn start(data_dir: &Path, tailnet: InitTailnet) -> (Replica, Arc<Machine>)
     config.timing_multiplier = TIMING_MULTIPLIER;
     Replica::init_cluster(&config).unwrap();
     let machine = Arc::new(Machine::new());
-    let replica = Replica::start(config, listener, machine.clone())
-        .await
-        .unwrap();
+    let replica = Replica::start(config, listener, machine.clone()).await.unwrap();
     let id = ReplicaId(replica.id().0);
     let cluster = Cluster::new(Arc::new(replica.clone()), machine.clone(), id, 1);
     cluster.ok(tailnet).await;
@@ -132,17 +130,11 @@ fn call_at(folder: &Path, words: &[&str], is_terminal: bool) -> (u8, String, Str
     };
     fs::write(&config, format!("{text}{keys}")).unwrap();
     let config = config.display().to_string();
-    let argv = ["hydrascale", "-c", &config]
-        .into_iter()
-        .chain(words.iter().copied());
+    let argv = ["hydrascale", "-c", &config].into_iter().chain(words.iter().copied());
     let argv: Vec<_> = argv.map(Into::into).collect();
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let mut input: &[u8] = b"";
-    let hooks = Hooks {
-        serve: |_| Ok(()),
-        demo: |_, _| Ok(()),
-        ingress: |_| Ok(()),
-    };
+    let hooks = Hooks { serve: |_| Ok(()), demo: |_, _| Ok(()), ingress: |_| Ok(()) };
     let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);
     let code = run(&argv, &Environment::default(), &hooks, &mut output);
     let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -166,10 +158,7 @@ async fn a_backup_is_counted_and_a_damaged_one_is_refused() {
     let mut flipped = bytes.clone();
     flipped[bytes.len() / 2] ^= 4;
     let refused = check(flipped.as_slice());
-    assert!(
-        matches!(refused, Err(BackupError::Unusable { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(BackupError::Unusable { .. })), "{refused:?}");
 }
 
 #[tokio::test]
@@ -188,10 +177,7 @@ async fn a_restored_folder_has_the_state_with_its_keys_and_is_restored_once() {
     assert!(code == 0 && out.contains("1 users, 0 nodes"), "{out}{err}");
     assert!(out.contains("secrets not sealed"), "{out}");
     let (code, out, err) = call_apart(folder.path(), &words);
-    assert!(
-        code == 0 && out.contains("start it with `serve`"),
-        "{out}{err}"
-    );
+    assert!(code == 0 && out.contains("start it with `serve`"), "{out}{err}");
     let (code, _, err) = call_apart(folder.path(), &words);
     assert!(code == 1 && err.contains("choose an empty folder"), "{err}");
 
@@ -200,9 +186,7 @@ async fn a_restored_folder_has_the_state_with_its_keys_and_is_restored_once() {
     let mut config = ReplicaConfig::new(folder.path().join("new"), "new", addr);
     config.timing_multiplier = TIMING_MULTIPLIER;
     let restored = Arc::new(Machine::new());
-    let replica = Replica::start(config, listener, restored.clone())
-        .await
-        .unwrap();
+    let replica = Replica::start(config, listener, restored.clone()).await.unwrap();
     // The first row contains the counters, which a restore advances.
     let rows = |machine: &Machine| machine.state().rows().skip(1).collect::<Vec<_>>();
     assert_eq!(rows(&restored), rows(&machine));
@@ -233,10 +217,7 @@ async fn a_sealed_backup_names_its_key_and_is_not_restored_without_it() {
     let (code, _, err) = call_apart(folder.path(), &restore);
     let refused = format!("sealed under key {key}, but no key is configured");
     assert!(code == 1 && err.contains(&refused), "{err}");
-    assert!(
-        !folder.path().join("new").exists(),
-        "no data folder was created"
-    );
+    assert!(!folder.path().join("new").exists(), "no data folder was created");
 
     fs::rename(&made, folder.path().join(KEY_FILE)).unwrap();
     let (code, out, err) = call_apart(folder.path(), &restore);
@@ -267,10 +248,7 @@ async fn a_replica_is_not_recovered_where_it_could_not_start_for_lack_of_the_sea
 
     fs::rename(&made, folder.path().join(KEY_FILE)).unwrap();
     let (code, out, err) = call_apart(folder.path(), &recover);
-    assert!(
-        code == 0 && out.contains("Start the replica with `serve`"),
-        "{out}{err}"
-    );
+    assert!(code == 0 && out.contains("Start the replica with `serve`"), "{out}{err}");
 }
 
 /// Adds a second member, so that there is a quorum to lose.

@@ -60,10 +60,7 @@ impl Replica {
     pub(super) fn start(fill: impl AsyncFnOnce(&Path)) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("replica.sock");
-        let server = tokio::runtime::Builder::new_multi_thread()
-            .enable_all()
-            .build()
-            .unwrap();
+        let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
         server.block_on(fill(socket.as_path()));
         Self {
             environment: environment(&[("HEADSCALE_UNIX_SOCKET", socket.to_str().unwrap())]),

@@ -74,10 +74,7 @@ fn configtest_and_the_dry_run_say_what_the_first_start_would_refuse_or_lose() {
         for command in ["configtest", "import headscale --dry-run"] {
             let line = format!("h -c {} {command}", path("config.yaml").display());
             let (code, _, said) = call(&environment(&[]), &line, "");
-            assert!(
-                code == expected_code && said.contains(part),
-                "{command}: {said}"
-            );
+            assert!(code == expected_code && said.contains(part), "{command}: {said}");
         }
     };
     expect(1, "key) is missing, so running clients could not connect");

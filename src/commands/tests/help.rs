@@ -49,14 +49,8 @@ fn only_headscale_lists_the_tools_for_tests_and_has_no_flag_for_the_version() {
 #[test]
 fn a_shell_completes_the_names_of_nodes_and_users() {
     let replica = Replica::start(start_replica);
-    let socket = replica
-        .environment
-        .variable("HEADSCALE_UNIX_SOCKET")
-        .unwrap();
-    let variables = [
-        ("HEADSCALE_UNIX_SOCKET", socket),
-        ("_HYDRASCALE_COMPLETE", "fish"),
-    ];
+    let socket = replica.environment.variable("HEADSCALE_UNIX_SOCKET").unwrap();
+    let variables = [("HEADSCALE_UNIX_SOCKET", socket), ("_HYDRASCALE_COMPLETE", "fish")];
     for (line, expected) in [
         ("nodes show pr", "printer\n"),
         ("nodes posture list -i p", "printer\n"),
@@ -65,10 +59,6 @@ fn a_shell_completes_the_names_of_nodes_and_users() {
         ("users create c", ""),
     ] {
         let line = format!("hydrascale -- hydrascale {line}");
-        assert_eq!(
-            call(&environment(&variables), &line, "").1,
-            expected,
-            "{line}"
-        );
+        assert_eq!(call(&environment(&variables), &line, "").1, expected, "{line}");
     }
 }

@@ -25,18 +25,12 @@ fn nodes_are_listed_and_then_deleted_in_batches_only_after_a_yes() {
         (out, err)
     };
     let (out, err) = prune("--force", "");
-    assert!(
-        out == "Deleted 0 nodes\n" && err.contains("left out 102 nodes"),
-        "{out}{err}"
-    );
+    assert!(out == "Deleted 0 nodes\n" && err.contains("left out 102 nodes"), "{out}{err}");
     let (out, _) = prune("--trust-last-seen --dry-run --force", "");
     assert_eq!(out.lines().count(), 103);
     let (out, err) = prune("--trust-last-seen", "n\n");
     assert_eq!(out, "No nodes deleted\n");
-    assert!(
-        err.contains("old102") && err.contains("Delete 102 nodes?"),
-        "{err}"
-    );
+    assert!(err.contains("old102") && err.contains("Delete 102 nodes?"), "{err}");
     let (out, _) = prune("--trust-last-seen --user old7 --force", "");
     assert_eq!(out, "Deleted 1 node\n");
     assert_eq!(prune("--trust-last-seen", "y\n").0, "Deleted 101 nodes\n");

@@ -17,9 +17,7 @@ use super::backup::{TIMING_MULTIPLIER, call_apart};
 const PREVIOUS: &str = "0.1.0";
 
 fn testdata(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/testdata")
-        .join(path)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata").join(path)
 }
 
 /// Starts a replica in the folder `new`, checks what every stored tailnet has, and returns its state.
@@ -29,9 +27,7 @@ async fn start(folder: &Path) -> Arc<Machine> {
     let mut config = ReplicaConfig::new(folder.join("new"), "new", addr);
     config.timing_multiplier = TIMING_MULTIPLIER;
     let machine = Arc::new(Machine::new());
-    let replica = Replica::start(config, listener, machine.clone())
-        .await
-        .unwrap();
+    let replica = Replica::start(config, listener, machine.clone()).await.unwrap();
     replica.read_index().await.unwrap();
     replica.shutdown().await;
     for state in machine.tailnets().iter() {
@@ -85,11 +81,7 @@ async fn the_data_folder_of_the_previous_release_is_read() {
     let data = folder.path().join("new");
     fs::create_dir(&data).unwrap();
     let archive = testdata("releases").join(PREVIOUS).join("data.tar.gz");
-    let tar = Command::new("tar")
-        .current_dir(&data)
-        .arg("-xzf")
-        .arg(archive)
-        .status();
+    let tar = Command::new("tar").current_dir(&data).arg("-xzf").arg(archive).status();
     assert!(tar.unwrap().success());
     let machine = start(folder.path()).await;
     check_release(&machine);

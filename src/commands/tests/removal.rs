@@ -30,10 +30,7 @@ impl Three {
     fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("replica.sock");
-        let server = tokio::runtime::Builder::new_multi_thread()
-            .enable_all()
-            .build()
-            .unwrap();
+        let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
         let (cluster, control) = server.block_on(async {
             let mut world = TestTailnet::new().await;
             world.node("carol", "printer", &[]).await;
@@ -45,13 +42,7 @@ impl Three {
             handles
         });
         let environment = environment(&[("HEADSCALE_UNIX_SOCKET", socket.to_str().unwrap())]);
-        Self {
-            cluster,
-            control,
-            environment,
-            server,
-            _folder: folder,
-        }
+        Self { cluster, control, environment, server, _folder: folder }
     }
 
     /// Runs a command, confirms its question, and returns exit code, output and error output.
@@ -95,10 +86,7 @@ impl Three {
     }
 
     fn close_stream(&self, stream_no: Option<MapStreamNo>) {
-        let close = CloseMapStream {
-            node_id: 1,
-            stream_no,
-        };
+        let close = CloseMapStream { node_id: 1, stream_no };
         let closed = self.cluster.propose(Op::CloseMapStream(close));
         self.server.block_on(closed).unwrap();
     }
@@ -178,10 +166,7 @@ fn a_replica_that_answers_is_left_by_its_clients_before_it_is_removed() {
     let three = Three::start();
     let stream = three.open_stream(2);
     let refused = three.refused("h cluster remove 2 --wait 0s");
-    assert!(
-        refused.contains("replica 2 (local-2) still has clients after --wait"),
-        "{refused}"
-    );
+    assert!(refused.contains("replica 2 (local-2) still has clients after --wait"), "{refused}");
     assert!(refused.contains("`cluster undrain 2`"), "{refused}");
     assert_eq!(three.members(), [1, 2, 3]);
     assert!(three.is_drained(2));
@@ -261,10 +246,7 @@ fn a_dead_replicas_place_has_one_open_token_however_often_it_is_asked_for() {
     assert!(refused.contains("7 days"), "{refused}");
     let (out, err) = three.done("h cluster replace 2");
     assert_eq!(out, "hydra-join-token2\n");
-    assert!(
-        err.contains("join token token1 for the replacement of"),
-        "{err}"
-    );
+    assert!(err.contains("join token token1 for the replacement of"), "{err}");
     assert_eq!(err.matches("is revoked").count(), 1, "{err}");
     three.done("h cluster replace 3");
 
@@ -274,11 +256,7 @@ fn a_dead_replicas_place_has_one_open_token_however_often_it_is_asked_for() {
         (cells[0], cells[2], cells[3])
     });
     let states: Vec<_> = states.collect();
-    let expected = [
-        ("token1", "revoked", "2"),
-        ("token2", "open", "2"),
-        ("token3", "open", "3"),
-    ];
+    let expected = [("token1", "revoked", "2"), ("token2", "open", "2"), ("token3", "open", "3")];
     assert_eq!(states, expected);
 }
 

@@ -26,10 +26,7 @@ async fn lose_response(request: Request, next: Next) -> Response {
 fn a_transfer_repeated_after_a_lost_response_moves_leadership_once() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("replica.sock");
-    let server = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let cluster = server.block_on(async {
         let tailnet = TestTailnet::new().await;
         for id in [2, 3] {
@@ -58,10 +55,6 @@ fn a_transfer_repeated_after_a_lost_response_moves_leadership_once() {
     assert_eq!(code, 0, "{err}");
     assert!(err.contains("retrying"), "{err}");
     let leader = cluster.status().leader.unwrap();
-    assert_ne!(
-        leader,
-        ReplicaId(1),
-        "leadership moved back to the first leader"
-    );
+    assert_ne!(leader, ReplicaId(1), "leadership moved back to the first leader");
     assert_eq!(out, format!("Replica {leader} is the leader\n"));
 }

@@ -22,11 +22,7 @@ fn run(replica: &Replica, command: &str, input: &str) -> Value {
 #[test]
 fn an_update_of_a_client_changes_only_the_given_properties() {
     let replica = Replica::start(start_replica);
-    run(
-        &replica,
-        "policy set -f -",
-        r#"{"tagOwners": {"tag:ci": []}}"#,
-    );
+    run(&replica, "policy set -f -", r#"{"tagOwners": {"tag:ci": []}}"#);
     let federated = "--issuer https://ci.example --subject job";
     for (group, trust) in [("oauth-clients", ""), ("federated-identities", federated)] {
         let create = format!("{group} create -s auth_keys -t tag:ci -d builds {trust}");
@@ -46,14 +42,9 @@ fn an_update_of_a_client_changes_only_the_given_properties() {
 fn a_name_server_that_stays_keeps_its_option_for_exit_nodes() {
     let replica = Replica::start(async |socket: &Path| {
         let world = TestTailnet::new().await;
-        let servers = vec![Nameserver {
-            address: "10.0.0.1".to_owned(),
-            use_with_exit_node: true,
-        }];
-        let domains = vec![SplitDomain {
-            domain: "corp.example".to_owned(),
-            servers: servers.clone(),
-        }];
+        let servers = vec![Nameserver { address: "10.0.0.1".to_owned(), use_with_exit_node: true }];
+        let domains =
+            vec![SplitDomain { domain: "corp.example".to_owned(), servers: servers.clone() }];
         let set = Some(DnsOverrides {
             global: Some(Nameservers { servers }),
             split: Some(SplitDns { domains }),

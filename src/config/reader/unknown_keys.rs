@@ -30,9 +30,7 @@ impl Reader<'_> {
             } else {
                 let question = similar
                     .map_or_else(String::new, |similar| format!("; did you mean {similar}?"));
-                self.notice(format!(
-                    "line {line}: unknown key {key} has no effect{question}"
-                ));
+                self.notice(format!("line {line}: unknown key {key} has no effect{question}"));
             }
         }
         self.report_unknown_variables();
@@ -41,12 +39,7 @@ impl Reader<'_> {
     fn fail_at(&mut self, key: &str, line: usize, problem: String) {
         let path = self.source.path.clone().unwrap_or_default();
         let origin = Origin::File { path, line };
-        self.errors.push(ConfigError {
-            origin,
-            key: key.to_owned(),
-            value: None,
-            problem,
-        });
+        self.errors.push(ConfigError { origin, key: key.to_owned(), value: None, problem });
     }
 
     /// Collects the keys below `path` that are not known, and the known ones whose value should be
@@ -65,11 +58,8 @@ impl Reader<'_> {
             return;
         };
         for entry in entries {
-            let key = if path.is_empty() {
-                entry.key.clone()
-            } else {
-                format!("{path}.{}", entry.key)
-            };
+            let key =
+                if path.is_empty() { entry.key.clone() } else { format!("{path}.{}", entry.key) };
             if self.known.contains(&key) {
                 continue;
             }
@@ -85,9 +75,8 @@ impl Reader<'_> {
     fn similar_key(&self, key: &str) -> Option<String> {
         let (folder, name) = key.rsplit_once('.').unwrap_or(("", key));
         let close = |candidate: &&String| {
-            let (other_folder, other) = candidate
-                .rsplit_once('.')
-                .unwrap_or(("", candidate.as_str()));
+            let (other_folder, other) =
+                candidate.rsplit_once('.').unwrap_or(("", candidate.as_str()));
             folder == other_folder && edit_distance(name, other) <= 2
         };
         self.known.iter().find(close).cloned()
@@ -105,11 +94,8 @@ impl Reader<'_> {
                 .any(|key| key.starts_with(&strict) && !known.contains(key))
         };
         let names = self.environment.names().filter(is_unknown);
-        let notices = names.map(|name| {
-            Notice(format!(
-                "${name} does not match a known key and has no effect"
-            ))
-        });
+        let notices = names
+            .map(|name| Notice(format!("${name} does not match a known key and has no effect")));
         self.notices.extend(notices);
     }
 }
@@ -128,10 +114,7 @@ fn edit_distance(left: &str, right: &str) -> usize {
             *cell = last;
         }
     }
-    row.last()
-        .copied()
-        .filter(|_| !left.is_empty())
-        .unwrap_or(right.len())
+    row.last().copied().filter(|_| !left.is_empty()).unwrap_or(right.len())
 }
 
 #[cfg(test)]

@@ -19,10 +19,8 @@ impl LogLines {
     /// Starts to collect lines.
     pub fn collect() -> Self {
         let file = NamedTempFile::new().unwrap();
-        let subscriber = tracing_subscriber::fmt()
-            .with_ansi(false)
-            .with_writer(file.reopen().unwrap())
-            .finish();
+        let subscriber =
+            tracing_subscriber::fmt().with_ansi(false).with_writer(file.reopen().unwrap()).finish();
         Self {
             file,
             _second: Dispatch::new(Registry::default()),

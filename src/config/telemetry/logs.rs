@@ -85,10 +85,7 @@ pub fn init(
         .try_init()
         .map_err(TelemetryError::Twice)?;
     FILTER.get_or_init(|| handle);
-    Ok(Telemetry {
-        provider,
-        _queued_lines: guard,
-    })
+    Ok(Telemetry { provider, _queued_lines: guard })
 }
 
 /// Changes the minimum level of log lines; does nothing before [`init`].
@@ -106,10 +103,7 @@ where
     tracing_subscriber::fmt::layer::<Registry>()
         .json()
         .with_writer(writer)
-        .map_event_format(|format| JsonWithReplicaId {
-            format,
-            id: replica_id,
-        })
+        .map_event_format(|format| JsonWithReplicaId { format, id: replica_id })
         .boxed()
 }
 
@@ -119,15 +113,8 @@ where
 {
     let layer = tracing_subscriber::fmt::layer::<Registry>()
         .with_timer(TimeAndReplicaId(replica_id))
-        .with_writer(OneLine {
-            inner: writer,
-            has_colors: colors_allowed,
-        });
-    if colors_allowed {
-        layer.boxed()
-    } else {
-        layer.with_ansi(false).boxed()
-    }
+        .with_writer(OneLine { inner: writer, has_colors: colors_allowed });
+    if colors_allowed { layer.boxed() } else { layer.with_ansi(false).boxed() }
 }
 
 /// Returns the filter directives: the configured level for Hydrascale's own crates, whose targets

@@ -16,17 +16,11 @@ impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for OneLine<M> {
     type Writer = OneLine<M::Writer>;
 
     fn make_writer_for(&'a self, event: &tracing::Metadata<'_>) -> Self::Writer {
-        OneLine {
-            inner: self.inner.make_writer_for(event),
-            has_colors: self.has_colors,
-        }
+        OneLine { inner: self.inner.make_writer_for(event), has_colors: self.has_colors }
     }
 
     fn make_writer(&'a self) -> Self::Writer {
-        OneLine {
-            inner: self.inner.make_writer(),
-            has_colors: self.has_colors,
-        }
+        OneLine { inner: self.inner.make_writer(), has_colors: self.has_colors }
     }
 }
 
@@ -66,10 +60,7 @@ mod tests {
 
     #[test]
     fn a_value_cannot_forge_a_line_or_move_the_cursor() {
-        let mut writer = OneLine {
-            inner: Vec::new(),
-            has_colors: true,
-        };
+        let mut writer = OneLine { inner: Vec::new(), has_colors: true };
         let event = "\x1b[32mINFO name=a\r\nWARN b\x1b[1A\u{2028}\n";
         writer.write_all(event.as_bytes()).unwrap();
         let line = "\x1b[32mINFO name=a\\r\\nWARN b\\u{1b}[1A\\u{2028}\n";

@@ -53,8 +53,7 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let mut line = String::new();
-        self.format
-            .format_event(context, Writer::new(&mut line), event)?;
+        self.format.format_event(context, Writer::new(&mut line), event)?;
         match (self.id.get(), line.strip_suffix("}\n")) {
             (Some(id), Some(object)) => writeln!(writer, r#"{object},"replica.id":{}}}"#, id.0),
             (None, _) | (_, None) => writer.write_str(&line),

@@ -77,10 +77,7 @@ pub(super) fn provider(
     config: &OtlpConfig,
     replica_name: &str,
 ) -> Result<SdkTracerProvider, ExporterBuildError> {
-    let exporter = SpanExporter::builder()
-        .with_tonic()
-        .with_endpoint(&config.endpoint)
-        .build()?;
+    let exporter = SpanExporter::builder().with_tonic().with_endpoint(&config.endpoint).build()?;
     let resource = Resource::builder()
         .with_service_name("hydrascale")
         .with_attribute(opentelemetry::KeyValue::new(
@@ -137,9 +134,8 @@ pub mod testing {
         pub fn collect() -> Self {
             let second = Dispatch::new(Registry::default());
             let exported = Exported::default();
-            let provider = SdkTracerProvider::builder()
-                .with_simple_exporter(exported.clone())
-                .build();
+            let provider =
+                SdkTracerProvider::builder().with_simple_exporter(exported.clone()).build();
             let subscriber = Registry::default().with(own_spans(&provider));
             Self {
                 exported,
@@ -195,10 +191,7 @@ mod tests {
         continue_trace(&span, PARENT);
         span.in_scope(|| assert!(traceparent().starts_with(&PARENT[..36])));
         drop(span);
-        assert_eq!(
-            exports.parent_of("propose").as_deref(),
-            Some(&PARENT[3..52])
-        );
+        assert_eq!(exports.parent_of("propose").as_deref(), Some(&PARENT[3..52]));
     }
 
     #[test]

@@ -11,10 +11,7 @@ fn with(provider: &str, keys: &str) -> String {
 fn a_provider_turns_certificates_on_and_its_secret_is_never_printed() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().display();
-    let text = with(
-        "rfc2136",
-        &format!("server: 'ns:53', key_name: acme, key_file: {path}"),
-    );
+    let text = with("rfc2136", &format!("server: 'ns:53', key_name: acme, key_file: {path}"));
     std::fs::write(&file, "secret: AQID").unwrap();
     assert!(errors(&text).contains("in base64") && !errors(&text).contains("AQID"));
     std::fs::write(&file, "AQID\n").unwrap();

@@ -13,19 +13,13 @@ fn a_configuration_of_headscale_keeps_its_state_in_the_folder_that_containers_mo
         (DATABASE.to_owned(), "/nowhere/lib/hydrascale"),
         (KEY.to_owned(), "/nowhere/keys/hydrascale"),
         (format!("{KEY}{DATABASE}"), "/nowhere/lib/hydrascale"),
-        (
-            format!("{KEY}db_path: /nowhere/old/db.sqlite\n"),
-            "/nowhere/old/hydrascale",
-        ),
+        (format!("{KEY}db_path: /nowhere/old/db.sqlite\n"), "/nowhere/old/hydrascale"),
         (
             format!("{KEY}database: {{type: postgres, sqlite: {{path: /x/db}}}}\n"),
             "/nowhere/keys/hydrascale",
         ),
         (String::new(), "/var/lib/hydrascale"),
-        (
-            format!("{DATABASE}cluster: {{replica_name: a}}\n"),
-            "/var/lib/hydrascale",
-        ),
+        (format!("{DATABASE}cluster: {{replica_name: a}}\n"), "/var/lib/hydrascale"),
         (format!("{DATABASE}cluster: {{data_dir: /data}}\n"), "/data"),
     ] {
         assert_eq!(folder(&text), Path::new(expected), "{text}");
@@ -41,19 +35,12 @@ fn a_key_without_effect_that_costs_access_or_names_is_more_than_a_notice() {
     };
     let acme = unsupported("tls_letsencrypt_hostname: 192.0.2.1");
     assert!(acme.contains("cannot connect"), "{acme}");
-    let names = |value| {
-        unsupported(&format!(
-            "dns_config: {{use_username_in_magic_dns: {value}}}"
-        ))
-    };
+    let names = |value| unsupported(&format!("dns_config: {{use_username_in_magic_dns: {value}}}"));
     assert!(names(true).contains("do not resolve"));
     assert_eq!(names(false), "");
     let invalid = format!("{MINIMAL}derp: {{urls: ['ftp://hush@derp.example']}}");
     let invalid = notices(&check(&invalid).unwrap());
-    assert!(
-        invalid.contains("entry 1") && !invalid.contains("hush"),
-        "{invalid}"
-    );
+    assert!(invalid.contains("entry 1") && !invalid.contains("hush"), "{invalid}");
     let many = format!("derp: {{paths: [{}]}}", ["derp.yaml"; 13].join(", "));
     assert!(unsupported(&many).contains("only the first 12"));
     let public = "derp: {paths: [], urls: ['https://controlplane.tailscale.com/derpmap/default']}";
@@ -63,25 +50,14 @@ fn a_key_without_effect_that_costs_access_or_names_is_more_than_a_notice() {
 
 #[test]
 fn derp_maps_are_read_and_updated_only_if_configured() {
-    let read = |keys: &str| {
-        check(&format!("{MINIMAL}derp: {{{keys}}}"))
-            .unwrap()
-            .derp_sources
-    };
+    let read = |keys: &str| check(&format!("{MINIMAL}derp: {{{keys}}}")).unwrap().derp_sources;
     assert!(read("").sources.is_empty());
     let sources = read("paths: [a.yaml], urls: ['https://x/1', 'https://x/2']").sources;
     assert_eq!(format!("{sources:?}"), "[https://x, https://x (2), a.yaml]");
-    let seconds = |keys| {
-        read(keys)
-            .update_interval
-            .map(|interval| interval.as_secs())
-    };
+    let seconds = |keys| read(keys).update_interval.map(|interval| interval.as_secs());
     assert_eq!(seconds("update_frequency: 1h"), None);
     assert_eq!(seconds("auto_update_enabled: true"), Some(10_800));
-    assert_eq!(
-        seconds("auto_update_enabled: true, update_frequency: 0"),
-        None
-    );
+    assert_eq!(seconds("auto_update_enabled: true, update_frequency: 0"), None);
 }
 
 #[test]

@@ -92,10 +92,7 @@ const BASE: &str = "server_url: https://hs.example.org\nip_prefixes: [100.64.0.0
 fn dns_switches_that_only_old_files_may_omit_are_written() {
     for dns in ["", "dns_config:\n  magic_dns: true\n"] {
         let new = migrated(&format!("{BASE}{dns}")).unwrap();
-        assert!(
-            new.ends_with("  magic_dns: false\n  override_local_dns: false\n"),
-            "{new}"
-        );
+        assert!(new.ends_with("  magic_dns: false\n  override_local_dns: false\n"), "{new}");
     }
 }
 
@@ -105,10 +102,7 @@ fn the_new_key_wins_if_a_file_has_both() {
                 nameservers: [1.1.1.1]\n";
     let new = migrated(&format!("{BASE}{both}")).unwrap();
     assert!(new.contains("# base_domain: old.test"), "{new}");
-    assert!(
-        new.contains("  nameservers:\n    global: [1.1.1.1]\n"),
-        "{new}"
-    );
+    assert!(new.contains("  nameservers:\n    global: [1.1.1.1]\n"), "{new}");
 }
 
 #[test]

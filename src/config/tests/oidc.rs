@@ -20,23 +20,14 @@ fn headscales_keys_are_the_first_provider_and_others_follow() {
     let params = ("HEADSCALE_OIDC_EXTRA_PARAMS", r#"{"hd": "example.org"}"#);
     let config = check_with(&[("FOLDER", "/run"), ("FILE", "b"), params], &text).unwrap();
     let (first, second) = (&config.oidc.providers[0], &config.oidc.providers[1]);
-    assert_eq!(
-        [&first.name, &first.display_name],
-        ["default", "id.example"]
-    );
+    assert_eq!([&first.name, &first.display_name], ["default", "id.example"]);
     assert_eq!(first.scope, ["openid", "profile", "email"]);
     assert_eq!(first.extra_params["hd"], "example.org");
     assert_eq!((first.pkce, second.pkce), (Some(PkceMethod::S256), None));
-    assert_eq!(
-        second.client_secret,
-        ClientSecret::File("/run/b.txt".into())
-    );
+    assert_eq!(second.client_secret, ClientSecret::File("/run/b.txt".into()));
     assert_eq!(notices(&config), "");
     assert!(config.unsupported.is_empty() && !format!("{config:?}").contains("hush"));
-    assert_eq!(
-        config.shared_digest(),
-        check(MINIMAL).unwrap().shared_digest()
-    );
+    assert_eq!(config.shared_digest(), check(MINIMAL).unwrap().shared_digest());
 }
 
 #[test]
@@ -93,11 +84,7 @@ fn a_misspelled_list_does_not_admit_every_account() {
 fn a_leaver_does_not_keep_access_silently() {
     let warnings = |text: String| check(&text).unwrap().summary().warnings.concat();
     assert!(warnings(with("")).contains("keeps access for ever"));
-    for keys in [
-        "refresh_interval: 15m",
-        "scim: {token_path: t}",
-        "use_expiry_from_token: true",
-    ] {
+    for keys in ["refresh_interval: 15m", "scim: {token_path: t}", "use_expiry_from_token: true"] {
         assert!(!warnings(with(keys)).contains("for ever"), "{keys}");
     }
     assert_eq!(warnings(with("") + "\nnode: {expiry: 30d}"), "");

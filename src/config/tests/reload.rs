@@ -6,10 +6,7 @@ use super::super::file::Source;
 use super::{Config, ConfigErrors, MINIMAL, check, check_with};
 
 fn reload(config: &Config, text: &str) -> Result<Config, ConfigErrors> {
-    config.reload_from(Source::parse(
-        Path::new("/etc/hydrascale/config.yaml"),
-        text,
-    )?)
+    config.reload_from(Source::parse(Path::new("/etc/hydrascale/config.yaml"), text)?)
 }
 
 #[test]
@@ -19,10 +16,7 @@ fn a_reload_applies_what_can_change_and_names_the_rest_until_it_is_undone() {
     let config = reload(&started, &text).unwrap();
     assert_eq!(config.dns.global, ["9.9.9.9"]);
     assert_eq!(config.listeners.client, started.listeners.client);
-    assert_eq!(
-        started.changed_keys(&config),
-        ["dns.nameservers.global", "log.level"]
-    );
+    assert_eq!(started.changed_keys(&config), ["dns.nameservers.global", "log.level"]);
     let again = reload(&config, &text).unwrap();
     assert_eq!(
         again.summary().warnings,
@@ -73,10 +67,7 @@ fn replicas_compare_meanings_and_no_secrets() {
              allowed_users: [{users}]}}"
         ))
     };
-    assert_eq!(
-        keys("taildrop: {enabled: 'True'}\nlisten_addr: ':1'"),
-        keys("")
-    );
+    assert_eq!(keys("taildrop: {enabled: 'True'}\nlisten_addr: ':1'"), keys(""));
     assert_eq!(keys("node: {expiry: 1d}"), keys("node: {expiry: 24h}"));
     assert_eq!(oidc("one", "a, b"), oidc("two", "b, a"));
     let pairs = oidc("one", "a").into_iter().zip(oidc("one", "b"));
@@ -89,10 +80,7 @@ fn the_dump_has_the_values_in_effect_and_no_credentials() {
     let lines = "oidc: {providers: {a: {issuer: 'https://id.test', client_id: a, \
                  client_secret: hush}}}\ndb_pass: hush\nderp: {urls: ['https://x/hush']}\n\
                  database: {postgres: {pass: hush}}\nunknown: hush";
-    let variables = [
-        ("HEADSCALE_CLI_API_KEY", "hush"),
-        ("HEADSCALE_LOG_LEVEL", "warn"),
-    ];
+    let variables = [("HEADSCALE_CLI_API_KEY", "hush"), ("HEADSCALE_LOG_LEVEL", "warn")];
     let config = check_with(&variables, &format!("{MINIMAL}{lines}")).unwrap();
     let dump = config.dump();
     assert_eq!(dump["log"]["level"], "warn");

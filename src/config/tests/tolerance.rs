@@ -18,8 +18,7 @@ fn file(lines: &str) -> String {
     let own: Vec<String> = lines.lines().map(key).collect();
     let is_set = |line: &&str| {
         let base = key(line);
-        own.iter()
-            .any(|own| base == *own || base.starts_with(&format!("{own}.")))
+        own.iter().any(|own| base == *own || base.starts_with(&format!("{own}.")))
     };
     let base = BASE.lines().chain(DNS.lines()).filter(|line| !is_set(line));
     base.chain([lines, ""]).collect::<Vec<_>>().join("\n")
@@ -32,17 +31,7 @@ fn read(text: &str) -> Config {
 /// Returns the settings in effect.
 fn settings(config: &Config) -> Value {
     let providers = format!("{:?}", config.oidc.providers);
-    let Config {
-        listeners,
-        derp,
-        probes,
-        client,
-        log,
-        tls,
-        policy,
-        derp_sources,
-        ..
-    } = config;
+    let Config { listeners, derp, probes, client, log, tls, policy, derp_sources, .. } = config;
     let rest = format!(
         "{listeners:?} {derp:?} {probes:?} {client:?} {log:?} {tls:?} {policy:?} {derp_sources:?}"
     );
@@ -195,16 +184,10 @@ fn other_ways_to_write_a_valid_value_have_its_effect() {
         let [config, expected] = [unusual, usual].map(|lines| settings(&read(&file(lines))));
         assert_eq!(config, expected, "{unusual}");
     }
-    read(&format!(
-        "\u{feff}---\r\n{}",
-        file("").replace('\n', "\r\n")
-    ));
+    read(&format!("\u{feff}---\r\n{}", file("").replace('\n', "\r\n")));
     let dns = "dns.nameservers.split: {.: ['fe80::1%eth0'], 10: [192.0.2.2]}";
     let split = read(&file(dns)).dns.split;
-    assert_eq!(
-        json!(split),
-        json!({".": ["fe80::1%eth0"], "10": ["192.0.2.2"]})
-    );
+    assert_eq!(json!(split), json!({".": ["fe80::1%eth0"], "10": ["192.0.2.2"]}));
 }
 
 #[test]
@@ -250,10 +233,7 @@ fn what_headscale_starts_with_is_refused_if_a_start_would_be_unsafe() {
 #[test]
 fn the_error_for_a_url_does_not_show_its_password() {
     let text = errors(&file("server_url: https://a:sesame@hs.test"));
-    assert!(
-        text.contains("server_url") && !text.contains("sesame"),
-        "{text}"
-    );
+    assert!(text.contains("server_url") && !text.contains("sesame"), "{text}");
 }
 
 #[test]
@@ -267,11 +247,7 @@ fn a_base_domain_may_cover_the_server_only_where_the_move_changes_nothing() {
         (":8443", "dns: {base_domain: hs.example.org}", false),
         ("", "dns_config: {base_domain: example.org}", true),
         // 0.22 took only USER.example.org from the resolvers of a client.
-        (
-            ":8443",
-            "dns_config: {base_domain: example.org, magic_dns: true}",
-            false,
-        ),
+        (":8443", "dns_config: {base_domain: example.org, magic_dns: true}", false),
     ] {
         let config = check(&text(port, dns));
         assert_eq!(config.is_ok(), starts, "{port} {dns}");
@@ -294,9 +270,7 @@ fn a_file_of_0_22_has_the_defaults_of_that_version() {
 
 #[test]
 fn a_former_key_does_not_select_another_database() {
-    let config = read(&file(
-        "db_type: postgres\ndatabase: {type: sqlite, sqlite: {path: /db}}",
-    ));
+    let config = read(&file("db_type: postgres\ndatabase: {type: sqlite, sqlite: {path: /db}}"));
     let database = config.headscale_database.unwrap();
     assert_eq!(database.path(), Some(Path::new("/db")));
 }

@@ -42,9 +42,7 @@ pub(crate) async fn handle(session: &Session, body: RecvStream) -> Result<Reply,
         }
     };
     // A large request must not occupy memory while it waits for the cluster.
-    NodeAttributes::default()
-        .updated(&updates)
-        .map_err(refusal)?;
+    NodeAttributes::default().updated(&updates).map_err(refusal)?;
     let (_, node) = authenticate(session, &key).await?;
     if node.attributes.updated(&updates).map_err(refusal)? != node.attributes {
         let node_id = node.id.0;

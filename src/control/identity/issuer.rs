@@ -72,8 +72,7 @@ fn published(control: &Control) -> Vec<Value> {
     let retired = keys.retired_jwk.as_ref().filter(|_| control.now() < until);
     let current = keys.current.iter().map(|key| &key.public_jwk);
     let all = current.chain(retired);
-    all.filter_map(|jwk| serde_json::from_str(jwk).ok())
-        .collect()
+    all.filter_map(|jwk| serde_json::from_str(jwk).ok()).collect()
 }
 
 /// Returns the signing key, and creates it if there is none.
@@ -96,10 +95,7 @@ pub(super) async fn current_key(control: &Control) -> Result<TokenKey, Reply> {
 async fn create_key(control: &Control) -> Result<(), Reply> {
     let noise_key = control.noise_key().map_err(Reply::unavailable)?;
     let key = spawn_blocking(move || signing_key::generate(&noise_key)).await;
-    let key = Some(
-        key.map_err(Reply::unavailable)?
-            .map_err(Reply::unavailable)?,
-    );
+    let key = Some(key.map_err(Reply::unavailable)?.map_err(Reply::unavailable)?);
     let op = Op::InitTokenKey(InitTokenKey { key });
     control.cluster().propose(op).await.map_err(not_stored)?;
     tracing::info!("key of identity tokens created");

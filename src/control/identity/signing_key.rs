@@ -24,11 +24,7 @@ pub(super) fn generate(noise_key: &MachinePrivateKey) -> Result<TokenKey, KeyErr
     jwk.common.key_id = Some(id.clone());
     jwk.common.public_key_use = Some(PublicKeyUse::Signature);
     let encrypted = encrypt(noise_key, &id, private).map_err(|_| KeyError::Generate)?;
-    Ok(TokenKey {
-        id,
-        public_jwk: json!(jwk).to_string(),
-        encrypted_private_key: encrypted.into(),
-    })
+    Ok(TokenKey { id, public_jwk: json!(jwk).to_string(), encrypted_private_key: encrypted.into() })
 }
 
 /// Returns a signed JWT with these claims.

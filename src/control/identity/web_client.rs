@@ -122,9 +122,7 @@ impl SignIn<'_> {
                 && (src.id == dst.id || basis.engine.sees(dst.id, src.id))
         });
         if !is_allowed {
-            return Err(Reply::forbidden(
-                "this source cannot sign in to this web client",
-            ));
+            return Err(Reply::forbidden("this source cannot sign in to this web client"));
         }
         tracing::Span::current().record("node.id", self.dst.0);
         Ok(basis)

@@ -61,11 +61,7 @@ impl Call<'_> {
 }
 
 pub(super) async fn current_state(control: &Control) -> Result<Arc<State>, Reply> {
-    control
-        .cluster()
-        .linearizable()
-        .await
-        .map_err(Reply::unavailable)
+    control.cluster().linearizable().await.map_err(Reply::unavailable)
 }
 
 /// Returns the response to a request that does not fit the state of the lock.

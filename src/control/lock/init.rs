@@ -44,9 +44,7 @@ pub(super) async fn finish(call: &Call<'_>, request: TkaRequest) -> Result<TkaRe
     call.require_administrator().await?;
     let pending = call.state.lock().pending();
     let Some((chain, _)) = pending.filter(|(_, by)| *by == call.node.id) else {
-        return Err(conflict(
-            "this node has no pending lock: run `tailscale lock init` again",
-        ));
+        return Err(conflict("this node has no pending lock: run `tailscale lock init` again"));
     };
     if !request.support_disablement.is_empty() {
         let problem = "this server stores no such secret: omit --gen-disablement-for-support";
@@ -58,14 +56,10 @@ pub(super) async fn finish(call: &Call<'_>, request: TkaRequest) -> Result<TkaRe
     };
     let signatures: Vec<Bytes> = call.control.lock_limiter().compute(verify).await?;
     for chunk in signatures.chunks(SIGNATURES_PER_COMMAND) {
-        let op = pb::SignNodes {
-            signatures: chunk.to_vec(),
-        };
+        let op = pb::SignNodes { signatures: chunk.to_vec() };
         call.propose(Op::SignNodes(op)).await?;
     }
-    let op = pb::EnableLock {
-        genesis_hash: Bytes::copy_from_slice(&chain.head().0),
-    };
+    let op = pb::EnableLock { genesis_hash: Bytes::copy_from_slice(&chain.head().0) };
     call.propose(Op::EnableLock(op)).await?;
     tracing::info!(nodes = signatures.len(), "tailnet lock enabled");
     let keys = call.state.nodes().map(|it| call.state.lock().key_of(it.id));

@@ -40,9 +40,7 @@ pub(super) async fn sign(call: &Call<'_>, request: &TkaRequest) -> Result<TkaRes
             // Every peer has seen the earlier signatures of the node, and could send them again.
             call.require_administrator().await?;
         }
-        let op = pb::SignNodes {
-            signatures: vec![signature.bytes().clone()],
-        };
+        let op = pb::SignNodes { signatures: vec![signature.bytes().clone()] };
         call.propose(Op::SignNodes(op)).await?;
         tracing::info!(signed.id = node.id.0, "node key signed");
     }

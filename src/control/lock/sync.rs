@@ -71,9 +71,7 @@ pub(super) async fn send(call: &Call<'_>, request: TkaRequest) -> Result<TkaResp
     }
     let state = call.control.cluster().state();
     let head = state.lock().enabled().ok_or_else(not_enabled)?.head();
-    Ok(TkaResponse::Head {
-        head: head.to_string(),
-    })
+    Ok(TkaResponse::Head { head: head.to_string() })
 }
 
 /// Returns the updates that the chain lacks, verified. Trust is checked first, because it is cheap.
@@ -115,9 +113,7 @@ fn encoded(update: &Update) -> Base64 {
 }
 
 fn secret(secret: &[u8]) -> TkaResponse {
-    TkaResponse::Secret {
-        disablement_secret: Base64(secret.to_vec()),
-    }
+    TkaResponse::Secret { disablement_secret: Base64(secret.to_vec()) }
 }
 
 fn unknown_lock() -> Reply {

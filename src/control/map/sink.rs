@@ -35,12 +35,7 @@ impl H2Sink {
         pings: PingTimes,
         pacer: Arc<Pacer>,
     ) -> Self {
-        Self {
-            stream,
-            progress,
-            pings,
-            pacer,
-        }
+        Self { stream, progress, pings, pacer }
     }
 
     /// Returns the number of bytes that can be sent, once there are any; `None` if the request has
@@ -75,9 +70,7 @@ impl H2Sink {
                 // Data in the connection's buffer must not keep the whole frame in memory.
                 piece = Bytes::copy_from_slice(&piece);
             }
-            self.stream
-                .send_data(piece, false)
-                .map_err(|_| SinkError::Closed)?;
+            self.stream.send_data(piece, false).map_err(|_| SinkError::Closed)?;
         }
         Ok(())
     }
@@ -227,9 +220,6 @@ mod tests {
         let (mut sink, body) = pair(&mut tasks).await;
         drop(body);
         sink.closed().await;
-        assert_eq!(
-            sink.send(Bytes::from_static(b"late")).await,
-            Err(SinkError::Closed)
-        );
+        assert_eq!(sink.send(Bytes::from_static(b"late")).await, Err(SinkError::Closed));
     }
 }

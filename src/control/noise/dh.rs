@@ -82,16 +82,11 @@ impl Dh for X25519Dh {
         // Snow passes a buffer that may be longer than the key.
         let peer = pubkey.get(..KEY_LEN).ok_or(snow::Error::Dh)?;
         let out = out.get_mut(..KEY_LEN).ok_or(snow::Error::Dh)?;
-        agreement::agree(
-            key,
-            UnparsedPublicKey::new(&X25519, peer),
-            snow::Error::Dh,
-            |secret| {
-                let secret: &[u8; KEY_LEN] = secret.try_into().map_err(|_| snow::Error::Dh)?;
-                out.copy_from_slice(secret);
-                Ok(())
-            },
-        )
+        agreement::agree(key, UnparsedPublicKey::new(&X25519, peer), snow::Error::Dh, |secret| {
+            let secret: &[u8; KEY_LEN] = secret.try_into().map_err(|_| snow::Error::Dh)?;
+            out.copy_from_slice(secret);
+            Ok(())
+        })
     }
 }
 

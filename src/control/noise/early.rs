@@ -25,10 +25,7 @@ const MAGIC: [u8; 5] = [0xff, 0xff, 0xff, b'T', b'S'];
 /// Builds the payload's plaintext. `challenge` is the public half of a Curve25519 key generated for
 /// this session only.
 pub fn build_early_payload(challenge: &[u8; 32]) -> Vec<u8> {
-    let json = format!(
-        r#"{{"nodeKeyChallenge":"chalpub:{}"}}"#,
-        HEXLOWER.encode(challenge)
-    );
+    let json = format!(r#"{{"nodeKeyChallenge":"chalpub:{}"}}"#, HEXLOWER.encode(challenge));
     let len = u32::try_from(json.len()).expect("the JSON has a fixed length of 97 bytes");
     let mut payload = Vec::with_capacity(MAGIC.len().saturating_add(4).saturating_add(json.len()));
     payload.extend_from_slice(&MAGIC);
@@ -38,11 +35,7 @@ pub fn build_early_payload(challenge: &[u8; 32]) -> Vec<u8> {
 }
 
 #[cfg(test)]
-#[allow(
-    clippy::indexing_slicing,
-    clippy::arithmetic_side_effects,
-    reason = "tests may panic"
-)]
+#[allow(clippy::indexing_slicing, clippy::arithmetic_side_effects, reason = "tests may panic")]
 mod tests {
     use super::*;
 
@@ -54,9 +47,6 @@ mod tests {
         assert_eq!(payload.len(), 9 + len);
         assert!(len <= JSON_LEN_MAX);
         let json: serde_json::Value = serde_json::from_slice(&payload[9..]).unwrap();
-        assert_eq!(
-            json["nodeKeyChallenge"],
-            format!("chalpub:{}", "ab".repeat(32))
-        );
+        assert_eq!(json["nodeKeyChallenge"], format!("chalpub:{}", "ab".repeat(32)));
     }
 }

@@ -79,9 +79,8 @@ impl Initiation {
     /// # Errors
     /// The length, the type or the length field of the message is wrong.
     pub fn parse(bytes: &[u8]) -> Result<Self, HandshakeError> {
-        let bytes: &[u8; INITIATION_LEN] = bytes
-            .try_into()
-            .map_err(|_| HandshakeError::Length(bytes.len()))?;
+        let bytes: &[u8; INITIATION_LEN] =
+            bytes.try_into().map_err(|_| HandshakeError::Length(bytes.len()))?;
         let [v0, v1, kind, l0, l1, noise @ ..] = bytes;
         if *kind != TYPE_INITIATION {
             return Err(HandshakeError::MessageType(*kind));
@@ -90,10 +89,7 @@ impl Initiation {
         if usize::from(len) != INITIATION_NOISE_LEN {
             return Err(HandshakeError::MessageLength(len));
         }
-        Ok(Self {
-            capver: u16::from_be_bytes([*v0, *v1]),
-            noise: *noise,
-        })
+        Ok(Self { capver: u16::from_be_bytes([*v0, *v1]), noise: *noise })
     }
 
     /// Returns the capability version that the client claims; authenticated only by [`accept`].
@@ -117,13 +113,9 @@ pub fn accept(
     let mut state =
         build_responder(private, prologue.as_bytes(), ephemeral).map_err(HandshakeError::Write)?;
     let mut no_payload = [0; 0];
-    state
-        .read_message(&initiation.noise, &mut no_payload)
-        .map_err(HandshakeError::Read)?;
+    state.read_message(&initiation.noise, &mut no_payload).map_err(HandshakeError::Read)?;
     let mut noise = [0; RESPONSE_NOISE_LEN];
-    state
-        .write_message(&[], &mut noise)
-        .map_err(HandshakeError::Write)?;
+    state.write_message(&[], &mut noise).map_err(HandshakeError::Write)?;
     let machine_key = state
         .get_remote_static()
         .and_then(MachineKey::from_slice)
@@ -133,10 +125,7 @@ pub fn accept(
         capver: initiation.capver,
         machine_key,
         response: frame_response(&noise),
-        keys: SessionKeys {
-            client_to_server,
-            server_to_client,
-        },
+        keys: SessionKeys { client_to_server, server_to_client },
     })
 }
 
@@ -191,11 +180,7 @@ fn frame_response(noise: &[u8; RESPONSE_NOISE_LEN]) -> [u8; RESPONSE_LEN] {
 }
 
 #[cfg(test)]
-#[allow(
-    clippy::indexing_slicing,
-    clippy::arithmetic_side_effects,
-    reason = "tests may panic"
-)]
+#[allow(clippy::indexing_slicing, clippy::arithmetic_side_effects, reason = "tests may panic")]
 mod tests {
     use data_encoding::HEXLOWER;
     use proptest::prelude::*;
@@ -232,39 +217,21 @@ mod tests {
         assert_eq!(initiation.capver(), 145);
         let accepted = accept(&private(), &initiation, &[0x44; 32]).unwrap();
         assert_eq!(accepted.response.to_vec(), hex(RESPONSE));
-        assert_eq!(
-            accepted.keys.client_to_server.to_vec(),
-            hex(CLIENT_TO_SERVER)
-        );
-        assert_eq!(
-            accepted.keys.server_to_client.to_vec(),
-            hex(SERVER_TO_CLIENT)
-        );
-        assert_eq!(
-            accepted.machine_key,
-            MachinePrivateKey::from_bytes(CLIENT).public()
-        );
+        assert_eq!(accepted.keys.client_to_server.to_vec(), hex(CLIENT_TO_SERVER));
+        assert_eq!(accepted.keys.server_to_client.to_vec(), hex(SERVER_TO_CLIENT));
+        assert_eq!(accepted.machine_key, MachinePrivateKey::from_bytes(CLIENT).public());
     }
 
     #[test]
     fn shape_errors_name_what_is_wrong() {
         let good = hex(INITIATION);
-        assert_eq!(
-            Initiation::parse(&good[..100]),
-            Err(HandshakeError::Length(100))
-        );
+        assert_eq!(Initiation::parse(&good[..100]), Err(HandshakeError::Length(100)));
         let mut kind = good.clone();
         kind[2] = 4;
-        assert_eq!(
-            Initiation::parse(&kind),
-            Err(HandshakeError::MessageType(4))
-        );
+        assert_eq!(Initiation::parse(&kind), Err(HandshakeError::MessageType(4)));
         let mut len = good;
         len[4] = 95;
-        assert_eq!(
-            Initiation::parse(&len),
-            Err(HandshakeError::MessageLength(95))
-        );
+        assert_eq!(Initiation::parse(&len), Err(HandshakeError::MessageLength(95)));
     }
 
     #[test]
@@ -280,10 +247,7 @@ mod tests {
     fn another_server_key_fails_authentication() {
         let initiation = Initiation::parse(&hex(INITIATION)).unwrap();
         let other = MachinePrivateKey::from_bytes([0x12; 32]);
-        assert!(matches!(
-            accept(&other, &initiation, &[0x44; 32]),
-            Err(HandshakeError::Read(_))
-        ));
+        assert!(matches!(accept(&other, &initiation, &[0x44; 32]), Err(HandshakeError::Read(_))));
     }
 
     #[test]

@@ -66,18 +66,12 @@ pub struct SessionKeys {
 impl SessionKeys {
     /// Returns the decoder and encoder for the server side.
     pub fn server_halves(&self) -> (RecordDecoder, RecordEncoder) {
-        (
-            RecordDecoder::new(&self.client_to_server),
-            RecordEncoder::new(&self.server_to_client),
-        )
+        (RecordDecoder::new(&self.client_to_server), RecordEncoder::new(&self.server_to_client))
     }
 
     /// Returns the decoder and encoder for the client side.
     pub fn client_halves(&self) -> (RecordDecoder, RecordEncoder) {
-        (
-            RecordDecoder::new(&self.server_to_client),
-            RecordEncoder::new(&self.client_to_server),
-        )
+        (RecordDecoder::new(&self.server_to_client), RecordEncoder::new(&self.client_to_server))
     }
 }
 
@@ -116,9 +110,7 @@ struct Cipher {
 impl RecordDecoder {
     /// Creates a codec that starts at record 0.
     pub fn new(key: &[u8; 32]) -> Self {
-        Self {
-            cipher: Cipher::new(key),
-        }
+        Self { cipher: Cipher::new(key) }
     }
 
     /// Removes the next complete record from the front of `buf` and returns its plaintext, which
@@ -169,9 +161,7 @@ fn peek_header(buf: &[u8]) -> Result<Option<usize>, RecordError> {
 impl RecordEncoder {
     /// Creates a codec that starts at record 0.
     pub fn new(key: &[u8; 32]) -> Self {
-        Self {
-            cipher: Cipher::new(key),
-        }
+        Self { cipher: Cipher::new(key) }
     }
 
     /// Removes up to [`PLAINTEXT_LEN_MAX`] bytes from `plaintext`, appends them to `out` as one
@@ -208,17 +198,12 @@ impl Cipher {
     fn new(key: &[u8; 32]) -> Self {
         let key = UnboundKey::new(&CHACHA20_POLY1305, key)
             .expect("ChaCha20-Poly1305 takes any 32 bytes as its key");
-        Self {
-            key: LessSafeKey::new(key),
-            counter: 0,
-        }
+        Self { key: LessSafeKey::new(key), counter: 0 }
     }
 
     fn next_nonce(&mut self) -> Result<Nonce, RecordError> {
         let counter = self.counter;
-        self.counter = counter
-            .checked_add(1)
-            .ok_or(RecordError::CounterExhausted)?;
+        self.counter = counter.checked_add(1).ok_or(RecordError::CounterExhausted)?;
         let mut nonce = [0; 12];
         let (_zeros, tail) = nonce.split_at_mut(4);
         tail.copy_from_slice(&counter.to_be_bytes());
@@ -227,11 +212,7 @@ impl Cipher {
 }
 
 #[cfg(test)]
-#[allow(
-    clippy::indexing_slicing,
-    clippy::arithmetic_side_effects,
-    reason = "tests may panic"
-)]
+#[allow(clippy::indexing_slicing, clippy::arithmetic_side_effects, reason = "tests may panic")]
 mod tests {
     use data_encoding::HEXLOWER;
     use proptest::prelude::*;
@@ -298,20 +279,11 @@ mod tests {
     #[test]
     fn wrong_type_and_wrong_length_are_refused_before_the_body_arrives() {
         let (mut decoder, _) = keys().server_halves();
-        assert_eq!(
-            decoder.decode(&mut BytesMut::from(&[3][..])),
-            Err(RecordError::Type(3))
-        );
+        assert_eq!(decoder.decode(&mut BytesMut::from(&[3][..])), Err(RecordError::Type(3)));
         let long = &[4, 0x0f, 0xfe][..];
-        assert_eq!(
-            decoder.decode(&mut BytesMut::from(long)),
-            Err(RecordError::Length(4094))
-        );
+        assert_eq!(decoder.decode(&mut BytesMut::from(long)), Err(RecordError::Length(4094)));
         let short = &[4, 0, 15][..];
-        assert_eq!(
-            decoder.decode(&mut BytesMut::from(short)),
-            Err(RecordError::Length(15))
-        );
+        assert_eq!(decoder.decode(&mut BytesMut::from(short)), Err(RecordError::Length(15)));
     }
 
     #[test]

@@ -17,11 +17,7 @@ impl<'a> Slices<'a> {
     /// Creates a buffer that starts at the first byte.
     pub(super) fn new(slices: &'a [IoSlice<'a>]) -> Self {
         let remaining = slices.iter().map(|slice| slice.len()).sum();
-        let mut this = Self {
-            slices,
-            taken: 0,
-            remaining,
-        };
+        let mut this = Self { slices, taken: 0, remaining };
         this.skip_taken();
         this
     }
@@ -43,17 +39,11 @@ impl Buf for Slices<'_> {
     }
 
     fn chunk(&self) -> &[u8] {
-        self.slices
-            .first()
-            .and_then(|first| first.get(self.taken..))
-            .unwrap_or_default()
+        self.slices.first().and_then(|first| first.get(self.taken..)).unwrap_or_default()
     }
 
     fn advance(&mut self, count: usize) {
-        assert!(
-            count <= self.remaining,
-            "advance past the end of the slices"
-        );
+        assert!(count <= self.remaining, "advance past the end of the slices");
         self.remaining -= count;
         self.taken += count;
         self.skip_taken();

@@ -98,11 +98,7 @@ impl<T> NoiseStream<T> {
     }
 
     fn check(&self) -> io::Result<()> {
-        if self.failed {
-            Err(io::ErrorKind::BrokenPipe.into())
-        } else {
-            Ok(())
-        }
+        if self.failed { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
     }
 }
 
@@ -190,11 +186,8 @@ impl<T: AsyncWrite + Unpin> NoiseStream<T> {
         while data.has_remaining() && self.outgoing.len() + RECORD_LEN_MAX <= OUTGOING_LEN_MAX {
             let records = data.remaining().div_ceil(PLAINTEXT_LEN_MAX);
             let wanted = data.remaining() + records * (RECORD_LEN_MAX - PLAINTEXT_LEN_MAX);
-            self.outgoing
-                .reserve(wanted.min(OUTGOING_LEN_MAX - self.outgoing.len()));
-            let Self {
-                encoder, outgoing, ..
-            } = self;
+            self.outgoing.reserve(wanted.min(OUTGOING_LEN_MAX - self.outgoing.len()));
+            let Self { encoder, outgoing, .. } = self;
             sealed += encoder
                 .encode(&mut data, outgoing)
                 .map_err(|error| self.fail(io::Error::other(error)))?;
@@ -246,10 +239,7 @@ mod tests {
     use super::*;
 
     fn pair(capacity: usize) -> (NoiseStream<DuplexStream>, NoiseStream<DuplexStream>) {
-        let keys = SessionKeys {
-            client_to_server: [1; 32],
-            server_to_client: [2; 32],
-        };
+        let keys = SessionKeys { client_to_server: [1; 32], server_to_client: [2; 32] };
         let (left, right) = duplex(capacity);
         let (decoder, encoder) = keys.client_halves();
         let client = NoiseStream::new(left, decoder, encoder, BytesMut::new(), BytesMut::new());
@@ -293,11 +283,7 @@ mod tests {
     #[tokio::test]
     async fn vectored_writes_share_a_record() {
         let (mut client, server) = pair(10_000);
-        let parts = [
-            IoSlice::new(b"one"),
-            IoSlice::new(b""),
-            IoSlice::new(b"two"),
-        ];
+        let parts = [IoSlice::new(b"one"), IoSlice::new(b""), IoSlice::new(b"two")];
         let written = client.write_vectored(&parts).await.unwrap();
         assert_eq!(written, 6);
         client.flush().await.unwrap();
@@ -316,10 +302,7 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
         let cause = error.into_inner().unwrap();
         assert_eq!(cause.downcast_ref(), Some(&RecordError::Type(9)));
-        assert_eq!(
-            server.write_u8(1).await.unwrap_err().kind(),
-            io::ErrorKind::BrokenPipe
-        );
+        assert_eq!(server.write_u8(1).await.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
     }
 
     #[tokio::test]
@@ -328,10 +311,7 @@ mod tests {
         let mut raw = client.io;
         raw.write_all(&[4, 0, 20, 1]).await.unwrap();
         raw.shutdown().await.unwrap();
-        assert_eq!(
-            server.read_u8().await.unwrap_err().kind(),
-            io::ErrorKind::UnexpectedEof
-        );
+        assert_eq!(server.read_u8().await.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 
     #[tokio::test]

@@ -69,18 +69,11 @@ impl UpgradeRequest {
             let text = query_value(uri).ok_or(UpgradeError::MissingHandshake)?;
             return parse_initiation(text.as_bytes()).map(Self::WebSocket);
         }
-        let protocol = headers
-            .get(header::UPGRADE)
-            .ok_or(UpgradeError::MissingProtocol)?;
-        if !protocol
-            .as_bytes()
-            .eq_ignore_ascii_case(PROTOCOL.as_bytes())
-        {
+        let protocol = headers.get(header::UPGRADE).ok_or(UpgradeError::MissingProtocol)?;
+        if !protocol.as_bytes().eq_ignore_ascii_case(PROTOCOL.as_bytes()) {
             return Err(UpgradeError::UnknownProtocol);
         }
-        let text = headers
-            .get(HANDSHAKE_NAME)
-            .ok_or(UpgradeError::MissingHandshake)?;
+        let text = headers.get(HANDSHAKE_NAME).ok_or(UpgradeError::MissingHandshake)?;
         parse_initiation(text.as_bytes()).map(Self::Raw)
     }
 }
@@ -109,9 +102,7 @@ fn percent_decode(text: &str) -> Option<String> {
     let mut pieces = text.split('%');
     let mut decoded = pieces.next()?.to_owned();
     for piece in pieces {
-        let code = HEXLOWER_PERMISSIVE
-            .decode(piece.get(..2)?.as_bytes())
-            .ok()?;
+        let code = HEXLOWER_PERMISSIVE.decode(piece.get(..2)?.as_bytes()).ok()?;
         decoded.extend(code.into_iter().map(char::from));
         decoded.push_str(piece.get(2..)?);
     }
@@ -143,10 +134,8 @@ mod tests {
     #[test]
     fn post_upgrade_is_understood_also_in_absolute_form_and_mixed_case() {
         let text = BASE64.encode(&initiation());
-        let headers = headers(&[
-            ("upgrade", "Tailscale-Control-Protocol"),
-            ("x-tailscale-handshake", &text),
-        ]);
+        let headers =
+            headers(&[("upgrade", "Tailscale-Control-Protocol"), ("x-tailscale-handshake", &text)]);
         for uri in ["/ts2021", "http://127.0.0.1:8080/ts2021"] {
             let uri = Uri::from_static(uri);
             let request = UpgradeRequest::parse(&Method::POST, &uri, &headers).unwrap();
@@ -159,15 +148,10 @@ mod tests {
     #[test]
     fn websocket_takes_the_handshake_from_the_query() {
         let text = BASE64.encode(&initiation());
-        let escaped = text
-            .replace('+', "%2B")
-            .replace('/', "%2f")
-            .replace('=', "%3D");
+        let escaped = text.replace('+', "%2B").replace('/', "%2f").replace('=', "%3D");
         let headers = headers(&[("upgrade", "websocket")]);
         for value in [&text, &escaped] {
-            let uri = format!("/ts2021?a=b&X-Tailscale-Handshake={value}")
-                .parse()
-                .unwrap();
+            let uri = format!("/ts2021?a=b&X-Tailscale-Handshake={value}").parse().unwrap();
             let request = UpgradeRequest::parse(&Method::GET, &uri, &headers).unwrap();
             assert!(matches!(request, UpgradeRequest::WebSocket(_)));
         }
@@ -182,17 +166,11 @@ mod tests {
         let post = |pairs: &[(&'static str, &str)]| refused(Method::POST, pairs);
         assert_eq!(post(&[]), UpgradeError::MissingProtocol);
         assert_eq!(post(&[("upgrade", "h2c")]), UpgradeError::UnknownProtocol);
-        assert_eq!(
-            post(&[("upgrade", PROTOCOL)]),
-            UpgradeError::MissingHandshake
-        );
+        assert_eq!(post(&[("upgrade", PROTOCOL)]), UpgradeError::MissingHandshake);
         let with = |text: &str| post(&[("upgrade", PROTOCOL), ("x-tailscale-handshake", text)]);
         assert_eq!(with("!"), UpgradeError::Encoding);
         assert_eq!(with(&"A".repeat(400)), UpgradeError::Encoding);
-        assert_eq!(
-            with("AAAA"),
-            UpgradeError::Handshake(HandshakeError::Length(3))
-        );
+        assert_eq!(with("AAAA"), UpgradeError::Handshake(HandshakeError::Length(3)));
         let websocket = refused(Method::GET, &[("upgrade", "websocket")]);
         assert_eq!(websocket, UpgradeError::MissingHandshake);
     }

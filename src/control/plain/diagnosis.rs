@@ -154,10 +154,8 @@ mod tests {
     #[test]
     fn a_balancer_that_hides_the_address_is_told_from_the_callers_nat() {
         use AddressPassing::{HeaderIgnored, Hidden, Passed};
-        let ends = Ends {
-            from: "192.168.1.5:4000".parse().unwrap(),
-            to: "203.0.113.1".parse().unwrap(),
-        };
+        let ends =
+            Ends { from: "192.168.1.5:4000".parse().unwrap(), to: "203.0.113.1".parse().unwrap() };
         for (remote, has_header, is_trusted, expected) in [
             ("192.168.1.5:4000", false, false, Passed),
             ("192.168.1.5:4000", true, false, Passed),

@@ -46,11 +46,7 @@ pub(super) async fn version(State(control): State<Control>) -> Response {
 }
 
 fn pass() -> Response {
-    (
-        [(header::CONTENT_TYPE, CONTENT_TYPE)],
-        r#"{"status":"pass"}"#,
-    )
-        .into_response()
+    ([(header::CONTENT_TYPE, CONTENT_TYPE)], r#"{"status":"pass"}"#).into_response()
 }
 
 /// Returns the reason why clients should use another replica; `None` if this one is ready.

@@ -23,10 +23,7 @@ struct KeyResponse {
 
 pub(super) async fn key(State(control): State<Control>, RawQuery(query): RawQuery) -> Response {
     let Some(capver) = query.as_deref().and_then(parse_capver) else {
-        return text(
-            StatusCode::BAD_REQUEST,
-            "parameter v must be a capability version",
-        );
+        return text(StatusCode::BAD_REQUEST, "parameter v must be a capability version");
     };
     if capver < NOISE_CAPVER {
         return StatusCode::OK.into_response();
@@ -35,19 +32,13 @@ pub(super) async fn key(State(control): State<Control>, RawQuery(query): RawQuer
         Ok(private) => private,
         Err(error) => return text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     };
-    let response = KeyResponse {
-        legacy_public_key: MachineKey::default(),
-        public_key: private.public(),
-    };
+    let response =
+        KeyResponse { legacy_public_key: MachineKey::default(), public_key: private.public() };
     Json(response).into_response()
 }
 
 fn parse_capver(query: &str) -> Option<u32> {
-    query
-        .split('&')
-        .find_map(|pair| pair.strip_prefix("v="))?
-        .parse()
-        .ok()
+    query.split('&').find_map(|pair| pair.strip_prefix("v="))?.parse().ok()
 }
 
 #[cfg(test)]

@@ -45,10 +45,7 @@ pub(super) async fn robots() -> &'static str {
 }
 
 pub(super) async fn favicon() -> impl IntoResponse {
-    (
-        [(header::CONTENT_TYPE, "image/png")],
-        include_bytes!("favicon.png"),
-    )
+    ([(header::CONTENT_TYPE, "image/png")], include_bytes!("favicon.png"))
 }
 
 /// Serves the page that a client opens for an interactive login: the command for an administrator.
@@ -59,9 +56,7 @@ pub(super) async fn register(State(control): State<Control>, Path(auth_id): Path
     let program = program(&control);
     Page::new("Register this device")
         .text("Ask an administrator of this network to run:")
-        .command(format!(
-            "{program} auth register --auth-id {auth_id} --user USERNAME"
-        ))
+        .command(format!("{program} auth register --auth-id {auth_id} --user USERNAME"))
         .text("The device connects as soon as it is approved.")
 }
 
@@ -122,10 +117,7 @@ pub(super) async fn windows_registry(State(control): State<Control>) -> impl Int
          \"LoginURL\"={:?}\r\n\"UnattendedMode\"=\"always\"\r\n",
         control.options().server_url
     );
-    (
-        [(header::CONTENT_TYPE, "text/x-ms-regedit; charset=utf-8")],
-        file,
-    )
+    ([(header::CONTENT_TYPE, "text/x-ms-regedit; charset=utf-8")], file)
 }
 
 pub(super) async fn apple(State(control): State<Control>) -> Page {
@@ -145,10 +137,7 @@ pub(super) async fn apple(State(control): State<Control>) -> Page {
         .command(url)
         .heading("Profiles that set the server")
         .link("macOS", own_path(url, "/apple/macos-standalone"))
-        .link(
-            "macOS from the App Store",
-            own_path(url, "/apple/macos-app-store"),
-        )
+        .link("macOS from the App Store", own_path(url, "/apple/macos-app-store"))
         .link("iOS", own_path(url, "/apple/ios"))
 }
 
@@ -168,17 +157,9 @@ pub(super) async fn apple_profile(
             );
         }
     };
-    let profile = build_profile(
-        payload,
-        &control.options().server_url,
-        Uuid::new_v4(),
-        Uuid::new_v4(),
-    );
-    (
-        [(header::CONTENT_TYPE, "application/x-apple-aspen-config")],
-        profile,
-    )
-        .into_response()
+    let profile =
+        build_profile(payload, &control.options().server_url, Uuid::new_v4(), Uuid::new_v4());
+    ([(header::CONTENT_TYPE, "application/x-apple-aspen-config")], profile).into_response()
 }
 
 fn build_profile(payload: &str, server_url: &str, inner: Uuid, outer: Uuid) -> String {
@@ -214,12 +195,8 @@ mod tests {
 
     #[test]
     fn markup_in_the_server_url_stays_text() {
-        let profile = build_profile(
-            "io.tailscale.ipn.ios",
-            "https://h/<b>&\"'",
-            Uuid::nil(),
-            Uuid::nil(),
-        );
+        let profile =
+            build_profile("io.tailscale.ipn.ios", "https://h/<b>&\"'", Uuid::nil(), Uuid::nil());
         assert!(profile.contains("<string>https://h/&#60;b&#62;&#38;&#34;&#39;</string>"));
     }
 }

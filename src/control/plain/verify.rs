@@ -54,10 +54,7 @@ pub(super) async fn verify(
     match timeout(BARRIER_TIMEOUT, is_admitted(&control, &request.node_public)).await {
         Ok(Ok(allow)) => Json(AdmitResponse { allow }).into_response(),
         Ok(Err(error)) => text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-        Err(_) => text(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "no leader answered in time".to_owned(),
-        ),
+        Err(_) => text(StatusCode::SERVICE_UNAVAILABLE, "no leader answered in time".to_owned()),
     }
 }
 
@@ -70,12 +67,7 @@ async fn is_admitted(control: &Control, key: &NodeKey) -> Result<bool, ReadError
     };
     let cluster = control.cluster();
     // The relays of `derp.urls` and `derp.paths` ask the first tailnet, and serve all of them.
-    let is_of_further = || {
-        cluster
-            .tailnets()
-            .holders(&Locator::Node(*key))
-            .any(|it| admits(it))
-    };
+    let is_of_further = || cluster.tailnets().holders(&Locator::Node(*key)).any(|it| admits(it));
     let admits_any = |state: &hydrascale_state::State| admits(state) || is_of_further();
     Ok(admits_any(&cluster.state()) || admits_any(&*cluster.linearizable().await?))
 }

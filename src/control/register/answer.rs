@@ -32,27 +32,18 @@ pub(super) fn authorized(state: &State, node: &Node) -> RegisterResponse {
 
 /// Returns the response after which the client creates a new node key and registers again.
 pub(super) fn key_expired() -> RegisterResponse {
-    RegisterResponse {
-        node_key_expired: true,
-        ..RegisterResponse::default()
-    }
+    RegisterResponse { node_key_expired: true, ..RegisterResponse::default() }
 }
 
 /// Returns an error for the user; the client repeats the same request with growing delays.
 pub(super) fn refused(text: impl Into<String>) -> RegisterResponse {
-    RegisterResponse {
-        error: plain(&text.into().replace('"', "'")),
-        ..RegisterResponse::default()
-    }
+    RegisterResponse { error: plain(&text.into().replace('"', "'")), ..RegisterResponse::default() }
 }
 
 /// Returns the login URL for the user; the client waits by sending it in its next request.
 pub(super) fn log_in_at(server_url: &str, auth_id: &AuthId) -> RegisterResponse {
     let auth_url = format!("{server_url}/register/{auth_id}");
-    RegisterResponse {
-        auth_url,
-        ..RegisterResponse::default()
-    }
+    RegisterResponse { auth_url, ..RegisterResponse::default() }
 }
 
 /// Returns the response for a refusal of the state machine.
@@ -75,9 +66,7 @@ mod tests {
     fn decode(response: &RegisterResponse) -> Result<(), String> {
         let json = serde_json::to_string(response).map_err(|it| it.to_string())?;
         let decoded = serde_json::from_str::<ts_control_serde::RegisterResponse<'_>>(&json);
-        decoded
-            .map(drop)
-            .map_err(|error| format!("{error}: {json}"))
+        decoded.map(drop).map_err(|error| format!("{error}: {json}"))
     }
 
     proptest! {

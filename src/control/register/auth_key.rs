@@ -78,9 +78,7 @@ impl Registration {
             let user = key.user_id.and_then(|id| state.user(id));
             let all_tags = [&key.tags[..], &self.requested_tags].concat();
             is_restricted = key.requests_no_tags && !all_tags.is_empty()
-                || all_tags
-                    .iter()
-                    .any(|tag| state.retired_tags().contains(tag));
+                || all_tags.iter().any(|tag| state.retired_tags().contains(tag));
             let owner = Owner::of(user.map(AsRef::as_ref), &all_tags);
             pools = cluster.address_pools(state, owner).await;
         }

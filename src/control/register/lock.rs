@@ -56,12 +56,7 @@ impl Registration {
         let Some(node) = node.filter(|_| is_logged_in) else {
             return Ok(response);
         };
-        let op = |lock| {
-            Op::SetNodeLock(pb::SetNodeLock {
-                node_id: node.id.0,
-                lock,
-            })
-        };
+        let op = |lock| Op::SetNodeLock(pb::SetNodeLock { node_id: node.id.0, lock });
         if state.lock().locks_out(node) {
             let signature = self.verified_signature();
             if let Some(signature) = signature.filter(|it| state.lock().is_admitted_by(node, it)) {

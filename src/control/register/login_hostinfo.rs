@@ -9,14 +9,8 @@ use serde_json::value::RawValue;
 pub(super) const BYTES_MAX: usize = 4096;
 /// Members on which the approval depends. The client reports all others again with its first map
 /// request.
-const APPROVAL_FIELDS: [&str; 6] = [
-    "Hostname",
-    "OS",
-    "OSVersion",
-    "DeviceModel",
-    "IPNVersion",
-    "RequestTags",
-];
+const APPROVAL_FIELDS: [&str; 6] =
+    ["Hostname", "OS", "OSVersion", "DeviceModel", "IPNVersion", "RequestTags"];
 
 /// Returns `json`, or only the needed members if it is too long; `None` if these are too long.
 pub(super) fn shorten(json: &Bytes) -> Option<Bytes> {
@@ -24,11 +18,7 @@ pub(super) fn shorten(json: &Bytes) -> Option<Bytes> {
         return Some(json.clone());
     }
     let mut members: BTreeMap<String, &RawValue> = serde_json::from_slice(json).ok()?;
-    members.retain(|name, _| {
-        APPROVAL_FIELDS
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(name))
-    });
+    members.retain(|name, _| APPROVAL_FIELDS.iter().any(|it| it.eq_ignore_ascii_case(name)));
     let short = serde_json::to_vec(&members).ok()?;
     (short.len() <= BYTES_MAX).then(|| short.into())
 }
@@ -44,10 +34,7 @@ mod tests {
         let shorten = |value: serde_json::Value| shorten(&value.to_string().into());
         let routes = vec!["10.0.0.0/8"; 1000];
         let router = json!({"RoutableIPs": routes, "hostname": "a", "RequestTags": ["tag:b"]});
-        assert_eq!(
-            shorten(router).unwrap(),
-            r#"{"RequestTags":["tag:b"],"hostname":"a"}"#
-        );
+        assert_eq!(shorten(router).unwrap(), r#"{"RequestTags":["tag:b"],"hostname":"a"}"#);
         assert_eq!(shorten(json!({"Future": 1})).unwrap(), r#"{"Future":1}"#);
         assert_eq!(shorten(json!({"Hostname": "a".repeat(BYTES_MAX)})), None);
     }

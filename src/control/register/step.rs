@@ -112,18 +112,11 @@ fn admit(
     if let Some(key) = verified.filter(|row| state.is_key_stopped(row)) {
         let user = key.user_id.and_then(|id| state.user(id));
         let is_own = user.is_some_and(|user| !user.is_confirmed());
-        let text = if is_own {
-            USER_SUSPENDED
-        } else {
-            AUTH_KEY_STOPPED
-        };
+        let text = if is_own { USER_SUSPENDED } else { AUTH_KEY_STOPPED };
         return known.cloned().map_or(Step::Refuse(text), Step::Known);
     }
-    let can_repeat = |row| {
-        state
-            .nodes_by_machine(machine_key)
-            .any(|node| node.can_repeat_login(row, now))
-    };
+    let can_repeat =
+        |row| state.nodes_by_machine(machine_key).any(|node| node.can_repeat_login(row, now));
     match (key, known) {
         (Some(key), known) if state.unverified_hash(&key).is_some() => {
             let id = state.pre_auth_key_by_prefix(key.prefix()).map(|row| row.id);
@@ -200,14 +193,8 @@ mod tests {
     #[test]
     fn a_followup_is_read_whatever_the_host() {
         let id = AuthId::from_random([1; 12]);
-        assert_eq!(
-            followup(&format!("https://a.example/register/{id}")),
-            Some(id.clone())
-        );
-        assert_eq!(
-            followup(&format!("http://b:8080/x/register/{id}?y=/register/z")),
-            Some(id)
-        );
+        assert_eq!(followup(&format!("https://a.example/register/{id}")), Some(id.clone()));
+        assert_eq!(followup(&format!("http://b:8080/x/register/{id}?y=/register/z")), Some(id));
         assert_eq!(followup("https://a.example/"), None);
         assert_eq!(followup(""), None);
     }

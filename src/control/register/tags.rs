@@ -24,11 +24,7 @@ impl<'a> RequestedTags<'a> {
         requested: &'a [String],
     ) -> Self {
         let has_tag = |tag: &String| key.tags.contains(tag);
-        let missing: Vec<String> = requested
-            .iter()
-            .filter(|tag| !has_tag(tag))
-            .cloned()
-            .collect();
+        let missing: Vec<String> = requested.iter().filter(|tag| !has_tag(tag)).cloned().collect();
         if missing.is_empty() {
             return Self::default();
         }
@@ -44,12 +40,7 @@ impl<'a> RequestedTags<'a> {
         });
         let grant = permissions.grant(owner, &missing);
         let granted: BTreeSet<&String> = grant.tags.iter().collect();
-        let refused = requested
-            .iter()
-            .filter(|tag| !has_tag(tag) && !granted.contains(tag));
-        Self {
-            refused: refused.map(String::as_str).collect(),
-            grant: Some(grant),
-        }
+        let refused = requested.iter().filter(|tag| !has_tag(tag) && !granted.contains(tag));
+        Self { refused: refused.map(String::as_str).collect(), grant: Some(grant) }
     }
 }

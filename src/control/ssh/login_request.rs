@@ -44,11 +44,7 @@ struct Variables {
 impl LoginRequest {
     /// Returns the login in the form used by approvals.
     pub(super) fn login(&self) -> SshLogin {
-        SshLogin {
-            src: self.src,
-            dst: self.dst,
-            local_user: self.local_user.clone(),
-        }
+        SshLogin { src: self.src, dst: self.dst, local_user: self.local_user.clone() }
     }
 
     pub(super) fn parse(uri: &Uri) -> Result<Self, LoginRequestError> {
@@ -97,10 +93,7 @@ mod tests {
             LoginRequest::parse(&uri(&format!("https://unused{path}&auth_id="))),
             Ok(first.clone())
         );
-        let waiting = LoginRequest {
-            auth_id: Some(id.clone()),
-            ..first
-        };
+        let waiting = LoginRequest { auth_id: Some(id.clone()), ..first };
         assert_eq!(
             LoginRequest::parse(&uri(&format!("https://h:1{path}&auth_id={id}&x=1"))),
             Ok(waiting)
@@ -110,27 +103,12 @@ mod tests {
     #[test]
     fn what_is_no_url_of_ours_is_refused() {
         let user = "?local_user=a";
-        for path in [
-            "",
-            "1",
-            "1/to/",
-            "1/to/x",
-            "-1/to/2",
-            "1/to/2/to/3",
-            "x/to/2",
-        ] {
+        for path in ["", "1", "1/to/", "1/to/x", "-1/to/2", "1/to/2/to/3", "x/to/2"] {
             let text = format!("/machine/ssh/action/{path}{user}");
-            assert_eq!(
-                LoginRequest::parse(&uri(&text)),
-                Err(LoginRequestError::Path),
-                "{text}"
-            );
+            assert_eq!(LoginRequest::parse(&uri(&text)), Err(LoginRequestError::Path), "{text}");
         }
         let action = "/machine/ssh/action/1/to/2";
-        assert_eq!(
-            LoginRequest::parse(&uri(action)),
-            Err(LoginRequestError::LocalUser)
-        );
+        assert_eq!(LoginRequest::parse(&uri(action)), Err(LoginRequestError::LocalUser));
         assert_eq!(
             LoginRequest::parse(&uri(&format!("{action}{user}&auth_id=x"))),
             Err(LoginRequestError::AuthId(AuthIdParseError))

@@ -72,14 +72,8 @@ pub(super) fn decide(
     let (action, period) = match engine.decide_login(request.src, request.dst, &request.local_user)
     {
         LoginDecision::Refused(message) => return reject(&message),
-        LoginDecision::Allowed {
-            action,
-            check_period: None,
-        } => return Step::Answer(action),
-        LoginDecision::Allowed {
-            action,
-            check_period: Some(period),
-        } => (action, period),
+        LoginDecision::Allowed { action, check_period: None } => return Step::Answer(action),
+        LoginDecision::Allowed { action, check_period: Some(period) } => (action, period),
     };
     let login = request.login();
     let auth_id = request.auth_id.as_ref();
@@ -110,11 +104,7 @@ fn reject(message: &str) -> Step {
 
 /// Returns the answer that ends a login and shows the user the reason.
 pub(super) fn rejection(message: &str) -> SshAction {
-    SshAction {
-        message: format!("{}\n", message.trim_end()),
-        reject: true,
-        ..SshAction::default()
-    }
+    SshAction { message: format!("{}\n", message.trim_end()), reject: true, ..SshAction::default() }
 }
 
 #[cfg(test)]

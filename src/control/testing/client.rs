@@ -54,9 +54,8 @@ impl TestClient {
             .header(HANDSHAKE_NAME, BASE64.encode(&noise.initiation))
             .body(Body::empty())
             .unwrap();
-        let (mut sender, connection) = http1::handshake(TokioIo::new(server.connect()))
-            .await
-            .unwrap();
+        let (mut sender, connection) =
+            http1::handshake(TokioIo::new(server.connect())).await.unwrap();
         tokio::spawn(connection.with_upgrades());
         let response = within(sender.send_request(request)).await.unwrap();
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
@@ -91,9 +90,8 @@ impl TestClient {
             .header(header::ORIGIN, "https://elsewhere.example")
             .body(Body::empty())
             .unwrap();
-        let (mut sender, connection) = http1::handshake(TokioIo::new(server.connect()))
-            .await
-            .unwrap();
+        let (mut sender, connection) =
+            http1::handshake(TokioIo::new(server.connect())).await.unwrap();
         tokio::spawn(connection.with_upgrades());
         let response = within(sender.send_request(request)).await.unwrap();
         assert_eq!(response.status(), StatusCode::SWITCHING_PROTOCOLS);
@@ -110,9 +108,7 @@ impl TestClient {
         within(stream.read_exact(&mut head)).await.unwrap();
         assert_eq!(head[..5], *b"\xff\xff\xffTS");
         let len = u32::from_be_bytes(head[5..].try_into().unwrap());
-        within(stream.read_exact(&mut vec![0; len as usize]))
-            .await
-            .unwrap();
+        within(stream.read_exact(&mut vec![0; len as usize])).await.unwrap();
         TestSession::start(stream).await
     }
 

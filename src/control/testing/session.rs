@@ -36,10 +36,7 @@ impl TestSession {
             // The requests report the end of the connection.
             let _ = connection.await;
         });
-        Self {
-            requests,
-            connection,
-        }
+        Self { requests, connection }
     }
 
     /// Sends a request; returns the status and the body, which has yet to be read.
@@ -130,10 +127,7 @@ pub(crate) struct TestFrames {
 
 impl TestFrames {
     pub(crate) fn new(stream: RecvStream) -> Self {
-        Self {
-            stream,
-            buffer: BytesMut::new(),
-        }
+        Self { stream, buffer: BytesMut::new() }
     }
 
     /// Returns the next message; `None` at the end of the stream, for any reason.
@@ -148,10 +142,7 @@ impl TestFrames {
                 }
             }
             let chunk = within(self.stream.data()).await?.ok()?;
-            self.stream
-                .flow_control()
-                .release_capacity(chunk.len())
-                .unwrap();
+            self.stream.flow_control().release_capacity(chunk.len()).unwrap();
             self.buffer.extend_from_slice(&chunk);
         }
     }

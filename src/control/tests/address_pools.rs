@@ -35,15 +35,10 @@ async fn join(server: &TestServer, seed: u8, key: &str, tags: &[&str]) -> String
 #[tokio::test]
 async fn the_owner_that_the_node_will_have_selects_the_pool() {
     let server = TestServer::start().await;
-    let (ann, bob) = (
-        server.create_user("ann").await,
-        server.create_user("bob").await,
-    );
+    let (ann, bob) = (server.create_user("ann").await, server.create_user("bob").await);
     set_policy(&server).await;
     let anns = server.create_key(ann, |key| key.reusable = true).await;
-    let tagged = server
-        .create_key(ann, |key| key.tags = vec!["tag:db".into()])
-        .await;
+    let tagged = server.create_key(ann, |key| key.tags = vec!["tag:db".into()]).await;
     let bobs = server.create_key(bob, |_| {}).await;
     assert_eq!(join(&server, 1, &bobs, &[]).await, "100.64.0.2");
     assert_eq!(join(&server, 2, &anns, &[]).await, "100.81.0.1");

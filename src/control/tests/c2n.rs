@@ -40,10 +40,7 @@ impl Probes {
     async fn start() -> (Self, [Router; 2]) {
         let (leader, key) = server_with_key().await;
         let second = leader.sibling().await;
-        let routers = [
-            Router::join(&second, &key, 1).await,
-            Router::join(&second, &key, 2).await,
-        ];
+        let routers = [Router::join(&second, &key, 1).await, Router::join(&second, &key, 2).await];
         let prober = Prober {
             cluster: leader.cluster.clone(),
             c2n: c2n(&leader),
@@ -55,15 +52,7 @@ impl Probes {
         };
         let links = connect(&leader, &second);
         tokio::time::pause();
-        (
-            Self {
-                leader,
-                second,
-                links,
-                prober,
-            },
-            routers,
-        )
+        (Self { leader, second, links, prober }, routers)
     }
 
     fn primary_and_failing(&self) -> (u64, Vec<u64>) {
@@ -79,19 +68,12 @@ impl Router {
         let request = client.map_request(json!({"Hostinfo": {"RoutableIPs": [SUBNET]}}));
         let mut frames = session.map(&request).await;
         frames.next().await.unwrap();
-        server
-            .cluster
-            .ok(op::set_routes(seed.into(), &[SUBNET]))
-            .await;
+        server.cluster.ok(op::set_routes(seed.into(), &[SUBNET])).await;
         stored(server, &client, |node| {
             !node.hostinfo.routable_ips.is_empty() && server.cluster.state().is_online(node.id)
         })
         .await;
-        Self {
-            client,
-            session,
-            frames,
-        }
+        Self { client, session, frames }
     }
 
     /// Returns the path for the answer to the next request.
@@ -150,17 +132,11 @@ async fn an_answer_is_accepted_once_at_any_replica_and_only_from_the_asked_machi
         assert_eq!(post(&other.session, &path, "forged").await, 404);
         assert_eq!(post(&session, "/machine/c2n/1/x", "").await, 400);
         assert_eq!(post(&session, "/machine/c2n/9/1", "").await, 404);
-        assert_eq!(
-            post(&session, &path, vec![0; ANSWER_BYTES_MAX + 1]).await,
-            413
-        );
+        assert_eq!(post(&session, &path, vec![0; ANSWER_BYTES_MAX + 1]).await, 413);
         assert_eq!(post(&session, &path, "real").await, 204);
         assert_eq!(post(&session, &path, "again").await, 404);
     };
-    let asking = probes
-        .prober
-        .c2n
-        .ask(state.node(NodeId(1)).unwrap(), ECHO, WAIT_TIMEOUT);
+    let asking = probes.prober.c2n.ask(state.node(NodeId(1)).unwrap(), ECHO, WAIT_TIMEOUT);
     assert_eq!(tokio::join!(asking, answering).0.unwrap(), "real");
 }
 

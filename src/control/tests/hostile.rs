@@ -24,9 +24,7 @@ async fn garbage_at_each_layer_closes_only_that_connection() {
     let mut rest = Vec::new();
 
     let mut http = server.connect();
-    http.write_all(b"\x16\x03\x01 garbage\r\n\r\n")
-        .await
-        .unwrap();
+    http.write_all(b"\x16\x03\x01 garbage\r\n\r\n").await.unwrap();
     within(http.read_to_end(&mut rest)).await.unwrap();
 
     let (mut records, _) = client.upgrade(&server).await.unwrap();
@@ -37,10 +35,7 @@ async fn garbage_at_each_layer_closes_only_that_connection() {
 
     let (io, noise) = client.upgrade(&server).await.unwrap();
     let mut http2 = within(noise.secure(io)).await.unwrap();
-    http2
-        .write_all(b"GET / HTTP/1.1\r\n\r\n this is no preface")
-        .await
-        .unwrap();
+    http2.write_all(b"GET / HTTP/1.1\r\n\r\n this is no preface").await.unwrap();
     http2.flush().await.unwrap();
     rest.clear();
     let _ = within(http2.read_to_end(&mut rest)).await;
@@ -69,16 +64,10 @@ async fn a_stranger_above_its_rate_does_not_keep_its_http2_connection() {
 async fn a_body_that_does_not_arrive_is_not_waited_for() {
     let server = TestServer::start().await;
     let session = TestClient::new(1).dial(&server).await;
-    let (response, mut body) = session
-        .open(Method::POST, "/machine/register")
-        .await
-        .unwrap();
+    let (response, mut body) = session.open(Method::POST, "/machine/register").await.unwrap();
     body.send_data(Bytes::from_static(b"{"), false).unwrap();
     let started = Instant::now();
-    assert_eq!(
-        response.await.unwrap().status(),
-        StatusCode::REQUEST_TIMEOUT
-    );
+    assert_eq!(response.await.unwrap().status(), StatusCode::REQUEST_TIMEOUT);
     assert!(started.elapsed() >= limits::BODY_TIMEOUT);
     assert_eq!(server.control.metrics().limit_hits(Limit::BodyTime), 1);
 }
@@ -91,12 +80,9 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
     while held.len() < LARGE_BODIES_MAX {
         let session = TestClient::new(1).dial(&server).await;
         for _ in 0..limits::ANONYMOUS_REQUESTS_MAX {
-            let (response, mut body) = session
-                .open(Method::POST, "/machine/register")
-                .await
-                .unwrap();
-            body.send_data(Bytes::from(vec![b' '; LARGE_BODY_BYTES + 1]), false)
-                .unwrap();
+            let (response, mut body) =
+                session.open(Method::POST, "/machine/register").await.unwrap();
+            body.send_data(Bytes::from(vec![b' '; LARGE_BODY_BYTES + 1]), false).unwrap();
             held.push((response, body));
         }
         sessions.push(session);
@@ -109,14 +95,10 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
     .await;
     let session = TestClient::new(2).dial(&server).await;
     let long = vec![b' '; LARGE_BODY_BYTES + 1];
-    let (status, _) = session
-        .exchange(Method::POST, "/machine/register", long)
-        .await;
+    let (status, _) = session.exchange(Method::POST, "/machine/register", long).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(server.control.metrics().limit_hits(Limit::LargeBodies), 1);
-    let (status, _) = session
-        .exchange(Method::POST, "/machine/register", "short")
-        .await;
+    let (status, _) = session.exchange(Method::POST, "/machine/register", "short").await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
 }
 
@@ -134,9 +116,7 @@ async fn an_error_does_not_repeat_a_long_request() {
     let server = TestServer::start().await;
     let session = TestClient::new(1).dial(&server).await;
     let body = format!(r#"{{"Version":"{}"}}"#, "a".repeat(60_000));
-    let (status, text) = session
-        .exchange(Method::POST, "/machine/register", body)
-        .await;
+    let (status, text) = session.exchange(Method::POST, "/machine/register", body).await;
     assert!(status == StatusCode::BAD_REQUEST && text.len() <= 512);
 }
 
@@ -167,10 +147,7 @@ async fn a_stranger_has_few_open_requests_and_a_node_many() {
 #[tokio::test(start_paused = true)]
 async fn a_full_replica_evicts_the_session_of_a_stranger_and_not_that_of_a_node() {
     let (mut server, client, _) = registered().await;
-    let limits = Limits {
-        connections: 2,
-        anonymous: 2,
-    };
+    let limits = Limits { connections: 2, anonymous: 2 };
     server.acceptor.budget = Budget::new("test", limits);
     let node = client.dial(&server).await;
     node.exchange(Method::GET, "/machine/whoami", "").await;

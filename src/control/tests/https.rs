@@ -15,13 +15,10 @@ const SET_DNS: &str = "/machine/set-dns";
 /// lagging replica that has certificates.
 async fn start() -> (TestServer, TestSession, TestSession) {
     let server = TestServer::start().await;
-    let key = server
-        .create_key(server.create_user("ann").await, |_| {})
-        .await;
+    let key = server.create_key(server.create_user("ann").await, |_| {}).await;
     let client = TestClient::new(1);
     let off = client.dial(&server).await;
-    off.register(&client.register_request(json!({ "Auth": { "AuthKey": key } })))
-        .await;
+    off.register(&client.register_request(json!({ "Auth": { "AuthKey": key } }))).await;
     let lagging = server.lagging_sibling().await;
     let publisher = Publisher::new(lagging.cluster.clone(), "tn.example", None);
     let lagging = lagging.with_options(|options| options.challenges = Some(Arc::new(publisher)));

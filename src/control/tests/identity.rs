@@ -54,9 +54,7 @@ async fn a_replica_that_is_cut_off_does_not_publish_its_keys_forever() {
     server.log.set_available(false);
     assert_eq!(ask_token(&session, "cloud").await.0, 503);
     assert!(verify(&server, &issued).await.is_some());
-    server
-        .log
-        .advance(STALE_SERVICE_MAX + Duration::from_secs(1));
+    server.log.advance(STALE_SERVICE_MAX + Duration::from_secs(1));
     assert_eq!(server.get("/.well-known/jwks.json").await.0, 503);
 }
 
@@ -103,10 +101,7 @@ async fn only_allowed_changes_of_device_attributes_are_written() {
         json: "1".into(),
         expires_at_ms: None,
     };
-    let op = pb::SetNodeAttributes {
-        node_id: 1,
-        updates: vec![assigned],
-    };
+    let op = pb::SetNodeAttributes { node_id: 1, updates: vec![assigned] };
     server.cluster.ok(op).await;
     let stored = || {
         let state = server.cluster.state();
@@ -159,10 +154,9 @@ async fn each_sign_in_needs_its_own_decision_on_any_replica() {
     let (server, session) = tailnet().await;
     let other = server.sibling().await;
     let waiting = TestClient::new(1).dial(&other).await;
-    for (approved, status, text) in [
-        (true, 200, r#"{"Complete":true}"#),
-        (false, 403, "this sign-in was rejected"),
-    ] {
+    for (approved, status, text) in
+        [(true, 200, r#"{"Complete":true}"#), (false, 403, "this sign-in was rejected")]
+    {
         let id = member(web(&session, "init/2/to/1").await, "ID");
         let page = other.get(&format!("/auth/{id}")).await.2;
         assert!(String::from_utf8_lossy(&page).contains("From</dt><dd>device-1</dd>"));
@@ -227,14 +221,7 @@ async fn tailnet() -> (TestServer, TestSession) {
 
 async fn tag(server: &TestServer, node_id: u64) {
     let tags = vec!["tag:ci".into()];
-    server
-        .cluster
-        .ok(pb::SetNodeTags {
-            node_id,
-            tags,
-            keep: None,
-        })
-        .await;
+    server.cluster.ok(pb::SetNodeTags { node_id, tags, keep: None }).await;
 }
 
 async fn decide(server: &TestServer, auth_id: &str, approved: bool) {

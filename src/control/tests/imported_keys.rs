@@ -18,10 +18,7 @@ async fn hashed_and_plaintext_keys_admit_nodes_and_wrong_ones_write_nothing() {
         let (hash, imported_hash) = if text == hashed {
             (UNVERIFIED, bcrypt_of(&[b'z'; 64]))
         } else {
-            (
-                key.hash(server.cluster.state().secret_pepper().unwrap()),
-                String::new(),
-            )
+            (key.hash(server.cluster.state().secret_pepper().unwrap()), String::new())
         };
         let row = PreAuthKeyRow {
             id: 1,
@@ -32,23 +29,14 @@ async fn hashed_and_plaintext_keys_admit_nodes_and_wrong_ones_write_nothing() {
             tags: vec!["tag:a".into()],
             ..Default::default()
         };
-        server
-            .cluster
-            .import_row(Change::PreAuthKey(row.encode_to_vec().into()))
-            .await;
+        server.cluster.import_row(Change::PreAuthKey(row.encode_to_vec().into())).await;
         let client = TestClient::new(1);
         let session = client.dial(&server).await;
         let request = |key: &str| client.register_request(json!({"Auth": {"AuthKey": key}}));
         let changes = server.changes();
         let wrong = request(&format!("{}0", &text[..text.len() - 1]));
-        assert_eq!(
-            session.register(&wrong).await["Error"],
-            "invalid pre auth key"
-        );
+        assert_eq!(session.register(&wrong).await["Error"], "invalid pre auth key");
         assert_eq!(server.changes(), changes);
-        assert_eq!(
-            session.register(&request(&text)).await["MachineAuthorized"],
-            true
-        );
+        assert_eq!(session.register(&request(&text)).await["MachineAuthorized"], true);
     }
 }

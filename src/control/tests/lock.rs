@@ -25,11 +25,7 @@ async fn a_lock_is_started_only_with_a_role_or_the_attribute() {
     let tailnet = LockDevices::start().await;
     let begin = || json!({ "GenesisAUM": text(genesis(&[2], [7; 32]).bytes()) });
     assert_eq!(tailnet.member.ask("init/begin", begin()).await.0, 403);
-    tailnet
-        .server
-        .cluster
-        .ok(op::set_role(1, pb::UserRole::Member))
-        .await;
+    tailnet.server.cluster.ok(op::set_role(1, pb::UserRole::Member)).await;
     assert_eq!(tailnet.admin.ask("init/begin", begin()).await.0, 403);
     let grant = json!({ "nodeAttrs": [{ "target": ["bob@"], "attr": [LOCK_ATTRIBUTE] }] });
     tailnet.server.cluster.ok(policy(&grant)).await;
@@ -88,11 +84,7 @@ async fn a_stream_has_the_head_and_only_valid_signatures() {
 #[tokio::test]
 async fn bad_requests_get_typed_answers_and_write_nothing() {
     let (tailnet, first) = LockDevices::locked().await;
-    tailnet
-        .server
-        .cluster
-        .ok(policy(&json!({ "acls": [] })))
-        .await;
+    tailnet.server.cluster.ok(policy(&json!({ "acls": [] }))).await;
     let before = tailnet.server.cluster.applied_index();
     let mut forged = add(&first, 2, &[1]).bytes().to_vec();
     *forged.last_mut().unwrap() ^= 1;

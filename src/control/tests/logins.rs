@@ -19,19 +19,13 @@ async fn a_login_begun_here_and_approved_elsewhere_wakes_the_waiting_client() {
     let session = client.dial(&server).await;
     let begun = session.register(&client.register_request(json!({}))).await;
     let url = begun["AuthURL"].as_str().unwrap();
-    assert!(
-        url.starts_with(&format!("{SERVER_URL}/register/hskey-authreq-")),
-        "{url}"
-    );
+    assert!(url.starts_with(&format!("{SERVER_URL}/register/hskey-authreq-")), "{url}");
     assert_eq!(begun["MachineAuthorized"], false);
     let followup = client.register_request(json!({ "Followup": url }));
     // The client waits at another replica than the one that started the login.
     let waiting = client.dial(&sibling).await;
     let (response, ()) = tokio::join!(waiting.register(&followup), server.approve(url, user));
-    assert_eq!(
-        (&response["MachineAuthorized"], &response["AuthURL"]),
-        (&json!(true), &json!(""))
-    );
+    assert_eq!((&response["MachineAuthorized"], &response["AuthURL"]), (&json!(true), &json!("")));
     // A client that missed the answer repeats its request.
     let again = session.register(&followup).await;
     assert_eq!(again["MachineAuthorized"], true);
@@ -89,9 +83,7 @@ async fn a_rejected_or_unknown_login_gives_a_new_url() {
     server.cluster.ok(pb::RejectLogin { auth_id }).await;
     let unknown = format!("{SERVER_URL}/register/hskey-authreq-{}", "0".repeat(24));
     for old in [url, &unknown] {
-        let response = session
-            .register(&client.register_request(json!({ "Followup": old })))
-            .await;
+        let response = session.register(&client.register_request(json!({ "Followup": old }))).await;
         let new = response["AuthURL"].as_str().unwrap();
         assert!(!new.is_empty() && new != old, "{response}");
     }
@@ -119,17 +111,11 @@ async fn a_login_of_another_node_cannot_be_followed() {
     let server = TestServer::start().await;
     let user = server.create_user("ann").await;
     let (client, thief) = (TestClient::new(1), TestClient::new(2));
-    let begun = client
-        .dial(&server)
-        .await
-        .register(&client.register_request(json!({})))
-        .await;
+    let begun = client.dial(&server).await.register(&client.register_request(json!({}))).await;
     let url = begun["AuthURL"].as_str().unwrap();
     server.approve(url, user).await;
     let session = thief.dial(&server).await;
-    let response = session
-        .register(&thief.register_request(json!({ "Followup": url })))
-        .await;
+    let response = session.register(&thief.register_request(json!({ "Followup": url }))).await;
     assert_eq!(response["MachineAuthorized"], false);
     assert_ne!(response["AuthURL"], url);
 }

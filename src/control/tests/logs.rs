@@ -12,9 +12,7 @@ async fn a_refused_map_request_is_logged_with_its_session_its_node_and_the_reaso
     let (server, client, session) = registered().await;
     let _other = server.sibling().await;
     server.log.set_behind(1);
-    let (status, reason) = session
-        .post("/machine/map", &client.map_request(json!({})))
-        .await;
+    let (status, reason) = session.post("/machine/map", &client.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let text = lines.text();
     let refusal = text.lines().find(|line| line.contains("request refused"));

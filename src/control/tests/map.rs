@@ -17,9 +17,7 @@ use super::super::testing::{
 /// Starts a server with a reusable auth key.
 pub(super) async fn server_with_key() -> (TestServer, String) {
     let server = TestServer::start().await;
-    let key = server
-        .create_key(server.create_user("ann").await, |key| key.reusable = true)
-        .await;
+    let key = server.create_key(server.create_user("ann").await, |key| key.reusable = true).await;
     (server, key)
 }
 
@@ -40,10 +38,7 @@ pub(super) async fn registered() -> (TestServer, TestClient, TestSession) {
 
 pub(super) fn report(client: &TestClient, edit: Value) -> Value {
     let mut request = client.map_request(json!({ "Stream": false, "OmitPeers": true }));
-    request
-        .as_object_mut()
-        .unwrap()
-        .extend(edit.as_object().unwrap().clone());
+    request.as_object_mut().unwrap().extend(edit.as_object().unwrap().clone());
     request
 }
 
@@ -54,21 +49,14 @@ pub(super) async fn stored(
     wanted: impl Fn(&Node) -> bool,
 ) {
     let mut changes = server.cluster.subscribe();
-    let is_stored = || {
-        server
-            .cluster
-            .state()
-            .node_by_node_key(&client.node_key)
-            .is_some_and(|n| wanted(n))
-    };
+    let is_stored =
+        || server.cluster.state().node_by_node_key(&client.node_key).is_some_and(|n| wanted(n));
     let waiting = async {
         while !is_stored() {
             changes.recv().await.unwrap();
         }
     };
-    tokio::time::timeout(WAIT_TIMEOUT, waiting)
-        .await
-        .expect("the report was not stored in time");
+    tokio::time::timeout(WAIT_TIMEOUT, waiting).await.expect("the report was not stored in time");
 }
 
 /// Reads messages until one satisfies `wanted`.
@@ -93,20 +81,12 @@ async fn from_key_to_delta_in_both_encodings_and_across_replicas() {
     let (other, other_session) = join(&sibling, &key, 2).await;
     let added = until(&mut plain, |message| message["PeersChanged"].is_array()).await;
     assert_eq!(added["PeersChanged"][0]["Key"], other.node_key.to_string());
-    let mut packed = other_session
-        .map(&other.map_request(json!({ "Compress": "zstd" })))
-        .await;
+    let mut packed = other_session.map(&other.map_request(json!({ "Compress": "zstd" }))).await;
     let first = packed.next().await.unwrap();
     assert_eq!(first["Peers"][0]["Key"], client.node_key.to_string());
-    let report = report(
-        &client,
-        json!({ "Endpoints": ["192.0.2.7:41641"], "EndpointTypes": [1] }),
-    );
+    let report = report(&client, json!({ "Endpoints": ["192.0.2.7:41641"], "EndpointTypes": [1] }));
     session.post("/machine/map", &report).await;
-    let patched = until(&mut packed, |message| {
-        message.to_string().contains("192.0.2.7")
-    })
-    .await;
+    let patched = until(&mut packed, |message| message.to_string().contains("192.0.2.7")).await;
     assert!(patched.get("Node").is_none(), "{patched}");
 }
 
@@ -120,18 +100,13 @@ async fn a_node_that_was_deleted_meanwhile_is_told_so_instead_of_an_empty_answer
     server.cluster.ok(op::delete_node(node.id.0)).await;
     let request = client.map_request(json!({}));
     let (status, text) = session.post("/machine/map", &request).await;
-    assert_eq!(
-        (status, text.as_str()),
-        (StatusCode::NOT_FOUND, "node not found")
-    );
+    assert_eq!((status, text.as_str()), (StatusCode::NOT_FOUND, "node not found"));
 }
 
 #[tokio::test]
 async fn one_map_is_one_frame() {
     let (_server, client, session) = registered().await;
-    let mut frames = session
-        .map(&client.map_request(json!({ "Stream": false })))
-        .await;
+    let mut frames = session.map(&client.map_request(json!({ "Stream": false }))).await;
     assert!(frames.next().await.is_some());
     assert_eq!(frames.next().await, None);
 }
@@ -157,9 +132,7 @@ async fn a_lost_connection_ends_the_stream_and_starts_the_grace() {
     let mut changes = server.cluster.subscribe();
     let has = |closed: bool| {
         let state = server.cluster.state();
-        state
-            .map_streams()
-            .any(|stream| stream.closed_at.is_some() == closed)
+        state.map_streams().any(|stream| stream.closed_at.is_some() == closed)
     };
     within(async {
         while !has(false) {
@@ -184,9 +157,7 @@ async fn a_deleted_nodes_stream_ends() {
     frames.next().await.unwrap();
     server.cluster.ok(op::delete_node(1)).await;
     while frames.next().await.is_some() {}
-    let (status, _) = session
-        .post("/machine/map", &client.map_request(json!({})))
-        .await;
+    let (status, _) = session.post("/machine/map", &client.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::NOT_FOUND);
     assert_eq!(server.acceptor.budget.usage().authenticated, 0);
 }
@@ -194,22 +165,12 @@ async fn a_deleted_nodes_stream_ends() {
 #[tokio::test]
 async fn a_node_unknown_or_of_another_machine_is_not_found() {
     let (server, client, session) = registered().await;
-    let stranger = TestClient {
-        node_key: TestClient::node_key(7),
-        ..client.clone()
-    };
-    let (status, _) = session
-        .post("/machine/map", &stranger.map_request(json!({})))
-        .await;
+    let stranger = TestClient { node_key: TestClient::node_key(7), ..client.clone() };
+    let (status, _) = session.post("/machine/map", &stranger.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::NOT_FOUND);
-    let thief = TestClient {
-        node_key: client.node_key,
-        ..TestClient::new(2)
-    };
+    let thief = TestClient { node_key: client.node_key, ..TestClient::new(2) };
     let session = thief.dial(&server).await;
-    let (status, _) = session
-        .post("/machine/map", &thief.map_request(json!({})))
-        .await;
+    let (status, _) = session.post("/machine/map", &thief.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::NOT_FOUND);
 }
 
@@ -218,30 +179,14 @@ async fn a_map_from_a_replica_that_lags_behind_a_working_leader_is_refused_and_i
     let (server, client, session) = registered().await;
     let _other = server.sibling().await;
     server.log.set_behind(1);
-    let (status, reason) = session
-        .post("/machine/map", &client.map_request(json!({})))
-        .await;
+    let (status, reason) = session.post("/machine/map", &client.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{reason}");
     // On the same session the client would ask this replica again.
-    within(async {
-        while session
-            .send(Method::GET, "/machine/whoami", "")
-            .await
-            .is_ok()
-        {}
-    })
-    .await;
+    within(async { while session.send(Method::GET, "/machine/whoami", "").await.is_ok() {} }).await;
     server.log.set_available(false);
     let session = client.dial(&server).await;
-    let stale = session
-        .map(&client.map_request(json!({})))
-        .await
-        .next()
-        .await;
-    assert!(
-        stale.is_some(),
-        "without a leader the existing state is served"
-    );
+    let stale = session.map(&client.map_request(json!({}))).await.next().await;
+    assert!(stale.is_some(), "without a leader the existing state is served");
 }
 
 #[tokio::test]
@@ -267,10 +212,7 @@ async fn a_session_with_its_map_stream_and_its_changes_is_traced() {
     drop((frames, session));
     within(async {
         let missing = |name: &&str| !exports.names().iter().any(|found| found == name);
-        while ["session", "map_stream", "propose", "apply"]
-            .iter()
-            .any(missing)
-        {
+        while ["session", "map_stream", "propose", "apply"].iter().any(missing) {
             tokio::task::yield_now().await;
         }
     })
@@ -285,20 +227,11 @@ async fn a_replica_without_a_leader_serves_known_nodes_with_a_warning_but_not_fo
     let mut frames = session.map(&client.map_request(json!({}))).await;
     let first = frames.next().await.unwrap();
     assert!(first.to_string().contains("degraded"), "{first}");
-    let stranger = TestClient {
-        node_key: TestClient::node_key(7),
-        ..client.clone()
-    };
-    let (status, _) = session
-        .post("/machine/map", &stranger.map_request(json!({})))
-        .await;
+    let stranger = TestClient { node_key: TestClient::node_key(7), ..client.clone() };
+    let (status, _) = session.post("/machine/map", &stranger.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-    server
-        .log
-        .advance(limits::STALE_SERVICE_MAX + Duration::from_secs(1));
-    let (status, _) = session
-        .post("/machine/map", &client.map_request(json!({})))
-        .await;
+    server.log.advance(limits::STALE_SERVICE_MAX + Duration::from_secs(1));
+    let (status, _) = session.post("/machine/map", &client.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
 }
 
@@ -368,9 +301,7 @@ async fn a_drained_replica_ends_streams_with_their_connections_so_that_clients_g
     server.log.join(ReplicaId(2)).await.unwrap();
     let mut frames = session.map(&client.map_request(json!({}))).await;
     frames.next().await.unwrap();
-    let drained = server
-        .cluster
-        .set_drained(server.cluster.replica_id(), true);
+    let drained = server.cluster.set_drained(server.cluster.replica_id(), true);
     drained.await.unwrap();
     tokio::time::sleep(Duration::from_secs(25)).await;
     while frames.next().await.is_some() {}
@@ -379,13 +310,8 @@ async fn a_drained_replica_ends_streams_with_their_connections_so_that_clients_g
     let (status, _, body) = server.get("/health/ready").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let body = String::from_utf8_lossy(&body).into_owned();
-    assert!(
-        body.contains("this replica is drained, until `cluster undrain`"),
-        "{body}"
-    );
-    let undrained = server
-        .cluster
-        .set_drained(server.cluster.replica_id(), false);
+    assert!(body.contains("this replica is drained, until `cluster undrain`"), "{body}");
+    let undrained = server.cluster.set_drained(server.cluster.replica_id(), false);
     undrained.await.unwrap();
     assert_eq!(server.get("/health/ready").await.0, StatusCode::OK);
 }

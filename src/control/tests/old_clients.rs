@@ -37,10 +37,7 @@ async fn a_client_below_the_minimum_stays_but_cannot_log_in_and_is_listed_until_
         assert_eq!(error(server, 1, &key, ("desk", "1.88.1")).await, "");
     }
     let text = "Tailscale 1.88.1 is too old for this network: update it to 1.90.0 or newer";
-    assert_eq!(
-        error(&strict, 2, &key, ("Laptop", "1.88.1-t0a")).await,
-        text
-    );
+    assert_eq!(error(&strict, 2, &key, ("Laptop", "1.88.1-t0a")).await, text);
     assert_eq!(error(&strict, 3, "", ("phone", "1.88.1")).await, text);
     let listed = "laptop (1.88.1, from 192.0.2.1), phone (1.88.1, from 192.0.2.1, unauthenticated)";
     assert!(warnings(&lenient).await.contains(listed));
@@ -55,10 +52,7 @@ async fn unknown_clients_with_an_old_protocol_cause_few_writes_and_hide_no_known
     let ann = server.create_user("ann").await;
     let key = server.create_key(ann, |_| {}).await;
     let refuse = async |seed, key: &str, name| {
-        let client = TestClient {
-            capver: 82,
-            ..TestClient::new(seed)
-        };
+        let client = TestClient { capver: 82, ..TestClient::new(seed) };
         let session = client.dial(&server).await;
         let request = request(&client, key, (name, "\u{1b}[2J"));
         session.post("/machine/register", &request).await;

@@ -35,21 +35,10 @@ async fn an_overloaded_replica_refuses_new_clients_and_keeps_its_streams() {
     let registration = new.register_request(json!({ "Auth": { "AuthKey": key } }));
     let status = refusal(&new.dial(&server).await, "register", &registration).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-    assert!(
-        server
-            .cluster
-            .state()
-            .node_by_node_key(&new.node_key)
-            .is_none()
-    );
-    assert_eq!(
-        refusal(&session, "map", &map).await,
-        StatusCode::TOO_MANY_REQUESTS
-    );
+    assert!(server.cluster.state().node_by_node_key(&new.node_key).is_none());
+    assert_eq!(refusal(&session, "map", &map).await, StatusCode::TOO_MANY_REQUESTS);
     assert_eq!(server.control.metrics().limit_hits(Limit::Overload), 2);
-    let reported = session
-        .post("/machine/map", &report(&client, json!({})))
-        .await;
+    let reported = session.post("/machine/map", &report(&client, json!({}))).await;
     assert_eq!(reported.0, StatusCode::OK);
 
     drop(stalled);

@@ -31,10 +31,7 @@ async fn key_answers_by_capability_version() {
     assert_eq!(headers[header::CONTENT_TYPE], "application/json");
     let public = "mkey:7b4e909bbe7ffe44c465a220037d608ee35897d31ef972f07f74892cb0f73f13";
     let legacy = format!("mkey:{}", "0".repeat(64));
-    assert_eq!(
-        json(&body),
-        json!({ "legacyPublicKey": legacy, "publicKey": public })
-    );
+    assert_eq!(json(&body), json!({ "legacyPublicKey": legacy, "publicKey": public }));
     // The official Rust client sends the host in the request target.
     let (status, _, same) = server.get("http://127.0.0.1:8080/key?v=130").await;
     assert_eq!((status, same), (StatusCode::OK, body));
@@ -74,15 +71,7 @@ async fn the_start_page_says_how_to_connect_a_device() {
 #[tokio::test]
 async fn every_answer_carries_the_security_headers() {
     let server = TestServer::start().await;
-    for path in [
-        "/",
-        "/health",
-        "/robots.txt",
-        "/nothing",
-        "/key",
-        "/apple",
-        "/windows",
-    ] {
+    for path in ["/", "/health", "/robots.txt", "/nothing", "/key", "/apple", "/windows"] {
         let (_, headers, _) = server.get(path).await;
         assert_eq!(headers[header::X_FRAME_OPTIONS], "DENY", "{path}");
         let policy = headers[header::CONTENT_SECURITY_POLICY].to_str().unwrap();
@@ -96,10 +85,7 @@ async fn every_answer_carries_the_security_headers() {
 async fn a_replica_without_a_leader_is_healthy_but_not_ready_and_says_why() {
     let server = TestServer::start().await;
     let (status, headers, body) = server.get("/health").await;
-    assert_eq!(
-        (status, json(&body)),
-        (StatusCode::OK, json!({ "status": "pass" }))
-    );
+    assert_eq!((status, json(&body)), (StatusCode::OK, json!({ "status": "pass" })));
     assert_eq!(headers[header::CONTENT_TYPE], "application/health+json");
     assert_eq!(server.get("/health/ready").await.0, StatusCode::OK);
     server.log.set_available(false);
@@ -124,10 +110,7 @@ async fn a_replica_that_has_not_caught_up_since_its_start_is_not_ready() {
     let (status, _, body) = sibling.get("/health/ready").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let reason = json(&body)["output"].as_str().unwrap().to_owned();
-    assert_eq!(
-        reason,
-        "this replica has not caught up since it started or resumed"
-    );
+    assert_eq!(reason, "this replica has not caught up since it started or resumed");
     server.log.set_behind(0);
     within(async {
         // Slower than the rate that one source is allowed.
@@ -161,10 +144,7 @@ async fn the_register_page_shows_the_command_for_valid_ids_only() {
     let command = format!("headscale auth register --auth-id {auth_id} --user USERNAME");
     assert!(page.contains(&command), "{page}");
     for bad in ["hskey-authreq-0", "nodekey:00", "%3Cscript%3E"] {
-        assert_eq!(
-            server.get(&format!("/register/{bad}")).await.0,
-            StatusCode::BAD_REQUEST
-        );
+        assert_eq!(server.get(&format!("/register/{bad}")).await.0, StatusCode::BAD_REQUEST);
     }
 }
 
@@ -178,10 +158,7 @@ async fn verify_knows_node_keys_and_bounds_its_body() {
     client.dial(&server).await.register(&request).await;
     let verify = |body: String| server.plain(Request::post("/verify").body(body.into()).unwrap());
     let known = json!({ "NodePublic": client.node_key, "Source": "192.0.2.1" }).to_string();
-    assert_eq!(
-        json(&verify(known.clone()).await.2),
-        json!({ "Allow": true })
-    );
+    assert_eq!(json(&verify(known.clone()).await.2), json!({ "Allow": true }));
     for suspended in [true, false] {
         server.suspend(1, suspended).await;
         assert_eq!(json(&verify(known.clone()).await.2)["Allow"], !suspended);
@@ -203,10 +180,7 @@ async fn an_unknown_key_is_not_denied_by_a_replica_that_may_lag() {
     server.log.set_available(false);
     let body = json!({ "NodePublic": TestClient::node_key(9) }).to_string();
     let request = Request::post("/verify").body(Body::from(body)).unwrap();
-    assert_eq!(
-        server.plain(request).await.0,
-        StatusCode::SERVICE_UNAVAILABLE
-    );
+    assert_eq!(server.plain(request).await.0, StatusCode::SERVICE_UNAVAILABLE);
 }
 
 #[tokio::test]
@@ -214,15 +188,12 @@ async fn an_apple_profile_names_the_server() {
     let server = TestServer::start().await;
     let (status, headers, body) = server.get("/apple/ios").await;
     assert_eq!(status, StatusCode::OK);
-    assert_eq!(
-        headers[header::CONTENT_TYPE],
-        "application/x-apple-aspen-config"
-    );
+    assert_eq!(headers[header::CONTENT_TYPE], "application/x-apple-aspen-config");
     let profile = String::from_utf8(body.to_vec()).unwrap();
     for key in ["LoginURL", "ControlURL"] {
-        assert!(profile.contains(&format!(
-            "<key>{key}</key><string>https://hydra.example</string>"
-        )));
+        assert!(
+            profile.contains(&format!("<key>{key}</key><string>https://hydra.example</string>"))
+        );
     }
     assert_eq!(server.get("/apple/vms").await.0, StatusCode::BAD_REQUEST);
 }
@@ -231,19 +202,12 @@ async fn an_apple_profile_names_the_server() {
 async fn a_request_head_over_the_limit_is_refused() {
     let server = TestServer::start().await;
     let mut connection = server.connect();
-    let head = format!(
-        "GET /key HTTP/1.1\r\nx: {}\r\n",
-        "y".repeat(limits::HEAD_BYTES_MAX)
-    );
+    let head = format!("GET /key HTTP/1.1\r\nx: {}\r\n", "y".repeat(limits::HEAD_BYTES_MAX));
     // The server may close before it has read everything.
     let _ = connection.write_all(head.as_bytes()).await;
     let mut answer = Vec::new();
     within(connection.read_to_end(&mut answer)).await.unwrap();
-    assert!(
-        answer.starts_with(b"HTTP/1.1 431"),
-        "{:?}",
-        String::from_utf8_lossy(&answer)
-    );
+    assert!(answer.starts_with(b"HTTP/1.1 431"), "{:?}", String::from_utf8_lossy(&answer));
     assert_eq!(server.control.metrics().limit_hits(Limit::Http1), 1);
 }
 
@@ -251,10 +215,7 @@ async fn a_request_head_over_the_limit_is_refused() {
 async fn a_connection_that_sends_no_request_is_closed() {
     let server = TestServer::start().await;
     let mut connection = server.connect();
-    connection
-        .write_all(b"GET /key HTTP/1.1\r\n")
-        .await
-        .unwrap();
+    connection.write_all(b"GET /key HTTP/1.1\r\n").await.unwrap();
     let mut answer = Vec::new();
     let started = tokio::time::Instant::now();
     connection.read_to_end(&mut answer).await.unwrap();
@@ -289,10 +250,6 @@ async fn a_body_that_does_not_arrive_is_not_waited_for() {
     connection.write_all(head).await.unwrap();
     let mut answer = Vec::new();
     connection.read_to_end(&mut answer).await.unwrap();
-    assert!(
-        answer.starts_with(b"HTTP/1.1 408"),
-        "{:?}",
-        String::from_utf8_lossy(&answer)
-    );
+    assert!(answer.starts_with(b"HTTP/1.1 408"), "{:?}", String::from_utf8_lossy(&answer));
     assert_eq!(server.control.metrics().limit_hits(Limit::BodyTime), 1);
 }

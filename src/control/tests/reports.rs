@@ -89,29 +89,18 @@ async fn a_report_is_stored_and_answered_with_nothing() {
     let answer = session.post("/machine/map", &request).await;
     assert_eq!(answer, (StatusCode::OK, String::new()));
     stored(&server, &client, |node| {
-        let kinds: Vec<u8> = node
-            .endpoints
-            .iter()
-            .map(|endpoint| endpoint.kind)
-            .collect();
+        let kinds: Vec<u8> = node.endpoints.iter().map(|endpoint| endpoint.kind).collect();
         node.disco_key == Some(disco)
             && kinds == [1, 2]
             && node.home_derp.is_some_and(|region| region.0 == 901)
     })
     .await;
     // A report without endpoints removes them; a streaming request after it changes nothing.
-    session
-        .post("/machine/map", &report(&client, json!({})))
-        .await;
+    session.post("/machine/map", &report(&client, json!({}))).await;
     stored(&server, &client, |node| node.endpoints.is_empty()).await;
     let index = server.cluster.applied_index();
     let late = json!({ "Endpoints": ["192.0.2.9:1"], "Stream": false, "OmitPeers": false });
-    session
-        .map(&client.map_request(late))
-        .await
-        .next()
-        .await
-        .unwrap();
+    session.map(&client.map_request(late)).await.next().await.unwrap();
     assert_eq!(server.cluster.applied_index(), index);
 }
 
@@ -124,15 +113,7 @@ async fn a_streaming_request_alone_reports_what_it_knows() {
     }));
     let _frames = session.map(&request).await;
     stored(&server, &client, |node| node.endpoints.len() == 1).await;
-    assert_eq!(
-        server
-            .cluster
-            .state()
-            .node_by_node_key(&client.node_key)
-            .unwrap()
-            .disco_key,
-        None
-    );
+    assert_eq!(server.cluster.state().node_by_node_key(&client.node_key).unwrap().disco_key, None);
 }
 
 #[tokio::test]
@@ -140,13 +121,8 @@ async fn a_node_that_changes_its_description_without_end_is_told_to_wait() {
     let (server, client, session) = registered().await;
     for number in 0..4 * NODE_CHANGES_BURST {
         let hostinfo = json!({ "Hostinfo": { "OS": number.to_string() } });
-        session
-            .post("/machine/map", &report(&client, hostinfo))
-            .await;
+        session.post("/machine/map", &report(&client, hostinfo)).await;
     }
     let refused = server.control.metrics().limit_hits(Limit::NodeChanges);
-    assert!(
-        (1..=u64::from(3 * NODE_CHANGES_BURST)).contains(&refused),
-        "{refused}"
-    );
+    assert!((1..=u64::from(3 * NODE_CHANGES_BURST)).contains(&refused), "{refused}");
 }

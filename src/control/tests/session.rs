@@ -22,10 +22,7 @@ async fn whoami_names_the_machine_that_the_handshake_proved() {
     let session = client.dial(&server).await;
     let (status, text) = session.exchange(Method::GET, "/machine/whoami", "").await;
     assert_eq!(status, StatusCode::OK);
-    assert!(
-        text.contains(&client.machine.public().to_string()),
-        "{text}"
-    );
+    assert!(text.contains(&client.machine.public().to_string()), "{text}");
 }
 
 #[tokio::test]
@@ -36,10 +33,7 @@ async fn a_client_with_another_server_key_is_refused_before_the_upgrade() {
     initiation[60] ^= 1;
     let request = axum::http::Request::post("/ts2021")
         .header("upgrade", "tailscale-control-protocol")
-        .header(
-            "x-tailscale-handshake",
-            data_encoding::BASE64.encode(&initiation),
-        )
+        .header("x-tailscale-handshake", data_encoding::BASE64.encode(&initiation))
         .body(axum::body::Body::empty())
         .unwrap();
     assert_eq!(server.plain(request).await.0, StatusCode::BAD_REQUEST);
@@ -48,15 +42,10 @@ async fn a_client_with_another_server_key_is_refused_before_the_upgrade() {
 #[tokio::test]
 async fn an_old_client_finishes_its_handshake_and_is_told_why_it_is_not_served() {
     let server = TestServer::start().await;
-    let client = TestClient {
-        capver: 82,
-        ..TestClient::new(1)
-    };
+    let client = TestClient { capver: 82, ..TestClient::new(1) };
     let session = client.dial(&server).await;
     for path in ["/machine/register", "/machine/map"] {
-        let (status, text) = session
-            .post(path, &client.register_request(json!({})))
-            .await;
+        let (status, text) = session.post(path, &client.register_request(json!({}))).await;
         assert_eq!(status, StatusCode::BAD_REQUEST);
         assert!(text.starts_with("unsupported client version"), "{text}");
     }
@@ -66,15 +55,10 @@ async fn an_old_client_finishes_its_handshake_and_is_told_why_it_is_not_served()
 async fn unsupported_paths_say_so_also_to_get_with_a_body() {
     let server = TestServer::start().await;
     let session = TestClient::new(1).dial(&server).await;
-    let get = session
-        .exchange(Method::GET, "/machine/tka/nothing", "{}")
-        .await;
+    let get = session.exchange(Method::GET, "/machine/tka/nothing", "{}").await;
     assert_eq!(
         get,
-        (
-            StatusCode::NOT_IMPLEMENTED,
-            "this server does not support this request".into()
-        )
+        (StatusCode::NOT_IMPLEMENTED, "this server does not support this request".into())
     );
     let (status, _) = session.exchange(Method::GET, "/machine/nothing", "").await;
     assert_eq!(status, StatusCode::NOT_IMPLEMENTED);
@@ -90,12 +74,8 @@ async fn health_reports_are_taken_from_nodes_only() {
     let report = json!({ "Subsys": "dns", "Error": "broken", "NodeKey": client.node_key });
     let (status, _) = session.post("/machine/update-health", &report).await;
     assert_eq!(status, StatusCode::NOT_FOUND);
-    let key = server
-        .create_key(server.create_user("ann").await, |_| {})
-        .await;
-    session
-        .register(&client.register_request(json!({ "Auth": { "AuthKey": key } })))
-        .await;
+    let key = server.create_key(server.create_user("ann").await, |_| {}).await;
+    session.register(&client.register_request(json!({ "Auth": { "AuthKey": key } }))).await;
     let (status, _) = session.post("/machine/update-health", &report).await;
     assert_eq!(status, StatusCode::NO_CONTENT);
 }
@@ -105,9 +85,7 @@ async fn a_body_over_the_limit_is_refused_and_the_session_lives_on() {
     let server = TestServer::start().await;
     let session = TestClient::new(1).dial(&server).await;
     let long = vec![b' '; limits::BODY_BYTES_MAX + 1];
-    let (status, _) = session
-        .exchange(Method::POST, "/machine/register", long)
-        .await;
+    let (status, _) = session.exchange(Method::POST, "/machine/register", long).await;
     assert_eq!(status, StatusCode::PAYLOAD_TOO_LARGE);
     assert_eq!(server.control.metrics().limit_hits(Limit::BodyBytes), 1);
     let (status, _) = session.exchange(Method::GET, "/machine/whoami", "").await;
@@ -119,9 +97,7 @@ async fn bodies_that_are_no_message_are_refused_and_the_session_lives_on() {
     let server = TestServer::start().await;
     let session = TestClient::new(1).dial(&server).await;
     for body in ["", "{", "[]", "\u{0}", r#"{"NodeKey":"nodekey:00"}"#, "{}"] {
-        let (status, text) = session
-            .exchange(Method::POST, "/machine/register", body)
-            .await;
+        let (status, text) = session.exchange(Method::POST, "/machine/register", body).await;
         assert_eq!(status, StatusCode::BAD_REQUEST, "{body}: {text}");
     }
 }
@@ -142,12 +118,7 @@ async fn a_session_without_requests_is_asked_to_leave() {
     let session = TestClient::new(1).dial(&server).await;
     tokio::time::sleep(limits::IDLE_TIMEOUT + limits::DRAIN_GRACE * 2).await;
     assert_eq!(server.control.metrics().limit_hits(Limit::Idle), 1);
-    assert!(
-        session
-            .send(Method::GET, "/machine/whoami", "")
-            .await
-            .is_err()
-    );
+    assert!(session.send(Method::GET, "/machine/whoami", "").await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
@@ -207,10 +178,7 @@ async fn the_server_key_is_the_clusters() {
     let other = TestServer::start().await.sibling().await;
     let key = |server: &TestServer| server.control.noise_key().map(|key| key.public());
     assert_eq!(key(&server), key(&other));
-    assert_eq!(
-        key(&server),
-        Ok(MachinePrivateKey::from_bytes([0x11; 32]).public())
-    );
+    assert_eq!(key(&server), Ok(MachinePrivateKey::from_bytes([0x11; 32]).public()));
 }
 
 #[tokio::test]
@@ -218,9 +186,7 @@ async fn a_client_in_a_browser_speaks_noise_inside_a_websocket() {
     let server = TestServer::start().await;
     let client = TestClient::new(1);
     let noise = client.initiator();
-    let socket = client
-        .upgrade_websocket(&server, Some(&noise.initiation))
-        .await;
+    let socket = client.upgrade_websocket(&server, Some(&noise.initiation)).await;
     let socket = socket
         .with(|message: Message| ready(Ok::<_, WsError>(Ws::Binary(message.into_data()))))
         .map(|message| message.map(|message| Message::Binary(message.into_data())));
@@ -230,10 +196,7 @@ async fn a_client_in_a_browser_speaks_noise_inside_a_websocket() {
     let session = TestSession::start(stream).await;
     let (status, text) = session.exchange(Method::GET, "/machine/whoami", "").await;
     assert_eq!(status, StatusCode::OK);
-    assert!(
-        text.contains(&client.machine.public().to_string()),
-        "{text}"
-    );
+    assert!(text.contains(&client.machine.public().to_string()), "{text}");
 }
 
 #[tokio::test]

@@ -34,10 +34,7 @@ async fn tailnet() -> (TestServer, TestClient) {
 
 async fn decide(server: &TestServer, auth_id: &str, approved: bool) {
     let auth_id = auth_id.to_owned();
-    server
-        .cluster
-        .ok(pb::DecideSshCheck { auth_id, approved })
-        .await;
+    server.cluster.ok(pb::DecideSshCheck { auth_id, approved }).await;
 }
 
 async fn ask(session: &TestSession, path: &str) -> Value {
@@ -51,14 +48,8 @@ async fn ask(session: &TestSession, path: &str) -> Value {
 fn delegated(action: &Value) -> (String, String) {
     let url = action["holdAndDelegate"].as_str().unwrap();
     let path = url.strip_prefix("https://unused").unwrap();
-    let filled = [
-        ("$SRC_NODE_ID", "1"),
-        ("$DST_NODE_ID", "2"),
-        ("$LOCAL_USER", "deploy"),
-    ];
-    let path = filled.iter().fold(path.to_owned(), |path, (name, value)| {
-        path.replace(name, value)
-    });
+    let filled = [("$SRC_NODE_ID", "1"), ("$DST_NODE_ID", "2"), ("$LOCAL_USER", "deploy")];
+    let path = filled.iter().fold(path.to_owned(), |path, (name, value)| path.replace(name, value));
     let auth_id = path.rsplit_once("auth_id=").unwrap().1.to_owned();
     (path, auth_id)
 }
@@ -139,10 +130,7 @@ async fn an_expired_login_leaves_no_client_waiting() {
     };
     let (answer, ()) = tokio::join!(ask(&session, &path), expire);
     // The check may expire before or after the client starts to wait for it.
-    assert!(
-        answer["reject"] == true || delegated(&answer).1 != auth_id,
-        "{answer}"
-    );
+    assert!(answer["reject"] == true || delegated(&answer).1 != auth_id, "{answer}");
 }
 
 #[tokio::test]
@@ -168,15 +156,9 @@ async fn only_the_destination_gets_answers_and_starts_checks() {
     }
     let session = client.dial(&server).await;
     for (path, wanted) in [
-        (
-            "/machine/ssh/action/1/to/9?local_user=deploy",
-            StatusCode::UNAUTHORIZED,
-        ),
+        ("/machine/ssh/action/1/to/9?local_user=deploy", StatusCode::UNAUTHORIZED),
         ("/machine/ssh/action/1/to/2", StatusCode::BAD_REQUEST),
-        (
-            "/machine/ssh/action/1/to/x?local_user=deploy",
-            StatusCode::BAD_REQUEST,
-        ),
+        ("/machine/ssh/action/1/to/x?local_user=deploy", StatusCode::BAD_REQUEST),
     ] {
         let (status, body) = session.exchange(Method::GET, path, "").await;
         assert_eq!(status, wanted, "{path}: {body}");
@@ -207,9 +189,7 @@ async fn without_a_leader_who_was_approved_gets_in_and_others_come_back() {
     let unknown = "/machine/ssh/action/9/to/2?local_user=deploy";
     let (status, _) = session.exchange(Method::GET, unknown, "").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-    server
-        .log
-        .advance(limits::STALE_SERVICE_MAX + Duration::from_secs(1));
+    server.log.advance(limits::STALE_SERVICE_MAX + Duration::from_secs(1));
     let (status, _) = session.exchange(Method::GET, ASK, "").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
 }
@@ -271,24 +251,13 @@ async fn the_page_says_whose_login_it_is_and_what_to_type() {
     let (status, _, body) = server.get(&format!("/auth/{auth_id}")).await;
     let page = String::from_utf8(body.to_vec()).unwrap();
     assert_eq!(status, StatusCode::OK);
-    assert!(
-        page.contains(&format!("headscale auth approve --auth-id {auth_id}")),
-        "{page}"
-    );
+    assert!(page.contains(&format!("headscale auth approve --auth-id {auth_id}")), "{page}");
     assert!(page.contains("<dd>deploy</dd>"), "{page}");
-    let (status, _, body) = server
-        .get(&format!("/auth/hskey-authreq-{}", "0".repeat(24)))
-        .await;
+    let (status, _, body) = server.get(&format!("/auth/hskey-authreq-{}", "0".repeat(24))).await;
     let page = String::from_utf8(body.to_vec()).unwrap();
     assert_eq!(status, StatusCode::OK);
-    assert!(
-        page.contains("auth approve") && !page.contains("<dd>"),
-        "{page}"
-    );
-    assert_eq!(
-        server.get("/auth/nonsense").await.0,
-        StatusCode::BAD_REQUEST
-    );
+    assert!(page.contains("auth approve") && !page.contains("<dd>"), "{page}");
+    assert_eq!(server.get("/auth/nonsense").await.0, StatusCode::BAD_REQUEST);
 }
 
 #[tokio::test]

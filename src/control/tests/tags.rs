@@ -42,16 +42,8 @@ async fn a_device_gets_the_tags_that_its_keys_owner_owns_and_no_others() {
     let tagged = server.create_key(ann, tagged).await;
     let cases = [
         (&anns, &["tag:web"][..], Ok(vec!["tag:web"])),
-        (
-            &anns,
-            &["tag:web", "tag:prod"],
-            Ok(vec!["tag:prod", "tag:web"]),
-        ),
-        (
-            &anns,
-            &["tag:web", "tag:db", "tag:lost"],
-            Err("tag:db tag:lost"),
-        ),
+        (&anns, &["tag:web", "tag:prod"], Ok(vec!["tag:prod", "tag:web"])),
+        (&anns, &["tag:web", "tag:db", "tag:lost"], Err("tag:db tag:lost")),
         (&bobs, &["tag:prod"], Err("tag:prod")),
         (&tagged, &["tag:prod"], Ok(vec!["tag:prod", "tag:web"])),
     ];

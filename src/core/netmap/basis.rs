@@ -152,9 +152,7 @@ impl Basis {
             return self.engine.ssh_policy(id);
         }
         let placeholder = self.engine.is_ssh_destination(id).then(SshRule::default);
-        SshPolicy {
-            rules: placeholder.into_iter().collect(),
-        }
+        SshPolicy { rules: placeholder.into_iter().collect() }
     }
 
     /// Returns the subnet routes for which the node is primary, sorted.

@@ -45,10 +45,7 @@ impl Connector {
     }
 
     fn resolver(&self) -> Resolver {
-        Resolver {
-            addr: format!("http://{}/dns-query", self.peer_api),
-            ..Resolver::default()
-        }
+        Resolver { addr: format!("http://{}/dns-query", self.peer_api), ..Resolver::default() }
     }
 }
 
@@ -60,9 +57,7 @@ impl Connectors {
     pub(super) fn of(state: &State, engine: &Engine) -> Self {
         let nodes = state.nodes_offering_routes();
         Self(
-            nodes
-                .filter_map(|node| Some((node.id, Connector::of(node, state, engine)?)))
-                .collect(),
+            nodes.filter_map(|node| Some((node.id, Connector::of(node, state, engine)?))).collect(),
         )
     }
 
@@ -73,10 +68,7 @@ impl Connectors {
         }
         let mut next = self.clone();
         for id in change.nodes.keys() {
-            match state
-                .node(*id)
-                .and_then(|node| Connector::of(node, state, engine))
-            {
+            match state.node(*id).and_then(|node| Connector::of(node, state, engine)) {
                 Some(connector) => next.0.insert(*id, connector),
                 None => next.0.remove(id),
             };
@@ -117,10 +109,7 @@ impl Connectors {
         if self.0.is_empty() || self.contains(viewer) {
             return routes;
         }
-        let usable = self
-            .0
-            .iter()
-            .filter(|(id, _)| engine.may_query(viewer, **id));
+        let usable = self.0.iter().filter(|(id, _)| engine.may_query(viewer, **id));
         let mut usable: Vec<&Connector> = usable.map(|(_, connector)| connector).collect();
         usable.sort_by_key(|connector| connector.availability);
         let refuses = |connector: &Connector| connector.availability == Availability::ShieldsUp;
@@ -144,10 +133,7 @@ impl Connectors {
 
 /// Returns the DNS suffix of `example.com` or `*.example.com`; `None` for an invalid domain.
 fn suffix(domain: &str) -> Option<String> {
-    let name = domain
-        .strip_prefix("*.")
-        .unwrap_or(domain)
-        .trim_end_matches('.');
+    let name = domain.strip_prefix("*.").unwrap_or(domain).trim_end_matches('.');
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let is_label = |label: &str| (1..=63).contains(&label.len()) && label.chars().all(is_allowed);
     (name.len() <= 253 && name.split('.').all(is_label)).then(|| name.to_ascii_lowercase())

@@ -92,19 +92,13 @@ impl Delta {
             && after.connectors.is_empty();
         // The routes of a router differ between the viewers that see it.
         let is_router = |id: &NodeId| {
-            after
-                .state
-                .node(*id)
-                .is_some_and(|node| !node.approved_routes.is_empty())
+            after.state.node(*id).is_some_and(|node| !node.approved_routes.is_empty())
                 || after.services.has_host(*id)
         };
         // The effect of a new expiry depends on the other peers of a viewer.
         let is_simple = change.nodes.len() <= SEEN_NODES_MAX
             && Arc::ptr_eq(&before.services, &after.services)
-            && !change
-                .nodes
-                .iter()
-                .any(|(id, it)| it.expiry || is_router(id));
+            && !change.nodes.iter().any(|(id, it)| it.expiry || is_router(id));
         Self {
             groups_by_seen: is_only_of_peers && is_simple,
             is_only_of_peers,
@@ -217,11 +211,7 @@ impl Delta {
         let bases = [&self.before, &self.after];
         let placements = bases.map(|basis| basis.placement(viewer));
         if self.groups_by_seen && placements[0] == placements[1] {
-            let seen = self
-                .change
-                .nodes
-                .keys()
-                .map(|id| self.after.engine.sees(viewer, *id));
+            let seen = self.change.nodes.keys().map(|id| self.after.engine.sees(viewer, *id));
             return Group::Seen(seen.fold(0, |bits, seen| bits << 1 | u8::from(seen)));
         }
         Group::Classes(bases.map(|basis| basis.engine.class(viewer)), placements)
@@ -230,13 +220,7 @@ impl Delta {
     /// Returns the outline of the change for the group of `viewer`.
     pub fn outline(&self, viewer: NodeId) -> Outline {
         let bases = (&*self.before, &*self.after);
-        Outline::of(
-            bases,
-            &self.change,
-            self.difference.as_ref(),
-            viewer,
-            self.now,
-        )
+        Outline::of(bases, &self.change, self.difference.as_ref(), viewer, self.now)
     }
 
     /// Encodes the frame shared by all viewers with this outline; `None` if it is empty.
@@ -246,9 +230,8 @@ impl Delta {
         outline: &Outline,
         encoding: Encoding,
     ) -> Option<Bytes> {
-        let message = self
-            .message_builder(config, outline)
-            .finish(&self.before.state, &self.after.state);
+        let message =
+            self.message_builder(config, outline).finish(&self.before.state, &self.after.state);
         message.map(|message| encode_in_steps(message, encoding))
     }
 
@@ -348,8 +331,7 @@ impl Delta {
     /// Returns true if Tailnet Lock stays enabled and has other updates.
     fn has_new_lock_head(&self) -> bool {
         let [old, new] = [&self.before, &self.after].map(|basis| basis.state.lock().enabled());
-        old.zip(new)
-            .is_some_and(|(old, new)| old.head() != new.head())
+        old.zip(new).is_some_and(|(old, new)| old.head() != new.head())
     }
 
     /// Returns true if the outline has a node that clients do not count as a peer. They would discard
@@ -432,11 +414,7 @@ impl Delta {
     }
 
     fn context<'a>(&'a self, config: &'a NetmapConfig) -> NodeContext<'a> {
-        NodeContext {
-            config,
-            basis: &self.after,
-            now: self.now,
-        }
+        NodeContext { config, basis: &self.after, now: self.now }
     }
 }
 

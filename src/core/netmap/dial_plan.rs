@@ -22,9 +22,7 @@ pub(super) fn dial_plan(state: &State, config: &NetmapConfig) -> Option<ControlD
     if !config.replicas_serve_server_url {
         return None;
     }
-    let up = state
-        .replicas()
-        .filter(|replica| replica.down_since.is_none());
+    let up = state.replicas().filter(|replica| replica.down_since.is_none());
     let replicas: Vec<_> = up
         .filter_map(|replica| replica.relay.as_ref())
         .map(public_addresses)

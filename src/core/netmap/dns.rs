@@ -117,11 +117,8 @@ pub fn dns_config(
     let nextdns = NextDns::of(viewer, attributes);
     let dns = DnsSettings::of(config, state).with_profiles(profiles);
     let global = nextdns.resolvers(&dns.global);
-    let (resolvers, fallback_resolvers) = if dns.override_local_dns {
-        (global, vec![])
-    } else {
-        (vec![], global)
-    };
+    let (resolvers, fallback_resolvers) =
+        if dns.override_local_dns { (global, vec![]) } else { (vec![], global) };
     let magic = dns.magic_dns && !config.base_domain.is_empty();
     let base = magic.then(|| config.base_domain.clone());
     let search = dns.search_domains.iter().map(|it| normal_domain(it));
@@ -164,9 +161,7 @@ pub fn configured_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
         value: record.value.clone(),
     };
     let mut records = match config.extra_records_in_state {
-        true => state
-            .extra_records()
-            .map_or_else(Vec::new, |extra| extra.records.clone()),
+        true => state.extra_records().map_or_else(Vec::new, |extra| extra.records.clone()),
         false => config.extra_records.iter().map(record).collect(),
     };
     for alias in records.iter_mut().filter(|it| it.r#type == ALIAS) {
@@ -183,16 +178,11 @@ fn routes(
     nextdns: &NextDns<'_>,
 ) -> BTreeMap<String, Vec<Resolver>> {
     let split = config.split.iter();
-    let mut routes: BTreeMap<_, Vec<_>> = split
-        .map(|it| (normal_domain(&it.domain), nextdns.resolvers(&it.servers)))
-        .collect();
+    let mut routes: BTreeMap<_, Vec<_>> =
+        split.map(|it| (normal_domain(&it.domain), nextdns.resolvers(&it.servers))).collect();
     if let Some(settings) = settings.filter(|_| config.magic_dns) {
-        let v4 = settings
-            .ipv4_prefix
-            .filter(|prefix| !CGNAT.contains(prefix));
-        let v6 = settings
-            .ipv6_prefix
-            .filter(|prefix| !TAILSCALE_ULA.contains(prefix));
+        let v4 = settings.ipv4_prefix.filter(|prefix| !CGNAT.contains(prefix));
+        let v6 = settings.ipv6_prefix.filter(|prefix| !TAILSCALE_ULA.contains(prefix));
         let zones = v4.map(reverse_zones_v4).into_iter().flatten();
         for zone in zones.chain(v6.map(reverse_zones_v6).into_iter().flatten()) {
             routes.entry(zone).or_default();
@@ -211,11 +201,8 @@ fn reverse_zones_v4(prefix: Ipv4Net) -> Vec<String> {
 /// Returns the zones below `ip6.arpa`, where one label is one hex digit.
 fn reverse_zones_v6(prefix: Ipv6Net) -> Vec<String> {
     let bytes = prefix.network().octets();
-    let digits: Vec<_> = bytes
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .map(u16::from)
-        .collect();
+    let digits: Vec<_> =
+        bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(u16::from).collect();
     let label = |digit: u16| format!("{digit:x}.");
     reverse_zones(&digits, 4, prefix.prefix_len(), label, "ip6.arpa")
 }
@@ -230,11 +217,7 @@ fn reverse_zones(
     root: &str,
 ) -> Vec<String> {
     let whole = usize::from(prefix_len / label_bits);
-    let fixed: Vec<_> = network
-        .iter()
-        .take(whole)
-        .map(|value| label(*value))
-        .collect();
+    let fixed: Vec<_> = network.iter().take(whole).map(|value| label(*value)).collect();
     let zone: String = fixed.into_iter().rev().chain([root.to_owned()]).collect();
     let spare_bits = label_bits - prefix_len % label_bits;
     if spare_bits == label_bits {
@@ -272,11 +255,7 @@ mod tests {
         let (mut net, name) = (Netmaps::new(), "wiki.example.org");
         net.set_extra_record(name, "100.64.0.2");
         for value in ["100.64.0.1", "100.64.0.2"] {
-            net.ok(AddDnsRecord {
-                name: name.into(),
-                kind: "A".into(),
-                value: value.into(),
-            });
+            net.ok(AddDnsRecord { name: name.into(), kind: "A".into(), value: value.into() });
         }
         assert_eq!(extra_records(&net.config.dns, &net.state).len(), 2);
     }
@@ -284,14 +263,8 @@ mod tests {
     #[test]
     fn reverse_zones_cover_the_prefix_and_no_more() {
         assert_eq!(zones("10.0.0.0/8"), ["10.in-addr.arpa"]);
-        assert_eq!(
-            zones("10.20.30.0/23"),
-            ["30.20.10.in-addr.arpa", "31.20.10.in-addr.arpa"]
-        );
-        assert_eq!(
-            zones("192.0.2.6/31"),
-            ["6.2.0.192.in-addr.arpa", "7.2.0.192.in-addr.arpa"]
-        );
+        assert_eq!(zones("10.20.30.0/23"), ["30.20.10.in-addr.arpa", "31.20.10.in-addr.arpa"]);
+        assert_eq!(zones("192.0.2.6/31"), ["6.2.0.192.in-addr.arpa", "7.2.0.192.in-addr.arpa"]);
         assert_eq!(zones("100.64.0.0/10").len(), 64);
         assert_eq!(zones("fd00:1234::/32"), ["4.3.2.1.0.0.d.f.ip6.arpa"]);
         assert_eq!(zones("fd00::/7").len(), 2);
@@ -300,10 +273,7 @@ mod tests {
 
     #[test]
     fn prefixes_that_clients_know_need_no_reverse_zones_and_others_do() {
-        let config = DnsConfig {
-            magic_dns: true,
-            ..DnsConfig::default()
-        };
+        let config = DnsConfig { magic_dns: true, ..DnsConfig::default() };
         let config = DnsSettings::of(&config, &State::default());
         let (viewer, attributes) = (node(1), CapMap::new());
         let nextdns = NextDns::of(&viewer, &attributes);
@@ -318,10 +288,7 @@ mod tests {
 
     #[test]
     fn global_resolvers_override_or_stand_by() {
-        let mut config = DnsConfig {
-            global: vec!["1.1.1.1".to_owned()],
-            ..DnsConfig::default()
-        };
+        let mut config = DnsConfig { global: vec!["1.1.1.1".to_owned()], ..DnsConfig::default() };
         assert_eq!(client_view(&config).fallback_resolvers.len(), 1);
         config.override_local_dns = true;
         let dns = client_view(&config);
@@ -336,20 +303,14 @@ mod tests {
             search_domains: vec!["corp.example".to_owned()],
             ..DnsConfig::default()
         };
-        assert_eq!(
-            client_view(&config).domains,
-            ["net.example.com", "corp.example"]
-        );
+        assert_eq!(client_view(&config).domains, ["net.example.com", "corp.example"]);
         config.magic_dns = false;
         assert_eq!(client_view(&config).domains, ["corp.example"]);
     }
 
     #[test]
     fn an_expired_node_is_told_nothing() {
-        let config = DnsConfig {
-            global: vec!["1.1.1.1".to_owned()],
-            ..DnsConfig::default()
-        };
+        let config = DnsConfig { global: vec!["1.1.1.1".to_owned()], ..DnsConfig::default() };
         let mut viewer = node(1);
         viewer.expires_at = Some(Timestamp::from_unix_ms(5));
         let viewer = (&viewer, &CapMap::new());
@@ -360,10 +321,7 @@ mod tests {
 
     #[test]
     fn without_a_base_domain_the_host_name_is_the_whole_name() {
-        assert_eq!(
-            node_name(&node(1), "net.example.com"),
-            "host1.net.example.com."
-        );
+        assert_eq!(node_name(&node(1), "net.example.com"), "host1.net.example.com.");
         assert_eq!(node_name(&node(1), ""), "host1.");
     }
 }

@@ -78,9 +78,7 @@ fn answer_pairs(
     let effort = rulebook.comparisons() + NODE_EFFORT * context.basis.state.node_count();
     // The first pair can be a node with itself.
     let tried = (EFFORT_MAX / effort.max(1)).clamp(2, PAIRS_MAX);
-    let pairs = sources
-        .iter()
-        .flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
+    let pairs = sources.iter().flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
     let answers = pairs.take(tried).filter_map(|(src, dst)| {
         let finding = rulebook.find(src, dst, question.connection);
         let way = Way::of(context, (src, dst), question.connection, &finding)?;

@@ -102,14 +102,8 @@ pub struct KeepAlive {
 
 impl Default for KeepAlive {
     fn default() -> Self {
-        let message = MapResponse {
-            keep_alive: true,
-            ..Default::default()
-        };
-        Self {
-            raw: encode(&message, Encoding::Raw),
-            zstd: encode(&message, Encoding::Zstd),
-        }
+        let message = MapResponse { keep_alive: true, ..Default::default() };
+        Self { raw: encode(&message, Encoding::Raw), zstd: encode(&message, Encoding::Zstd) }
     }
 }
 
@@ -137,17 +131,8 @@ mod tests {
     fn a_compressed_frame_tells_its_size_and_holds_the_json() {
         let frame = KeepAlive::default().frame(Encoding::Zstd);
         let (len, payload) = frame.split_at(4);
-        assert_eq!(
-            u32::from_le_bytes(len.try_into().unwrap()) as usize,
-            payload.len()
-        );
-        assert_eq!(
-            zstd::zstd_safe::get_frame_content_size(payload).unwrap(),
-            Some(18)
-        );
-        assert_eq!(
-            zstd::bulk::decompress(payload, 64).unwrap(),
-            b"{\"KeepAlive\":true}"
-        );
+        assert_eq!(u32::from_le_bytes(len.try_into().unwrap()) as usize, payload.len());
+        assert_eq!(zstd::zstd_safe::get_frame_content_size(payload).unwrap(), Some(18));
+        assert_eq!(zstd::bulk::decompress(payload, 64).unwrap(), b"{\"KeepAlive\":true}");
     }
 }

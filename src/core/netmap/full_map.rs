@@ -82,10 +82,7 @@ impl FullMapBuilder {
     /// the start of a stream, so the message is complete (first `tailcfg.MapResponse` of a stream).
     pub fn message(&self, config: &NetmapConfig, viewer: &Node) -> (MapResponse, Vec<&Node>) {
         let peers: Vec<_> = self.basis.peers(viewer).collect();
-        (
-            viewer_fields(self.context(config), viewer, &peers, self.now),
-            peers,
-        )
+        (viewer_fields(self.context(config), viewer, &peers, self.now), peers)
     }
 
     /// Returns true if the key of `viewer` has expired at the time of these maps.
@@ -164,11 +161,7 @@ impl FullMapBuilder {
     }
 
     fn context<'a>(&'a self, config: &'a NetmapConfig) -> NodeContext<'a> {
-        NodeContext {
-            config,
-            basis: &self.basis,
-            now: self.basis.state.effective_now(self.now),
-        }
+        NodeContext { config, basis: &self.basis, now: self.basis.state.effective_now(self.now) }
     }
 }
 
@@ -201,10 +194,7 @@ fn viewer_fields(
         ssh_policy: Some(basis.ssh_policy(viewer.id)),
         control_time: Some(clock),
         tka_info: state.lock().info(),
-        debug: Some(Debug {
-            disable_log_tail: !config.features.logtail,
-            ..Debug::default()
-        }),
+        debug: Some(Debug { disable_log_tail: !config.features.logtail, ..Debug::default() }),
         control_dial_plan: dial_plan(state, config),
         ..Default::default()
     }
@@ -240,10 +230,7 @@ mod tests {
         let pages = pages.map(|(page, _)| builder.page(&net.config, viewer.id, &page));
         let frame = FullMapBuilder::frame(&message, pages.collect(), encoding);
         let (len, payload) = frame.split_at(4);
-        assert_eq!(
-            u32::from_le_bytes(len.try_into().unwrap()) as usize,
-            payload.len()
-        );
+        assert_eq!(u32::from_le_bytes(len.try_into().unwrap()) as usize, payload.len());
         let json = match encoding {
             Encoding::Raw => payload.to_vec(),
             Encoding::Zstd => zstd::stream::decode_all(payload).unwrap(),

@@ -11,9 +11,7 @@ use crate::Basis;
 impl Basis {
     /// Returns the nodes to which a node of a user may connect, without the user's own, by name.
     pub fn nodes_reached_by(&self, user: UserId, now: Timestamp) -> Vec<&Node> {
-        let ids = self
-            .sources(user, now)
-            .flat_map(|it| self.engine.destinations(it.id));
+        let ids = self.sources(user, now).flat_map(|it| self.engine.destinations(it.id));
         let nodes = ids.filter_map(|id| self.state.node(id));
         let lock = self.state.lock();
         let others = nodes.filter(|it| it.user_id != Some(user) && !lock.locks_out(it));
@@ -41,10 +39,7 @@ impl Basis {
         let Some((user, _)) = self.state.access_request(request) else {
             return false;
         };
-        let change = Change {
-            users: [user.id].into(),
-            ..Change::default()
-        };
+        let change = Change { users: [user.id].into(), ..Change::default() };
         let follow = |state: State| self.engine.follow(&state, &change);
         let [with, without] =
             [true, false].map(|it| follow(self.state.assuming_access(request, it)));

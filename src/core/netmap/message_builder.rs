@@ -22,10 +22,7 @@ pub(super) struct MessageBuilder {
 impl MessageBuilder {
     /// Creates the message for an outline.
     pub(super) fn of(context: NodeContext<'_>, outline: &Outline, change: &Change) -> Self {
-        let mut builder = Self {
-            owners: outline.users.clone(),
-            ..Self::default()
-        };
+        let mut builder = Self { owners: outline.users.clone(), ..Self::default() };
         let state = &context.basis.state;
         for (id, routes) in &outline.full {
             let Some(node) = state.node(*id) else {
@@ -71,9 +68,7 @@ impl MessageBuilder {
     fn add_dns(&mut self, context: NodeContext<'_>, viewer: &Node) {
         let attributes = context.basis.engine.attributes(viewer.id);
         let asking = (viewer, &attributes);
-        let dns = context
-            .basis
-            .dns_config(&context.config.dns, asking, context.now);
+        let dns = context.basis.dns_config(&context.config.dns, asking, context.now);
         self.message.dns_config = Some(dns);
     }
 
@@ -89,10 +84,7 @@ impl MessageBuilder {
         if self.owners.iter().any(differs) {
             self.force_rebuild();
         }
-        let profiles = self
-            .owners
-            .into_iter()
-            .filter_map(|id| user_profile(after, id));
+        let profiles = self.owners.into_iter().filter_map(|id| user_profile(after, id));
         self.message.user_profiles.splice(..0, profiles);
         (self.message != MapResponse::default()).then_some(self.message)
     }
@@ -120,11 +112,8 @@ pub(super) fn concerns_itself(change: &NodeChange) -> bool {
 /// if the full node differs little from the known one, clients ignore a `LastSeen` that was absent
 /// before.
 fn offline_patch(context: NodeContext<'_>, node: &Node, change: &NodeChange) -> Option<PeerChange> {
-    let only_that = NodeChange {
-        online: change.online,
-        last_seen: change.last_seen,
-        ..NodeChange::default()
-    };
+    let only_that =
+        NodeChange { online: change.online, last_seen: change.last_seen, ..NodeChange::default() };
     patch(context, node, &only_that).filter(|patch| patch.last_seen.is_some())
 }
 
@@ -132,10 +121,7 @@ fn offline_patch(context: NodeContext<'_>, node: &Node, change: &NodeChange) -> 
 fn patch(context: NodeContext<'_>, node: &Node, change: &NodeChange) -> Option<PeerChange> {
     let online = context.basis.state.is_online(node.id);
     let reachable = !node.is_expired(context.now);
-    let nothing = PeerChange {
-        node_id: node.id,
-        ..PeerChange::default()
-    };
+    let nothing = PeerChange { node_id: node.id, ..PeerChange::default() };
     let mut patch = nothing.clone();
     if change.endpoints && reachable {
         patch.endpoints = Some(endpoints(node));

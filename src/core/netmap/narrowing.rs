@@ -26,25 +26,16 @@ fn is_kept(old: &FilterRule, filter: &[FilterRule]) -> bool {
         new.ip_proto == old.ip_proto && includes_sources(&new.src_ips, &old.src_ips)
     };
     let wider: Vec<&FilterRule> = filter.iter().filter(is_wider).collect();
-    let open = wider
-        .iter()
-        .flat_map(|rule| rule.dst_ports.iter().flatten());
-    let open: BTreeSet<_> = open
-        .map(|it| (it.ip.as_str(), it.ports.first, it.ports.last))
-        .collect();
+    let open = wider.iter().flat_map(|rule| rule.dst_ports.iter().flatten());
+    let open: BTreeSet<_> =
+        open.map(|it| (it.ip.as_str(), it.ports.first, it.ports.last)).collect();
     let is_open = |NetPortRange { ip, ports }: &NetPortRange| {
         [ip.as_str(), ANY].into_iter().any(|ip| {
             let starting_before = open.range((ip, 0, 0)..=(ip, ports.first, u16::MAX));
-            starting_before
-                .rev()
-                .any(|(_, _, last)| *last >= ports.last)
+            starting_before.rev().any(|(_, _, last)| *last >= ports.last)
         })
     };
-    let granted = || {
-        wider
-            .iter()
-            .flat_map(|rule| rule.cap_grant.iter().flatten())
-    };
+    let granted = || wider.iter().flat_map(|rule| rule.cap_grant.iter().flatten());
     let mut grants = old.cap_grant.iter().flatten();
     old.dst_ports.iter().flatten().all(is_open)
         && grants.all(|grant| granted().any(|kept| kept == grant))

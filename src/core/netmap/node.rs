@@ -173,10 +173,7 @@ pub fn logout_message(
         expired: true,
         ..describe(config, state, node, BTreeSet::new(), now)
     };
-    MapResponse {
-        node: Some(node),
-        ..MapResponse::default()
-    }
+    MapResponse { node: Some(node), ..MapResponse::default() }
 }
 
 /// Returns the message that tells a client whose node the cluster does not know to log in.
@@ -189,10 +186,7 @@ pub fn unknown_node_message(machine_key: MachineKey, key: NodeKey) -> MapRespons
         hostinfo: Some(Default::default()),
         ..Default::default()
     };
-    MapResponse {
-        node: Some(node),
-        ..MapResponse::default()
-    }
+    MapResponse { node: Some(node), ..MapResponse::default() }
 }
 
 /// Time that is in the past on every client's clock. It is not zero, because zero means "never".

@@ -61,17 +61,11 @@ impl Outline {
         let new = visible.added.iter().filter(is_new).count();
         let by_policy = visible.added.len() - new + visible.changed.len();
         if by_policy > POLICY_CHANGES_MAX || new > NEW_NODES_MAX || change.signatures {
-            return Self {
-                is_too_long: true,
-                removed: visible.removed,
-                ..Self::default()
-            };
+            return Self { is_too_long: true, removed: visible.removed, ..Self::default() };
         }
         let users = change.users.iter().copied();
         let mut outline = Self {
-            users: users
-                .filter(|user| sees_user(after, viewer, *user))
-                .collect(),
+            users: users.filter(|user| sees_user(after, viewer, *user)).collect(),
             ..Self::default()
         };
         for (id, change) in candidates((before, after), change, viewer) {
@@ -160,10 +154,7 @@ impl Outline {
         }
         let (halves, around) = halves_around(&ids, viewer);
         parts.extend(halves.into_iter().map(|ids| self.part(ids)));
-        let last = Self {
-            advances_expiry: self.advances_expiry,
-            ..self.part(around)
-        };
+        let last = Self { advances_expiry: self.advances_expiry, ..self.part(around) };
         (parts, last)
     }
 
@@ -211,19 +202,12 @@ fn candidates<'a>(
     viewer: NodeId,
 ) -> Vec<(&'a NodeId, &'a NodeChange)> {
     let engines = [&before.engine, &after.engine];
-    let peers: usize = engines
-        .iter()
-        .map(|engine| engine.class_peers_max(viewer))
-        .sum();
+    let peers: usize = engines.iter().map(|engine| engine.class_peers_max(viewer)).sum();
     if change.nodes.len() <= peers {
         return change.nodes.iter().collect();
     }
-    let peers = engines
-        .into_iter()
-        .flat_map(|engine| engine.class_peers(viewer));
-    let changed: BTreeMap<_, _> = peers
-        .filter_map(|id| change.nodes.get_key_value(&id))
-        .collect();
+    let peers = engines.into_iter().flat_map(|engine| engine.class_peers(viewer));
+    let changed: BTreeMap<_, _> = peers.filter_map(|id| change.nodes.get_key_value(&id)).collect();
     changed.into_iter().collect()
 }
 
@@ -252,8 +236,6 @@ fn advances_expiry(
     let first = peers.filter_map(|id| expiry(after, id)).min();
     first.is_some_and(|first| {
         let known = before.engine.class_peers(viewer);
-        known
-            .filter_map(|id| expiry(before, id))
-            .all(|at| first < at)
+        known.filter_map(|id| expiry(before, id)).all(|at| first < at)
     })
 }

@@ -25,9 +25,7 @@ pub fn owner(node: &Node) -> UserId {
 pub(super) fn proxy_profile(node: &Node, base_domain: &str) -> Option<UserProfile> {
     (node.hostinfo.in_proxy_group && node.is_tagged()).then(|| UserProfile {
         id: PROXY,
-        login_name: node_name(node, base_domain)
-            .trim_end_matches('.')
-            .to_owned(),
+        login_name: node_name(node, base_domain).trim_end_matches('.').to_owned(),
         display_name: node.given_name.clone(),
         ..Default::default()
     })
@@ -55,11 +53,7 @@ pub fn user_profile(state: &State, id: UserId) -> Option<UserProfile> {
     let display_name = plain(&user.display_name);
     Some(UserProfile {
         id,
-        display_name: if display_name.is_empty() {
-            login_name.clone()
-        } else {
-            display_name
-        },
+        display_name: if display_name.is_empty() { login_name.clone() } else { display_name },
         login_name,
         profile_pic_url: picture_url(&user.picture_url).unwrap_or_default(),
         ..Default::default()
@@ -69,10 +63,7 @@ pub fn user_profile(state: &State, id: UserId) -> Option<UserProfile> {
 /// Returns the first non-empty value of e-mail address, name and ID, as headscale does.
 fn login_name(user: &User) -> String {
     let candidates = [plain(&user.email), plain(&user.name)];
-    candidates
-        .into_iter()
-        .find(|name| !name.is_empty())
-        .unwrap_or_else(|| user.id.to_string())
+    candidates.into_iter().find(|name| !name.is_empty()).unwrap_or_else(|| user.id.to_string())
 }
 
 /// Returns the URL of a picture as clients get it; `None` if they get none. tailscale-rs reads it

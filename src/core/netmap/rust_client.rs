@@ -24,19 +24,17 @@ pub enum RefusedValue {
 impl fmt::Display for RefusedValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::HiddenAddress(id) => write!(
-                f,
-                "node {id} has the attribute disable-ipv4: remove the attribute"
-            ),
+            Self::HiddenAddress(id) => {
+                write!(f, "node {id} has the attribute disable-ipv4: remove the attribute")
+            }
             Self::MissingAddress(id) => write!(
                 f,
                 "node {id} has only one address: set prefixes.v4 and prefixes.v6, and run \
                  `nodes backfillips`"
             ),
-            Self::Resolver(address) => write!(
-                f,
-                "the resolver {address} has a zone: use an address without one"
-            ),
+            Self::Resolver(address) => {
+                write!(f, "the resolver {address} has a zone: use an address without one")
+            }
         }
     }
 }
@@ -64,10 +62,7 @@ impl Basis {
             let mut known = with_one_address.iter();
             let known = known.find(|(id, _)| *id == viewer.id || self.engine.sees(viewer.id, *id));
             let value = known.map(|(_, value)| value.clone());
-            Some((
-                viewer,
-                value.or_else(|| self.refused_resolver(config, viewer))?,
-            ))
+            Some((viewer, value.or_else(|| self.refused_resolver(config, viewer))?))
         })
     }
 

@@ -28,8 +28,7 @@ const UNAPPROVED_ROUTES_MAX: usize = 16;
 pub(super) fn endpoints(node: &Node) -> Vec<SocketAddr> {
     let mut all = Cow::Borrowed(&node.endpoints[..]);
     if all.len() > ENDPOINTS_MAX {
-        all.to_mut()
-            .sort_by_key(|endpoint| endpoint.kind == LOCAL_ENDPOINT);
+        all.to_mut().sort_by_key(|endpoint| endpoint.kind == LOCAL_ENDPOINT);
     }
     all.iter().take(ENDPOINTS_MAX).map(|it| it.addr).collect()
 }
@@ -63,12 +62,7 @@ fn advertised_routes(node: &Node) -> Vec<IpNet> {
         unapproved += usize::from(!is_approved);
         (is_approved || unapproved <= UNAPPROVED_ROUTES_MAX) && seen.insert(*route)
     };
-    node.hostinfo
-        .routable_ips
-        .iter()
-        .copied()
-        .filter(is_sent)
-        .collect()
+    node.hostinfo.routable_ips.iter().copied().filter(is_sent).collect()
 }
 
 fn location(reported: &Location) -> Location {
@@ -82,8 +76,5 @@ fn location(reported: &Location) -> Location {
 }
 
 fn shortened(text: &str, bytes_max: usize) -> String {
-    plain(
-        text.get(..text.floor_char_boundary(bytes_max))
-            .unwrap_or_default(),
-    )
+    plain(text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default())
 }

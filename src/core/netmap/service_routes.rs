@@ -192,10 +192,7 @@ impl Basis {
         {
             return moved;
         }
-        for name in [self, after]
-            .iter()
-            .flat_map(|it| it.services.services.keys())
-        {
+        for name in [self, after].iter().flat_map(|it| it.services.services.keys()) {
             let [old, new] = [self, after].map(|basis| basis.service_route(viewer, name));
             if old != new {
                 moved.extend(old.into_iter().chain(new).map(|(host, _)| host));

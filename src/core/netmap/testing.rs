@@ -1,10 +1,6 @@
 //! Full maps and deltas of the test tailnet, and a model of the client that merges them.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::new_without_default,
-    reason = "fixtures of tests"
-)]
+#![allow(clippy::unwrap_used, clippy::new_without_default, reason = "fixtures of tests")]
 
 pub mod cases;
 pub mod client;
@@ -58,9 +54,7 @@ pub fn frames_for(net: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encodi
     let viewer = delta.basis().state.node(viewer).unwrap();
     let outline = delta.outline(viewer.id);
     let shared = |part: &Outline| delta.frame(&net.config, part, encoding);
-    delta
-        .frames_for(&net.config, viewer, &outline, encoding, shared)
-        .0
+    delta.frames_for(&net.config, viewer, &outline, encoding, shared).0
 }
 
 /// Returns the configuration of the tailnet `net.example.com`.
@@ -73,10 +67,7 @@ pub fn config() -> NetmapConfig {
             extra_records_in_state: true,
             ..DnsConfig::default()
         },
-        features: FeatureConfig {
-            taildrop: true,
-            ..FeatureConfig::default()
-        },
+        features: FeatureConfig { taildrop: true, ..FeatureConfig::default() },
         ..NetmapConfig::default()
     }
 }
@@ -99,11 +90,8 @@ impl Netmaps {
 
     /// Follows a tailnet from its present state.
     pub fn of(tailnet: Tailnet) -> Self {
-        let mut netmaps = Self {
-            config: config(),
-            tailnet,
-            basis: Arc::new(Basis::of(0, Arc::default())),
-        };
+        let mut netmaps =
+            Self { config: config(), tailnet, basis: Arc::new(Basis::of(0, Arc::default())) };
         netmaps.take_delta();
         netmaps
     }

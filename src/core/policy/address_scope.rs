@@ -19,10 +19,7 @@ pub(super) struct AddressScope {
 
 impl AddressScope {
     pub(super) fn nodes(nodes: NodeSet) -> Self {
-        Self {
-            nodes,
-            ..Self::default()
-        }
+        Self { nodes, ..Self::default() }
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -78,9 +78,7 @@ impl Range {
         let (first, last) = self.ends();
         let host_bits = (self.first ^ self.last).count_ones();
         let len = u32::from(IpNet::from(first).max_prefix_len()) - host_bits;
-        let prefix = u8::try_from(len)
-            .ok()
-            .and_then(|len| IpNet::new(first, len).ok());
+        let prefix = u8::try_from(len).ok().and_then(|len| IpNet::new(first, len).ok());
         match prefix.filter(|prefix| Self::of(prefix) == *self) {
             Some(prefix) => prefix_text(&prefix),
             None => format!("{first}-{last}"),
@@ -160,10 +158,7 @@ impl AddressSet {
                     let last = hole.first - 1;
                     left.push(Range { last, ..open });
                 }
-                rest = (hole.last < open.last).then(|| Range {
-                    first: hole.last + 1,
-                    ..open
-                });
+                rest = (hole.last < open.last).then(|| Range { first: hole.last + 1, ..open });
             }
             left.extend(rest);
         }
@@ -185,9 +180,7 @@ impl AddressSet {
     /// Returns the range that contains the address.
     pub(super) fn range_with(&self, address: IpAddr) -> Option<&Range> {
         let (is_v6, bits) = key(address);
-        let next = self
-            .0
-            .partition_point(|range| (range.is_v6, range.first) <= (is_v6, bits));
+        let next = self.0.partition_point(|range| (range.is_v6, range.first) <= (is_v6, bits));
         let found = next.checked_sub(1).and_then(|index| self.0.get(index));
         found.filter(|range| range.is_v6 == is_v6 && bits <= range.last)
     }
@@ -205,8 +198,7 @@ impl AddressSet {
 
     /// Returns the first range that does not end before `wanted` begins.
     fn not_before(&self, wanted: &Range) -> Option<&Range> {
-        self.0
-            .get(self.0.partition_point(|range| range.is_before(wanted)))
+        self.0.get(self.0.partition_point(|range| range.is_before(wanted)))
     }
 
     /// Returns true if the set contains all of the other set.
@@ -258,10 +250,7 @@ mod tests {
         let all = set(&["10.0.0.0/9", "10.128.0.0/9", "10.1.0.0/16", "1.1.1.1/32"]);
         assert_eq!(all.texts(), ["1.1.1.1", "10.0.0.0/8"]);
         let odd = set(&["100.64.0.0/10"]).minus(&set(&["100.115.92.0/23"]));
-        assert_eq!(
-            odd.texts(),
-            ["100.64.0.0-100.115.91.255", "100.115.94.0-100.127.255.255"]
-        );
+        assert_eq!(odd.texts(), ["100.64.0.0-100.115.91.255", "100.115.94.0-100.127.255.255"]);
     }
 
     #[test]

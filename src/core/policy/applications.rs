@@ -66,15 +66,10 @@ impl Served {
             let domains = app.domains.iter().map(|domain| domain.to_lowercase());
             served.domains.extend(domains);
             let ranges = app.routes.iter().filter_map(|it| it.parse::<IpNet>().ok());
-            served
-                .ranges
-                .extend(ranges.filter(|it| it.prefix_len() > 0));
+            served.ranges.extend(ranges.filter(|it| it.prefix_len() > 0));
         }
         let removed_at = node.learned.as_ref().and_then(|it| it.domain_removed_at);
-        let has_missed = |at| {
-            node.last_seen
-                .is_none_or(|it| it.saturating_since(at) < NOTICE_TIME)
-        };
+        let has_missed = |at| node.last_seen.is_none_or(|it| it.saturating_since(at) < NOTICE_TIME);
         served.is_outdated = !state.is_online(node.id) && removed_at.is_some_and(has_missed);
         served
     }
@@ -87,10 +82,7 @@ impl Served {
 
     /// Returns true if the node has learned a route, and may no longer have it.
     pub(super) fn has_ended(&self, node: &Node, route: &IpNet) -> bool {
-        let is_learned = node
-            .learned
-            .as_ref()
-            .is_some_and(|it| it.routes.contains(route));
+        let is_learned = node.learned.as_ref().is_some_and(|it| it.routes.contains(route));
         let is_in_doubt = self.is_outdated && !self.ranges.contains(route);
         is_learned && (is_in_doubt || !self.explains(route))
     }
@@ -106,12 +98,7 @@ impl Served {
         let op = SetLearnedRoutes {
             node_id: node.id.0,
             policy_version,
-            domains: self
-                .domains
-                .iter()
-                .take(LEARNED_DOMAINS_MAX)
-                .cloned()
-                .collect(),
+            domains: self.domains.iter().take(LEARNED_DOMAINS_MAX).cloned().collect(),
             learned: learned.map(ToString::to_string).collect(),
             withdrawn: withdrawn.map(ToString::to_string).collect(),
         };

@@ -49,17 +49,13 @@ impl ApprovedRoutes {
 
     /// Returns the number of a route.
     pub(super) fn number(&self, route: &IpNet) -> Option<usize> {
-        let found = self
-            .routes
-            .binary_search_by_key(route, |approved| approved.route);
+        let found = self.routes.binary_search_by_key(route, |approved| approved.route);
         found.ok()
     }
 
     /// Returns the nodes that advertise a route, in order.
     pub(super) fn nodes_with(&self, route: &IpNet) -> &[usize] {
-        let approved = self
-            .number(route)
-            .and_then(|number| self.routes.get(number));
+        let approved = self.number(route).and_then(|number| self.routes.get(number));
         approved.map_or(&[], |approved| approved.nodes.as_slice())
     }
 

@@ -44,15 +44,9 @@ pub fn attribute_updates(
 
 fn check_form(kind: AttributeKind, name: &str, value: &Value) -> Result<(), &'static str> {
     let require = |holds: bool, reason| holds.then_some(()).ok_or(reason);
-    require(
-        (1..=NAME_BYTES_MAX).contains(&name.len()),
-        "the name is empty or too long",
-    )?;
+    require((1..=NAME_BYTES_MAX).contains(&name.len()), "the name is empty or too long")?;
     if kind == AttributeKind::Capability {
-        require(
-            value.is_array() || value.is_null(),
-            "the value must be a JSON list",
-        )?;
+        require(value.is_array() || value.is_null(), "the value must be a JSON list")?;
         // Netmaps contain no JSON escapes.
         let is_plain = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
         require(
@@ -74,10 +68,7 @@ fn check_form(kind: AttributeKind, name: &str, value: &Value) -> Result<(), &'st
         "the value must be a text, a number, true or false",
     )?;
     let text = value.as_str().unwrap_or_default();
-    require(
-        !text.contains(char::is_control),
-        "the value must not contain control characters",
-    )
+    require(!text.contains(char::is_control), "the value must not contain control characters")
 }
 
 fn check_setter(kind: AttributeKind, name: &str) -> Result<(), &'static str> {
@@ -137,11 +128,7 @@ mod tests {
             (Capability, json!({"": []}), malformed),
             (Capability, json!({"a": true}), malformed),
             (Capability, json!({"a": ["\""]}), malformed),
-            (
-                Capability,
-                json!({DISABLE_HYBRID_HANDSHAKES: []}),
-                forbidden,
-            ),
+            (Capability, json!({DISABLE_HYBRID_HANDSHAKES: []}), forbidden),
         ] {
             let error = attribute_updates(kind, values.as_object().unwrap()).err();
             assert_eq!(error.map(|it| it.is_forbidden), expected, "{values}");

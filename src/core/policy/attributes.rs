@@ -170,9 +170,7 @@ pub(super) fn disables_hybrid_handshakes(document: &Document) -> bool {
 
 /// Returns true if this entry of `nodeAttrs` contains [`DISABLE_HYBRID_HANDSHAKES`].
 fn names_hybrid_handshakes(attr: &NodeAttr) -> bool {
-    attr.attr
-        .iter()
-        .any(|name| name == DISABLE_HYBRID_HANDSHAKES)
+    attr.attr.iter().any(|name| name == DISABLE_HYBRID_HANDSHAKES)
 }
 
 /// Returns the attributes that depend on the owner's role. If no user is an administrator, every

@@ -103,10 +103,7 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
                  nothing: add it to `groups`, or run `access groups delete {0}`",
                 group.name
             );
-            warnings.0.push(PolicyError {
-                at: Position::default(),
-                message,
-            });
+            warnings.0.push(PolicyError { at: Position::default(), message });
         }
         for error in lasting_uses(&document, &group.name) {
             errors.push(error.at, error.message);
@@ -173,10 +170,7 @@ pub(super) fn parse_failure(errors: &PolicyErrors) -> Warnings {
 }
 
 fn general_error(message: impl Into<String>) -> PolicyError {
-    PolicyError {
-        at: Position::default(),
-        message: message.into(),
-    }
+    PolicyError { at: Position::default(), message: message.into() }
 }
 
 /// Validates a policy for these users, and runs its tests with `run`.
@@ -224,21 +218,18 @@ pub(super) fn check_for(
 fn attribute_warnings(document: &Document) -> impl Iterator<Item = PolicyError> {
     let hybrid_is_off = disables_hybrid_handshakes(document);
     let warnings = document.node_attrs.iter().flat_map(move |entry| {
-        entry
-            .names
-            .iter()
-            .filter_map(move |Text { at, text: name }| {
-                let has_values = entry.app.get(name).is_some_and(|it| !it.is_empty());
-                // Only a policy that was stored without this check can have a harmful attribute.
-                let harmful = harm(name).map(|it| format!("{name:?} is not sent to clients: {it}"));
-                let is_ignored = name == DISABLE_HYBRID_HANDSHAKES && !hybrid_is_off;
-                let ignored = || format!("{name:?} has no effect unless its target is \"*\"");
-                let message = harmful
-                    .or_else(|| is_ignored.then(ignored))
-                    .or_else(|| attribute_warning(name, has_values))
-                    .or_else(|| Some(format!("{name:?}: {}", risk(name)?)))?;
-                Some(PolicyError { at: *at, message })
-            })
+        entry.names.iter().filter_map(move |Text { at, text: name }| {
+            let has_values = entry.app.get(name).is_some_and(|it| !it.is_empty());
+            // Only a policy that was stored without this check can have a harmful attribute.
+            let harmful = harm(name).map(|it| format!("{name:?} is not sent to clients: {it}"));
+            let is_ignored = name == DISABLE_HYBRID_HANDSHAKES && !hybrid_is_off;
+            let ignored = || format!("{name:?} has no effect unless its target is \"*\"");
+            let message = harmful
+                .or_else(|| is_ignored.then(ignored))
+                .or_else(|| attribute_warning(name, has_values))
+                .or_else(|| Some(format!("{name:?}: {}", risk(name)?)))?;
+            Some(PolicyError { at: *at, message })
+        })
     });
     warnings.take(ATTRIBUTE_WARNINGS_MAX)
 }
@@ -350,26 +341,15 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
 fn selectors(document: &Document) -> impl Iterator<Item = &LocatedSelector> {
     let owners = document.names.tag_owners.values().flatten();
     let acls = document.acls.iter().flatten();
-    let acls = acls.flat_map(|acl| {
-        acl.src
-            .iter()
-            .chain(acl.dst.iter().map(|(located, _)| located))
-    });
+    let acls =
+        acls.flat_map(|acl| acl.src.iter().chain(acl.dst.iter().map(|(located, _)| located)));
     let grants = document.grants.iter().flatten();
     let grants = grants.flat_map(|grant| grant.src.iter().chain(&grant.dst));
     let ssh = document.ssh.iter().flatten();
     let ssh = ssh.flat_map(|rule| rule.src.iter().chain(&rule.dst));
     let approvers = &document.auto_approvers;
-    let approvers = approvers
-        .routes
-        .iter()
-        .flat_map(|(_, selectors)| selectors)
-        .chain(&approvers.exit_node);
+    let approvers =
+        approvers.routes.iter().flat_map(|(_, selectors)| selectors).chain(&approvers.exit_node);
     let attrs = document.node_attrs.iter().flat_map(|attr| &attr.target);
-    owners
-        .chain(acls)
-        .chain(grants)
-        .chain(ssh)
-        .chain(approvers)
-        .chain(attrs)
+    owners.chain(acls).chain(grants).chain(ssh).chain(approvers).chain(attrs)
 }

@@ -128,10 +128,7 @@ impl PeerChange {
             let (old, new) = (before.peers_at(old), after.peers_at(new));
             let ids = |engine: &Engine, indexes: &NodeSet| {
                 let ids = engine.table.ids();
-                indexes
-                    .iter()
-                    .filter_map(|index| ids.get(index).copied())
-                    .collect()
+                indexes.iter().filter_map(|index| ids.get(index).copied()).collect()
             };
             return Self {
                 added: ids(after, &new.without(&old)),
@@ -162,9 +159,7 @@ fn changed_for_peers(
     let for_peers = |engine: &Engine, id| (engine.peer_attributes(id), engine.hides_ipv4(id));
     let differ = |id: &NodeId| for_peers(before, *id) != for_peers(after, *id);
     let of_funnel = before.funnel.members().chain(after.funnel.members());
-    let candidates = routers
-        .chain(of_funnel)
-        .chain(affected.into_iter().copied());
+    let candidates = routers.chain(of_funnel).chain(affected.into_iter().copied());
     let mut changed: BTreeSet<NodeId> = candidates.filter(differ).collect();
     if disables_hybrid_handshakes(before.document()) != disables_hybrid_handshakes(after.document())
     {

@@ -65,10 +65,7 @@ impl Engine {
     /// same, the engine allows nothing and [`Self::parse_errors`] returns the errors.
     pub fn of(state: &State) -> Self {
         let (document, parse_errors) = in_force(state);
-        Self {
-            parse_errors,
-            ..Self::new(document, state)
-        }
+        Self { parse_errors, ..Self::new(document, state) }
     }
 
     /// Returns an engine whose rules also apply to the nodes of its state that are not authorized.
@@ -95,11 +92,7 @@ impl Engine {
     ) -> Self {
         let plan = Arc::new(Plan::of(&document, services));
         let terms = ResolvedTerms::of(&plan.terms, &document.names, &table);
-        let input = ClassInput {
-            plan: &plan,
-            terms: &terms,
-            table: &table,
-        };
+        let input = ClassInput { plan: &plan, terms: &terms, table: &table };
         Self {
             classes: Classes::of(input),
             sources: Sources::of(&plan, &terms, &table),
@@ -132,11 +125,7 @@ impl Engine {
     }
 
     fn class_input(&self) -> ClassInput<'_> {
-        ClassInput {
-            plan: &self.plan,
-            terms: &self.terms,
-            table: &self.table,
-        }
+        ClassInput { plan: &self.plan, terms: &self.terms, table: &self.table }
     }
 
     /// Returns the class of a node. Nodes of one class see the same peers, apart from themselves,
@@ -165,11 +154,7 @@ impl Engine {
         // A router also sees the routes that it shares with other routers.
         let node = self.table.node(index);
         let is_router = node.is_some_and(|node| !node.subnets.is_empty());
-        let single = if is_router {
-            index as u64 | SINGLE_NODE
-        } else {
-            0
-        };
+        let single = if is_router { index as u64 | SINGLE_NODE } else { 0 };
         u64::from(class) << 32 | single
     }
 
@@ -240,10 +225,7 @@ impl Engine {
 
     /// Returns the nodes of the same owner; none if no rule has `autogroup:self`.
     fn owned_with(&self, index: usize) -> &[usize] {
-        let node = self
-            .table
-            .node(index)
-            .filter(|_| !self.plan.self_sources.is_empty());
+        let node = self.table.node(index).filter(|_| !self.plan.self_sources.is_empty());
         let owner = node.and_then(|node| node.owner);
         owner.map_or(&[], |owner| self.table.owned(owner))
     }
@@ -293,9 +275,7 @@ impl Engine {
     /// (`tailcfg.Node.AllowedIPs`), sorted; `primary` are those for which the peer is the primary.
     pub fn routes(&self, viewer: NodeId, peer: NodeId, primary: &[IpNet]) -> BTreeSet<IpNet> {
         let indexes = self.table.index(viewer).zip(self.table.index(peer));
-        indexes.map_or_else(BTreeSet::new, |(viewer, peer)| {
-            self.routes_at(viewer, peer, primary)
-        })
+        indexes.map_or_else(BTreeSet::new, |(viewer, peer)| self.routes_at(viewer, peer, primary))
     }
 
     pub(super) fn routes_at(
@@ -313,13 +293,7 @@ impl Engine {
     pub fn decide_login(&self, src: NodeId, dst: NodeId, user: &str) -> LoginDecision {
         let indexes = self.table.index(src).zip(self.table.index(dst));
         indexes.map_or_else(LoginDecision::unmatched, |indexes| {
-            login::decide(
-                &self.plan.login_rules,
-                &self.terms,
-                &self.table,
-                indexes,
-                user,
-            )
+            login::decide(&self.plan.login_rules, &self.terms, &self.table, indexes, user)
         })
     }
 
@@ -359,11 +333,7 @@ impl Engine {
         let mut sent = index.map_or_else(CapMap::new, |index| {
             attributes::for_peers(&self.plan.attribute_grants, &self.terms, &self.table, index)
         });
-        sent.extend(
-            self.funnel
-                .peer_attribute(node)
-                .map(|name| (name, Vec::new())),
-        );
+        sent.extend(self.funnel.peer_attribute(node).map(|name| (name, Vec::new())));
         let is_known = index.is_some() || self.is_ingress(node);
         if is_known && attributes::disables_hybrid_handshakes(&self.document) {
             sent.insert(attributes::DISABLE_HYBRID_HANDSHAKES.to_owned(), Vec::new());

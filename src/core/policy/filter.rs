@@ -33,11 +33,7 @@ pub(super) fn reduce(input: FilterInput<'_>, index: usize) -> Vec<FilterRule> {
         return Vec::new();
     };
     let subject = Subject { input, index, node };
-    let mut filter = FilterBuilder {
-        input,
-        merged: BTreeMap::new(),
-        grants: BTreeMap::new(),
-    };
+    let mut filter = FilterBuilder { input, merged: BTreeMap::new(), grants: BTreeMap::new() };
     for (number, rule) in input.plan.rules.iter().enumerate() {
         filter.add_rule(number, rule, &subject);
     }
@@ -72,41 +68,25 @@ impl FilterBuilder<'_> {
     /// Adds the part of a rule that concerns the node.
     fn add_rule(&mut self, number: usize, rule: &Rule, subject: &Subject<'_>) {
         match rule {
-            Rule::Ports {
-                source,
-                connections,
-                targets,
-            } => {
+            Rule::Ports { source, connections, targets } => {
                 let targets = targets.iter();
                 let ports = targets.flat_map(|target| subject.ports(target, connections));
                 self.merge(number, *source, connections, ports.collect());
             }
-            Rule::Via {
-                source,
-                connections,
-                targets,
-                via,
-            } => {
+            Rule::Via { source, connections, targets, via } => {
                 if subject.node.has_tag(via) {
                     let targets = self.input.terms.each(targets);
                     let ports = targets.flat_map(|target| subject.via_ports(target, connections));
                     self.merge(number, *source, connections, ports.collect());
                 }
             }
-            Rule::SelfPorts {
-                source,
-                connections,
-            } => {
+            Rule::SelfPorts { source, connections } => {
                 if let Some((from, _)) = subject.self_sources(*source) {
                     let from = self.sources_of(from);
                     self.merge_from(number, from, connections, subject.own_ports(connections));
                 }
             }
-            Rule::Caps {
-                source,
-                targets,
-                caps,
-            } => {
+            Rule::Caps { source, targets, caps } => {
                 let grants = targets.iter();
                 let grants = grants.filter_map(|terms| subject.grant(terms, caps));
                 self.grant(number, FilterSource::List(*source), grants);
@@ -130,12 +110,7 @@ impl FilterBuilder<'_> {
 
     /// Returns the source list that consists of these nodes, or the nodes themselves.
     fn sources_of(&self, nodes: NodeSet) -> FilterSource {
-        let FilterInput {
-            plan,
-            terms,
-            sources,
-            table,
-        } = self.input;
+        let FilterInput { plan, terms, sources, table } = self.input;
         let source = sources.of_nodes(&nodes, plan, terms, table);
         source.map_or(FilterSource::Nodes(nodes), FilterSource::List)
     }
@@ -189,15 +164,11 @@ impl FilterBuilder<'_> {
     }
 
     fn finish(self) -> Vec<FilterRule> {
-        let FilterInput {
-            plan, terms, table, ..
-        } = self.input;
+        let FilterInput { plan, terms, table, .. } = self.input;
         let texts = |from: FilterSource| match from {
             FilterSource::List(source) => {
                 let source = plan.sources.get(source);
-                source
-                    .map(|source| texts(source, terms, table))
-                    .unwrap_or_default()
+                source.map(|source| texts(source, terms, table)).unwrap_or_default()
             }
             FilterSource::Nodes(nodes) => {
                 let addresses = AddressScope::nodes(nodes).node_addresses(table);
@@ -225,10 +196,7 @@ pub(super) fn port_ranges<'a>(
     connections: &'a Connections,
 ) -> impl Iterator<Item = NetPortRange> + 'a {
     texts.flat_map(|ip| {
-        connections.ports.iter().map(move |ports| NetPortRange {
-            ip: ip.clone(),
-            ports: *ports,
-        })
+        connections.ports.iter().map(move |ports| NetPortRange { ip: ip.clone(), ports: *ports })
     })
 }
 
@@ -250,10 +218,7 @@ fn routes_to(node: &PolicyNode, range: &Range) -> bool {
 }
 
 fn cap_grant(dsts: Vec<IpNet>, caps: &Arc<Caps>) -> Option<CapGrant> {
-    (!dsts.is_empty()).then(|| CapGrant {
-        dsts,
-        cap_map: (**caps).clone(),
-    })
+    (!dsts.is_empty()).then(|| CapGrant { dsts, cap_map: (**caps).clone() })
 }
 
 impl Subject<'_> {
@@ -263,9 +228,7 @@ impl Subject<'_> {
             Target::Term(term) => {
                 let resolved = self.input.terms.resolved(*term);
                 let resolved = resolved.filter(|resolved| self.may_concern(resolved));
-                resolved
-                    .map(|resolved| self.relevant_entries(&resolved.scope))
-                    .unwrap_or_default()
+                resolved.map(|resolved| self.relevant_entries(&resolved.scope)).unwrap_or_default()
             }
         };
         port_ranges(texts.into_iter(), connections).collect()
@@ -317,10 +280,7 @@ impl Subject<'_> {
         let entry = |ports: &PortRange| {
             let ports = *ports;
             let addresses = self.node.addresses.iter();
-            addresses.map(move |address| NetPortRange {
-                ip: address.to_string(),
-                ports,
-            })
+            addresses.map(move |address| NetPortRange { ip: address.to_string(), ports })
         };
         ports.flat_map(entry).collect()
     }

@@ -18,9 +18,7 @@ pub fn includes_sources(wide: &[String], narrow: &[String]) -> bool {
     });
     let is_listed = |text: &String| wide.binary_search(text).is_ok();
     let is_in_range = |text: &String| parse(text).is_some_and(|set| ranges.covers(&set));
-    narrow
-        .iter()
-        .all(|text| is_listed(text) || is_in_range(text))
+    narrow.iter().all(|text| is_listed(text) || is_in_range(text))
 }
 
 /// Removes addresses from the sources of all rules, and the rules that have no source left.
@@ -50,10 +48,7 @@ fn parse(text: &str) -> Option<AddressSet> {
     if text == "*" {
         return Some(everything().clone());
     }
-    let prefix = text
-        .parse::<IpAddr>()
-        .map(IpNet::from)
-        .or_else(|_| text.parse());
+    let prefix = text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse());
     let prefix = prefix.ok().map(|prefix| AddressSet::of([prefix]));
     prefix.or_else(|| AddressSet::parse_range(text))
 }
@@ -70,11 +65,7 @@ mod tests {
             ("10.0.0.0/27", "10.0.0.0-10.0.0.30", true),
             ("*", "::1", true),
             ("10.0.0.1-10.0.0.19", "10.0.0.1-10.0.0.20", false),
-            (
-                "10.0.0.1-10.0.0.20 10.0.0.22-10.0.0.50",
-                "10.0.0.1-10.0.0.50",
-                false,
-            ),
+            ("10.0.0.1-10.0.0.20 10.0.0.22-10.0.0.50", "10.0.0.1-10.0.0.50", false),
             ("0.0.0.0/0", "*", false),
         ] {
             let [wide, narrow] =

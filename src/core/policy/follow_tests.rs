@@ -71,14 +71,11 @@ fn check_classes(engine: &Engine, state: &State) {
         let peers = state.nodes().map(|peer| peer.id);
         let routes = peers.map(|peer| engine.routes(node.id, peer, &routes_of(state, peer)));
         let routes: Vec<BTreeSet<ipnet::IpNet>> = routes.collect();
-        let of_class = routes_by_class
-            .entry(engine.route_class(node.id))
-            .or_insert_with(|| routes.clone());
+        let of_class =
+            routes_by_class.entry(engine.route_class(node.id)).or_insert_with(|| routes.clone());
         assert_eq!(*of_class, routes, "routes of {:?}", node.id);
         let peers: Vec<NodeId> = engine.class_peers(node.id).collect();
-        let of_class = peers_by_class
-            .entry(engine.class(node.id))
-            .or_insert_with(|| peers.clone());
+        let of_class = peers_by_class.entry(engine.class(node.id)).or_insert_with(|| peers.clone());
         assert_eq!(*of_class, peers, "class of {:?}", node.id);
     }
 }
@@ -106,20 +103,11 @@ fn check_difference(before: &Engine, after: &Engine, state: &State) {
     for node in state.nodes() {
         let id = node.id;
         let filter = filter(before, id) == filter(after, id);
-        assert!(
-            filter || difference.may_change_filter(after, id),
-            "filter of {id:?}"
-        );
+        assert!(filter || difference.may_change_filter(after, id), "filter of {id:?}");
         let logins = before.ssh_policy(id) == after.ssh_policy(id);
-        assert!(
-            logins || difference.may_change_ssh_policy(after, id),
-            "logins of {id:?}"
-        );
+        assert!(logins || difference.may_change_ssh_policy(after, id), "logins of {id:?}");
         let attributes = before.attributes(id) == after.attributes(id);
-        assert!(
-            attributes || difference.may_change_attributes(after, id),
-            "attributes of {id:?}"
-        );
+        assert!(attributes || difference.may_change_attributes(after, id), "attributes of {id:?}");
         let is_changed = before.peer_attributes(id) != after.peer_attributes(id)
             || before.hides_ipv4(id) != after.hides_ipv4(id);
         assert_eq!(is_changed, difference.changed_for_peers().contains(&id));
@@ -176,11 +164,7 @@ fn run(steps: &[(Step, bool)]) {
         let before = Arc::clone(&engine);
         engine = engine.follow(tailnet.state(), &change);
         let anew = answers(&Engine::of(tailnet.state()), tailnet.state());
-        assert_eq!(
-            answers(&engine, tailnet.state()),
-            anew,
-            "step {number}: {step:?}"
-        );
+        assert_eq!(answers(&engine, tailnet.state()), anew, "step {number}: {step:?}");
         check_classes(&engine, tailnet.state());
         check_logins(&engine, tailnet.state());
         check_difference(&before, &engine, tailnet.state());
@@ -213,17 +197,9 @@ fn adding_and_removing_a_node_restores_the_results() {
     for number in 0..5 {
         tailnet.apply_step(&Step::AddUser);
         let (owner, tags, routes) = (number, 4, 0);
-        tailnet.apply_step(&Step::AddNode {
-            owner,
-            tags,
-            routes,
-        });
+        tailnet.apply_step(&Step::AddNode { owner, tags, routes });
         let (tags, routes) = (u8::try_from(number).unwrap(), 0b1_0011);
-        tailnet.apply_step(&Step::AddNode {
-            owner,
-            tags,
-            routes,
-        });
+        tailnet.apply_step(&Step::AddNode { owner, tags, routes });
     }
     for policy in 0..POLICIES.len() {
         tailnet.apply_step(&Step::SetPolicy(policy));
@@ -233,11 +209,7 @@ fn adding_and_removing_a_node_restores_the_results() {
         let owner = 2;
         for tags in [1, 2, 3, 4] {
             let routes = 0b11_0001;
-            let added = tailnet.apply_step(&Step::AddNode {
-                owner,
-                tags,
-                routes,
-            });
+            let added = tailnet.apply_step(&Step::AddNode { owner, tags, routes });
             engine = engine.follow(tailnet.state(), &added);
             let last = tailnet.state().node_count() - 1;
             let removed = tailnet.apply_step(&Step::RemoveNode(last));
@@ -254,11 +226,7 @@ fn adding_and_removing_a_rule_restores_the_results() {
     for number in 0..6 {
         tailnet.apply_step(&Step::AddUser);
         let (owner, tags, routes) = (number, 4 + u8::try_from(number % 2).unwrap(), 0);
-        tailnet.apply_step(&Step::AddNode {
-            owner,
-            tags,
-            routes,
-        });
+        tailnet.apply_step(&Step::AddNode { owner, tags, routes });
     }
     for policy in 0..POLICIES.len() {
         for other in 0..POLICIES.len() {
@@ -279,20 +247,13 @@ fn adding_and_removing_a_rule_restores_the_results() {
 fn a_change_without_effect_on_the_policy_keeps_the_engine() {
     let mut tailnet = RandomTailnet::new();
     tailnet.apply_step(&Step::AddUser);
-    let added = Step::AddNode {
-        owner: 0,
-        tags: 4,
-        routes: 0,
-    };
+    let added = Step::AddNode { owner: 0, tags: 4, routes: 0 };
     tailnet.apply_step(&added);
     let engine = Arc::new(Engine::of(tailnet.state()));
     for step in [Step::Report(0), Step::Open(0)] {
         let change = tailnet.apply_step(&step);
         assert!(!change.is_empty(), "{step:?}");
-        assert!(Arc::ptr_eq(
-            &engine,
-            &engine.follow(tailnet.state(), &change)
-        ));
+        assert!(Arc::ptr_eq(&engine, &engine.follow(tailnet.state(), &change)));
     }
 }
 
@@ -320,11 +281,7 @@ fn follow(tailnet: &mut RandomTailnet, engine: &mut Arc<Engine>, steps: &[Step])
     }
     let before = std::mem::replace(engine, engine.follow(tailnet.state(), &change));
     let anew = Engine::of(tailnet.state());
-    assert_eq!(
-        answers(engine, tailnet.state()),
-        answers(&anew, tailnet.state()),
-        "{steps:?}"
-    );
+    assert_eq!(answers(engine, tailnet.state()), answers(&anew, tailnet.state()), "{steps:?}");
     check_difference(&before, engine, tailnet.state());
 }
 
@@ -334,11 +291,7 @@ fn set(text: &str) -> Step {
 
 #[test]
 fn nodes_that_are_approved_or_restored_return_to_their_indexes() {
-    let node = |owner| Step::AddNode {
-        owner,
-        tags: 4,
-        routes: 1,
-    };
+    let node = |owner| Step::AddNode { owner, tags: 4, routes: 1 };
     for policy in 0..POLICIES.len() {
         let steps = [
             Step::AddUser,
@@ -405,11 +358,8 @@ fn an_address_list_that_becomes_a_whole_node_is_merged_with_that_node() {
     let mut engine = Arc::new(Engine::of(tailnet.state()));
     for (families, routes) in [(2, 1), (0, 3), (2, 3), (1, 1)] {
         // New routes require that all terms are resolved again.
-        let steps = [
-            Step::Readdress(families),
-            Step::Advertise(0, routes),
-            Step::Approve(0, routes),
-        ];
+        let steps =
+            [Step::Readdress(families), Step::Advertise(0, routes), Step::Approve(0, routes)];
         follow(&mut tailnet, &mut engine, &steps);
     }
 }

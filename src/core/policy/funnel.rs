@@ -97,8 +97,7 @@ impl Funnel {
 
     /// Returns the value for a later state and its engine, which has the same tags of ingresses.
     pub(super) fn follow(&self, state: &State, change: &Change, engine: &Engine) -> Self {
-        self.clone()
-            .updated(change.nodes.keys().copied(), state, engine)
+        self.clone().updated(change.nodes.keys().copied(), state, engine)
     }
 
     /// Returns true if a change that leaves the rules' results alone can change this value.
@@ -143,14 +142,8 @@ impl Funnel {
 
     /// Returns the peers that a node has because of Funnel, in id order.
     pub(super) fn peers(&self, viewer: NodeId) -> impl Iterator<Item = NodeId> {
-        let nodes = self
-            .ingresses
-            .contains_key(&viewer)
-            .then(|| self.nodes.keys());
-        let ingresses = self
-            .ingresses_of(viewer)
-            .into_iter()
-            .flat_map(BTreeMap::keys);
+        let nodes = self.ingresses.contains_key(&viewer).then(|| self.nodes.keys());
+        let ingresses = self.ingresses_of(viewer).into_iter().flat_map(BTreeMap::keys);
         nodes.into_iter().flatten().chain(ingresses).copied()
     }
 
@@ -248,18 +241,11 @@ impl Engine {
     /// Returns the packet filter of a node in which the ingresses have their capability and nothing
     /// else. Sources such as `*` would otherwise include them.
     pub fn admit_ingresses(&self, id: NodeId, mut filter: Vec<FilterRule>) -> Vec<FilterRule> {
-        let node = self
-            .table
-            .index(id)
-            .and_then(|index| self.table.node(index));
+        let node = self.table.index(id).and_then(|index| self.table.node(index));
         let Some((ingresses, node)) = self.funnel.ingresses_of(id).zip(node) else {
             return filter;
         };
-        let addresses = || {
-            ingresses
-                .values()
-                .flat_map(|it| it.addresses.iter().copied())
-        };
+        let addresses = || ingresses.values().flat_map(|it| it.addresses.iter().copied());
         exclude_sources(&mut filter, &AddressSet::of(addresses().map(IpNet::from)));
         let mut sources: Vec<String> = addresses().map(|address| address.to_string()).collect();
         sources.sort_unstable();

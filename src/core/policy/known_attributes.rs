@@ -103,30 +103,18 @@ const INEFFECTIVE: &[(&str, &str)] = &[
     ("cache-network-maps", OF_ALL),
     ("debug-no-wg-trim", UNREAD),
     ("disable-magicsock-crypto-routing", UNREAD),
-    (
-        "https",
-        "nodes get certificates only if dns.certificates is configured, and then all do",
-    ),
-    (
-        "https://tailscale.com/cap/debug-disable-alternate-default-route-interface",
-        UNREAD,
-    ),
+    ("https", "nodes get certificates only if dns.certificates is configured, and then all do"),
+    ("https://tailscale.com/cap/debug-disable-alternate-default-route-interface", UNREAD),
     ("https://tailscale.com/cap/ssh-rule-in", UNREAD),
     ("https://tailscale.com/cap/warn-funnel-no-https", UNREAD),
     ("https://tailscale.com/cap/warn-funnel-no-invite", UNREAD),
     ("log-exit-flows", "this server collects no flow logs"),
     ("mullvad", "Mullvad exit nodes are not supported"),
     ("native-ipv4", HOSTED),
-    (
-        "service-host",
-        "hosts are approved by autoApprovers.services or an administrator",
-    ),
+    ("service-host", "hosts are approved by autoApprovers.services or an administrator"),
     ("ssh-aggregator", HOSTED),
     ("suggest-exit-node-ui", OF_ALL),
-    (
-        "tailscale.com/visible-groups",
-        "clients do not receive the groups of users",
-    ),
+    ("tailscale.com/visible-groups", "clients do not receive the groups of users"),
 ];
 
 /// Returns all known names. A name that has a parameter is given with an example.

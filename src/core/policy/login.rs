@@ -61,13 +61,9 @@ pub(super) fn policy(
     let Some(node) = table.node(index) else {
         return SshPolicy::default();
     };
-    let rules = rules
-        .iter()
-        .filter(|rule| rule.concerns(terms, index, node));
+    let rules = rules.iter().filter(|rule| rule.concerns(terms, index, node));
     let rules = rules.filter_map(|rule| ResolvedRule::of(rule, terms, table));
-    SshPolicy {
-        rules: rules.flat_map(|rule| rule.rules_for(index, node)).collect(),
-    }
+    SshPolicy { rules: rules.flat_map(|rule| rule.rules_for(index, node)).collect() }
 }
 
 /// Returns true if the node at this index is a destination of a rule.
@@ -232,9 +228,7 @@ impl<'a> ResolvedRule<'a> {
     fn rules_for(&self, index: usize, node: &PolicyNode) -> Vec<WireRule> {
         let mut rules = Vec::new();
         let is_self = self.rule.is_self;
-        let own = node
-            .owner
-            .and_then(|owner| self.by_user.get_key_value(&owner));
+        let own = node.owner.and_then(|owner| self.by_user.get_key_value(&owner));
         if let Some((owner, principals)) = own.filter(|_| is_self) {
             self.add_user(*owner, principals, &mut rules);
         }
@@ -305,10 +299,8 @@ impl<'a> ResolvedRule<'a> {
 }
 
 fn principals(node: &PolicyNode) -> Vec<SshPrincipal> {
-    let principal = |address: &IpAddr| SshPrincipal {
-        node_ip: address.to_string(),
-        ..SshPrincipal::default()
-    };
+    let principal =
+        |address: &IpAddr| SshPrincipal { node_ip: address.to_string(), ..SshPrincipal::default() };
     node.addresses.iter().map(principal).collect()
 }
 

@@ -68,10 +68,7 @@ impl NodeSet {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.words()
-            .iter()
-            .map(|word| word.count_ones() as usize)
-            .sum()
+        self.words().iter().map(|word| word.count_ones() as usize).sum()
     }
 
     pub(super) fn add(&mut self, other: &Self) {

@@ -82,16 +82,8 @@ impl NodeTable {
     ) -> Self {
         let ingress_tags = IngressTags::of(document);
         let includes = |node: &Node| selects(node) && !ingress_tags.matches(node);
-        let table = Self::with(
-            state,
-            document.needs_hostinfo(),
-            recorder_tags(document),
-            includes,
-        );
-        Self {
-            ingress_tags,
-            ..table
-        }
+        let table = Self::with(state, document.needs_hostinfo(), recorder_tags(document), includes);
+        Self { ingress_tags, ..table }
     }
 
     /// Creates the table for the tests of a policy. It has all nodes, so that a suspension does not
@@ -115,10 +107,7 @@ impl NodeTable {
                 includes(node).then(|| PolicyNode::of(node, state, needs_hostinfo, &recorder_tags));
             (node.id, included)
         });
-        let mut table = Self {
-            needs_hostinfo,
-            ..Self::empty(PolicyUsers::of(state))
-        };
+        let mut table = Self { needs_hostinfo, ..Self::empty(PolicyUsers::of(state)) };
         table.addresses = state.addresses().clone();
         table.fill(nodes);
         table.recorder_tags = Arc::new(recorder_tags);
@@ -128,20 +117,15 @@ impl NodeTable {
     /// Creates a table; `nodes` are in id order.
     pub(super) fn new(nodes: Vec<PolicyNode>, users: PolicyUsers) -> Self {
         let mut table = Self::empty(users);
-        let addresses = nodes
-            .iter()
-            .flat_map(|node| node.addresses.iter().map(|address| (*address, node.id)));
+        let addresses =
+            nodes.iter().flat_map(|node| node.addresses.iter().map(|address| (*address, node.id)));
         table.addresses = addresses.collect();
         table.fill(nodes.into_iter().map(|node| (node.id, Some(node))));
         table
     }
 
     fn empty(users: PolicyUsers) -> Self {
-        Self {
-            has_admin: has_admin(&users),
-            users,
-            ..Self::default()
-        }
+        Self { has_admin: has_admin(&users), users, ..Self::default() }
     }
 
     fn fill(&mut self, nodes: impl Iterator<Item = (NodeId, Option<PolicyNode>)>) {
@@ -152,9 +136,7 @@ impl NodeTable {
         }
         self.ids = Arc::new(ids);
         self.all = NodeSet::of(self.iter().map(|(index, _)| index));
-        let owners = self
-            .iter()
-            .filter_map(|(index, node)| Some((node.owner?, index)));
+        let owners = self.iter().filter_map(|(index, node)| Some((node.owner?, index)));
         self.owned = NodeLists::of(owners);
         let tags = self.iter();
         let tags =
@@ -194,10 +176,7 @@ impl NodeTable {
             return Some((next, changed_nodes));
         }
         next.addresses = state.addresses().clone();
-        if changed_nodes
-            .iter()
-            .any(|node| self.approved_routes.are_changed_by(node))
-        {
+        if changed_nodes.iter().any(|node| self.approved_routes.are_changed_by(node)) {
             next.approved_routes = Arc::new(self.approved_routes.after(&changed_nodes, &next));
         }
         let removed = next.size().saturating_sub(state.node_count());
@@ -210,12 +189,7 @@ impl NodeTable {
         let new = state.node(id).filter(|node| node.is_authorized());
         let new = new.filter(|node| !self.ingress_tags.matches(node));
         let new = new.map(|node| {
-            Arc::new(PolicyNode::of(
-                node,
-                state,
-                self.needs_hostinfo,
-                &self.recorder_tags,
-            ))
+            Arc::new(PolicyNode::of(node, state, self.needs_hostinfo, &self.recorder_tags))
         });
         let size = self.size();
         let index = match self.index_of(id) {
@@ -260,8 +234,7 @@ impl NodeTable {
 
     /// Returns the index of a node; `None` if it does not exist or is not authorized.
     pub(super) fn index(&self, id: NodeId) -> Option<usize> {
-        self.index_of(id)
-            .filter(|index| self.node(*index).is_some())
+        self.index_of(id).filter(|index| self.node(*index).is_some())
     }
 
     pub(super) fn node(&self, index: usize) -> Option<&PolicyNode> {
@@ -316,11 +289,7 @@ impl NodeTable {
         let indexes = owners.iter().flat_map(|owner| self.owned(*owner));
         indexes.map(|index| {
             let node = self.nodes.get(*index).cloned().flatten();
-            ChangedNode {
-                index: *index,
-                old: node.clone(),
-                new: node,
-            }
+            ChangedNode { index: *index, old: node.clone(), new: node }
         })
     }
 
@@ -415,12 +384,7 @@ impl ApprovedRoutes {
                 })
             })
             .collect();
-        Self {
-            routes,
-            nodes_with_routes,
-            routers,
-            exit_nodes,
-        }
+        Self { routes, nodes_with_routes, routers, exit_nodes }
     }
 
     /// Returns the routes after some nodes have changed.

@@ -27,10 +27,7 @@ pub(super) fn normalized_rules(document: &Document) -> Vec<NormalizedRule<'_>> {
         src: vec![&Selector::Any],
         src_posture: &document.default_src_posture,
         dst: vec![&Selector::Any],
-        ip: vec![Connections {
-            protocol: None,
-            ports: Arc::new([PortRange::ANY]),
-        }],
+        ip: vec![Connections { protocol: None, ports: Arc::new([PortRange::ANY]) }],
         app: None,
         via: &[],
     });
@@ -51,18 +48,12 @@ fn for_recorder(rule: &SshRule) -> Option<NormalizedRule<'_>> {
     let is_own = rule.dst.iter().any(|located| located.selector == own);
     let servers = rule.dst.iter().chain(rule.src.iter().filter(|_| is_own));
     let servers = servers.map(|located| &located.selector);
-    let port = PortRange {
-        first: RECORDER_PORT,
-        last: RECORDER_PORT,
-    };
+    let port = PortRange { first: RECORDER_PORT, last: RECORDER_PORT };
     Some(NormalizedRule {
         src: servers.filter(|server| **server != own).collect(),
         src_posture: &[],
         dst: selectors(&rule.recorder),
-        ip: vec![Connections {
-            protocol: Some(TCP),
-            ports: Arc::new([port]),
-        }],
+        ip: vec![Connections { protocol: Some(TCP), ports: Arc::new([port]) }],
         app: None,
         via: &[],
     })
@@ -92,10 +83,7 @@ fn from_grant(grant: &Grant) -> NormalizedRule<'_> {
 fn from_acl(acl: &Acl) -> Vec<NormalizedRule<'_>> {
     let mut dst: Vec<_> = acl.dst.iter().collect();
     let is_autogroup = |selector: &Selector| matches!(selector, Selector::Auto(_));
-    if !dst
-        .iter()
-        .all(|(located, _)| is_autogroup(&located.selector))
-    {
+    if !dst.iter().all(|(located, _)| is_autogroup(&located.selector)) {
         dst.sort_by_key(|(located, _)| located.selector == Selector::Auto(Autogroup::SelfNodes));
     }
     dst.into_iter()
@@ -103,10 +91,7 @@ fn from_acl(acl: &Acl) -> Vec<NormalizedRule<'_>> {
             src: selectors(&acl.src),
             src_posture: &acl.src_posture,
             dst: vec![&located.selector],
-            ip: vec![Connections {
-                protocol: acl.protocol,
-                ports: ports.as_slice().into(),
-            }],
+            ip: vec![Connections { protocol: acl.protocol, ports: ports.as_slice().into() }],
             app: None,
             via: &[],
         })

@@ -23,17 +23,12 @@ impl ParsedPolicy {
     /// Parses the policy in force in a state, unless `earlier` has the same one.
     pub fn of(state: &State, earlier: Option<&Self>) -> Self {
         let policy = state.policy();
-        let document = earlier
-            .filter(|earlier| is_same(earlier.policy.as_ref(), policy))
-            .map_or_else(
+        let document =
+            earlier.filter(|earlier| is_same(earlier.policy.as_ref(), policy)).map_or_else(
                 || parse(policy.map(|policy| &**policy)),
                 |earlier| earlier.document.clone(),
             );
-        Self {
-            policy: policy.cloned(),
-            users: PolicyUsers::of(state),
-            document,
-        }
+        Self { policy: policy.cloned(), users: PolicyUsers::of(state), document }
     }
 
     /// Returns true if the state still has the same policy and users.

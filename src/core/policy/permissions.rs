@@ -35,11 +35,7 @@ pub struct Permissions {
 impl Permissions {
     /// Creates the permissions that a version of the policy gives to these users.
     pub const fn new(version: u64, document: Arc<Document>, users: PolicyUsers) -> Self {
-        Self {
-            version,
-            document,
-            users,
-        }
+        Self { version, document, users }
     }
 
     /// Returns the version of the policy; 0 if none is set.
@@ -57,10 +53,7 @@ impl Permissions {
     pub fn grant(&self, owner: Owner<'_>, wanted: &[String]) -> TagGrant {
         let owned = self.owned_tags(owner);
         let granted = wanted.iter().filter(|tag| owned.contains(tag.as_str()));
-        TagGrant {
-            tags: granted.cloned().collect(),
-            policy_version: self.version,
-        }
+        TagGrant { tags: granted.cloned().collect(), policy_version: self.version }
     }
 
     /// Returns the ranges for the IPv4 address of a new node: those of the first entry of
@@ -88,10 +81,7 @@ impl Permissions {
             let pools = self.address_pools(Owner::of(user, &node.tags));
             match groups.iter_mut().find(|group| group.pools == pools) {
                 Some(group) => group.node_ids.push(node.id.0),
-                None => groups.push(NodesOfPools {
-                    pools,
-                    node_ids: vec![node.id.0],
-                }),
+                None => groups.push(NodesOfPools { pools, node_ids: vec![node.id.0] }),
             }
         }
         groups.retain(|group| group.pools.is_some());
@@ -109,11 +99,8 @@ impl Permissions {
             Some((it.at, token))
         });
         let tokens = members.map(|it| (it.at, &it.text)).chain(named);
-        let is_own = |token: &str| {
-            names
-                .iter()
-                .any(|it| !it.is_empty() && *it == local_name(token))
-        };
+        let is_own =
+            |token: &str| names.iter().any(|it| !it.is_empty() && *it == local_name(token));
         let own = BTreeSet::from_iter(tokens.filter(|(_, token)| is_own(token)));
         let place = |(at, token): (Position, _)| {
             format!("line {}, column {}: {token:?}", at.line, at.column)
@@ -155,11 +142,7 @@ impl Permissions {
         let user = authority.user().and_then(|id| self.users.user(id));
         if let Some(user) = user.filter(|user| !user.owns_all_tags()) {
             let of_user = self.owned_tags(Owner::User(user));
-            tags = if authority.is_limited() {
-                &tags & &of_user
-            } else {
-                of_user
-            };
+            tags = if authority.is_limited() { &tags & &of_user } else { of_user };
         }
         tags.into_iter().map(str::to_owned).collect()
     }
@@ -173,9 +156,7 @@ impl Permissions {
             Owner::User(_) => self.names(owner, selectors),
             Owner::Tags(tags) => tags.contains(tag) || self.names(owner, selectors),
         };
-        let direct = tag_owners
-            .iter()
-            .filter(|(tag, selectors)| is_direct(tag, selectors));
+        let direct = tag_owners.iter().filter(|(tag, selectors)| is_direct(tag, selectors));
         let mut owned: BTreeSet<&str> = direct.map(|(tag, _)| tag.as_str()).collect();
         loop {
             let is_owned = |selector: &Selector| matches!(selector, Selector::Tag(tag) if owned.contains(tag.as_str()));
@@ -218,13 +199,7 @@ impl Permissions {
         if IngressTags::of(&self.document).matches(node) {
             return Vec::new();
         }
-        approved_routes(
-            state,
-            &self.document,
-            &self.users,
-            self.owner_of(node),
-            &open,
-        )
+        approved_routes(state, &self.document, &self.users, self.owner_of(node), &open)
     }
 
     /// Returns the command that updates the routes which a node has learned as an app connector;

@@ -70,10 +70,7 @@ impl Planner<'_> {
         let linked = plan.links.iter().enumerate();
         let linked = linked.filter(|(_, links)| !links.is_empty());
         let mut signature_terms = NodeSet::of(linked.map(|(term, _)| term));
-        let via_links = plan
-            .via_links
-            .iter()
-            .flat_map(|link| link.from.iter().chain(&link.to));
+        let via_links = plan.via_links.iter().flat_map(|link| link.from.iter().chain(&link.to));
         signature_terms.add(&NodeSet::of(via_links.copied()));
         let via_routing = plan.via_routing.iter().map(|routing| &routing.from);
         let sources = plan.self_sources.iter().chain(via_routing);
@@ -100,17 +97,13 @@ impl Planner<'_> {
     }
 
     fn selector_terms(&mut self, selectors: &[&Selector]) -> Vec<TermNo> {
-        let terms = selectors
-            .iter()
-            .map(|selector| self.selector_term(selector));
+        let terms = selectors.iter().map(|selector| self.selector_term(selector));
         terms.collect()
     }
 
     /// Returns the terms of a selector list of the file.
     fn terms_of_list(&mut self, selectors: &[LocatedSelector]) -> Vec<TermNo> {
-        let terms = selectors
-            .iter()
-            .map(|located| self.selector_term(&located.selector));
+        let terms = selectors.iter().map(|located| self.selector_term(&located.selector));
         terms.collect()
     }
 
@@ -152,9 +145,7 @@ impl Planner<'_> {
 
     fn terms_in_source(&self, source: SourceNo) -> Vec<TermNo> {
         let source = self.plan.sources.get(source);
-        source
-            .map(|source| source.terms.clone())
-            .unwrap_or_default()
+        source.map(|source| source.terms.clone()).unwrap_or_default()
     }
 
     fn add_rule(&mut self, rule: &NormalizedRule<'_>) {
@@ -174,12 +165,7 @@ impl Planner<'_> {
             return;
         }
         let own = Selector::Auto(Autogroup::SelfNodes);
-        let dst: Vec<&Selector> = rule
-            .dst
-            .iter()
-            .copied()
-            .filter(|dst| **dst != own)
-            .collect();
+        let dst: Vec<&Selector> = rule.dst.iter().copied().filter(|dst| **dst != own).collect();
         if !dst.is_empty() {
             self.add_ports(rule, &dst, source);
             self.add_caps(rule, &dst, source);
@@ -193,11 +179,7 @@ impl Planner<'_> {
     fn add_service(&mut self, hosted: HostedService) {
         let name = hosted.service.name.clone();
         let term = self.term(Term::ServiceHosts(name, hosted.hosts.clone()));
-        self.plan.services.push(PlannedService {
-            hosted,
-            term,
-            rules: Vec::new(),
-        });
+        self.plan.services.push(PlannedService { hosted, term, rules: Vec::new() });
     }
 
     /// Adds a rule to the services that it names, and links its sources with their hosts.
@@ -215,10 +197,7 @@ impl Planner<'_> {
                 connections: rule.ip.as_slice().into(),
                 caps: Arc::new(rule.app.cloned().unwrap_or_default()),
             });
-            planned.rules.push(ServiceRule {
-                addresses,
-                ..shared.clone()
-            });
+            planned.rules.push(ServiceRule { addresses, ..shared.clone() });
             reached.push(planned.term);
         }
         if !reached.is_empty() {
@@ -237,11 +216,7 @@ impl Planner<'_> {
             let everything = Selector::Auto(Autogroup::DangerAll);
             let term = self.selector_term(if is_any { &everything } else { dst });
             reached.push(term);
-            targets.push(if is_any {
-                Target::Any
-            } else {
-                Target::Term(term)
-            });
+            targets.push(if is_any { Target::Any } else { Target::Term(term) });
         }
         for connections in &rule.ip {
             self.plan.rules.push(Rule::Ports {
@@ -316,10 +291,7 @@ impl Planner<'_> {
         self.plan.self_sources.push(source);
         for connections in &rule.ip {
             let connections = connections.clone();
-            self.plan.rules.push(Rule::SelfPorts {
-                source,
-                connections,
-            });
+            self.plan.rules.push(Rule::SelfPorts { source, connections });
         }
         let Some(app) = rule.app.filter(|app| !app.is_empty()) else {
             return;
@@ -361,12 +333,7 @@ impl Planner<'_> {
 
     fn add_via_routing(&mut self, rule: &NormalizedRule<'_>, source: SourceNo) {
         let net = Selector::Auto(Autogroup::Internet);
-        let others: Vec<&Selector> = rule
-            .dst
-            .iter()
-            .copied()
-            .filter(|dst| **dst != net)
-            .collect();
+        let others: Vec<&Selector> = rule.dst.iter().copied().filter(|dst| **dst != net).collect();
         let dst = self.selector_terms(&others);
         let is_internet = others.len() < rule.dst.len() || self.has_internet(&dst);
         self.plan.via_routing.push(ViaRouting {
@@ -421,10 +388,7 @@ fn attribute_grants(document: &Document, planner: &mut Planner<'_>) -> Vec<Attri
             attributes,
         });
     }
-    all.push(AttributeGrant {
-        targets: None,
-        attributes: tailnet_attributes(document),
-    });
+    all.push(AttributeGrant { targets: None, attributes: tailnet_attributes(document) });
     all
 }
 
@@ -440,7 +404,5 @@ fn tailnet_attributes(document: &Document) -> CapMap {
         one_cgnat,
     ];
     let names = switches.into_iter().flatten();
-    names
-        .map(|name| (name.to_owned(), Vec::<Value>::new()))
-        .collect()
+    names.map(|name| (name.to_owned(), Vec::<Value>::new())).collect()
 }

@@ -61,11 +61,7 @@ impl PolicyNode {
             exits,
             rank,
             attributes: node.attributes.clone(),
-            device: if needs_hostinfo {
-                Device::of(&node.hostinfo)
-            } else {
-                Device::default()
-            },
+            device: if needs_hostinfo { Device::of(&node.hostinfo) } else { Device::default() },
         }
     }
 
@@ -80,9 +76,7 @@ impl PolicyNode {
 
     /// Returns true if the node has an address in the range.
     pub(super) fn is_in(&self, range: &Range) -> bool {
-        self.addresses
-            .iter()
-            .any(|address| range.contains(*address))
+        self.addresses.iter().any(|address| range.contains(*address))
     }
 
     /// Returns true if the node meets one of the postures; `test_attributes` replace its own

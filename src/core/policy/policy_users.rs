@@ -30,18 +30,12 @@ pub(super) enum Domains {
 impl PolicyUsers {
     /// Returns the users of a state, in constant time.
     pub fn of(state: &State) -> Self {
-        Self {
-            all: state.indexed_users().clone(),
-            domains: Domains::OfUsers,
-        }
+        Self { all: state.indexed_users().clone(), domains: Domains::OfUsers }
     }
 
     /// Returns some users of a tailnet that may have further ones.
     pub fn some(users: impl IntoIterator<Item = Arc<User>>) -> Self {
-        Self {
-            all: users.into_iter().collect(),
-            domains: Domains::Any,
-        }
+        Self { all: users.into_iter().collect(), domains: Domains::Any }
     }
 
     /// Returns the users that a name in a policy matches: the user with this identity at the

@@ -43,18 +43,12 @@ pub(super) fn parse_protocol(text: &str) -> Result<u8, PortError> {
     }
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if !is_number {
-        return Err(PortError::UnknownProtocol {
-            text: text.to_owned(),
-        });
+        return Err(PortError::UnknownProtocol { text: text.to_owned() });
     }
     if text.starts_with('0') {
-        return Err(PortError::LeadingZero {
-            text: text.to_owned(),
-        });
+        return Err(PortError::LeadingZero { text: text.to_owned() });
     }
-    text.parse().map_err(|_| PortError::ProtocolTooLarge {
-        text: text.to_owned(),
-    })
+    text.parse().map_err(|_| PortError::ProtocolTooLarge { text: text.to_owned() })
 }
 
 /// Returns the name of a protocol, or its number if it has no name.
@@ -68,9 +62,7 @@ pub(super) fn parse_ports(text: &str) -> Result<Vec<PortRange>, PortError> {
     if text == "*" {
         return Ok(vec![PortRange::ANY]);
     }
-    text.split(',')
-        .map(|part| parse_range(part, text))
-        .collect()
+    text.split(',').map(|part| parse_range(part, text)).collect()
 }
 
 fn parse_range(part: &str, all: &str) -> Result<PortRange, PortError> {
@@ -84,10 +76,7 @@ fn parse_range(part: &str, all: &str) -> Result<PortRange, PortError> {
             if port == 0 {
                 return Err(PortError::PortZero(list()));
             }
-            Ok(PortRange {
-                first: port,
-                last: port,
-            })
+            Ok(PortRange { first: port, last: port })
         }
         [first, last] => {
             let Some(first) = parse_port(first)? else {
@@ -113,9 +102,7 @@ fn parse_port(text: &str) -> Result<Option<u16>, PortError> {
     }
     match text.parse() {
         Ok(port) => Ok(Some(port)),
-        Err(_) => Err(PortError::PortTooLarge {
-            text: text.to_owned(),
-        }),
+        Err(_) => Err(PortError::PortTooLarge { text: text.to_owned() }),
     }
 }
 
@@ -123,9 +110,7 @@ fn parse_port(text: &str) -> Result<Option<u16>, PortError> {
 /// length follows.
 pub(super) fn split_ports(text: &str) -> Result<(String, &str), PortError> {
     let Some((selector, ports)) = text.rsplit_once(':') else {
-        return Err(PortError::NoColon {
-            text: text.to_owned(),
-        });
+        return Err(PortError::NoColon { text: text.to_owned() });
     };
     if ports.is_empty() {
         return Err(PortError::NoPorts);
@@ -205,18 +190,8 @@ mod tests {
             parse_ports("0").unwrap_err().to_string(),
             "port range \"0\": first port must be >0, or use '*' for wildcard"
         );
-        assert!(
-            parse_ports("9-1")
-                .unwrap_err()
-                .to_string()
-                .contains("greater than last")
-        );
-        assert!(
-            parse_ports("65536")
-                .unwrap_err()
-                .to_string()
-                .contains("out of range")
-        );
+        assert!(parse_ports("9-1").unwrap_err().to_string().contains("greater than last"));
+        assert!(parse_ports("65536").unwrap_err().to_string().contains("out of range"));
     }
 
     #[test]
@@ -226,30 +201,10 @@ mod tests {
         assert_eq!(split("[fd7a::1]:22").unwrap(), "fd7a::1 22");
         assert_eq!(split("[fd7a::]/64:*").unwrap(), "fd7a::/64 *");
         assert_eq!(split("fd7a::1:22").unwrap(), "fd7a::1 22");
-        assert!(
-            split("[10.0.0.1]:22")
-                .unwrap_err()
-                .to_string()
-                .contains("square")
-        );
-        assert!(
-            split("host")
-                .unwrap_err()
-                .to_string()
-                .contains("contain a colon")
-        );
-        assert!(
-            split("host:")
-                .unwrap_err()
-                .to_string()
-                .contains("cannot end")
-        );
-        assert!(
-            split(":22")
-                .unwrap_err()
-                .to_string()
-                .contains("cannot start")
-        );
+        assert!(split("[10.0.0.1]:22").unwrap_err().to_string().contains("square"));
+        assert!(split("host").unwrap_err().to_string().contains("contain a colon"));
+        assert!(split("host:").unwrap_err().to_string().contains("cannot end"));
+        assert!(split(":22").unwrap_err().to_string().contains("cannot start"));
     }
 
     #[test]
@@ -257,17 +212,7 @@ mod tests {
         assert_eq!(parse_protocol("tcp"), parse_protocol("6"));
         assert_eq!(protocol_name(4), "ipv4");
         assert_eq!(protocol_name(200), "200");
-        assert!(
-            parse_protocol("06")
-                .unwrap_err()
-                .to_string()
-                .contains("leading 0")
-        );
-        assert!(
-            parse_protocol("256")
-                .unwrap_err()
-                .to_string()
-                .contains("out of range")
-        );
+        assert!(parse_protocol("06").unwrap_err().to_string().contains("leading 0"));
+        assert!(parse_protocol("256").unwrap_err().to_string().contains("out of range"));
     }
 }

@@ -191,9 +191,9 @@ impl Condition {
                 })
             }
             Setter::Administrator => None,
-            Setter::Unsupported => Some(format!(
-                "{attribute:?} is not set on any node: no node can match"
-            )),
+            Setter::Unsupported => {
+                Some(format!("{attribute:?} is not set on any node: no node can match"))
+            }
             Setter::Node => Some(format!(
                 "nodes can set {attribute:?} themselves: for a value that only administrators \
                  set, use another namespace, such as custom:"
@@ -207,9 +207,9 @@ impl Condition {
         let (_, values) = VALUES.iter().find(|(name, _)| name == attribute)?;
         let (literals, _) = self.comparison.literals();
         literals.iter().find_map(|literal| match literal {
-            Literal::Text(text) if !values.split(", ").any(|value| value == text) => Some(format!(
-                "{attribute} is never {text:?}; its values are {values}"
-            )),
+            Literal::Text(text) if !values.split(", ").any(|value| value == text) => {
+                Some(format!("{attribute} is never {text:?}; its values are {values}"))
+            }
             Literal::Text(_) | Literal::Number(_) | Literal::Bool(_) => None,
         })
     }
@@ -271,11 +271,7 @@ mod tests {
 
     #[test]
     fn only_not_set_is_met_by_a_missing_attribute() {
-        for condition in [
-            "node:os != 'linux'",
-            "node:os NOT IN ['linux']",
-            "node:os IS SET",
-        ] {
+        for condition in ["node:os != 'linux'", "node:os NOT IN ['linux']", "node:os IS SET"] {
             assert!(!holds(condition, None), "{condition}");
         }
         assert!(holds("node:os NOT SET", None));

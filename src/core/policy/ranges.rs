@@ -40,11 +40,7 @@ pub(super) fn everything() -> &'static AddressSet {
 }
 
 fn fixed(prefixes: &[&str]) -> AddressSet {
-    AddressSet::of(
-        prefixes
-            .iter()
-            .filter_map(|text| text.parse::<IpNet>().ok()),
-    )
+    AddressSet::of(prefixes.iter().filter_map(|text| text.parse::<IpNet>().ok()))
 }
 
 /// Returns true if the addresses cover the internet, in one address family or in both.

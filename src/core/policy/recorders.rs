@@ -50,9 +50,7 @@ pub(super) fn addresses(table: &NodeTable, recorders: &NodeSet) -> Vec<String> {
         addresses.map(move |address| (node.rank.availability, *address))
     });
     let ranked = BTreeSet::from_iter(ranked).into_iter();
-    ranked
-        .map(|(_, address)| SocketAddr::new(address, RECORDER_PORT).to_string())
-        .collect()
+    ranked.map(|(_, address)| SocketAddr::new(address, RECORDER_PORT).to_string()).collect()
 }
 
 impl Engine {
@@ -61,9 +59,7 @@ impl Engine {
         if self.plan.capability_recorders.is_empty() {
             return;
         }
-        let grants = filter
-            .iter_mut()
-            .flat_map(|rule| rule.cap_grant.iter_mut().flatten());
+        let grants = filter.iter_mut().flat_map(|rule| rule.cap_grant.iter_mut().flatten());
         let values = grants.filter_map(|grant| grant.cap_map.get_mut(KUBERNETES));
         for value in values.flatten() {
             let terms = tags_of(value).filter_map(|tag| self.plan.capability_recorders.get(tag));

@@ -14,15 +14,9 @@ use super::selector::Selector;
 /// none, and removes no tag.
 pub fn references(text: &str, state: &State) -> PolicyReferences {
     let Ok(document) = Document::parse(text, &PolicyUsers::default()) else {
-        return PolicyReferences {
-            defines_all_tags: true,
-            ..PolicyReferences::default()
-        };
+        return PolicyReferences { defines_all_tags: true, ..PolicyReferences::default() };
     };
-    let regions = document
-        .derp_map
-        .iter()
-        .flat_map(|map| map.regions.values());
+    let regions = document.derp_map.iter().flat_map(|map| map.regions.values());
     let relays = regions.flatten().flat_map(|region| &region.nodes);
     let mut prefixes = prefixes(&document);
     prefixes.retain(|prefix| state.overlaps_tailnet(*prefix));
@@ -45,9 +39,7 @@ fn users(document: &Document) -> BTreeSet<String> {
         Some(token)
     });
     let tokens = members.chain(named);
-    tokens
-        .map(|it| local_name(it).to_ascii_lowercase())
-        .collect()
+    tokens.map(|it| local_name(it).to_ascii_lowercase()).collect()
 }
 
 fn prefixes(document: &Document) -> BTreeSet<IpNet> {
@@ -75,10 +67,7 @@ fn services(document: &Document) -> Vec<ServiceReference> {
         Some(name)
     });
     let mut services = BTreeMap::from_iter(named.map(|name| (name, Vec::new())));
-    for (name, hosts) in approvers
-        .iter()
-        .filter(|it| it.0.starts_with(SERVICE_PREFIX))
-    {
+    for (name, hosts) in approvers.iter().filter(|it| it.0.starts_with(SERVICE_PREFIX)) {
         let tags = hosts.iter().filter_map(|host| {
             let Selector::Tag(tag) = &host.selector else {
                 return None;
@@ -87,9 +76,7 @@ fn services(document: &Document) -> Vec<ServiceReference> {
         });
         services.entry(name).or_default().extend(tags);
     }
-    let reference = |(name, host_tags): (&String, _)| ServiceReference {
-        name: name.clone(),
-        host_tags,
-    };
+    let reference =
+        |(name, host_tags): (&String, _)| ServiceReference { name: name.clone(), host_tags };
     services.into_iter().map(reference).collect()
 }

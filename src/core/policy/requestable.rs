@@ -80,21 +80,10 @@ pub(super) fn lasting_uses(document: &Document, name: &str) -> Vec<PolicyError> 
     let approvers = &document.auto_approvers;
     let owners = document.names.tag_owners.values().flatten();
     let routes = approvers.routes.iter().flat_map(|(_, owners)| owners);
-    let pools = document
-        .node_attrs
-        .iter()
-        .filter(|it| !it.ip_pool.is_empty());
+    let pools = document.node_attrs.iter().filter(|it| !it.ip_pool.is_empty());
     let uses = (owners.map(|it| (it, "own tags")))
-        .chain(
-            routes
-                .chain(&approvers.exit_node)
-                .map(|it| (it, "approve routes")),
-        )
-        .chain(
-            pools
-                .flat_map(|it| &it.target)
-                .map(|it| (it, "have an ipPool")),
-        );
+        .chain(routes.chain(&approvers.exit_node).map(|it| (it, "approve routes")))
+        .chain(pools.flat_map(|it| &it.target).map(|it| (it, "have an ipPool")));
     let own = uses.filter(|(it, _)| matches!(&it.selector, Selector::Group(it) if it == name));
     let error = |(it, what): (&super::LocatedSelector, _)| PolicyError {
         at: it.at,
@@ -117,17 +106,9 @@ mod tests {
         "grants": [{"src": ["group:prod"], "dst": ["bob@"], "ip": ["22"]}]"#;
 
     fn with_access(policy: &str) -> Tailnet {
-        let users = Tailnet::builder()
-            .user("alice")
-            .nodes(1)
-            .user("bob")
-            .nodes(1);
-        let declared = users
-            .with(op::set_policy(policy))
-            .with(op::requestable("group:prod"));
-        declared
-            .with(op::grant_access(1, "group:prod", 60_000))
-            .build()
+        let users = Tailnet::builder().user("alice").nodes(1).user("bob").nodes(1);
+        let declared = users.with(op::set_policy(policy)).with(op::requestable("group:prod"));
+        declared.with(op::grant_access(1, "group:prod", 60_000)).build()
     }
 
     #[test]
@@ -139,10 +120,7 @@ mod tests {
         let alice = Owner::User(state.user(UserId(1)).unwrap());
         assert!(permissions.owned_tags(alice).is_empty());
         let errors = check(&policy, &state).unwrap_err().to_string();
-        assert!(
-            errors.contains("cannot be requestable and own tags"),
-            "{errors}"
-        );
+        assert!(errors.contains("cannot be requestable and own tags"), "{errors}");
     }
 
     #[test]

@@ -73,8 +73,7 @@ impl ResolvedTerm {
 
     /// Returns the addresses of the nodes that the term names.
     pub(super) fn node_addresses(&self, table: &NodeTable) -> &AddressSet {
-        self.node_addresses
-            .get_or_init(|| self.scope.node_addresses(table))
+        self.node_addresses.get_or_init(|| self.scope.node_addresses(table))
     }
 
     /// Returns the result after nodes have changed; `None` if other routes then lead to the term.
@@ -84,18 +83,15 @@ impl ResolvedTerm {
         is_named: impl Fn(&PolicyNode) -> bool,
         table: &NodeTable,
     ) -> Option<Arc<Self>> {
-        let (mut nodes, mut by_address) = (
-            Cow::Borrowed(&self.scope.nodes),
-            Cow::Borrowed(&self.by_address),
-        );
+        let (mut nodes, mut by_address) =
+            (Cow::Borrowed(&self.scope.nodes), Cow::Borrowed(&self.by_address));
         let mut is_same = true;
         for changed in changed_nodes {
             let (index, new) = (changed.index, changed.new.as_deref());
             let is_addressed = new.is_some_and(|it| contains_node(&self.scope.addresses, it));
-            for (set, is_in) in [
-                (&mut nodes, new.is_some_and(&is_named)),
-                (&mut by_address, is_addressed),
-            ] {
+            for (set, is_in) in
+                [(&mut nodes, new.is_some_and(&is_named)), (&mut by_address, is_addressed)]
+            {
                 if set.contains(index) != is_in {
                     set.to_mut().set(index, is_in);
                     is_same = false;
@@ -190,10 +186,7 @@ impl ResolvedTerms {
             let allowed = allowed.map(|all| postures.conforming((term, all), &named, table));
             Arc::new(resolve_term(term, named, allowed, table))
         });
-        Self {
-            resolved_terms: resolved_terms.collect(),
-            definitions: Arc::clone(&definitions),
-        }
+        Self { resolved_terms: resolved_terms.collect(), definitions: Arc::clone(&definitions) }
     }
 
     /// Updates the terms after nodes or their owners have changed and routes have not. Returns `None`
@@ -205,10 +198,7 @@ impl ResolvedTerms {
         table: &NodeTable,
     ) -> Option<Self> {
         let mut next = self.clone();
-        let all = terms
-            .iter()
-            .zip(&*self.definitions)
-            .zip(&mut next.resolved_terms);
+        let all = terms.iter().zip(&*self.definitions).zip(&mut next.resolved_terms);
         for ((term, definition), resolved) in all {
             let Term::Named(selector, _) = term else {
                 continue;
@@ -247,9 +237,7 @@ impl ResolvedTerms {
         &'a self,
         terms: &'a [TermNo],
     ) -> impl Iterator<Item = &'a Arc<ResolvedTerm>> + Clone {
-        terms
-            .iter()
-            .filter_map(|term| self.resolved_terms.get(*term))
+        terms.iter().filter_map(|term| self.resolved_terms.get(*term))
     }
 
     /// Returns the union of the nodes and addresses of these terms.
@@ -265,10 +253,7 @@ impl ResolvedTerms {
     /// Returns the nodes that the terms match, and the nodes with a subnet route to them.
     pub(super) fn concerned_nodes(&self, terms: &[TermNo]) -> NodeSet {
         let mut nodes = NodeSet::default();
-        for set in self
-            .each(terms)
-            .flat_map(|resolved| resolved.concerned_nodes())
-        {
+        for set in self.each(terms).flat_map(|resolved| resolved.concerned_nodes()) {
             nodes.add(set);
         }
         nodes
@@ -277,10 +262,7 @@ impl ResolvedTerms {
     /// Returns the nodes that one of the terms names, directly or by address.
     pub(super) fn matched_nodes(&self, terms: &[TermNo]) -> NodeSet {
         let mut nodes = NodeSet::default();
-        for set in self
-            .each(terms)
-            .flat_map(|resolved| resolved.matched_nodes())
-        {
+        for set in self.each(terms).flat_map(|resolved| resolved.matched_nodes()) {
             nodes.add(set);
         }
         nodes
@@ -352,21 +334,16 @@ fn resolve_term(
                 ..ResolvedTerm::default()
             };
         }
-        Term::Named(..) => allowed
-            .map(|allowed| named.restricted_to(table, allowed))
-            .unwrap_or(named),
+        Term::Named(..) => {
+            allowed.map(|allowed| named.restricted_to(table, allowed)).unwrap_or(named)
+        }
         Term::Subnets => {
-            let routes = approved_routes
-                .subnet_routes()
-                .map(|route| AddressSet::of([*route]));
+            let routes = approved_routes.subnet_routes().map(|route| AddressSet::of([*route]));
             let routes: Vec<AddressSet> = routes.collect();
             // Each route is a separate entry.
             shown = routes.iter().flat_map(AddressSet::texts).collect();
             let prefixes = routes.iter().flat_map(AddressSet::prefixes);
-            AddressScope {
-                addresses: AddressSet::of(prefixes),
-                ..AddressScope::default()
-            }
+            AddressScope { addresses: AddressSet::of(prefixes), ..AddressScope::default() }
         }
     };
     let routes = approved_routes.overlapping(&scope, table);

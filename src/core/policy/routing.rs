@@ -32,9 +32,8 @@ pub(super) fn routes_of(
         number.is_some_and(|number| class.routes.contains(number))
     };
     let available = primary.iter().chain(&other.exits).copied();
-    let mut routes: BTreeSet<IpNet> = available
-        .filter(|route| visible(route) && !via_routes.exclude.contains(route))
-        .collect();
+    let mut routes: BTreeSet<IpNet> =
+        available.filter(|route| visible(route) && !via_routes.exclude.contains(route)).collect();
     let included = via_routes.include.into_iter();
     routes.extend(
         included.filter(|route| primary.contains(route) || !via_routes.use_primary.contains(route)),

@@ -125,10 +125,7 @@ fn run_plan(
 /// and the attributes of the tailnet's nodes are ignored: the result must not depend on them.
 fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
     let document = runner.document;
-    let tests = document
-        .tests
-        .iter()
-        .map(|test| (&test.attributes, test.at));
+    let tests = document.tests.iter().map(|test| (&test.attributes, test.at));
     let ssh_tests = document.ssh_tests.iter();
     let ssh_tests = ssh_tests.map(|test| (&test.attributes, test.at));
     let mut distinct: Vec<&Attributes> = Vec::new();
@@ -212,12 +209,10 @@ impl TestRunner<'_> {
     }
 
     fn test(&mut self, test: &Test) {
-        let setup = Protocols::parse(&test.proto)
-            .map_err(TestError::from)
-            .and_then(|protocols| {
-                let source = self.resolve(&test.src)?;
-                Ok((protocols, source))
-            });
+        let setup = Protocols::parse(&test.proto).map_err(TestError::from).and_then(|protocols| {
+            let source = self.resolve(&test.src)?;
+            Ok((protocols, source))
+        });
         let (protocols, source) = match setup {
             Ok(setup) => setup,
             Err(error) => return self.fail(test.at, &error.to_string()),
@@ -225,9 +220,8 @@ impl TestRunner<'_> {
         let accept = test.accept.iter().map(|dst| (dst, true));
         let deny = test.deny.iter().map(|dst| (dst, false));
         for (dst, wanted) in accept.chain(deny) {
-            let allowed = self
-                .destination(dst, protocols)
-                .map(|dst| self.allowed(&source, protocols, &dst));
+            let allowed =
+                self.destination(dst, protocols).map(|dst| self.allowed(&source, protocols, &dst));
             let end = || split_ports(dst).map(|(end, _)| end).unwrap_or_default();
             match allowed {
                 Ok(Some(_)) | Err(TestError::Service { .. })
@@ -272,17 +266,13 @@ impl TestRunner<'_> {
         let names = &self.document.names;
         let selector = names
             .parse_selector(text)
-            .map_err(|_| TestError::InvalidSelector {
-                text: text.to_owned(),
-            })?;
+            .map_err(|_| TestError::InvalidSelector { text: text.to_owned() })?;
         if let Selector::Service(name) = selector {
             return Err(TestError::Service { name });
         }
         let resolved = self.selectors.resolved(&selector);
         if resolved.scope.is_empty() {
-            return Err(TestError::NoMatch {
-                text: text.to_owned(),
-            });
+            return Err(TestError::NoMatch { text: text.to_owned() });
         }
         Ok(resolved)
     }
@@ -313,11 +303,7 @@ impl TestRunner<'_> {
             Some(service) if service.address.is_none() => Arc::default(),
             Some(_) | None => self.resolve(&selector)?,
         };
-        Ok(Destination {
-            resolved,
-            service,
-            port,
-        })
+        Ok(Destination { resolved, service, port })
     }
 
     /// Returns true if a name of `hosts` is not a range of addresses.
@@ -329,9 +315,7 @@ impl TestRunner<'_> {
 
 fn matched_nodes(resolved: &ResolvedTerm) -> NodeSet {
     let mut matched = NodeSet::default();
-    resolved
-        .matched_nodes()
-        .for_each(|nodes| matched.add(nodes));
+    resolved.matched_nodes().for_each(|nodes| matched.add(nodes));
     matched
 }
 

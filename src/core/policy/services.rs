@@ -86,9 +86,7 @@ impl HostedService {
     pub(super) fn all(document: &Document, state: &State) -> Vec<Self> {
         let services = state.services();
         let mut all: Vec<Self> = services.iter().cloned().map(Self::without_hosts).collect();
-        let nodes = services
-            .reports()
-            .filter_map(|it| state.node(NodeId(it.node_id)));
+        let nodes = services.reports().filter_map(|it| state.node(NodeId(it.node_id)));
         for node in nodes.filter(|node| node.is_authorized()) {
             for service in services.advertised_by(node.id) {
                 let found = all.binary_search_by_key(&&service.name, |it| &it.service.name);
@@ -103,10 +101,7 @@ impl HostedService {
     }
 
     pub(super) const fn without_hosts(service: Arc<Service>) -> Self {
-        Self {
-            service,
-            hosts: Vec::new(),
-        }
+        Self { service, hosts: Vec::new() }
     }
 
     pub(super) fn has_host(&self, id: NodeId) -> bool {
@@ -160,22 +155,10 @@ pub(super) fn addresses_in_sources(document: &Document, services: &[HostedServic
     }
     let acls = document.acls.iter().flatten().flat_map(|it| &it.src);
     let grants = document.grants.iter().flatten().flat_map(|it| &it.src);
-    let has_addresses = |it: &&Selector| {
-        matches!(
-            it,
-            Selector::Prefix(_) | Selector::Host(_) | Selector::IpSet(_)
-        )
-    };
-    let sources = Vec::from_iter(
-        acls.chain(grants)
-            .map(|it| &it.selector)
-            .filter(has_addresses),
-    );
-    let is_named = |ip: &IpAddr| {
-        sources
-            .iter()
-            .any(|it| names_address(it, *ip, &document.names))
-    };
+    let has_addresses =
+        |it: &&Selector| matches!(it, Selector::Prefix(_) | Selector::Host(_) | Selector::IpSet(_));
+    let sources = Vec::from_iter(acls.chain(grants).map(|it| &it.selector).filter(has_addresses));
+    let is_named = |ip: &IpAddr| sources.iter().any(|it| names_address(it, *ip, &document.names));
     let addresses = services.iter().flat_map(|it| &it.service.addresses);
     AddressSet::of(addresses.copied().filter(is_named).map(Into::into))
 }

@@ -48,8 +48,7 @@ impl<'a> Size<'a> {
             size.add_acl(acl).map_err(|TooLarge| too_large(acl.at))?;
         }
         for grant in document.grants.iter().flatten() {
-            size.add_grant(grant)
-                .map_err(|TooLarge| too_large(grant.at))?;
+            size.add_grant(grant).map_err(|TooLarge| too_large(grant.at))?;
         }
         for rule in document.ssh.iter().flatten() {
             size.add_ssh(rule).map_err(|TooLarge| too_large(rule.at))?;
@@ -107,10 +106,7 @@ impl<'a> Size<'a> {
     ) -> Result<(), TooLarge> {
         for located in selectors {
             let names = postures.iter().map(|name| 1 + name.len() / ENTRY_BYTES);
-            self.add(
-                located.text.len() / ENTRY_BYTES + names.sum::<usize>(),
-                uses.max(1),
-            )?;
+            self.add(located.text.len() / ENTRY_BYTES + names.sum::<usize>(), uses.max(1))?;
             if self.terms.insert((&located.text, postures)) {
                 let members = self.names.groups.get(&located.text).map_or(0, Vec::len);
                 let named = postures.iter().filter_map(|it| self.names.postures.get(it));
@@ -149,10 +145,7 @@ impl<'a> Size<'a> {
         let Selector::IpSet(name) = &located.selector else {
             return 1;
         };
-        self.names
-            .ipsets
-            .get(name)
-            .map_or(1, |set| set.ranges().len().max(1))
+        self.names.ipsets.get(name).map_or(1, |set| set.ranges().len().max(1))
     }
 }
 

@@ -53,10 +53,7 @@ impl Sources {
             let renumbered: Option<_> = source.terms.iter().map(unchanged).collect();
             let format = source.format;
             let known = renumbered.and_then(|terms| known.get(&Source { terms, format }).copied());
-            known.map_or_else(
-                || content_hash(&content(source, terms, table)),
-                |hash| *hash,
-            )
+            known.map_or_else(|| content_hash(&content(source, terms, table)), |hash| *hash)
         });
         Self::grouped(hashes.collect(), plan, terms, table)
     }
@@ -83,11 +80,7 @@ impl Sources {
                 }
             }
         }
-        let mut sources = Self {
-            hashes,
-            same,
-            first: BTreeMap::new(),
-        };
+        let mut sources = Self { hashes, same, first: BTreeMap::new() };
         sources.first = sources.first_rules(plan, terms);
         sources
     }
@@ -100,12 +93,7 @@ impl Sources {
     ) -> BTreeMap<(SourceNo, Option<u8>), usize> {
         let mut first = BTreeMap::new();
         for (number, rule) in plan.rules.iter().enumerate() {
-            let Rule::Ports {
-                source,
-                connections,
-                targets,
-            } = rule
-            else {
+            let Rule::Ports { source, connections, targets } = rule else {
                 continue;
             };
             if has_matches(plan, terms, *source, targets) {
@@ -148,10 +136,7 @@ impl Sources {
 
 /// Returns true if a list matches nothing; rules without sources are ignored.
 pub(super) fn is_empty(plan: &Plan, terms: &ResolvedTerms, source: SourceNo) -> bool {
-    let source = plan
-        .sources
-        .get(source)
-        .map(|source| source.terms.as_slice());
+    let source = plan.sources.get(source).map(|source| source.terms.as_slice());
     let mut terms = terms.each(source.unwrap_or_default());
     terms.all(|resolved| resolved.scope.is_empty())
 }
@@ -176,9 +161,7 @@ fn content_hash(content: &SourceContent) -> u64 {
         SourceContent::Nodes(nodes) => {
             // Faster than the hasher for long sets.
             let mix = |hash: u64, word: &u64| {
-                (hash ^ word)
-                    .wrapping_mul(0x9e37_79b9_7f4a_7c15)
-                    .rotate_left(29)
+                (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29)
             };
             nodes.words().iter().fold(0, mix).hash(&mut hasher);
         }

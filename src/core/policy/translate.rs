@@ -7,15 +7,8 @@ use hydrascale_syntax::{hujson, yaml};
 use serde_json::{Map, Value};
 
 /// Sections that headscale read up to 0.26.
-const OLD_SECTIONS: [&str; 7] = [
-    "acls",
-    "autoApprovers",
-    "groups",
-    "hosts",
-    "ssh",
-    "tagOwners",
-    "tests",
-];
+const OLD_SECTIONS: [&str; 7] =
+    ["acls", "autoApprovers", "groups", "hosts", "ssh", "tagOwners", "tests"];
 
 /// Policy as plain JSON, without its comments. The methods return true if they changed it.
 #[derive(Clone, Debug)]

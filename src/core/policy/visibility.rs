@@ -133,9 +133,7 @@ impl Classes {
         let (links, route_terms) = links(&signature, input.plan);
         let mut peers = NodeSet::default();
         for resolved in resolved_terms(&links, input.terms) {
-            resolved
-                .concerned_nodes()
-                .for_each(|nodes| peers.add(nodes));
+            resolved.concerned_nodes().for_each(|nodes| peers.add(nodes));
         }
         let mut routes = NodeSet::default();
         for resolved in resolved_terms(&route_terms, input.terms) {
@@ -150,21 +148,12 @@ impl Classes {
                 add_via_routes(link, &signature, input, &mut routes);
             }
         }
-        Class {
-            signature,
-            links,
-            route_terms,
-            peers,
-            routes,
-        }
+        Class { signature, links, route_terms, peers, routes }
     }
 
     /// Returns the number of the class of a node.
     pub(super) fn number(&self, index: usize) -> Option<u32> {
-        self.class_of
-            .get(index)
-            .copied()
-            .filter(|class| *class != NONE)
+        self.class_of.get(index).copied().filter(|class| *class != NONE)
     }
 
     /// Returns the class of a node.
@@ -175,12 +164,7 @@ impl Classes {
 
     /// Returns the number of classes with nodes.
     pub(super) fn count(&self) -> usize {
-        let used = NodeSet::of(
-            self.class_of
-                .iter()
-                .filter(|c| **c != NONE)
-                .map(|c| *c as usize),
-        );
+        let used = NodeSet::of(self.class_of.iter().filter(|c| **c != NONE).map(|c| *c as usize));
         used.iter().count()
     }
 }
@@ -244,11 +228,7 @@ fn add_via_peers(
         if !is_in(own) {
             continue;
         }
-        for nodes in input
-            .terms
-            .each(others)
-            .flat_map(|other| other.concerned_nodes())
-        {
+        for nodes in input.terms.each(others).flat_map(|other| other.concerned_nodes()) {
             match only {
                 Some(only) => peers.add_intersection(nodes, only),
                 None => peers.add(nodes),

@@ -113,10 +113,12 @@ impl State {
         if let Some((user, request)) = self.access_request(id) {
             let mut user = user.clone();
             user.access.retain(|it| it.group != request.group);
-            user.access.extend(is_active.then(|| AccessRequest {
-                state: AccessState::Active.into(),
-                ..request.clone()
-            }));
+            user.access.extend(
+                is_active.then(|| AccessRequest {
+                    state: AccessState::Active.into(),
+                    ..request.clone()
+                }),
+            );
             state.set_user(user.id, Some(Arc::new(user)));
         }
         state

@@ -22,23 +22,15 @@ pub(super) struct Pool {
 /// 100.115.92.0/23 (virtual machines of ChromeOS), fd7a:115c:a1e0::53 (its IPv6 counterpart), and
 /// fd7a:115c:a1e0:b1a::/64 (4via6 routes).
 const RESERVED: [(u128, u128); 4] = [
-    range4(
-        Ipv4Addr::new(100, 100, 100, 100),
-        Ipv4Addr::new(100, 100, 100, 100),
-    ),
-    range4(
-        Ipv4Addr::new(100, 115, 92, 0),
-        Ipv4Addr::new(100, 115, 93, 255),
-    ),
+    range4(Ipv4Addr::new(100, 100, 100, 100), Ipv4Addr::new(100, 100, 100, 100)),
+    range4(Ipv4Addr::new(100, 115, 92, 0), Ipv4Addr::new(100, 115, 93, 255)),
     range6(
         Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 0, 0x53),
         Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 0, 0x53),
     ),
     range6(
         Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xb1a, 0, 0, 0, 0),
-        Ipv6Addr::new(
-            0xfd7a, 0x115c, 0xa1e0, 0xb1a, 0xffff, 0xffff, 0xffff, 0xffff,
-        ),
+        Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xb1a, 0xffff, 0xffff, 0xffff, 0xffff),
     ),
 ];
 
@@ -55,11 +47,7 @@ impl Pool {
         Self {
             first: u128::from(prefix.network().to_bits()) + 1,
             last: u128::from(prefix.broadcast().to_bits()).saturating_sub(1),
-            address: |number| {
-                u32::try_from(number)
-                    .ok()
-                    .map(|n| Ipv4Addr::from_bits(n).into())
-            },
+            address: |number| u32::try_from(number).ok().map(|n| Ipv4Addr::from_bits(n).into()),
         }
     }
 
@@ -78,11 +66,7 @@ impl Pool {
         let first = hosts.next()?;
         let (first, last) = range4(first, hosts.next_back().unwrap_or(first));
         let (first, last) = (first.max(self.first), last.min(self.last));
-        (first <= last).then_some(Self {
-            first,
-            last,
-            ..self
-        })
+        (first <= last).then_some(Self { first, last, ..self })
     }
 
     /// Returns the number of addresses, or the greatest `u64` if there are more.
@@ -128,11 +112,7 @@ impl Pool {
 
     /// Returns the first free address from `start` on, wrapping around once.
     fn first_free(&self, start: u128, used: &OrdMap<IpAddr, NodeId>) -> Option<IpAddr> {
-        let start = if (self.first..=self.last).contains(&start) {
-            start
-        } else {
-            self.first
-        };
+        let start = if (self.first..=self.last).contains(&start) { start } else { self.first };
         let behind = self.between(start, self.last, used);
         behind.or_else(|| self.between(self.first, start.saturating_sub(1), used))
     }
@@ -162,9 +142,7 @@ impl Pool {
 }
 
 fn reserved_end(number: u128) -> Option<u128> {
-    let range = RESERVED
-        .iter()
-        .find(|(first, last)| (*first..=*last).contains(&number));
+    let range = RESERVED.iter().find(|(first, last)| (*first..=*last).contains(&number));
     range.map(|(_, last)| *last)
 }
 
@@ -184,9 +162,7 @@ mod tests {
     }
 
     fn used(ips: &[&str]) -> OrdMap<IpAddr, NodeId> {
-        ips.iter()
-            .map(|ip| (ip.parse::<IpAddr>().unwrap(), NodeId(1)))
-            .collect()
+        ips.iter().map(|ip| (ip.parse::<IpAddr>().unwrap(), NodeId(1))).collect()
     }
 
     fn after(pool: &Pool, cursor: &str, taken: &[&str]) -> Option<String> {
@@ -209,17 +185,11 @@ mod tests {
     #[test]
     fn reserved_addresses_are_skipped() {
         let pool = v4("100.64.0.0/10");
-        assert_eq!(
-            after(&pool, "100.100.100.99", &[]).unwrap(),
-            "100.100.100.101"
-        );
+        assert_eq!(after(&pool, "100.100.100.99", &[]).unwrap(), "100.100.100.101");
         assert_eq!(after(&pool, "100.115.91.255", &[]).unwrap(), "100.115.94.0");
         let six = Pool::v6("fd7a:115c:a1e0::/48".parse().unwrap());
         assert_eq!(after(&six, "", &[]).unwrap(), "fd7a:115c:a1e0::1");
-        assert_eq!(
-            after(&six, "fd7a:115c:a1e0::52", &[]).unwrap(),
-            "fd7a:115c:a1e0::54"
-        );
+        assert_eq!(after(&six, "fd7a:115c:a1e0::52", &[]).unwrap(), "fd7a:115c:a1e0::54");
         let via = "fd7a:115c:a1e0:b19:ffff:ffff:ffff:ffff";
         assert_eq!(after(&six, via, &[]).unwrap(), "fd7a:115c:a1e0:b1b::");
     }
@@ -237,12 +207,7 @@ mod tests {
 
     #[test]
     fn a_prefix_without_room_gives_nothing() {
-        for prefix in [
-            "10.0.0.0/32",
-            "10.0.0.0/31",
-            "255.255.255.255/32",
-            "0.0.0.0/32",
-        ] {
+        for prefix in ["10.0.0.0/32", "10.0.0.0/31", "255.255.255.255/32", "0.0.0.0/32"] {
             assert_eq!(after(&v4(prefix), "", &[]), None, "{prefix}");
             assert_eq!(v4(prefix).random(1, &used(&[])), None, "{prefix}");
         }
@@ -256,10 +221,7 @@ mod tests {
         let pool = v4("10.0.0.0/29");
         let taken = used(&["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.5", "10.0.0.6"]);
         for entropy in 0..50 {
-            assert_eq!(
-                pool.random(entropy, &taken).unwrap().to_string(),
-                "10.0.0.4"
-            );
+            assert_eq!(pool.random(entropy, &taken).unwrap().to_string(), "10.0.0.4");
         }
         let wide = v4("100.64.0.0/10");
         assert_ne!(wide.random(1, &used(&[])), wide.random(2, &used(&[])));

@@ -161,11 +161,7 @@ impl State {
     /// costs no log entry. Commands applied in the meantime can change the result. Refusals that
     /// need a higher feature level than the lowest are not found.
     pub fn would_refuse(&self, op: &Op, now: Timestamp) -> Option<Refusal> {
-        let ctx = ApplyContext {
-            index: 0,
-            now,
-            level: FEATURE_LEVELS.min,
-        };
+        let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.min };
         let mut txn = Txn::new(self.clone(), &ctx);
         txn.process_deadlines();
         match txn.run(op, 0) {
@@ -197,14 +193,7 @@ impl Txn<'_> {
         let set_time = self.set_time;
         let (new, writes, change) = self.finish();
         *state = new;
-        Applied {
-            outcome: Outcome {
-                result: Some(result),
-            },
-            writes,
-            change,
-            set_time,
-        }
+        Applied { outcome: Outcome { result: Some(result) }, writes, change, set_time }
     }
 
     fn run(&mut self, op: &Op, position: u32) -> outcome::Result {
@@ -236,10 +225,7 @@ impl Txn<'_> {
     fn audited(&mut self, audited: &Audited, position: u32) -> OpResult {
         let op = audited.command.as_ref().and_then(|inner| inner.op.as_ref());
         let (Some(op), Some(entry)) = (op, &audited.entry) else {
-            return Err(refuse(
-                RefusalCode::Invalid,
-                reason::audited_command_incomplete(),
-            ));
+            return Err(refuse(RefusalCode::Invalid, reason::audited_command_incomplete()));
         };
         let before = self.state.clone();
         let done = match &audited.caller {
@@ -247,14 +233,9 @@ impl Txn<'_> {
             None => self.dispatch(op, position),
         }?;
         // `tailscale up --client-id` creates a key for each join.
-        let credential = audited
-            .caller
-            .as_ref()
-            .and_then(|it| it.credential.as_ref());
-        let is_of_joins = matches!(
-            (credential, op),
-            (Some(Credential::OauthToken(_)), Op::CreatePreAuthKey(_))
-        );
+        let credential = audited.caller.as_ref().and_then(|it| it.credential.as_ref());
+        let is_of_joins =
+            matches!((credential, op), (Some(Credential::OauthToken(_)), Op::CreatePreAuthKey(_)));
         self.audit(entry, &before, done, is_of_joins)
     }
 
@@ -276,10 +257,9 @@ impl Txn<'_> {
             Op::SetRelaySilent(op) => self.set_relay_silent(op),
             Op::SetAcmeMode(op) => self.set_acme_mode(op),
             Op::ImportRows(op) => self.import_rows(op),
-            _ if self.state.tailnet.is_none() => Err(refuse(
-                RefusalCode::Precondition,
-                reason::tailnet_not_initialised(),
-            )),
+            _ if self.state.tailnet.is_none() => {
+                Err(refuse(RefusalCode::Precondition, reason::tailnet_not_initialised()))
+            }
             Op::CreateTailnet(op) => self.create_tailnet(op),
             Op::UpdateTailnet(op) => self.update_tailnet(op),
             Op::DeleteTailnet(op) => self.delete_tailnet(op),

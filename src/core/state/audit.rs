@@ -87,10 +87,7 @@ impl AuditChain {
 
 /// Returns the value that the field `hash` of this record must have.
 pub fn audit_hash(row: &AuditRow) -> Bytes {
-    let without_hash = AuditRow {
-        hash: Bytes::new(),
-        ..row.clone()
-    };
+    let without_hash = AuditRow { hash: Bytes::new(), ..row.clone() };
     Bytes::copy_from_slice(blake3::hash(&without_hash.encode_to_vec()).as_bytes())
 }
 
@@ -191,11 +188,7 @@ mod tests {
     }
 
     fn excess(log: &AuditLog, before_ms: i64, bytes_max: u64) -> Vec<u64> {
-        let limits = TrimAudit {
-            before_ms,
-            bytes_max,
-            replica_id: 1,
-        };
+        let limits = TrimAudit { before_ms, bytes_max, replica_id: 1 };
         log.excess(&limits).collect()
     }
 

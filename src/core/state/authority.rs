@@ -36,14 +36,7 @@ impl Authority {
     pub const UNLIMITED: Self = Self::of_rights(Rights::UNLIMITED);
 
     const fn of_rights(rights: Rights) -> Self {
-        Self {
-            rights,
-            roles: rights,
-            user: None,
-            is_session: false,
-            tags: None,
-            users: None,
-        }
+        Self { rights, roles: rights, user: None, is_session: false, tags: None, users: None }
     }
 
     /// Returns the authority that a caller has now; `None` if its credential does not exist. The
@@ -85,9 +78,7 @@ impl Authority {
     /// Returns true if the creator of an entity is the local socket, or still exists and has all
     /// rights of the entity.
     pub(super) fn creator_covers(state: &State, entity: &Entity) -> bool {
-        let creator = state
-            .creation(entity)
-            .and_then(|it| it.creator.parse().ok());
+        let creator = state.creation(entity).and_then(|it| it.creator.parse().ok());
         let own = match creator {
             None => return true,
             Some(Entity::User(id)) => state.user(id).map(|user| Self::of_user(user)),
@@ -138,10 +129,8 @@ impl Authority {
             return Self::of_owner(None, []);
         }
         let mut all = Self::of_key(state, key);
-        if let Some((users, own)) = all
-            .users
-            .as_mut()
-            .zip(key.user_id.and_then(|it| state.user(it)))
+        if let Some((users, own)) =
+            all.users.as_mut().zip(key.user_id.and_then(|it| state.user(it)))
         {
             let own = Self::of_user(own);
             users.retain(|user| own.lack_of_user(state, *user).is_none());
@@ -283,10 +272,7 @@ impl Authority {
     fn lack_of_user(&self, state: &State, id: UserId) -> Option<Reason> {
         match &self.users {
             Some(users) if users.contains(&id) => None,
-            Some(_) => Some(reason::limit_excludes(
-                format_args!("user {id}"),
-                self.limit_text(),
-            )),
+            Some(_) => Some(reason::limit_excludes(format_args!("user {id}"), self.limit_text())),
             None if self.user == Some(id) || is_planted(Bug::RoleNotCompared) => None,
             None => self.lack_of_role(state.user(id)?.role),
         }

@@ -40,9 +40,7 @@ impl State {
     pub fn limits_nodes(&self) -> bool {
         let settings = self.settings();
         settings.is_some_and(|it| it.nodes_per_user_max != 0 || it.nodes_per_key_max != 0)
-            || self
-                .quota(Quota::Nodes)
-                .is_some_and(|max| self.nodes.len() as u64 >= max)
+            || self.quota(Quota::Nodes).is_some_and(|max| self.nodes.len() as u64 >= max)
     }
 
     /// Returns the nodes that wait for device approval, in ID order.
@@ -96,11 +94,7 @@ impl User {
     /// Returns the name of the user in the audit log. The ID comes first, because users choose the
     /// rest.
     pub fn audit_name(&self) -> String {
-        let name = if self.email.is_empty() {
-            &self.name
-        } else {
-            &self.email
-        };
+        let name = if self.email.is_empty() { &self.name } else { &self.email };
         format!("user {} ({name})", self.id)
     }
 
@@ -121,8 +115,7 @@ impl User {
 
     /// Returns the end of the user's grace period while it runs.
     pub fn must_log_in_by(&self) -> Option<Timestamp> {
-        self.grace_until
-            .filter(|_| !self.is_suspended_by_provider())
+        self.grace_until.filter(|_| !self.is_suspended_by_provider())
     }
 
     /// Returns the reason of the suspension. Of several, it is the one that a login does not end.

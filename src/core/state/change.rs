@@ -169,25 +169,13 @@ pub struct NodeChange {
 
 impl NodeChange {
     /// Change of a new node.
-    pub(super) const ADDED: Self = Self {
-        added: true,
-        ..Self::NONE
-    };
+    pub(super) const ADDED: Self = Self { added: true, ..Self::NONE };
     /// Change of a deleted node.
-    pub(super) const REMOVED: Self = Self {
-        removed: true,
-        ..Self::NONE
-    };
+    pub(super) const REMOVED: Self = Self { removed: true, ..Self::NONE };
     /// Change of a node that came online or went offline.
-    pub(super) const ONLINE: Self = Self {
-        online: true,
-        ..Self::NONE
-    };
+    pub(super) const ONLINE: Self = Self { online: true, ..Self::NONE };
     /// Change of a node whose key expired.
-    pub(super) const EXPIRY: Self = Self {
-        expiry: true,
-        ..Self::NONE
-    };
+    pub(super) const EXPIRY: Self = Self { expiry: true, ..Self::NONE };
 
     const NONE: Self = Self {
         added: false,
@@ -297,15 +285,9 @@ mod tests {
 
     #[test]
     fn merging_keeps_every_flag_of_both() {
-        let mut first = Change {
-            keys: true,
-            ..Change::default()
-        };
+        let mut first = Change { keys: true, ..Change::default() };
         first.node(NodeId(1), NodeChange::EXPIRY);
-        let mut later = Change {
-            derp_map: true,
-            ..Change::default()
-        };
+        let mut later = Change { derp_map: true, ..Change::default() };
         later.node(NodeId(1), NodeChange::ONLINE);
         later.node(NodeId(2), NodeChange::ADDED);
         first.merge(later);

@@ -23,19 +23,13 @@ pub(super) struct FieldError(pub(super) Reason);
 
 impl From<v1::MapStreamNo> for MapStreamNo {
     fn from(no: v1::MapStreamNo) -> Self {
-        Self {
-            index: no.index,
-            position: no.position,
-        }
+        Self { index: no.index, position: no.position }
     }
 }
 
 impl From<MapStreamNo> for v1::MapStreamNo {
     fn from(no: MapStreamNo) -> Self {
-        Self {
-            index: no.index,
-            position: no.position,
-        }
+        Self { index: no.index, position: no.position }
     }
 }
 
@@ -73,14 +67,8 @@ pub(super) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, F
 
 pub(super) fn settings_to_proto(settings: &Settings) -> v1::Settings {
     v1::Settings {
-        ipv4_prefix: settings
-            .ipv4_prefix
-            .map(|net| net.to_string())
-            .unwrap_or_default(),
-        ipv6_prefix: settings
-            .ipv6_prefix
-            .map(|net| net.to_string())
-            .unwrap_or_default(),
+        ipv4_prefix: settings.ipv4_prefix.map(|net| net.to_string()).unwrap_or_default(),
+        ipv6_prefix: settings.ipv6_prefix.map(|net| net.to_string()).unwrap_or_default(),
         random_allocation: settings.random_allocation,
         ephemeral_inactivity_ms: millis(settings.ephemeral_inactivity),
         node_expiry_ms: settings.node_expiry.map_or(0, millis),
@@ -158,15 +146,12 @@ pub(super) fn endpoints_from_proto(
     }
     let kinds = endpoints.types.iter().copied().chain(std::iter::repeat(0));
     let pairs = endpoints.addresses.iter().zip(kinds);
-    pairs
-        .map(|(address, kind)| endpoint(address, kind))
-        .collect()
+    pairs.map(|(address, kind)| endpoint(address, kind)).collect()
 }
 
 fn endpoint(address: &str, kind: u32) -> Result<Endpoint, FieldError> {
-    let addr: SocketAddr = address
-        .parse()
-        .map_err(|_| FieldError(reason::endpoint_invalid(address)))?;
+    let addr: SocketAddr =
+        address.parse().map_err(|_| FieldError(reason::endpoint_invalid(address)))?;
     let kind =
         u8::try_from(kind).map_err(|_| FieldError(reason::endpoint_type_too_large(kind, addr)))?;
     Ok(Endpoint { addr, kind })
@@ -174,14 +159,8 @@ fn endpoint(address: &str, kind: u32) -> Result<Endpoint, FieldError> {
 
 pub(super) fn endpoints_to_proto(endpoints: &[Endpoint]) -> v1::Endpoints {
     v1::Endpoints {
-        addresses: endpoints
-            .iter()
-            .map(|endpoint| endpoint.addr.to_string())
-            .collect(),
-        types: endpoints
-            .iter()
-            .map(|endpoint| u32::from(endpoint.kind))
-            .collect(),
+        addresses: endpoints.iter().map(|endpoint| endpoint.addr.to_string()).collect(),
+        types: endpoints.iter().map(|endpoint| u32::from(endpoint.kind)).collect(),
     }
 }
 
@@ -189,9 +168,7 @@ fn prefix<T: std::str::FromStr>(field: &str, text: &str) -> Result<Option<T>, Fi
     if text.is_empty() {
         return Ok(None);
     }
-    let parsed = text
-        .parse()
-        .map_err(|_| FieldError(reason::prefix_invalid(field, text)))?;
+    let parsed = text.parse().map_err(|_| FieldError(reason::prefix_invalid(field, text)))?;
     Ok(Some(parsed))
 }
 
@@ -221,59 +198,20 @@ mod tests {
 
     #[test]
     fn settings_round_trip_and_lose_host_bits() {
-        let wire = v1::Settings {
-            ipv6_prefix: "fd7a:115c:a1e0::7/48".into(),
-            ..settings()
-        };
+        let wire = v1::Settings { ipv6_prefix: "fd7a:115c:a1e0::7/48".into(), ..settings() };
         let decoded = settings_from_proto(&wire).unwrap();
-        assert_eq!(
-            decoded.ipv6_prefix.unwrap().to_string(),
-            "fd7a:115c:a1e0::/48"
-        );
-        assert_eq!(
-            settings_from_proto(&settings_to_proto(&decoded)),
-            Ok(decoded)
-        );
+        assert_eq!(decoded.ipv6_prefix.unwrap().to_string(), "fd7a:115c:a1e0::/48");
+        assert_eq!(settings_from_proto(&settings_to_proto(&decoded)), Ok(decoded));
     }
 
     #[test]
     fn bad_settings_name_the_field() {
         let cases = [
-            (
-                v1::Settings {
-                    ipv4_prefix: String::new(),
-                    ..settings()
-                },
-                "ipv4_prefix",
-            ),
-            (
-                v1::Settings {
-                    ipv4_prefix: "fd7a::/48".into(),
-                    ..settings()
-                },
-                "ipv4_prefix",
-            ),
-            (
-                v1::Settings {
-                    ipv6_prefix: "nonsense".into(),
-                    ..settings()
-                },
-                "ipv6_prefix",
-            ),
-            (
-                v1::Settings {
-                    login_ttl_ms: 0,
-                    ..settings()
-                },
-                "login_ttl_ms",
-            ),
-            (
-                v1::Settings {
-                    ephemeral_inactivity_ms: 0,
-                    ..settings()
-                },
-                "ephemeral_inactivity_ms",
-            ),
+            (v1::Settings { ipv4_prefix: String::new(), ..settings() }, "ipv4_prefix"),
+            (v1::Settings { ipv4_prefix: "fd7a::/48".into(), ..settings() }, "ipv4_prefix"),
+            (v1::Settings { ipv6_prefix: "nonsense".into(), ..settings() }, "ipv6_prefix"),
+            (v1::Settings { login_ttl_ms: 0, ..settings() }, "login_ttl_ms"),
+            (v1::Settings { ephemeral_inactivity_ms: 0, ..settings() }, "ephemeral_inactivity_ms"),
         ];
         for (wire, field) in cases {
             let error = settings_from_proto(&wire).unwrap_err();
@@ -283,10 +221,7 @@ mod tests {
 
     #[test]
     fn endpoints_without_types_are_of_unknown_type() {
-        let wire = v1::Endpoints {
-            addresses: vec!["[::1]:9".into()],
-            types: vec![],
-        };
+        let wire = v1::Endpoints { addresses: vec!["[::1]:9".into()], types: vec![] };
         let decoded = endpoints_from_proto(&wire).unwrap();
         assert_eq!(decoded[0].kind, 0);
         assert_eq!(endpoints_to_proto(&decoded).addresses, wire.addresses);
@@ -294,23 +229,9 @@ mod tests {
 
     #[test]
     fn malformed_and_too_many_endpoints_are_refused() {
-        let wire = v1::Endpoints {
-            addresses: vec!["192.0.2.1".into()],
-            types: vec![],
-        };
-        assert!(
-            endpoints_from_proto(&wire)
-                .unwrap_err()
-                .to_string()
-                .contains("192.0.2.1")
-        );
+        let wire = v1::Endpoints { addresses: vec!["192.0.2.1".into()], types: vec![] };
+        assert!(endpoints_from_proto(&wire).unwrap_err().to_string().contains("192.0.2.1"));
         let many = vec!["192.0.2.1:1".to_owned(); MAX_ENDPOINTS + 1];
-        assert!(
-            endpoints_from_proto(&v1::Endpoints {
-                addresses: many,
-                types: vec![]
-            })
-            .is_err()
-        );
+        assert!(endpoints_from_proto(&v1::Endpoints { addresses: many, types: vec![] }).is_err());
     }
 }

@@ -217,8 +217,7 @@ impl State {
 
     /// Returns true if a user is deleted, or is suspended for more than a lapsed session.
     pub fn has_left(&self, user: UserId) -> bool {
-        self.user(user)
-            .is_none_or(|user| user.is_suspended() && !user.is_signed_out())
+        self.user(user).is_none_or(|user| user.is_suspended() && !user.is_signed_out())
     }
 
     /// Returns true if a pre-auth key admits no node at present because of a user. A key without
@@ -229,10 +228,7 @@ impl State {
         let user = key.user_id.filter(|_| !key.is_tagged());
         let user = user.and_then(|id| self.user(id));
         user.is_some_and(|user| !user.is_confirmed())
-            || person
-                .into_iter()
-                .chain(key.user_id)
-                .any(|it| self.has_left(it))
+            || person.into_iter().chain(key.user_id).any(|it| self.has_left(it))
     }
 
     /// Returns the message for a client whose key is stopped.

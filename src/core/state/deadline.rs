@@ -67,10 +67,7 @@ impl Deadlines {
     /// Returns the nodes whose keys expire at exactly this time.
     pub(super) fn expiries_at(&self, at: Timestamp) -> impl Iterator<Item = NodeId> + '_ {
         let from = (at, Deadline::Expiry(NodeId(0)));
-        let same = self
-            .order
-            .range(from..)
-            .take_while(move |(time, _)| *time == at);
+        let same = self.order.range(from..).take_while(move |(time, _)| *time == at);
         same.filter_map(|(_, deadline)| match deadline {
             Deadline::Expiry(id) => Some(*id),
             Deadline::Login(_)
@@ -95,9 +92,6 @@ impl Deadlines {
 
     /// Returns the earliest change if it is due.
     pub(super) fn first(&self, now: Timestamp) -> Option<Deadline> {
-        self.order
-            .get_min()
-            .filter(|(at, _)| *at <= now)
-            .map(|(_, deadline)| deadline.clone())
+        self.order.get_min().filter(|(at, _)| *at <= now).map(|(_, deadline)| deadline.clone())
     }
 }

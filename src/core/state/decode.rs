@@ -32,12 +32,8 @@ pub(super) fn tailnet(row: v1::TailnetRow) -> Result<Tailnet, RowError> {
         last_access_request_id: row.last_access_request_id,
         last_tailnet_id: row.last_tailnet_id,
         refresh_rounds: row.refresh_rounds,
-        last_ipv4: optional(&row.last_ipv4, |ip| {
-            array("last_ipv4", ip).map(Ipv4Addr::from)
-        })?,
-        last_ipv6: optional(&row.last_ipv6, |ip| {
-            array::<16>("last_ipv6", ip).map(Ipv6Addr::from)
-        })?,
+        last_ipv4: optional(&row.last_ipv4, |ip| array("last_ipv4", ip).map(Ipv4Addr::from))?,
+        last_ipv6: optional(&row.last_ipv6, |ip| array::<16>("last_ipv6", ip).map(Ipv6Addr::from))?,
         announced_until: Timestamp::from_unix_ms(row.now_ms),
         observed: row.observed,
     })
@@ -77,11 +73,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         let routes: Result<Vec<_>, _> = texts.iter().map(|route| route.parse()).collect();
         routes.map_err(|_| RowError::Field("routes"))
     };
-    let learned = row
-        .learned
-        .as_ref()
-        .map(crate::LearnedRoutes::try_from)
-        .transpose();
+    let learned = row.learned.as_ref().map(crate::LearnedRoutes::try_from).transpose();
     Ok(Node {
         id: NodeId(row.id),
         machine_key: MachineKey::from_bytes(array("machine_key", &row.machine_key)?),
@@ -102,9 +94,7 @@ pub(super) fn node(row: v1::NodeRow) -> Result<Node, RowError> {
         withdrawn_routes: routes(&row.withdrawn_routes)?,
         routes_as_written: row.routes_as_written,
         routes_set_under: row.routes_set_under,
-        learned: learned
-            .map_err(|_| RowError::Field("learned"))?
-            .map(Arc::new),
+        learned: learned.map_err(|_| RowError::Field("learned"))?.map(Arc::new),
         attributes: NodeAttributes(row.attributes.into()),
         awaits_approval: row.awaits_approval,
         approval_revoked: row.approval_revoked,
@@ -252,20 +242,12 @@ pub(super) fn extra_records(row: v1::ExtraRecordsRow) -> ExtraRecords {
 }
 
 pub(super) fn extra_record(record: v1::ExtraRecord) -> DnsRecord {
-    DnsRecord {
-        name: record.name,
-        r#type: record.kind,
-        value: record.value,
-    }
+    DnsRecord { name: record.name, r#type: record.kind, value: record.value }
 }
 
 pub(super) fn replica(row: v1::ReplicaRow) -> Result<Replica, RowError> {
     let relay = |field, relay: Option<v1::Relay>| {
-        relay
-            .as_ref()
-            .map(relay_from_proto)
-            .transpose()
-            .map_err(|_| RowError::Field(field))
+        relay.as_ref().map(relay_from_proto).transpose().map_err(|_| RowError::Field(field))
     };
     let ended = row.ended.iter();
     Ok(Replica {
@@ -298,11 +280,7 @@ fn optional<T>(
     bytes: &Bytes,
     read: impl FnOnce(&[u8]) -> Result<T, RowError>,
 ) -> Result<Option<T>, RowError> {
-    if bytes.is_empty() {
-        Ok(None)
-    } else {
-        read(bytes).map(Some)
-    }
+    if bytes.is_empty() { Ok(None) } else { read(bytes).map(Some) }
 }
 
 fn address<T: std::str::FromStr>(field: &'static str, text: &str) -> Result<Option<T>, RowError> {

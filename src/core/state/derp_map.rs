@@ -38,11 +38,8 @@ impl State {
     pub fn derp_map_hiding(&self, is_hidden: impl Fn(RegionId) -> bool) -> DerpMap {
         let mut ring = self.replicas_with_own_relay();
         ring.retain(|replica| !replica.region_id.is_some_and(&is_hidden));
-        let mut regions: BTreeMap<RegionId, DerpRegion> = self
-            .replicas
-            .values()
-            .filter_map(|replica| self.region(replica, &ring))
-            .collect();
+        let mut regions: BTreeMap<RegionId, DerpRegion> =
+            self.replicas.values().filter_map(|replica| self.region(replica, &ring)).collect();
         let score = |replica: &Replica| match is_avoided(replica) {
             true => SCORE_DOWN,
             false => SCORE_UP,
@@ -57,9 +54,7 @@ impl State {
         let scores = removed.chain(scores).collect();
         self.add_outside_regions(&mut regions);
         DerpMap {
-            home_params: Some(DerpHomeParams {
-                region_score: Some(scores),
-            }),
+            home_params: Some(DerpHomeParams { region_score: Some(scores) }),
             regions: Some(regions),
             omit_default_regions: true,
         }
@@ -115,27 +110,17 @@ impl State {
     /// Returns true if the region belongs to a relay that no longer runs.
     pub(super) fn is_retired_region(&self, region: RegionId) -> bool {
         let replica = self.index.replica_by_region.get(&region);
-        replica
-            .and_then(|id| self.replicas.get(id))
-            .is_some_and(|replica| replica.relay.is_none())
+        replica.and_then(|id| self.replicas.get(id)).is_some_and(|replica| replica.relay.is_none())
     }
 
     fn region(&self, replica: &Replica, ring: &[&Replica]) -> Option<(RegionId, DerpRegion)> {
         let id = replica.region_id?;
-        let retired = || {
-            replica
-                .retired_relay
-                .as_ref()
-                .filter(|_| self.index.nodes_by_home.contains_key(id))
-        };
+        let retired =
+            || replica.retired_relay.as_ref().filter(|_| self.index.nodes_by_home.contains_key(id));
         let relay = replica.relay.as_ref().or_else(retired)?;
         let or_name = |text: &str| {
             let text = if text.is_empty() { &replica.name } else { text };
-            if text.is_empty() {
-                format!("r{}", replica.id)
-            } else {
-                text.to_owned()
-            }
+            if text.is_empty() { format!("r{}", replica.id) } else { text.to_owned() }
         };
         let order = dial_order(replica, ring);
         let mut relays = order.iter().filter_map(|it| it.relay.as_ref());
@@ -208,10 +193,7 @@ mod tests {
     fn a_drained_replica_repels_until_it_is_undrained() {
         let mut net = Tailnet::new();
         net.replica_up(1, 1);
-        let drain = |drained| hydrascale_proto::state::v1::DrainReplica {
-            replica_id: 1,
-            drained,
-        };
+        let drain = |drained| hydrascale_proto::state::v1::DrainReplica { replica_id: 1, drained };
         assert!(net.ok(drain(true)).change.derp_map);
         assert!(json(&net).contains(r#"{"900":10000.0}"#));
         assert!(net.ok(drain(false)).change.derp_map);

@@ -33,12 +33,7 @@ impl DerpSources {
         for source in &row.sources {
             all.append(&mut serde_json::from_str(&source.regions_json).ok()?);
         }
-        let regions = all
-            .into_iter()
-            .filter_map(|(id, region)| Some((id, region?)));
-        Some(Self {
-            row,
-            regions: regions.collect(),
-        })
+        let regions = all.into_iter().filter_map(|(id, region)| Some((id, region?)));
+        Some(Self { row, regions: regions.collect() })
     }
 }

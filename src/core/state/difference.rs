@@ -14,19 +14,12 @@ impl State {
     /// that exist, are online, connected or duplicated in only one of the states.
     pub fn differing_nodes(&self, other: &Self) -> BTreeSet<NodeId> {
         let mut ids = differing(&self.nodes, &other.nodes, Arc::ptr_eq);
-        ids.extend(differing(
-            &self.map_streams,
-            &other.map_streams,
-            |one, other| {
-                one.processes.duplicated_until.is_some()
-                    == other.processes.duplicated_until.is_some()
-            },
-        ));
+        ids.extend(differing(&self.map_streams, &other.map_streams, |one, other| {
+            one.processes.duplicated_until.is_some() == other.processes.duplicated_until.is_some()
+        }));
         let announced = |state: &Self| state.tailnet().map(|tailnet| tailnet.announced_until);
         if announced(self) != announced(other) {
-            let expired = self
-                .nodes()
-                .filter(|it| self.is_connected(it) != other.is_connected(it));
+            let expired = self.nodes().filter(|it| self.is_connected(it) != other.is_connected(it));
             ids.extend(expired.map(|node| node.id));
         }
         let users = BTreeSet::from_iter(self.users.changed_since(&other.users));

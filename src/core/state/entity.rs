@@ -55,16 +55,8 @@ const ID_BYTES_MAX: usize = 80;
 
 impl Entity {
     /// Texts before the first colon.
-    pub const KINDS: [&str; 8] = [
-        "user",
-        "api-key",
-        "auth-key",
-        "client",
-        "webhook",
-        "join-token",
-        "node",
-        "approval",
-    ];
+    pub const KINDS: [&str; 8] =
+        ["user", "api-key", "auth-key", "client", "webhook", "join-token", "node", "approval"];
 
     /// Returns the text before the first colon.
     pub const fn kind(&self) -> &'static str {

@@ -19,10 +19,8 @@ impl Node {
 
     /// Returns true if the node has another name than the one for which it turned Funnel on.
     pub fn has_funnel_for_other_name(&self, base_domain: &str) -> bool {
-        self.funnel_name
-            .split_once('.')
-            .is_some_and(|(label, domain)| {
-                label != self.given_name || !domain.is_empty() && domain != base_domain
-            })
+        self.funnel_name.split_once('.').is_some_and(|(label, domain)| {
+            label != self.given_name || !domain.is_empty() && domain != base_domain
+        })
     }
 }

@@ -118,24 +118,14 @@ pub(super) struct ParsedHostinfo {
 /// Fails if the text is too long or not a Hostinfo.
 pub(super) fn parse(json: &[u8]) -> Result<ParsedHostinfo, FieldError> {
     if json.len() > MAX_HOSTINFO_BYTES {
-        return Err(FieldError(reason::hostinfo_too_long(
-            json.len(),
-            MAX_HOSTINFO_BYTES,
-        )));
+        return Err(FieldError(reason::hostinfo_too_long(json.len(), MAX_HOSTINFO_BYTES)));
     }
-    let json = if matches!(json.trim_ascii(), b"" | b"null") {
-        b"{}"
-    } else {
-        json
-    };
+    let json = if matches!(json.trim_ascii(), b"" | b"null") { b"{}" } else { json };
     if json.trim_ascii_start().first() != Some(&b'{') {
         return Err(FieldError(reason::hostinfo_not_object()));
     }
     let decoded = tailcfg::decode(json).map_err(|_| FieldError(reason::hostinfo_invalid()))?;
-    Ok(ParsedHostinfo {
-        json: json.into(),
-        decoded,
-    })
+    Ok(ParsedHostinfo { json: json.into(), decoded })
 }
 
 /// Parses a client's Hostinfo that replaces the one of `node`. Clients since 1.66 omit a NetInfo
@@ -226,11 +216,6 @@ mod tests {
         assert!(parse(b"{").is_err());
         assert!(parse(b"[]").is_err());
         let long = format!(r#"{{"OS":"{}"}}"#, "x".repeat(MAX_HOSTINFO_BYTES));
-        assert!(
-            parse(long.as_bytes())
-                .unwrap_err()
-                .to_string()
-                .contains("65536")
-        );
+        assert!(parse(long.as_bytes()).unwrap_err().to_string().contains("65536"));
     }
 }

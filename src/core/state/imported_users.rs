@@ -19,10 +19,7 @@ impl State {
             user.email.eq_ignore_ascii_case(email)
                 && segments(&unescape(&user.provider_id)).eq(segments(&wanted))
         });
-        found
-            .next()
-            .filter(|_| found.next().is_none())
-            .map(|user| &**user)
+        found.next().filter(|_| found.next().is_none()).map(|user| &**user)
     }
 }
 

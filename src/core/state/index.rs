@@ -59,10 +59,7 @@ impl<K: Ord + Clone, V: Ord + Clone + Default> OrdMultimap<K, V> {
     /// Returns the values of a key in order. `V::default()` must be the smallest value.
     pub(super) fn get(&self, key: K) -> impl Iterator<Item = &V> + '_ {
         let from = (key.clone(), V::default());
-        self.0
-            .range(from..)
-            .take_while(move |(k, _)| *k == key)
-            .map(|(_, value)| value)
+        self.0.range(from..).take_while(move |(k, _)| *k == key).map(|(_, value)| value)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &(K, V)> {
@@ -111,30 +108,17 @@ impl Index {
     /// Updates the indexes for a changed row of a node; unchanged fields are skipped.
     pub(super) fn move_node(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
         let machine = |node: &Node| node.machine_key;
-        self.nodes_by_machine
-            .move_value(old.map(machine), new.map(machine), id);
+        self.nodes_by_machine.move_value(old.map(machine), new.map(machine), id);
         let user = |node: &Node| node.user_id;
-        self.nodes_by_user
-            .move_value(old.and_then(user), new.and_then(user), id);
+        self.nodes_by_user.move_value(old.and_then(user), new.and_then(user), id);
         let home = |node: &Node| node.home_derp;
-        self.nodes_by_home
-            .move_value(old.and_then(home), new.and_then(home), id);
+        self.nodes_by_home.move_value(old.and_then(home), new.and_then(home), id);
         let key = |node: &Node| node.node_key;
         move_key(&mut self.node_by_key, old.map(key), new.map(key), id);
         let ipv4 = |node: &Node| node.ipv4.map(IpAddr::V4);
-        move_key(
-            &mut self.node_by_ip,
-            old.and_then(ipv4),
-            new.and_then(ipv4),
-            id,
-        );
+        move_key(&mut self.node_by_ip, old.and_then(ipv4), new.and_then(ipv4), id);
         let ipv6 = |node: &Node| node.ipv6.map(IpAddr::V6);
-        move_key(
-            &mut self.node_by_ip,
-            old.and_then(ipv6),
-            new.and_then(ipv6),
-            id,
-        );
+        move_key(&mut self.node_by_ip, old.and_then(ipv6), new.and_then(ipv6), id);
         let name = |node: &Node| node.given_name.clone();
         self.move_name(old.map(name), new.map(name), id);
         let subnets = |node: &Node| Vec::from_iter(node.subnets());
@@ -165,21 +149,14 @@ impl Index {
 
     /// Returns the unique field that a new node shares with an existing node, and that node.
     pub(super) fn conflict(&self, node: &Node) -> Option<(&'static str, NodeId)> {
-        let key = self
-            .node_by_key
-            .get(&node.node_key)
-            .map(|id| ("node_key", *id));
-        let name = self
-            .node_by_name
-            .get(&node.given_name)
-            .map(|id| ("given_name", *id));
+        let key = self.node_by_key.get(&node.node_key).map(|id| ("node_key", *id));
+        let name = self.node_by_name.get(&node.given_name).map(|id| ("given_name", *id));
         let ip = addresses(node).find_map(|ip| self.node_by_ip.get(&ip).map(|id| ("ip", *id)));
         key.or(name).or(ip)
     }
 
     pub(super) fn add_pre_auth_key(&mut self, key: &PreAuthKey) {
-        self.pre_auth_key_by_prefix
-            .insert(key.prefix.clone(), key.id);
+        self.pre_auth_key_by_prefix.insert(key.prefix.clone(), key.id);
     }
 
     pub(super) fn remove_pre_auth_key(&mut self, key: &PreAuthKey) {
@@ -207,13 +184,11 @@ impl Index {
     }
 
     pub(super) fn add_map_stream(&mut self, stream: &MapStream) {
-        self.map_streams_by_replica
-            .insert(stream.replica, stream.node_id);
+        self.map_streams_by_replica.insert(stream.replica, stream.node_id);
     }
 
     pub(super) fn remove_map_stream(&mut self, stream: &MapStream) {
-        self.map_streams_by_replica
-            .remove(stream.replica, stream.node_id);
+        self.map_streams_by_replica.remove(stream.replica, stream.node_id);
     }
 
     pub(super) fn add_replica(&mut self, replica: &Replica) {
@@ -248,8 +223,5 @@ fn move_key<K: Ord + Clone>(
 
 /// Returns the tailnet addresses of the node, IPv4 first.
 pub(super) fn addresses(node: &Node) -> impl Iterator<Item = IpAddr> {
-    node.ipv4
-        .map(IpAddr::V4)
-        .into_iter()
-        .chain(node.ipv6.map(IpAddr::V6))
+    node.ipv4.map(IpAddr::V4).into_iter().chain(node.ipv6.map(IpAddr::V6))
 }

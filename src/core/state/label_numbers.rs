@@ -12,8 +12,7 @@ pub(super) struct LabelNumbers(OrdMap<(String, u64), u64>);
 impl LabelNumbers {
     /// Returns the lowest number from 1 on for which no node has the label `base-number`.
     pub(super) fn lowest_free(&self, base: &str) -> u64 {
-        self.run_with(base, 1)
-            .map_or(1, |(_, last)| last.saturating_add(1))
+        self.run_with(base, 1).map_or(1, |(_, last)| last.saturating_add(1))
     }
 
     /// Adds a label that was free.
@@ -21,14 +20,9 @@ impl LabelNumbers {
         let Some((base, number)) = split_number(label) else {
             return;
         };
-        let first = self
-            .run_with(base, number - 1)
-            .map_or(number, |(first, _)| first);
-        let after = number
-            .checked_add(1)
-            .and_then(|next| self.0.remove(&(base.to_owned(), next)));
-        self.0
-            .insert((base.to_owned(), first), after.unwrap_or(number));
+        let first = self.run_with(base, number - 1).map_or(number, |(first, _)| first);
+        let after = number.checked_add(1).and_then(|next| self.0.remove(&(base.to_owned(), next)));
+        self.0.insert((base.to_owned(), first), after.unwrap_or(number));
     }
 
     /// Removes a label.

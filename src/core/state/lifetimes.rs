@@ -90,9 +90,7 @@ impl MaxLifetimes {
 pub fn lifetime_text(lifetime: Duration) -> String {
     let seconds = lifetime.as_secs();
     let units = [(86_400, "days"), (3600, "hours"), (60, "minutes")];
-    let unit = units
-        .into_iter()
-        .find(|(size, _)| seconds > *size && seconds.is_multiple_of(*size));
+    let unit = units.into_iter().find(|(size, _)| seconds > *size && seconds.is_multiple_of(*size));
     let (size, name) = unit.unwrap_or((1, "seconds"));
     format!("{} {name}", seconds / size)
 }

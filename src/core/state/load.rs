@@ -146,8 +146,7 @@ impl Loader {
     fn tailnet_entry(&mut self, row: &Row) -> Result<(), RowError> {
         let entry: Arc<TailnetEntry> = Arc::new(message(row)?);
         check_key(row, &Table::FurtherTailnets.id_key(entry.id))?;
-        self.state
-            .set_tailnet_entry(TailnetId(entry.id), Some(entry));
+        self.state.set_tailnet_entry(TailnetId(entry.id), Some(entry));
         Ok(())
     }
 
@@ -196,12 +195,7 @@ impl Loader {
     fn pre_auth_key(&mut self, row: &Row) -> Result<(), RowError> {
         let key = decode::pre_auth_key(message(row)?)?;
         check_key(row, &Table::PreAuthKeys.id_key(key.id))?;
-        if self
-            .state
-            .index
-            .pre_auth_key_by_prefix
-            .contains_key(&key.prefix)
-        {
+        if self.state.index.pre_auth_key_by_prefix.contains_key(&key.prefix) {
             return Err(RowError::Conflict("prefix"));
         }
         if !key.user_id.is_none_or(|id| self.has_user(id)) {
@@ -438,11 +432,7 @@ fn message<M: Message + Default>(row: &Row) -> Result<M, RowError> {
 }
 
 fn check_key(row: &Row, expected: &[u8]) -> Result<(), RowError> {
-    if row.key == expected {
-        Ok(())
-    } else {
-        Err(RowError::Field("id"))
-    }
+    if row.key == expected { Ok(()) } else { Err(RowError::Field("id")) }
 }
 
 #[cfg(test)]
@@ -454,15 +444,9 @@ mod tests {
 
     #[test]
     fn an_unknown_table_is_named() {
-        let row = Row {
-            key: Bytes::from_static(&[0xff, 1]),
-            value: Bytes::new(),
-        };
+        let row = Row { key: Bytes::from_static(&[0xff, 1]), value: Bytes::new() };
         let error = State::load([row]).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "row ff01 belongs to an unknown table: upgrade this replica"
-        );
+        assert_eq!(error.to_string(), "row ff01 belongs to an unknown table: upgrade this replica");
     }
 
     #[test]
@@ -481,29 +465,17 @@ mod tests {
     fn a_row_under_the_wrong_key_is_refused() {
         let net = Tailnet::populated();
         let mut rows = net.rows();
-        let last = rows
-            .iter_mut()
-            .find(|row| row.key[0] == Table::Nodes as u8)
-            .unwrap();
+        let last = rows.iter_mut().find(|row| row.key[0] == Table::Nodes as u8).unwrap();
         last.key = Table::Nodes.id_key(77);
-        assert!(matches!(
-            State::load(rows),
-            Err(LoadError::Field { table: "nodes", .. })
-        ));
+        assert!(matches!(State::load(rows), Err(LoadError::Field { table: "nodes", .. })));
     }
 
     #[test]
     fn a_row_whose_referent_is_missing_is_refused() {
         let net = Tailnet::populated();
         for table in [Table::Users, Table::Nodes, Table::Replicas] {
-            let rows = net
-                .rows()
-                .into_iter()
-                .filter(|row| row.key[0] != table as u8);
-            assert!(
-                matches!(State::load(rows), Err(LoadError::Missing { .. })),
-                "{table:?}"
-            );
+            let rows = net.rows().into_iter().filter(|row| row.key[0] != table as u8);
+            assert!(matches!(State::load(rows), Err(LoadError::Missing { .. })), "{table:?}");
         }
     }
 }

@@ -78,10 +78,7 @@ pub enum LoadError {
 
 impl From<LoadError> for MachineError {
     fn from(error: LoadError) -> Self {
-        Self {
-            message: "cannot load the stored state".to_owned(),
-            source: Some(error.into()),
-        }
+        Self { message: "cannot load the stored state".to_owned(), source: Some(error.into()) }
     }
 }
 

@@ -37,10 +37,8 @@ impl State {
         for id in changed_keys(&self.nodes, &other.nodes) {
             let keys = |state: &Self| state.node(id).map(|it| (it.node_key, it.machine_key));
             let versions = [keys(self), keys(other)];
-            for (node, machine) in versions
-                .into_iter()
-                .flatten()
-                .filter(|_| versions[0] != versions[1])
+            for (node, machine) in
+                versions.into_iter().flatten().filter(|_| versions[0] != versions[1])
             {
                 changed.extend([Locator::Node(node), Locator::Machine(machine)]);
             }
@@ -48,27 +46,12 @@ impl State {
         let mut add = |kind, prefixes: &mut dyn Iterator<Item = String>| {
             changed.extend(prefixes.map(|prefix| Locator::Secret(kind, prefix)));
         };
-        let prefixes = (
-            &index.pre_auth_key_by_prefix,
-            &other_index.pre_auth_key_by_prefix,
-        );
-        add(
-            SecretKind::PreAuthKey,
-            &mut changed_keys(prefixes.0, prefixes.1),
-        );
+        let prefixes = (&index.pre_auth_key_by_prefix, &other_index.pre_auth_key_by_prefix);
+        add(SecretKind::PreAuthKey, &mut changed_keys(prefixes.0, prefixes.1));
         let prefixes = (&index.api_key_by_prefix, &other_index.api_key_by_prefix);
-        add(
-            SecretKind::ApiKey,
-            &mut changed_keys(prefixes.0, prefixes.1),
-        );
-        add(
-            SecretKind::OauthClient,
-            &mut changed_keys(&self.oauth_clients, &other.oauth_clients),
-        );
-        add(
-            SecretKind::OauthToken,
-            &mut changed_keys(&self.oauth_tokens, &other.oauth_tokens),
-        );
+        add(SecretKind::ApiKey, &mut changed_keys(prefixes.0, prefixes.1));
+        add(SecretKind::OauthClient, &mut changed_keys(&self.oauth_clients, &other.oauth_clients));
+        add(SecretKind::OauthToken, &mut changed_keys(&self.oauth_tokens, &other.oauth_tokens));
         changed
     }
 

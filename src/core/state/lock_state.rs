@@ -68,9 +68,7 @@ impl Lock {
     pub fn is_admitted_by(&self, node: &Node, signature: &KeySignature) -> bool {
         self.locks_out(node)
             && signature.node_key() == node.node_key
-            && self
-                .enabled()
-                .is_some_and(|it| it.trusts(signature.signer()))
+            && self.enabled().is_some_and(|it| it.trusts(signature.signer()))
     }
 
     /// Returns the secret of the disabled lock that had this update.
@@ -88,10 +86,9 @@ impl Lock {
     /// Returns the state for netmaps; `None` if the tailnet was never locked.
     pub fn info(&self) -> Option<TkaInfo> {
         match self.enabled() {
-            Some(authority) => Some(TkaInfo {
-                head: authority.head().to_string(),
-                disabled: false,
-            }),
+            Some(authority) => {
+                Some(TkaInfo { head: authority.head().to_string(), disabled: false })
+            }
             None => self.last_secret().map(|_| TkaInfo::DISABLED),
         }
     }

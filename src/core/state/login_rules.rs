@@ -65,12 +65,7 @@ pub(super) enum Outcome {
 }
 
 /// Outcome of every combination of the listed values.
-type Rule = (
-    &'static [NodeState],
-    &'static [CredentialKind],
-    &'static [RequestedTags],
-    Outcome,
-);
+type Rule = (&'static [NodeState], &'static [CredentialKind], &'static [RequestedTags], Outcome);
 
 const LOGGING_IN: &[NodeState] = &[Absent, OfSameUser, OfOtherUser, OfSuspendedUser, Tagged];
 const ANY_CREDENTIAL: &[CredentialKind] = &[User, TaggedKey, Invalid];

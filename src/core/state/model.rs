@@ -288,11 +288,7 @@ impl SshCheck {
 
     /// Returns the key under which an approval is stored.
     pub fn login(&self) -> SshLogin {
-        SshLogin {
-            src: self.src,
-            dst: self.dst,
-            local_user: self.local_user.clone(),
-        }
+        SshLogin { src: self.src, dst: self.dst, local_user: self.local_user.clone() }
     }
 }
 

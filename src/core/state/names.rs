@@ -26,22 +26,14 @@ const FALLBACK_LABEL: &str = "node";
 /// Derives the DNS label from a host name.
 pub fn label_of(hostname: &str) -> String {
     let label = sanitized(hostname);
-    if label.is_empty() {
-        FALLBACK_LABEL.to_owned()
-    } else {
-        label
-    }
+    if label.is_empty() { FALLBACK_LABEL.to_owned() } else { label }
 }
 
 /// Returns the text from which the label of a node is derived: the host name, or the device model
 /// if there is one and the host name is empty or `localhost`. Phones do not tell their name to apps.
 pub(super) fn label_source<'a>(hostname: &'a str, device_model: &'a str) -> &'a str {
     let is_nameless = matches!(sanitized(hostname).as_str(), "" | LOCALHOST);
-    if is_nameless && !sanitized(device_model).is_empty() {
-        device_model
-    } else {
-        hostname
-    }
+    if is_nameless && !sanitized(device_model).is_empty() { device_model } else { hostname }
 }
 
 /// Returns the valid characters of a host name as a label, or an empty text if there are none.
@@ -54,10 +46,7 @@ fn sanitized(hostname: &str) -> String {
     let bytes = bytes.get(..MAX_LABEL_BYTES).unwrap_or(bytes);
     let start = bytes.iter().position(u8::is_ascii_alphanumeric);
     let end = bytes.iter().rposition(u8::is_ascii_alphanumeric);
-    let inner = start
-        .zip(end)
-        .and_then(|(start, end)| bytes.get(start..=end))
-        .unwrap_or_default();
+    let inner = start.zip(end).and_then(|(start, end)| bytes.get(start..=end)).unwrap_or_default();
     inner.iter().filter_map(|byte| label_char(*byte)).collect()
 }
 
@@ -79,11 +68,7 @@ pub(super) fn free_label(
     if !is_taken(base) {
         return base.to_owned();
     }
-    let mut number = if base.len() <= LONGEST_FULL_BASE {
-        first_free(base)
-    } else {
-        1
-    };
+    let mut number = if base.len() <= LONGEST_FULL_BASE { first_free(base) } else { 1 };
     loop {
         let label = suffixed(base, &number.to_string());
         if !is_taken(&label) {
@@ -128,10 +113,7 @@ pub(super) fn chosen_label(name: &str) -> Result<String, FieldError> {
     let outside = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = name.as_bytes();
     if bytes.len() > MAX_LABEL_BYTES {
-        return Err(FieldError(reason::label_too_long(
-            bytes.len(),
-            MAX_LABEL_BYTES,
-        )));
+        return Err(FieldError(reason::label_too_long(bytes.len(), MAX_LABEL_BYTES)));
     }
     if !outside(bytes.first()) || !outside(bytes.last()) || !bytes.iter().all(|b| inside(*b)) {
         return Err(FieldError(reason::label_invalid(name)));
@@ -150,10 +132,7 @@ pub(super) fn check_user_name(name: &str) -> Result<(), FieldError> {
     }
     let allowed = |c: char| c.is_alphanumeric() || matches!(c, '-' | '.' | '_' | '@');
     if let Some(c) = name.chars().find(|c| !allowed(*c)) {
-        return Err(FieldError(reason::user_name_character_invalid(
-            format_args!("{c:?}"),
-            name,
-        )));
+        return Err(FieldError(reason::user_name_character_invalid(format_args!("{c:?}"), name)));
     }
     if name.matches('@').count() > 1 {
         return Err(FieldError(reason::user_name_with_two_ats(name)));
@@ -170,16 +149,10 @@ pub fn profile_text_problem(text: &str) -> Option<String> {
 /// most [`MAX_TEXT_BYTES`].
 pub(super) fn check_text(text: &str) -> Result<(), FieldError> {
     if text.len() > MAX_TEXT_BYTES {
-        return Err(FieldError(reason::text_too_long(
-            text.len(),
-            MAX_TEXT_BYTES,
-        )));
+        return Err(FieldError(reason::text_too_long(text.len(), MAX_TEXT_BYTES)));
     }
     match text.chars().find(|c| is_unsafe(*c)) {
-        Some(c) => Err(FieldError(reason::text_character_invalid(
-            format_args!("{c:?}"),
-            text,
-        ))),
+        Some(c) => Err(FieldError(reason::text_character_invalid(format_args!("{c:?}"), text))),
         None => Ok(()),
     }
 }
@@ -316,14 +289,7 @@ mod tests {
     fn numbers_are_split_off_only_in_the_form_in_which_they_are_put_on() {
         assert_eq!(split_number("web-12"), Some(("web", 12)));
         assert_eq!(split_number("web-1-2"), Some(("web-1", 2)));
-        for label in [
-            "web",
-            "web-",
-            "web-0",
-            "web-01",
-            "web-+1",
-            "web-99999999999999999999",
-        ] {
+        for label in ["web", "web-", "web-0", "web-01", "web-+1", "web-99999999999999999999"] {
             assert_eq!(split_number(label), None, "{label}");
         }
     }
@@ -346,18 +312,9 @@ mod tests {
     #[test]
     fn chosen_labels_are_lowered_and_checked() {
         assert_eq!(chosen_label("My-Host1"), Ok("my-host1".to_owned()));
-        for name in [
-            "",
-            "-a",
-            "a-",
-            "a.b",
-            "a b",
-            "a\"",
-            "a\\",
-            "a\u{1b}",
-            "\u{e9}",
-            &"a".repeat(64),
-        ] {
+        for name in
+            ["", "-a", "a-", "a.b", "a b", "a\"", "a\\", "a\u{1b}", "\u{e9}", &"a".repeat(64)]
+        {
             assert!(chosen_label(name).is_err(), "{name:?}");
         }
     }

@@ -36,8 +36,7 @@ impl State {
         self.remove_oauth_token(&token.prefix);
         let index = &mut self.index.oauth_tokens_by_client;
         index.insert(token.client_id.clone(), token.prefix.clone());
-        self.oauth_tokens
-            .insert(token.prefix.clone(), Arc::new(token));
+        self.oauth_tokens.insert(token.prefix.clone(), Arc::new(token));
     }
 
     pub(super) fn remove_oauth_token(&mut self, prefix: &str) {

@@ -35,8 +35,7 @@ impl State {
     pub fn origin_of(&self, node: &Node) -> Option<&OriginRow> {
         let start = node_origin(node.machine_key, "");
         let rows = self.origins.range(start.clone()..).map(|(_, row)| row);
-        rows.take_while(|row| row.name.starts_with(&start))
-            .find(|row| row.id == node.id.0)
+        rows.take_while(|row| row.name.starts_with(&start)).find(|row| row.id == node.id.0)
     }
 
     /// Returns the greatest IDs that were ever assigned.

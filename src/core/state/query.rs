@@ -32,9 +32,7 @@ impl State {
     /// changed, which concerns all of its records. It does not read the records that both share.
     pub fn map_streams_changed_since(&self, earlier: &Self) -> Option<Vec<NodeId>> {
         let changed = changed_keys(&earlier.map_streams, &self.map_streams);
-        self.replicas
-            .ptr_eq(&earlier.replicas)
-            .then(|| changed.collect())
+        self.replicas.ptr_eq(&earlier.replicas).then(|| changed.collect())
     }
 
     /// Returns the users and groups that identity providers have provisioned.
@@ -49,9 +47,7 @@ impl State {
 
     /// Returns the subjects and texts of the raised alarms, sorted by subject.
     pub fn alarms(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.alarms
-            .iter()
-            .map(|(subject, text)| (&**subject, &**text))
+        self.alarms.iter().map(|(subject, text)| (&**subject, &**text))
     }
 
     /// Returns the tailnet; `None` before the first command of the cluster.
@@ -123,10 +119,7 @@ impl State {
     /// Returns the user with this name: the local one, else the one of an identity provider if it
     /// is the only one.
     pub fn user_by_name(&self, name: &str) -> Option<&Arc<User>> {
-        if let Some(local) = self
-            .users_by_name(name)
-            .find(|user| user.provider.is_empty())
-        {
+        if let Some(local) = self.users_by_name(name).find(|user| user.provider.is_empty()) {
             return Some(local);
         }
         let mut users = self.users_by_name(name);
@@ -173,10 +166,7 @@ impl State {
 
     /// Returns the nodes with this machine key in ID order: one per owner.
     pub fn nodes_by_machine(&self, key: MachineKey) -> impl Iterator<Item = &Arc<Node>> {
-        self.index
-            .nodes_by_machine
-            .get(key)
-            .filter_map(|id| self.nodes.get(id))
+        self.index.nodes_by_machine.get(key).filter_map(|id| self.nodes.get(id))
     }
 
     /// Returns the node with this machine key and owner; `None` as owner means the tagged node.
@@ -190,34 +180,22 @@ impl State {
 
     /// Returns the nodes of this user in ID order.
     pub fn nodes_by_user(&self, user: UserId) -> impl Iterator<Item = &Arc<Node>> {
-        self.index
-            .nodes_by_user
-            .get(user)
-            .filter_map(|id| self.nodes.get(id))
+        self.index.nodes_by_user.get(user).filter_map(|id| self.nodes.get(id))
     }
 
     /// Returns the node with this node key.
     pub fn node_by_node_key(&self, key: &NodeKey) -> Option<&Arc<Node>> {
-        self.index
-            .node_by_key
-            .get(key)
-            .and_then(|id| self.nodes.get(id))
+        self.index.node_by_key.get(key).and_then(|id| self.nodes.get(id))
     }
 
     /// Returns the node with this DNS label.
     pub fn node_by_given_name(&self, name: &str) -> Option<&Arc<Node>> {
-        self.index
-            .node_by_name
-            .get(name)
-            .and_then(|id| self.nodes.get(id))
+        self.index.node_by_name.get(name).and_then(|id| self.nodes.get(id))
     }
 
     /// Returns the node with this tailnet address.
     pub fn node_by_ip(&self, ip: IpAddr) -> Option<&Arc<Node>> {
-        self.index
-            .node_by_ip
-            .get(&ip)
-            .and_then(|id| self.nodes.get(id))
+        self.index.node_by_ip.get(&ip).and_then(|id| self.nodes.get(id))
     }
 
     /// Returns the addresses of all nodes with their node IDs.
@@ -258,10 +236,7 @@ impl State {
 
     /// Returns the API key with this public part.
     pub fn api_key_by_prefix(&self, prefix: &str) -> Option<&Arc<ApiKey>> {
-        self.index
-            .api_key_by_prefix
-            .get(prefix)
-            .and_then(|id| self.api_keys.get(id))
+        self.index.api_key_by_prefix.get(prefix).and_then(|id| self.api_keys.get(id))
     }
 
     /// Returns all interactive logins that are pending or were decided recently, ordered by auth
@@ -357,16 +332,12 @@ impl State {
 
     /// Returns the additional DNS records; `None` until a replica sets them from its file.
     pub fn extra_records(&self) -> Option<&ExtraRecords> {
-        self.extra_records
-            .as_deref()
-            .filter(|extra| extra.version > 0)
+        self.extra_records.as_deref().filter(|extra| extra.version > 0)
     }
 
     /// Returns the DNS records that administrators added, oldest first.
     pub fn added_dns_records(&self) -> &[DnsRecord] {
-        self.extra_records
-            .as_ref()
-            .map_or(&[], |extra| &extra.added)
+        self.extra_records.as_ref().map_or(&[], |extra| &extra.added)
     }
 
     /// Returns the names to which the configuration refers, as the leader has reported them.
@@ -391,24 +362,17 @@ impl State {
 
     /// Returns the replicas of the cluster in ID order, without removed ones.
     pub fn replicas(&self) -> impl Iterator<Item = &Arc<Replica>> {
-        self.replicas
-            .values()
-            .filter(|replica| replica.removed_at.is_none())
+        self.replicas.values().filter(|replica| replica.removed_at.is_none())
     }
 
     /// Returns the replica with this ID, unless it was removed.
     pub fn replica(&self, id: ReplicaId) -> Option<&Arc<Replica>> {
-        self.replicas
-            .get(&id)
-            .filter(|replica| replica.removed_at.is_none())
+        self.replicas.get(&id).filter(|replica| replica.removed_at.is_none())
     }
 
     /// Returns the nodes with this home region, in ID order.
     pub fn nodes_by_home(&self, region: RegionId) -> impl Iterator<Item = &Arc<Node>> {
-        self.index
-            .nodes_by_home
-            .get(region)
-            .filter_map(|id| self.nodes.get(id))
+        self.index.nodes_by_home.get(region).filter_map(|id| self.nodes.get(id))
     }
 
     /// Returns the webhooks and their queues.

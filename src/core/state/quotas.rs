@@ -12,11 +12,7 @@ pub const QUOTAS: [(Quota, &str, u64); 7] = [
     (Quota::PolicyBytes, "policy_bytes", 1_000_000),
     (Quota::AuditBytes, "audit_bytes", 4 << 20),
     (Quota::ChangesPerSecond, "changes_per_second", 100),
-    (
-        Quota::RelayedBytesPerSecond,
-        "relayed_bytes_per_second",
-        12_500_000,
-    ),
+    (Quota::RelayedBytesPerSecond, "relayed_bytes_per_second", 12_500_000),
 ];
 
 /// Number of users and groups of SCIM that count as one user. SCIM also keeps deleted users.
@@ -46,9 +42,7 @@ impl State {
             Quota::Nodes => self.nodes.len(),
             Quota::Users => {
                 let directories = self.scim().iter();
-                let rows: usize = directories
-                    .map(|(_, it)| it.users.len() + it.groups.len())
-                    .sum();
+                let rows: usize = directories.map(|(_, it)| it.users.len() + it.groups.len()).sum();
                 self.users.rows.len().max(rows.div_ceil(SCIM_ROWS_PER_USER))
             }
             Quota::Keys => {

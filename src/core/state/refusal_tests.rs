@@ -28,10 +28,7 @@ fn users_and_keys() {
     refused(&mut net, user("a\"b", ""), text);
     let text = "text of 256 bytes is longer than the allowed 255";
     refused(&mut net, user(&"x".repeat(256), ""), text);
-    let role = v1::SetUserRole {
-        user_id: 1,
-        role: 99,
-    };
+    let role = v1::SetUserRole { user_id: 1, role: 99 };
     refused(&mut net, role, "there is no user role with number 99");
     let api_key = v1::CreateApiKey {
         prefix: "0123456789ab".into(),
@@ -90,15 +87,10 @@ fn decisions_on_logins() {
     let user = net.create_user("alice");
     let auth_id = net.start_login(1, 1);
     let approve = net.approve(&auth_id, user);
-    let late = v1::ApproveLogin {
-        expires_at_ms: Some(0),
-        ..approve.clone()
-    };
+    let late = v1::ApproveLogin { expires_at_ms: Some(0), ..approve.clone() };
     let text = "expiry is in the past: name a later time or none";
     refused(&mut net, late, text);
-    net.ok(v1::RejectLogin {
-        auth_id: auth_id.clone(),
-    });
+    net.ok(v1::RejectLogin { auth_id: auth_id.clone() });
     let text = format!("login {auth_id} was rejected: begin a new one");
     refused(&mut net, approve, &text);
     let text = r#"login "x" not found: it ran out or never began; log in again"#;
@@ -139,34 +131,20 @@ fn names_tags_and_routes_of_nodes() {
         ("localhost", "every host resolves it to itself"),
         ("local", "it is the domain of multicast DNS"),
         ("onion", "resolvers answer that it does not exist"),
-        (
-            "wpad",
-            "clients take their proxy settings from a host with this name",
-        ),
+        ("wpad", "clients take their proxy settings from a host with this name"),
         ("isatap", "Windows uses a host with this name as a router"),
         ("123", "programs read it as an IPv4 address"),
         ("wiki", "a DNS record or the configuration uses this name"),
     ];
     let labels = vec!["wiki".to_owned()];
-    net.ok(v1::ReserveNames {
-        labels,
-        ..Default::default()
-    });
+    net.ok(v1::ReserveNames { labels, ..Default::default() });
     for (name, reason) in reserved {
         let text = format!("node name {name:?} is reserved: {reason}; choose another");
         refused(&mut net, rename(name), &text);
     }
     let tags = vec![];
     let text = "cannot remove all tags from node: name at least one";
-    refused(
-        &mut net,
-        v1::SetNodeTags {
-            node_id,
-            tags,
-            keep: None,
-        },
-        text,
-    );
+    refused(&mut net, v1::SetNodeTags { node_id, tags, keep: None }, text);
     let set = |route: &str, count| v1::SetApprovedRoutes {
         node_id,
         routes: vec![route.into(); count],
@@ -175,11 +153,7 @@ fn names_tags_and_routes_of_nodes() {
     let text = r#"route "x" is no prefix like 10.0.0.0/24"#;
     refused(&mut net, set("x", 1), text);
     refused(&mut net, set("x", 1025), "1025 routes are more than 1024");
-    let outdated = v1::ApproveRoutes {
-        node_id,
-        policy_version: 7,
-        ..Default::default()
-    };
+    let outdated = v1::ApproveRoutes { node_id, policy_version: 7, ..Default::default() };
     let text = "the policy was changed in the meantime: look at node 1 again";
     refused(&mut net, outdated, text);
 }
@@ -192,27 +166,14 @@ fn reports_of_nodes() {
     let node = net.add_node(1);
     let known = net.open(node, 1, 1);
     net.open(node, 2, 1);
-    let report = v1::UpdateNode {
-        node_id: node.0,
-        ..Default::default()
-    };
-    let late = v1::UpdateNode {
-        replica_id: 1,
-        known_stream: Some(known.into()),
-        ..report.clone()
-    };
+    let report = v1::UpdateNode { node_id: node.0, ..Default::default() };
+    let late = v1::UpdateNode { replica_id: 1, known_stream: Some(known.into()), ..report.clone() };
     let text = "node 1 has moved on since it reported this";
     refused(&mut net, late, text);
-    let short = v1::UpdateNode {
-        disco_key: vec![1; 5].into(),
-        ..report.clone()
-    };
+    let short = v1::UpdateNode { disco_key: vec![1; 5].into(), ..report.clone() };
     refused(&mut net, short, "disco key is not 32 bytes");
     let endpoints = |address: &str, count| v1::UpdateNode {
-        endpoints: Some(v1::Endpoints {
-            addresses: vec![address.into(); count],
-            types: vec![],
-        }),
+        endpoints: Some(v1::Endpoints { addresses: vec![address.into(); count], types: vec![] }),
         ..report.clone()
     };
     let text = r#"endpoint "x" is not an address and a port"#;
@@ -248,9 +209,7 @@ fn replicas_settings_and_policies() {
     let mut up = replica(2, 1);
     up.relay.as_mut().unwrap().stun_port = -2;
     refused(&mut net, up, "stun_port -2 is not -1 to 65535");
-    let update = |settings| v1::UpdateSettings {
-        settings: Some(settings),
-    };
+    let update = |settings| v1::UpdateSettings { settings: Some(settings) };
     let mut changed = settings();
     changed.login_ttl_ms = 0;
     let text = "login_ttl_ms is 0: set a positive time";
@@ -258,16 +217,10 @@ fn replicas_settings_and_policies() {
     changed.ipv4_prefix = "x".into();
     let text = r#"ipv4_prefix "x" is no prefix of its family, like 100.64.0.0/10"#;
     refused(&mut net, update(changed), text);
-    let long = v1::SetPolicy {
-        text: "x".repeat(POLICY_BYTES_MAX + 1),
-        ..Default::default()
-    };
+    let long = v1::SetPolicy { text: "x".repeat(POLICY_BYTES_MAX + 1), ..Default::default() };
     let text = "the policy has 4000001 bytes: 4000000 are allowed";
     refused(&mut net, long, text);
-    let outdated = v1::SetPolicy {
-        replaces: Some(7),
-        ..Default::default()
-    };
+    let outdated = v1::SetPolicy { replaces: Some(7), ..Default::default() };
     let text = "the policy was changed in the meantime: version 0 is in force; look at it and set \
                 yours again";
     refused(&mut net, outdated, text);
@@ -282,10 +235,7 @@ fn additional_dns_records() {
     };
     let text = "2049 DNS records are more than the maximum of 2048";
     refused(&mut net, many, text);
-    let outdated = v1::SetExtraRecords {
-        records: vec![],
-        replaces: 7,
-    };
+    let outdated = v1::SetExtraRecords { records: vec![], replaces: 7 };
     let text = "the DNS records have changed to version 0; read them again";
     refused(&mut net, outdated, text);
 }

@@ -89,11 +89,7 @@ impl References {
     /// Returns the rights with which a caller could make these places refer to another name.
     pub(super) fn rights(self) -> Rights {
         let of = |is_used: bool, area| {
-            if is_used {
-                Rights::write(area)
-            } else {
-                Rights::NONE
-            }
+            if is_used { Rights::write(area) } else { Rights::NONE }
         };
         of(self.policy, Area::Policy).with(of(self.dns || self.alias, Area::Dns))
     }
@@ -119,10 +115,7 @@ impl State {
 
     /// Returns all names to which a place refers.
     pub fn references(&self) -> impl Iterator<Item = (&Name, References)> {
-        self.registry
-            .references
-            .iter()
-            .map(|(name, by)| (name, *by))
+        self.registry.references.iter().map(|(name, by)| (name, *by))
     }
 
     /// Returns the reservation of a name, if it is in force. That of a user's name is in force only
@@ -174,15 +167,8 @@ impl State {
 
     /// Returns true if `autoApprovers.services` lists one of these tags for this very service.
     pub(super) fn is_meant_for(&self, service: &str, tags: &[String]) -> bool {
-        let services = self
-            .registry
-            .policy
-            .references
-            .iter()
-            .flat_map(|it| &it.services);
-        let mut hosts = services
-            .filter(|it| it.name == service)
-            .flat_map(|it| &it.host_tags);
+        let services = self.registry.policy.references.iter().flat_map(|it| &it.services);
+        let mut hosts = services.filter(|it| it.name == service).flat_map(|it| &it.host_tags);
         hosts.any(|tag| tags.contains(tag))
     }
 
@@ -218,16 +204,10 @@ impl State {
     pub(super) fn refresh_references(&mut self) {
         let none = PolicyReferences::default();
         let policy = self.registry.policy.references.as_ref().unwrap_or(&none);
-        let prefixes = policy
-            .prefixes
-            .iter()
-            .filter_map(|it| it.parse::<IpNet>().ok());
+        let prefixes = policy.prefixes.iter().filter_map(|it| it.parse::<IpNet>().ok());
         let (single, ranges): (Vec<_>, _) =
             prefixes.partition(|net| net.prefix_len() == net.max_prefix_len());
-        let labels = policy
-            .services
-            .iter()
-            .filter_map(|it| it.name.split_once(':'));
+        let labels = policy.services.iter().filter_map(|it| it.name.split_once(':'));
         let of_policy = (policy.users.iter().map(|name| Name::user(name)))
             .chain(single.iter().map(|net| Name::Address(net.addr())))
             .chain(labels.map(|(_, label)| Name::Host(label.to_owned())));
@@ -249,9 +229,7 @@ impl State {
     /// Returns the names to which records, name servers, the configuration and `hosts` refer.
     fn dns_references(&self, hosts: &[String]) -> Vec<Name> {
         let extra = self.extra_records.as_deref();
-        let records = extra
-            .iter()
-            .flat_map(|it| it.records.iter().chain(&it.added));
+        let records = extra.iter().flat_map(|it| it.records.iter().chain(&it.added));
         let dns = self.dns_overrides().cloned().unwrap_or_default();
         let search = dns.search.unwrap_or_default().domains;
         let split = dns.split.into_iter().flat_map(|it| it.domains);
@@ -261,10 +239,7 @@ impl State {
             let address = (it.r#type != ALIAS).then_some(&it.value);
             address.into_iter().chain([&it.name])
         });
-        let places = places
-            .chain(servers.iter().map(|it| &it.address))
-            .chain(hosts)
-            .chain(&search);
+        let places = places.chain(servers.iter().map(|it| &it.address)).chain(hosts).chain(&search);
         let places = places.chain(self.dns_profiles().iter().flat_map(|it| {
             let split = it.split.iter().flat_map(|split| &split.servers);
             let servers = it.servers.iter().chain(split);

@@ -125,9 +125,7 @@ impl Rights {
             UserRole::Owner => return Self::UNLIMITED,
             UserRole::Admin => return Self::ALL,
             UserRole::NetworkAdmin => &[Policy, Dns, Routes, AuthKeys, ApiKeys, Webhooks, Services],
-            UserRole::ItAdmin => &[
-                Users, Devices, Posture, Settings, AuthKeys, ApiKeys, Webhooks,
-            ],
+            UserRole::ItAdmin => &[Users, Devices, Posture, Settings, AuthKeys, ApiKeys, Webhooks],
             UserRole::Auditor | UserRole::BillingAdmin => &[],
             UserRole::Member => return Self::NONE,
         };
@@ -146,9 +144,7 @@ impl Rights {
     /// Returns the rights of a key: its scopes, limited to the current rights of its user.
     pub fn of_key(key: &ApiKey, state: &State) -> Self {
         let user = key.user_id.map_or(Self::UNLIMITED, |id| {
-            state
-                .user(id)
-                .map_or(Self::NONE, |user| Self::of_user(user))
+            state.user(id).map_or(Self::NONE, |user| Self::of_user(user))
         });
         if key.scopes.is_empty() {
             return Self::ALL.within(user);
@@ -178,11 +174,7 @@ impl Rights {
             None if base == "all" => Self::ALL,
             None => return Err(UnknownScope(name.chars().take(64).collect())),
         };
-        Ok(if base == name {
-            rights
-        } else {
-            rights.read_only()
-        })
+        Ok(if base == name { rights } else { rights.read_only() })
     }
 
     /// Returns the permission to read an area.
@@ -193,11 +185,7 @@ impl Rights {
     /// Returns the permissions to read and to change an area. A backup has all tailnets, so the
     /// permissions on secrets include those on tailnets.
     pub const fn write(area: Area) -> Self {
-        let included = if matches!(area, Secrets) {
-            Tailnets
-        } else {
-            area
-        };
+        let included = if matches!(area, Secrets) { Tailnets } else { area };
         Self::both(1 << area as u32 | 1 << included as u32)
     }
 
@@ -214,10 +202,7 @@ impl Rights {
 
     /// Returns the permissions that `other` lacks.
     pub const fn without(self, other: Self) -> Self {
-        Self {
-            read: self.read & !other.read,
-            write: self.write & !other.write,
-        }
+        Self { read: self.read & !other.read, write: self.write & !other.write }
     }
 
     /// Returns the permissions that `limit` has, too.
@@ -244,10 +229,7 @@ impl Rights {
     }
 
     const fn both(areas: u32) -> Self {
-        Self {
-            read: areas,
-            write: areas,
-        }
+        Self { read: areas, write: areas }
     }
 
     const fn read_only(self) -> Self {
@@ -255,10 +237,7 @@ impl Rights {
     }
 
     pub(super) const fn with(self, other: Self) -> Self {
-        Self {
-            read: self.read | other.read,
-            write: self.write | other.write,
-        }
+        Self { read: self.read | other.read, write: self.write | other.write }
     }
 }
 

@@ -42,10 +42,7 @@ impl State {
     /// is the online router with the lowest ID, or the lowest ID if all are offline.
     pub fn primary_router(&self, prefix: IpNet) -> Option<NodeId> {
         let stored = self.primaries.get(&prefix).copied();
-        stored.or_else(|| {
-            self.routers_of(prefix)
-                .min_by_key(|id| (!self.is_online(*id), *id))
-        })
+        stored.or_else(|| self.routers_of(prefix).min_by_key(|id| (!self.is_online(*id), *id)))
     }
 
     /// Returns the routers that share a subnet with another router, and the hosts that share a
@@ -87,10 +84,7 @@ impl State {
             (true, true) => Availability::Failing,
             (false, _) => Availability::Offline,
         };
-        RouterRank {
-            availability,
-            returned_at_ms: row.returned_at_ms,
-        }
+        RouterRank { availability, returned_at_ms: row.returned_at_ms }
     }
 
     /// Returns what a node offers to its peers in vain because its shields are up, such as "a subnet
@@ -100,18 +94,13 @@ impl State {
             return None;
         }
         let roles = [
-            (
-                node.hostinfo.app_connector == Some(true),
-                "an app connector",
-            ),
+            (node.hostinfo.app_connector == Some(true), "an app connector"),
             (node.subnets().next().is_some(), "a subnet router"),
             (node.active_routes().next().is_some(), "an exit node"),
             (self.may_host(node.id), "the host of a service"),
             (node.hostinfo.peer_relay, "a peer relay"),
         ];
-        roles
-            .into_iter()
-            .find_map(|(has, role)| has.then_some(role))
+        roles.into_iter().find_map(|(has, role)| has.then_some(role))
     }
 
     /// Returns true if the node has active routes that its peers can use, whatever its probes show.
@@ -130,10 +119,7 @@ impl State {
 
     pub(super) fn router_row(&self, id: NodeId) -> RouterRow {
         let row = self.routers.get(&id).copied().unwrap_or_default();
-        RouterRow {
-            node_id: id.0,
-            ..row
-        }
+        RouterRow { node_id: id.0, ..row }
     }
 
     pub(super) fn routers_of(&self, prefix: IpNet) -> impl Iterator<Item = NodeId> {

@@ -52,12 +52,7 @@ impl State {
             .chain(refused_clients(&self.refused_clients))
             .chain(self.funnel_records.iter().map(funnel_records))
             .chain(references.map(|row| policy_references(row)))
-            .chain(
-                self.registry
-                    .reservations
-                    .values()
-                    .map(|row| reservation(row)),
-            )
+            .chain(self.registry.reservations.values().map(|row| reservation(row)))
             .chain(self.creations().map(creator))
             .chain(lock::all(&self.lock))
             .chain(self.dns_challenges.iter().map(dns_challenges))
@@ -111,16 +106,8 @@ pub(super) fn tailnet(tailnet: &Tailnet) -> Row {
         refresh_rounds: tailnet.refresh_rounds.clone(),
         now_ms: tailnet.announced_until.unix_ms(),
         observed: tailnet.observed.clone(),
-        last_ipv4: tailnet
-            .last_ipv4
-            .map(|ip| ip.octets().to_vec())
-            .unwrap_or_default()
-            .into(),
-        last_ipv6: tailnet
-            .last_ipv6
-            .map(|ip| ip.octets().to_vec())
-            .unwrap_or_default()
-            .into(),
+        last_ipv4: tailnet.last_ipv4.map(|ip| ip.octets().to_vec()).unwrap_or_default().into(),
+        last_ipv6: tailnet.last_ipv6.map(|ip| ip.octets().to_vec()).unwrap_or_default().into(),
     };
     row(Table::Tailnet.name_key(""), &message)
 }
@@ -159,11 +146,7 @@ pub(super) fn node(node: &Node) -> Row {
         id: node.id.0,
         machine_key: node.machine_key.as_bytes().to_vec().into(),
         node_key: node.node_key.as_bytes().to_vec().into(),
-        disco_key: node
-            .disco_key
-            .map(|key| key.as_bytes().to_vec())
-            .unwrap_or_default()
-            .into(),
+        disco_key: node.disco_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default().into(),
         user_id: node.user_id.map(|id| id.0),
         register_method: node.register_method.into(),
         hostname: node.hostname.clone(),
@@ -179,11 +162,7 @@ pub(super) fn node(node: &Node) -> Row {
         home_derp: node.home_derp.map_or(0, |id| u32::from(id.0)),
         capver: u32::from(node.capver),
         tags: node.tags.clone(),
-        approved_routes: node
-            .approved_routes
-            .iter()
-            .map(ToString::to_string)
-            .collect(),
+        approved_routes: node.approved_routes.iter().map(ToString::to_string).collect(),
         pre_auth_key_id: node.pre_auth_key_id,
         ephemeral: node.ephemeral,
         expires_at_ms: node.expires_at.map(|at| at.unix_ms()),
@@ -338,10 +317,7 @@ pub(super) fn router(router: &v1::RouterRow) -> Row {
 }
 
 pub(super) fn primary(prefix: IpNet, id: NodeId) -> Row {
-    let message = v1::PrimaryRow {
-        prefix: prefix.to_string(),
-        node_id: id.0,
-    };
+    let message = v1::PrimaryRow { prefix: prefix.to_string(), node_id: id.0 };
     row(Table::Primaries.prefix_key(prefix), &message)
 }
 
@@ -403,10 +379,7 @@ pub(super) fn funnel_records((name, addresses): (&String, &BTreeSet<IpAddr>)) ->
 }
 
 pub(super) fn alarm(subject: &str, text: &str) -> Row {
-    let message = v1::AlarmRow {
-        subject: subject.to_owned(),
-        text: text.to_owned(),
-    };
+    let message = v1::AlarmRow { subject: subject.to_owned(), text: text.to_owned() };
     row(Table::Alarms.name_key(subject), &message)
 }
 
@@ -432,21 +405,15 @@ pub(super) fn extra_records(extra: &ExtraRecords) -> Row {
 }
 
 pub(super) fn dns_challenges((node, challenges): (&NodeId, &Vec<v1::DnsChallenge>)) -> Row {
-    let message = v1::DnsChallengesRow {
-        node_id: node.0,
-        challenges: challenges.clone(),
-    };
+    let message = v1::DnsChallengesRow { node_id: node.0, challenges: challenges.clone() };
     row(Table::DnsChallenges.id_key(node.0), &message)
 }
 
 pub(super) fn replica(replica: &Replica) -> Row {
-    let ended = replica
-        .ended
-        .iter()
-        .map(|(incarnation, at)| v1::EndedIncarnation {
-            incarnation: *incarnation,
-            ended_at_ms: at.unix_ms(),
-        });
+    let ended = replica.ended.iter().map(|(incarnation, at)| v1::EndedIncarnation {
+        incarnation: *incarnation,
+        ended_at_ms: at.unix_ms(),
+    });
     let message = v1::ReplicaRow {
         id: replica.id.0,
         incarnation: replica.incarnation,

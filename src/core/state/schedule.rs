@@ -13,17 +13,11 @@ impl State {
     pub(super) fn map_stream_end(&self, stream: &MapStream) -> Option<MapStreamEnd> {
         let settings = self.settings()?;
         if let Some(at) = stream.closed_at {
-            return Some(MapStreamEnd {
-                at,
-                offline_at: at.saturating_add(settings.stream_grace),
-            });
+            return Some(MapStreamEnd { at, offline_at: at.saturating_add(settings.stream_grace) });
         }
         let replica = self.replicas.get(&stream.replica)?;
         let at = replica_end(replica, stream)?;
-        Some(MapStreamEnd {
-            at,
-            offline_at: at.saturating_add(settings.replica_grace),
-        })
+        Some(MapStreamEnd { at, offline_at: at.saturating_add(settings.replica_grace) })
     }
 
     /// Returns true if the map stream is open: it was not closed, and the incarnation of the
@@ -34,41 +28,28 @@ impl State {
 
     pub(super) fn refresh_map_stream_deadline(&mut self, id: NodeId) {
         let stream = self.map_streams.get(&id);
-        let at = stream
-            .and_then(|stream| self.map_stream_end(stream))
-            .map(|end| end.offline_at);
+        let at = stream.and_then(|stream| self.map_stream_end(stream)).map(|end| end.offline_at);
         let duplicated_until = stream.and_then(|stream| stream.processes.duplicated_until);
         self.index.deadlines.set(Deadline::MapStream(id), at);
-        self.index
-            .deadlines
-            .set(Deadline::Duplicate(id), duplicated_until);
+        self.index.deadlines.set(Deadline::Duplicate(id), duplicated_until);
     }
 
     pub(super) fn refresh_node_deadlines(&mut self, id: NodeId) {
         let node = self.nodes.get(&id);
         let ephemeral = node.and_then(|node| self.ephemeral_end(node));
         let announced = self.tailnet.as_ref().map(|tailnet| tailnet.announced_until);
-        let expiry = node
-            .and_then(|node| node.expires_at)
-            .filter(|at| Some(*at) > announced);
+        let expiry = node.and_then(|node| node.expires_at).filter(|at| Some(*at) > announced);
         let attribute = node.and_then(|node| node.attributes.expiries().map(|(_, at)| at).min());
         self.index.deadlines.set(Deadline::Attribute(id), attribute);
         self.index.deadlines.set(Deadline::Ephemeral(id), ephemeral);
         self.index.deadlines.set(Deadline::Expiry(id), expiry);
         let warning = expiry.and_then(|at| self.webhooks.warning_time(id, at));
-        self.index
-            .deadlines
-            .set(Deadline::ExpiryWarning(id), warning);
+        self.index.deadlines.set(Deadline::ExpiryWarning(id), warning);
     }
 
     pub(super) fn refresh_login_deadline(&mut self, auth_id: &str) {
-        let at = self
-            .pending_logins
-            .get(auth_id)
-            .and_then(|login| self.login_end(login));
-        self.index
-            .deadlines
-            .set(Deadline::Login(auth_id.to_owned()), at);
+        let at = self.pending_logins.get(auth_id).and_then(|login| self.login_end(login));
+        self.index.deadlines.set(Deadline::Login(auth_id.to_owned()), at);
     }
 
     pub(super) fn refresh_ssh_check_deadline(&mut self, auth_id: &str) {
@@ -77,17 +58,13 @@ impl State {
             let ttl = self.settings()?.login_ttl;
             Some(check.created_at.saturating_add(ttl))
         });
-        self.index
-            .deadlines
-            .set(Deadline::SshCheck(auth_id.to_owned()), at);
+        self.index.deadlines.set(Deadline::SshCheck(auth_id.to_owned()), at);
     }
 
     pub(super) fn refresh_ssh_approval_deadline(&mut self, login: &SshLogin) {
         let approval = self.ssh_approvals.get(login);
         let at = approval.map(|row| row.approved_at.saturating_add(SSH_APPROVAL_LIFE));
-        self.index
-            .deadlines
-            .set(Deadline::SshApproval(login.clone()), at);
+        self.index.deadlines.set(Deadline::SshApproval(login.clone()), at);
     }
 
     /// Recomputes all deadlines, after loading and after a change of the settings.
@@ -141,9 +118,6 @@ fn replica_end(replica: &Replica, stream: &MapStream) -> Option<Timestamp> {
     if stream.incarnation == replica.incarnation {
         return replica.down_since.map(|at| at.max(stream.opened_at));
     }
-    let ended = replica
-        .ended
-        .iter()
-        .find(|(incarnation, _)| *incarnation == stream.incarnation);
+    let ended = replica.ended.iter().find(|(incarnation, _)| *incarnation == stream.incarnation);
     Some(ended.map_or(stream.opened_at, |(_, at)| (*at).max(stream.opened_at)))
 }

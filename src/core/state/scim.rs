@@ -64,18 +64,12 @@ pub enum ScimKey {
 impl Directory {
     /// Returns a user, unless it was deleted.
     pub fn user(&self, id: u64) -> Option<&ScimUserRow> {
-        self.users
-            .get(&id)
-            .map(Arc::as_ref)
-            .filter(|it| !it.deleted)
+        self.users.get(&id).map(Arc::as_ref).filter(|it| !it.deleted)
     }
 
     /// Returns the users that are not deleted, in the order of their IDs.
     pub fn users(&self) -> impl Iterator<Item = &ScimUserRow> {
-        self.users
-            .values()
-            .map(Arc::as_ref)
-            .filter(|it| !it.deleted)
+        self.users.values().map(Arc::as_ref).filter(|it| !it.deleted)
     }
 
     /// Returns the entries of [`Self::users`] that have this key.
@@ -110,9 +104,7 @@ impl Directory {
 
     /// Returns the provider IDs of the logins that are linked to the user or have one of its keys.
     pub(super) fn candidates(&self, user: &ScimUserRow) -> impl Iterator<Item = &String> {
-        let matching = user_keys(user)
-            .into_iter()
-            .flat_map(|key| self.logins_by_key.get(key));
+        let matching = user_keys(user).into_iter().flat_map(|key| self.logins_by_key.get(key));
         matching.chain(self.logins_by_user.get(user.id))
     }
 
@@ -128,10 +120,7 @@ impl Directory {
         // cannot be determined for a login with fewer subjects: imported users lack the `oid` of
         // Entra ID.
         let subjects = |it: &ScimLoginRow| it.identity.as_ref().map(|it| it.subjects.len());
-        let proven = self
-            .linked_by_subject
-            .get_min()
-            .and_then(|id| self.login(id));
+        let proven = self.linked_by_subject.get_min().and_then(|id| self.login(id));
         let needs_subject = proven.is_some_and(|proven| subjects(login) >= subjects(proven));
         let mut free = matching.into_iter().filter(|user| {
             (user.external_id.is_empty() || !needs_subject)
@@ -140,9 +129,9 @@ impl Directory {
         match self.users.get(&login.user_id).map(Arc::as_ref) {
             None => free.next(),
             // The name may have gone to another person, so only a new login follows it.
-            Some(old) if old.deleted && is_fresh => free
-                .find(|new| !new.deleted && new.name == old.name)
-                .or(Some(old)),
+            Some(old) if old.deleted && is_fresh => {
+                free.find(|new| !new.deleted && new.name == old.name).or(Some(old))
+            }
             Some(old) => Some(old),
         }
     }
@@ -211,9 +200,7 @@ impl Directory {
 pub(super) fn policy_names(group: &ScimGroupRow) -> Vec<String> {
     let names = [&group.display_name, &group.external_id].into_iter();
     let names = names.filter(|name| !name.is_empty());
-    names
-        .map(|name| provider_group(name, &group.provider))
-        .collect()
+    names.map(|name| provider_group(name, &group.provider)).collect()
 }
 
 pub(super) fn has_subject(login: &ScimLoginRow, user: &ScimUserRow) -> bool {
@@ -222,10 +209,7 @@ pub(super) fn has_subject(login: &ScimLoginRow, user: &ScimUserRow) -> bool {
 }
 
 fn user_keys(user: &ScimUserRow) -> [ScimKey; 2] {
-    [
-        ScimKey::Subject(user.external_id.clone()),
-        ScimKey::Name(user.name.clone()),
-    ]
+    [ScimKey::Subject(user.external_id.clone()), ScimKey::Name(user.name.clone())]
 }
 
 fn login_keys(login: &ScimLoginRow) -> impl Iterator<Item = ScimKey> {

@@ -41,12 +41,7 @@ impl SecretKind {
     }
 
     pub(super) fn from_number(number: u32) -> Option<Self> {
-        let all = [
-            Self::ApiKey,
-            Self::PreAuthKey,
-            Self::OauthClient,
-            Self::OauthToken,
-        ];
+        let all = [Self::ApiKey, Self::PreAuthKey, Self::OauthClient, Self::OauthToken];
         all.into_iter().find(|kind| *kind as u32 == number)
     }
 
@@ -102,11 +97,7 @@ impl SecretText {
 
     /// Creates a new secret for the credential with this public part.
     pub fn with_prefix(kind: SecretKind, prefix: &str, secret: &[u8; 32]) -> Self {
-        Self {
-            kind,
-            prefix: prefix.to_owned(),
-            secret: Zeroizing::new(HEXLOWER.encode(secret)),
-        }
+        Self { kind, prefix: prefix.to_owned(), secret: Zeroizing::new(HEXLOWER.encode(secret)) }
     }
 
     /// Parses the text of a key, in the format of any version of headscale.
@@ -149,9 +140,7 @@ impl SecretText {
     fn from_parts(kind: SecretKind, prefix: &str, secret: &str) -> Option<Self> {
         let is_valid = |part: &str| {
             (1..=SECRET_DIGITS).contains(&part.len())
-                && part
-                    .bytes()
-                    .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+                && part.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
         };
         (is_valid(prefix) && is_valid(secret)).then(|| Self {
             kind,
@@ -182,12 +171,7 @@ impl SecretText {
 
     /// Returns the whole key, which is shown only once, after its creation.
     pub fn expose(&self) -> Zeroizing<String> {
-        Zeroizing::new(format!(
-            "{}{}-{}",
-            self.kind.prefix(),
-            self.prefix,
-            self.secret.as_str()
-        ))
+        Zeroizing::new(format!("{}{}-{}", self.kind.prefix(), self.prefix, self.secret.as_str()))
     }
 }
 
@@ -266,14 +250,8 @@ mod tests {
     fn key_texts_round_trip_and_debug_hides_the_secret() {
         let key = SecretText::from_random(SecretKind::PreAuthKey, [0xab; 6], &[0xcd; 32]);
         let text = key.expose();
-        assert_eq!(
-            text.as_str(),
-            format!("hskey-auth-abababababab-{}", "cd".repeat(32))
-        );
-        assert_eq!(
-            SecretText::parse(SecretKind::PreAuthKey, &text),
-            Ok(key.clone())
-        );
+        assert_eq!(text.as_str(), format!("hskey-auth-abababababab-{}", "cd".repeat(32)));
+        assert_eq!(SecretText::parse(SecretKind::PreAuthKey, &text), Ok(key.clone()));
         assert_eq!(format!("{key:?}"), "hskey-auth-abababababab-***");
     }
 
@@ -282,22 +260,10 @@ mod tests {
         let api = SecretKind::ApiKey;
         let refused = [
             ("", SecretParseError::Prefix("hskey-api-")),
-            (
-                "hskey-auth-abababababab-00",
-                SecretParseError::Prefix("hskey-api-"),
-            ),
-            (
-                "hskey-api-abababababab",
-                SecretParseError::Form("hskey-api-"),
-            ),
-            (
-                "hskey-api-abababababab-cdcd",
-                SecretParseError::Form("hskey-api-"),
-            ),
-            (
-                "hskey-api-\u{e9}babababab-cd",
-                SecretParseError::Form("hskey-api-"),
-            ),
+            ("hskey-auth-abababababab-00", SecretParseError::Prefix("hskey-api-")),
+            ("hskey-api-abababababab", SecretParseError::Form("hskey-api-")),
+            ("hskey-api-abababababab-cdcd", SecretParseError::Form("hskey-api-")),
+            ("hskey-api-\u{e9}babababab-cd", SecretParseError::Form("hskey-api-")),
         ];
         for (text, error) in refused {
             assert_eq!(SecretText::parse(api, text), Err(error), "{text}");
@@ -313,10 +279,7 @@ mod tests {
         ] {
             let secret = "Z".repeat(length);
             let key = SecretText::parse(SecretKind::ApiKey, &format!("{start}{secret}")).unwrap();
-            assert_eq!(
-                (key.prefix(), key.expose_secret()),
-                (prefix, secret.as_bytes())
-            );
+            assert_eq!((key.prefix(), key.expose_secret()), (prefix, secret.as_bytes()));
         }
         let text = "ab".repeat(24);
         let key = SecretText::parse(SecretKind::PreAuthKey, &text).unwrap();
@@ -327,15 +290,9 @@ mod tests {
     fn hash_depends_on_pepper_kind_and_secret() {
         let hash = hash_secret(&[1; 32], SecretKind::ApiKey, b"secret");
         assert_ne!(hash, hash_secret(&[2; 32], SecretKind::ApiKey, b"secret"));
-        assert_ne!(
-            hash,
-            hash_secret(&[1; 32], SecretKind::PreAuthKey, b"secret")
-        );
+        assert_ne!(hash, hash_secret(&[1; 32], SecretKind::PreAuthKey, b"secret"));
         assert_ne!(hash, hash_secret(&[1; 32], SecretKind::ApiKey, b"secreT"));
-        assert!(same_hash(
-            &hash,
-            &hash_secret(&[1; 32], SecretKind::ApiKey, b"secret")
-        ));
+        assert!(same_hash(&hash, &hash_secret(&[1; 32], SecretKind::ApiKey, b"secret")));
         assert!(!same_hash(&hash, &hash[..31]));
     }
 
@@ -344,11 +301,7 @@ mod tests {
         let id = AuthId::from_random([7; 12]);
         let parsed: AuthId = id.as_str().parse().unwrap();
         assert_eq!(parsed, id);
-        for text in [
-            "",
-            "hskey-authreq-07",
-            "hskey-authreq-0707070707070707070707ZZ",
-        ] {
+        for text in ["", "hskey-authreq-07", "hskey-authreq-0707070707070707070707ZZ"] {
             assert_eq!(text.parse::<AuthId>(), Err(AuthIdParseError));
         }
     }

@@ -60,9 +60,7 @@ impl Service {
         let mut required = self.required_ports();
         let missing = required.find(|port| !is_served(port, &advertised.ports));
         let serves_nothing = self.ports.is_empty() && advertised.ports.is_empty();
-        missing
-            .map(String::as_str)
-            .or_else(|| serves_nothing.then_some("any port"))
+        missing.map(String::as_str).or_else(|| serves_nothing.then_some("any port"))
     }
 }
 
@@ -167,12 +165,7 @@ impl State {
     /// Returns the tagged nodes that advertise a service together with another such node.
     pub(super) fn redundant_hosts(&self) -> Vec<NodeId> {
         let mut hosts: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
-        for id in self
-            .services
-            .reports
-            .keys()
-            .filter(|id| self.may_host(**id))
-        {
+        for id in self.services.reports.keys().filter(|id| self.may_host(**id)) {
             for service in self.services.advertised_by(*id) {
                 hosts.entry(&service.name).or_default().push(*id);
             }

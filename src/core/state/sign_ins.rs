@@ -36,16 +36,12 @@ impl State {
 
     pub(super) fn set_sign_in(&mut self, row: SignInRow) {
         let at = Timestamp::from_unix_ms(row.expires_at_ms);
-        self.index
-            .deadlines
-            .set(Deadline::SignIn(row.id.clone()), Some(at));
+        self.index.deadlines.set(Deadline::SignIn(row.id.clone()), Some(at));
         self.sign_ins.insert(row.id.clone(), row);
     }
 
     pub(super) fn remove_sign_in(&mut self, id: &str) {
-        self.index
-            .deadlines
-            .set(Deadline::SignIn(id.to_owned()), None);
+        self.index.deadlines.set(Deadline::SignIn(id.to_owned()), None);
         self.sign_ins.remove(id);
     }
 }

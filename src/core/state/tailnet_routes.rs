@@ -71,18 +71,14 @@ impl State {
         }
         let is_smaller = |prefix: &IpNet| *prefix != route && route.contains(prefix);
         let gaps: Vec<IpNet> = self.prefixes().filter(is_smaller).collect();
-        let mut addresses = split(route, &gaps)
-            .into_iter()
-            .flat_map(|part| self.addresses_in(part));
+        let mut addresses =
+            split(route, &gaps).into_iter().flat_map(|part| self.addresses_in(part));
         let taken: Vec<IpAddr> = addresses.by_ref().take(ROUTE_GAPS_MAX).collect();
         if addresses.next().is_some() {
             return Vec::new();
         }
         let taken = taken.into_iter().map(IpNet::from);
-        split(
-            route,
-            &Vec::from_iter(gaps.into_iter().chain(taken).chain(NEVER_CARRIED)),
-        )
+        split(route, &Vec::from_iter(gaps.into_iter().chain(taken).chain(NEVER_CARRIED)))
     }
 
     /// Returns the prefixes that the active subnet routes of a node carry, sorted.
@@ -117,9 +113,7 @@ impl State {
             IpAddr::V6(_) => settings.ipv6_prefix?.prefix_len(),
         };
         let around = (length + 1..=128).map_while(|it| IpNet::new(address, it).ok());
-        around
-            .map(|it| it.trunc())
-            .find(|it| routes.contains_key(*it))
+        around.map(|it| it.trunc()).find(|it| routes.contains_key(*it))
     }
 
     /// Returns the routers with a route that carries other prefixes than before a change.
@@ -146,9 +140,7 @@ impl State {
             changed.flat_map(|(id, _)| before.node(*id).into_iter().chain(self.node(*id)));
         let addresses = versions.flat_map(|node| crate::index::addresses(node));
         let around = addresses.flat_map(|ip| successors(Some(IpNet::from(ip)), IpNet::supernet));
-        around
-            .filter(|route| routers.contains_key(*route))
-            .collect()
+        around.filter(|route| routers.contains_key(*route)).collect()
     }
 
     fn prefixes(&self) -> impl Iterator<Item = IpNet> {
@@ -162,11 +154,7 @@ impl State {
     /// Returns the addresses of nodes and services inside a prefix.
     fn addresses_in(&self, prefix: IpNet) -> impl Iterator<Item = IpAddr> {
         let range = prefix.network()..=prefix.broadcast();
-        let of_nodes = self
-            .index
-            .node_by_ip
-            .range(range.clone())
-            .map(|(ip, _)| *ip);
+        let of_nodes = self.index.node_by_ip.range(range.clone()).map(|(ip, _)| *ip);
         of_nodes.chain(self.services.by_address.range(range).map(|(ip, _)| *ip))
     }
 }
@@ -244,11 +232,7 @@ mod tests {
             ("0.0.0.0/0", "0.0.0.0/0"),
             (via, via),
         ] {
-            assert_eq!(
-                text(&tailnet.state.carried_by(net(route))),
-                carried,
-                "{route}"
-            );
+            assert_eq!(text(&tailnet.state.carried_by(net(route))), carried, "{route}");
         }
     }
 
@@ -272,10 +256,8 @@ mod tests {
         let [inside, wide] = [1, 2].map(|device| tailnet.add_node(device));
         serve(&mut tailnet, inside, "100.64.0.4/30");
         serve(&mut tailnet, wide, "100.0.0.0/8");
-        let set_ip = |last| SetNodeIpv4 {
-            node_id: 3,
-            address: u32::from_be_bytes([100, 64, 0, last]),
-        };
+        let set_ip =
+            |last| SetNodeIpv4 { node_id: 3, address: u32::from_be_bytes([100, 64, 0, last]) };
         let mut announces = |step: &dyn Fn(&mut Tailnet)| {
             tailnet.take_change();
             step(&mut tailnet);
@@ -322,10 +304,7 @@ mod tests {
         let mut tailnet = Tailnet::builder().user("ann").nodes(2).build();
         tailnet.set_routes(NodeId(1), &["100.99.0.0/24"]);
         tailnet.ok(op::api_key(1, None, &["devices:core"]));
-        let set_ip = || SetNodeIpv4 {
-            node_id: 2,
-            address: u32::from_be_bytes([100, 99, 0, 5]),
-        };
+        let set_ip = || SetNodeIpv4 { node_id: 2, address: u32::from_be_bytes([100, 99, 0, 5]) };
         let (_, text) = refusal(&tailnet.apply(op::with_key(1, set_ip())));
         assert!(text.contains("approved subnet 100.99.0.0/24"), "{text}");
         tailnet.ok(set_ip());
@@ -354,10 +333,7 @@ mod tests {
             address: [100, 64, 0, 1].into(),
             carries_others,
         };
-        let expected = [
-            conflict("100.0.0.0/8", true),
-            conflict("100.64.0.1/32", false),
-        ];
+        let expected = [conflict("100.0.0.0/8", true), conflict("100.64.0.1/32", false)];
         assert_eq!(Vec::from_iter(tailnet.state.route_conflicts()), expected);
     }
 }

@@ -8,11 +8,7 @@
 //!
 //! The same [`Builder`] starts a cluster in one process: see `hydrascale_cluster::testing`.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::new_without_default,
-    reason = "fixtures of tests"
-)]
+#![allow(clippy::unwrap_used, clippy::new_without_default, reason = "fixtures of tests")]
 
 mod builder;
 #[cfg(test)]
@@ -85,11 +81,7 @@ impl Tailnet {
 
     fn apply_op(&mut self, op: Op) -> Applied {
         self.index += 1;
-        let ctx = ApplyContext {
-            index: self.index,
-            now: self.now,
-            level: FEATURE_LEVELS.max,
-        };
+        let ctx = ApplyContext { index: self.index, now: self.now, level: FEATURE_LEVELS.max };
         let command = Command { op: Some(op) };
         #[cfg(test)]
         let before = self.state.clone();

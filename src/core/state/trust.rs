@@ -67,10 +67,7 @@ const SHARED: &[(&str, &[Pin])] = &[
         ],
     ),
     ("api.pulumi.com", PULUMI),
-    (
-        "oidc.vercel.com",
-        &[("sub", "owner:", ":"), ("owner_id", "", "")],
-    ),
+    ("oidc.vercel.com", &[("sub", "owner:", ":"), ("owner_id", "", "")]),
     ("scalr.io", &[("sub", "account:", ":")]),
     ("oidc.codefresh.io", &[("sub", "account:", ":")]),
     ("login.microsoftonline.com", ENTRA),
@@ -109,12 +106,8 @@ const DEDICATED: &[(&str, &str)] = &[
 ];
 
 /// Names that stand for everyone in the place of a tenant. The ID has Microsoft's personal accounts.
-const EVERYONE: [&str; 4] = [
-    "common",
-    "organizations",
-    "consumers",
-    "9188040d-6c67-4c5b-b112-36a304b66dad",
-];
+const EVERYONE: [&str; 4] =
+    ["common", "organizations", "consumers", "9188040d-6c67-4c5b-b112-36a304b66dad"];
 
 /// Domains that exist only in private networks.
 const PRIVATE_DOMAINS: [&str; 5] = ["local", "localhost", "internal", "svc", "home.arpa"];
@@ -233,10 +226,7 @@ mod tests {
             issuer: words.next().unwrap().into(),
             audience: "tailnet".into(),
             subject: words.next().unwrap().into(),
-            claims: words
-                .filter_map(|it| it.split_once('='))
-                .map(rule)
-                .collect(),
+            claims: words.filter_map(|it| it.split_once('=')).map(rule).collect(),
         }
     }
 
@@ -310,10 +300,7 @@ mod tests {
             ("/a~1b/c.d~0", "a/b c.d~"),
             ("kubernetes.io.pod.name", "kubernetes.io pod name"),
             ("https://acme.example", "https://acme.example"),
-            (
-                "https://acme.example/app.role",
-                "https://acme.example/app role",
-            ),
+            ("https://acme.example/app.role", "https://acme.example/app role"),
             ("oidc.circleci.com/org-id", "oidc.circleci.com/org-id"),
         ] {
             assert_eq!(claim_path(name).join(" "), keys);

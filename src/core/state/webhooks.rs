@@ -70,10 +70,7 @@ impl Webhooks {
     }
 
     pub(super) fn marks_of(&self, node: NodeId) -> NodeMarksRow {
-        NodeMarksRow {
-            node_id: node.0,
-            ..self.marks.get(&node).copied().unwrap_or_default()
-        }
+        NodeMarksRow { node_id: node.0, ..self.marks.get(&node).copied().unwrap_or_default() }
     }
 
     pub(super) fn insert(&mut self, webhook: WebhookRow) {

@@ -163,11 +163,7 @@ impl<'v> NameCheck<'v> {
         if other != name {
             let mut pairs = name.chars().zip(other.chars());
             let different = pairs.find(|(own, other)| own != other).map(|(own, _)| own);
-            let longer = if name.len() > other.len() {
-                name
-            } else {
-                other
-            };
+            let longer = if name.len() > other.len() { name } else { other };
             let c = different.or_else(|| longer.chars().last());
             let message = format!(
                 "the name \"{}\" looks like the one at line {}, column {}, but differs at {}; \

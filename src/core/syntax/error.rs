@@ -81,10 +81,7 @@ impl PolicyErrors {
 
 impl From<PolicyError> for PolicyErrors {
     fn from(error: PolicyError) -> Self {
-        Self {
-            errors: vec![error],
-            more: 0,
-        }
+        Self { errors: vec![error], more: 0 }
     }
 }
 

@@ -59,11 +59,7 @@ pub fn parse(text: &str) -> Result<Option<Value>, PolicyError> {
     let raw = read.map_err(|error| {
         let error = error.without_snippet();
         let at = error.location().map(position).unwrap_or_default();
-        let words: Vec<String> = error
-            .to_string()
-            .split_whitespace()
-            .map(str::to_owned)
-            .collect();
+        let words: Vec<String> = error.to_string().split_whitespace().map(str::to_owned).collect();
         let message = format!("parsing YAML: {}", words.join(" "));
         PolicyError { at, message }
     })?;
@@ -73,10 +69,7 @@ pub fn parse(text: &str) -> Result<Option<Value>, PolicyError> {
 
 fn position(location: Location) -> Position {
     let count = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
-    Position {
-        line: count(location.line()),
-        column: count(location.column()),
-    }
+    Position { line: count(location.line()), column: count(location.column()) }
 }
 
 fn build(raw: Spanned<YamlValue>, source: &str) -> Result<Value, PolicyError> {
@@ -107,11 +100,7 @@ fn members(
             let message = format!("parsing YAML: duplicate object key {:?}", key.value);
             return Err(PolicyError { at, message });
         }
-        members.push(Member {
-            at,
-            key: key.value,
-            value: build(value, source)?,
-        });
+        members.push(Member { at, key: key.value, value: build(value, source)? });
     }
     Ok(members)
 }
@@ -171,13 +160,7 @@ mod tests {
         let Kind::Object(rule) = &items[0].kind else {
             panic!("not an object");
         };
-        assert_eq!(
-            rule[0].value.at,
-            Position {
-                line: 2,
-                column: 13
-            }
-        );
+        assert_eq!(rule[0].value.at, Position { line: 2, column: 13 });
     }
 
     #[test]

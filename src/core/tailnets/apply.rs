@@ -51,8 +51,7 @@ impl Changes {
 
 impl Applied {
     fn add(&mut self, id: TailnetId, writes: Vec<RowWrite>, change: Change) {
-        self.writes
-            .extend(writes.into_iter().map(|write| in_tailnet(id, write)));
+        self.writes.extend(writes.into_iter().map(|write| in_tailnet(id, write)));
         self.changes.further.entry(id).or_default().merge(change);
     }
 }
@@ -146,10 +145,8 @@ impl Tailnets {
             applied.add(id, deletions, Change::default());
             return self.set(id, None);
         };
-        let mut state = old.map_or_else(
-            || State::of_further_tailnet(&self.first, entry),
-            |it| State::clone(it),
-        );
+        let mut state = old
+            .map_or_else(|| State::of_further_tailnet(&self.first, entry), |it| State::clone(it));
         let own = state.follow(ctx, (&self.first, entry), applied.set_time);
         if !own.writes.is_empty() || !own.change.is_empty() {
             applied.add(id, own.writes, own.change);
@@ -163,7 +160,6 @@ impl Tailnets {
             Some(state) => self.further.insert(id, Arc::clone(state)),
             None => self.further.remove(&id),
         };
-        self.index
-            .update(id, &old.unwrap_or_default(), &new.unwrap_or_default());
+        self.index.update(id, &old.unwrap_or_default(), &new.unwrap_or_default());
     }
 }

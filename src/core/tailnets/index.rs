@@ -17,8 +17,7 @@ pub(super) struct Index {
 impl Index {
     pub(super) fn holders<'a>(&'a self, locator: &'a Locator) -> impl Iterator<Item = TailnetId> {
         let from = self.locators.range((locator.clone(), TailnetId(0))..);
-        from.take_while(move |(other, _)| other == locator)
-            .map(|(_, id)| *id)
+        from.take_while(move |(other, _)| other == locator).map(|(_, id)| *id)
     }
 
     /// Replaces one state of a tailnet with another. An empty state stands for none.

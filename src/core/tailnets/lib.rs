@@ -65,8 +65,7 @@ impl Tailnets {
     /// Like [`Self::find`], for a caller without a credential, who must not list the tailnets by
     /// trying their consecutive IDs.
     pub fn named(&self, text: &str) -> Option<&Arc<State>> {
-        self.find(text)
-            .filter(|_| text.parse::<TailnetId>().is_err())
+        self.find(text).filter(|_| text.parse::<TailnetId>().is_err())
     }
 
     /// Returns the tailnets that have a key or a credential, in the order of their IDs.
@@ -82,19 +81,13 @@ impl Tailnets {
         let locator = Locator::Secret(secret.kind(), secret.prefix().to_owned());
         let ids = Vec::from_iter(self.holders(&locator).map(|it| it.id()));
         let mut holders = ids.iter().filter_map(|id| self.get(*id));
-        let verified = holders
-            .clone()
-            .find(|it| ids.len() > 1 && it.has_secret(secret));
+        let verified = holders.clone().find(|it| ids.len() > 1 && it.has_secret(secret));
         verified.or_else(|| holders.next())
     }
 
     /// Returns the further tailnets that have a deadline at this time or earlier.
     pub fn due(&self, now: Timestamp) -> impl Iterator<Item = TailnetId> {
-        let due = self
-            .index
-            .deadlines
-            .iter()
-            .take_while(move |(at, _)| *at <= now);
+        let due = self.index.deadlines.iter().take_while(move |(at, _)| *at <= now);
         due.map(|(_, id)| *id)
     }
 
@@ -107,9 +100,6 @@ impl Tailnets {
 impl From<State> for Tailnets {
     /// Returns a cluster with only this tailnet, which must not list further ones.
     fn from(first: State) -> Self {
-        Self {
-            first: Arc::new(first),
-            ..Self::default()
-        }
+        Self { first: Arc::new(first), ..Self::default() }
     }
 }

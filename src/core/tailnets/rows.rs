@@ -15,9 +15,7 @@ const FURTHER_TAG: u8 = 0xff;
 fn key_in(id: TailnetId, key: Bytes) -> Bytes {
     match id {
         TailnetId::FIRST => key,
-        _ => [&[FURTHER_TAG][..], &id.0.to_be_bytes(), &key]
-            .concat()
-            .into(),
+        _ => [&[FURTHER_TAG][..], &id.0.to_be_bytes(), &key].concat().into(),
     }
 }
 
@@ -38,8 +36,7 @@ pub(super) fn in_tailnet(id: TailnetId, write: RowWrite) -> RowWrite {
 impl Tailnets {
     /// Returns all rows in key order, equal to the stored rows after the same commands.
     pub fn rows(&self) -> impl Iterator<Item = Row> {
-        self.iter()
-            .flat_map(|state| state.rows().map(|row| row_in(state.id(), row)))
+        self.iter().flat_map(|state| state.rows().map(|row| row_in(state.id(), row)))
     }
 
     /// Returns a hash over all rows; with one tailnet, that is its [`State::digest`].
@@ -53,14 +50,8 @@ impl Tailnets {
     /// the time `lost` after them.
     pub fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
         let of_tailnet = |state: &State| {
-            let (id, writes) = (
-                state.id(),
-                [state.skip_ahead(lost), state.adopt_older_rows()],
-            );
-            writes
-                .into_iter()
-                .flatten()
-                .map(move |write| in_tailnet(id, write))
+            let (id, writes) = (state.id(), [state.skip_ahead(lost), state.adopt_older_rows()]);
+            writes.into_iter().flatten().map(move |write| in_tailnet(id, write))
         };
         self.iter().flat_map(|state| of_tailnet(state)).collect()
     }
@@ -121,14 +112,11 @@ impl Loader {
         if id != self.id {
             self.finish_tailnet();
             let first = &self.finished.first;
-            let entry = first
-                .further_tailnets()
-                .get(id)
-                .ok_or_else(|| LoadError::Missing {
-                    table: "further tailnet",
-                    key: id.to_string(),
-                    field: "further_tailnets",
-                })?;
+            let entry = first.further_tailnets().get(id).ok_or_else(|| LoadError::Missing {
+                table: "further tailnet",
+                key: id.to_string(),
+                field: "further_tailnets",
+            })?;
             (self.id, self.current) = (id, State::of_further_tailnet(first, entry).into());
         }
         self.current.push(row)

@@ -28,11 +28,7 @@ impl Cluster {
     /// Returns the ID of the outcome, or the reason and the text of the refusal.
     #[expect(clippy::unwrap_in_result, reason = "the error is a refusal")]
     fn apply(&mut self, id: TailnetId, op: impl Into<Op>) -> Result<u64, String> {
-        let ctx = ApplyContext {
-            index: 100,
-            now: self.now,
-            level: 1,
-        };
+        let ctx = ApplyContext { index: 100, now: self.now, level: 1 };
         let op = Some(op.into());
         let applied = self.tailnets.apply(&ctx, id, &Command { op }).unwrap();
         assert!(Tailnets::load(self.tailnets.rows()).unwrap() == self.tailnets);
@@ -52,59 +48,26 @@ impl Cluster {
     }
 
     fn update(&mut self, update: v1::UpdateTailnet) {
-        self.ok(
-            FIRST,
-            v1::UpdateTailnet {
-                id: ACME.0,
-                ..update
-            },
-        );
+        self.ok(FIRST, v1::UpdateTailnet { id: ACME.0, ..update });
     }
 
     /// Logs a device in to `acme` as its first user.
     fn log_in(&mut self, device: u8) -> Result<u64, String> {
         let auth_id = format!("hskey-authreq-{device:024x}");
-        self.apply(
-            ACME,
-            hydrascale_state::testing::login(&auth_id, device, device + 100),
-        )?;
+        self.apply(ACME, hydrascale_state::testing::login(&auth_id, device, device + 100))?;
         let user_id = ACME.object_ids().start + 1;
-        self.apply(
-            ACME,
-            v1::ApproveLogin {
-                auth_id,
-                user_id,
-                ..Default::default()
-            },
-        )
+        self.apply(ACME, v1::ApproveLogin { auth_id, user_id, ..Default::default() })
     }
 
     fn set_quota(&mut self, quota: Quota, max: u64) -> Result<u64, String> {
-        let quotas = vec![QuotaValue {
-            quota: quota.into(),
-            max,
-        }];
-        self.apply(
-            FIRST,
-            v1::UpdateTailnet {
-                id: ACME.0,
-                quotas,
-                ..Default::default()
-            },
-        )
+        let quotas = vec![QuotaValue { quota: quota.into(), max }];
+        self.apply(FIRST, v1::UpdateTailnet { id: ACME.0, quotas, ..Default::default() })
     }
 
     /// Gives the first user of `acme` a session.
     fn sign_in(&mut self) -> Result<u64, String> {
         let (id, user_id) = ("login".to_owned(), Some(ACME.object_ids().start + 1));
-        self.ok(
-            ACME,
-            v1::StartCliLogin {
-                id: id.clone(),
-                user_id,
-                ..Default::default()
-            },
-        );
+        self.ok(ACME, v1::StartCliLogin { id: id.clone(), user_id, ..Default::default() });
         let redeem = v1::RedeemCliLogin {
             id,
             prefix: "0123456789ab".to_owned(),
@@ -149,23 +112,14 @@ fn names_and_addresses_repeat_but_ids_do_not() {
     assert_eq!((first.id.0, acme.id.0), (1, 3_000_000_001));
     assert_eq!(acme.user_id.unwrap().0, 3_000_000_001);
     let locator = Locator::Node(acme.node_key);
-    assert_eq!(
-        Vec::from_iter(cluster.tailnets.holders(&locator).map(|it| it.id())),
-        [ACME]
-    );
+    assert_eq!(Vec::from_iter(cluster.tailnets.holders(&locator).map(|it| it.id())), [ACME]);
 }
 
 #[test]
 fn no_base_domain_lies_inside_another() {
     let mut cluster = Cluster::new();
     let base_domain = "first.example.org".to_owned();
-    cluster.ok(
-        FIRST,
-        v1::ReserveNames {
-            base_domain,
-            ..Default::default()
-        },
-    );
+    cluster.ok(FIRST, v1::ReserveNames { base_domain, ..Default::default() });
     for domain in [
         "ACME.example.com.",
         "a.acme.example.com",
@@ -174,10 +128,7 @@ fn no_base_domain_lies_inside_another() {
         "example.org",
     ] {
         let refusal = cluster.refusal(FIRST, create("other", domain));
-        assert!(
-            refusal.starts_with("tailnet_domain_overlaps"),
-            "{domain}: {refusal}"
-        );
+        assert!(refusal.starts_with("tailnet_domain_overlaps"), "{domain}: {refusal}");
     }
     cluster.ok(FIRST, create("other", "acme-2.example.com"));
     cluster.ok(FIRST, create("third", "me.example.com"));
@@ -186,25 +137,14 @@ fn no_base_domain_lies_inside_another() {
 #[test]
 fn a_former_name_still_leads_to_its_tailnet_and_to_no_other() {
     let mut cluster = Cluster::new();
-    cluster.update(v1::UpdateTailnet {
-        name: Some("Emca".to_owned()),
-        ..Default::default()
-    });
+    cluster.update(v1::UpdateTailnet { name: Some("Emca".to_owned()), ..Default::default() });
     for text in ["acme", "emca", "EMCA", "2", "acme.example.com"] {
         assert_eq!(cluster.tailnets.find(text).unwrap().id(), ACME, "{text}");
     }
     for name in ["acme", "emca", "default"] {
-        assert!(
-            cluster
-                .refusal(FIRST, create(name, "b.test"))
-                .starts_with("tailnet_name_taken")
-        );
+        assert!(cluster.refusal(FIRST, create(name, "b.test")).starts_with("tailnet_name_taken"));
     }
-    assert!(
-        cluster
-            .refusal(FIRST, create("3", "b.test"))
-            .starts_with("tailnet_name_invalid")
-    );
+    assert!(cluster.refusal(FIRST, create("3", "b.test")).starts_with("tailnet_name_invalid"));
 }
 
 #[test]
@@ -237,23 +177,9 @@ fn old_policies_cannot_hold_more_than_eight_times_the_quota() {
     cluster.set_quota(Quota::PolicyBytes, 100).unwrap();
     for number in 0..20 {
         let text = format!("{number:100}");
-        cluster.ok(
-            ACME,
-            v1::SetPolicy {
-                text,
-                ..Default::default()
-            },
-        );
+        cluster.ok(ACME, v1::SetPolicy { text, ..Default::default() });
     }
-    assert_eq!(
-        cluster
-            .tailnets
-            .get(ACME)
-            .unwrap()
-            .policy_versions()
-            .count(),
-        8
-    );
+    assert_eq!(cluster.tailnets.get(ACME).unwrap().policy_versions().count(), 8);
 }
 
 #[test]
@@ -266,19 +192,14 @@ fn a_session_does_not_outlast_the_rules_that_admitted_it() {
         }),
         ..Default::default()
     };
-    let remove = v1::UpdateTailnet {
-        delete_provider: Some("corp".to_owned()),
-        ..Default::default()
-    };
+    let remove =
+        v1::UpdateTailnet { delete_provider: Some("corp".to_owned()), ..Default::default() };
     for (change, sessions) in [(admit("one.test"), 1), (admit("two.test"), 0), (remove, 0)] {
         let mut cluster = with_node();
         cluster.update(admit("one.test"));
         cluster.sign_in().unwrap();
         cluster.update(change);
-        assert_eq!(
-            cluster.tailnets.get(ACME).unwrap().api_keys().count(),
-            sessions
-        );
+        assert_eq!(cluster.tailnets.get(ACME).unwrap().api_keys().count(), sessions);
     }
 }
 
@@ -295,43 +216,27 @@ fn a_suspension_ends_all_access_until_it_is_lifted() {
     let mut cluster = with_node();
     let key = cluster.ok(ACME, op::api_key(1, None, &[]));
     for is_suspended in [true, false] {
-        cluster.update(v1::UpdateTailnet {
-            suspended: Some(is_suspended),
-            ..Default::default()
-        });
+        cluster.update(v1::UpdateTailnet { suspended: Some(is_suspended), ..Default::default() });
         assert_eq!(cluster.authorized_nodes(), usize::from(!is_suspended));
         let created = cluster.apply(ACME, op::with_key(key, op::create_user("bob")));
-        assert_eq!(
-            [created.is_err(), cluster.log_in(51).is_err()],
-            [is_suspended; 2]
-        );
+        assert_eq!([created.is_err(), cluster.log_in(51).is_err()], [is_suspended; 2]);
     }
 }
 
 #[test]
 fn a_deletion_can_be_undone_for_seven_days() {
     let mut cluster = with_node();
-    let delete = v1::DeleteTailnet {
-        id: ACME.0,
-        force: false,
-    };
+    let delete = v1::DeleteTailnet { id: ACME.0, force: false };
     cluster.ok(FIRST, delete);
     cluster.pass(7 * DAY_MS - 1);
     assert_eq!(cluster.authorized_nodes(), 0);
-    cluster.update(v1::UpdateTailnet {
-        undelete: true,
-        ..Default::default()
-    });
+    cluster.update(v1::UpdateTailnet { undelete: true, ..Default::default() });
     assert_eq!(cluster.authorized_nodes(), 1);
 
     cluster.ok(FIRST, delete);
     cluster.pass(7 * DAY_MS);
     assert!(cluster.tailnets.is_single());
-    assert!(
-        cluster
-            .refusal(ACME, op::tick())
-            .starts_with("tailnet_not_found")
-    );
+    assert!(cluster.refusal(ACME, op::tick()).starts_with("tailnet_not_found"));
     assert_eq!(cluster.ok(FIRST, create("acme", "acme.example.com")), 3);
 }
 
@@ -348,22 +253,12 @@ fn only_an_owner_or_a_key_with_the_scope_administers_tailnets() {
         let created = cluster.apply(FIRST, op::with_key(key, create("other", "b.test")));
         assert_eq!(created.is_ok(), is_allowed, "{scopes:?}");
     }
-    assert!(
-        cluster
-            .refusal(ACME, create("inner", "c.test"))
-            .starts_with("command_of_cluster")
-    );
+    assert!(cluster.refusal(ACME, create("inner", "c.test")).starts_with("command_of_cluster"));
 }
 
 #[test]
 fn a_tailnet_without_nodes_has_no_deadline_and_no_work() {
     let cluster = Cluster::new();
-    assert_eq!(
-        cluster
-            .tailnets
-            .due(Timestamp::from_unix_ms(i64::MAX))
-            .count(),
-        0
-    );
+    assert_eq!(cluster.tailnets.due(Timestamp::from_unix_ms(i64::MAX)).count(), 0);
     assert_eq!(cluster.tailnets.with_background_work().count(), 0);
 }

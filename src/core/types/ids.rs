@@ -73,11 +73,7 @@ impl TailnetId {
     pub fn object_ids(self) -> Range<u64> {
         let start = |id: u64| id.saturating_add(1).saturating_mul(IDS_PER_TAILNET);
         let end = start(self.0.saturating_add(1));
-        if self == Self::FIRST {
-            0..end
-        } else {
-            start(self.0)..end
-        }
+        if self == Self::FIRST { 0..end } else { start(self.0)..end }
     }
 
     /// Returns the greatest ID that an import keeps. It leaves room for later nodes and users.

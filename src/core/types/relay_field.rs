@@ -90,10 +90,7 @@ pub fn is_dialable(host: &str, ipv4: &str, ipv6: &str) -> bool {
 }
 
 fn is_address(text: &str, is_family: fn(&IpAddr) -> bool) -> bool {
-    text == DISABLED
-        || text
-            .parse()
-            .is_ok_and(|ip| is_unicast(ip) && is_family(&ip))
+    text == DISABLED || text.parse().is_ok_and(|ip| is_unicast(ip) && is_family(&ip))
 }
 
 /// Clients dial each family separately, so an IPv4 address in IPv6 notation belongs to neither.
@@ -144,16 +141,8 @@ mod tests {
                  |192.0.2.300|192.0.2.1:443|[2001:db8::7]|0.0.0.0|.",
             ),
             (Certificate, names.as_str(), wrong_pins.as_str()),
-            (
-                Ipv4,
-                "|none|192.0.2.1",
-                "::1|a.example|192.0.2.1/32|192.0.2.1:443|0.0.0.0|224.0.0.1",
-            ),
-            (
-                Ipv6,
-                "|none|2001:db8::7",
-                "192.0.2.1|[::1]|::|::ffff:192.0.2.1|fe80::1%eth0",
-            ),
+            (Ipv4, "|none|192.0.2.1", "::1|a.example|192.0.2.1/32|192.0.2.1:443|0.0.0.0|224.0.0.1"),
+            (Ipv6, "|none|2001:db8::7", "192.0.2.1|[::1]|::|::ffff:192.0.2.1|fe80::1%eth0"),
             (TestAddress, "|::1|192.0.2.1", "a.example"),
             (Label, "|Zürich (Bob's)", "a\"b|a\\b|a\nb"),
         ] {

@@ -33,13 +33,7 @@ mod tests {
 
     #[test]
     fn releases_are_ordered_by_their_numbers() {
-        let texts = [
-            "1.98",
-            "1.98.3-dev20260101",
-            "1.98.10",
-            "1.102.5-t0a-g1b",
-            "2.0",
-        ];
+        let texts = ["1.98", "1.98.3-dev20260101", "1.98.10", "1.102.5-t0a-g1b", "2.0"];
         let releases = texts.map(|text| Release::parse(text).unwrap());
         assert!(releases.is_sorted_by(|one, other| one < other));
         assert_eq!(releases[0].to_string(), "1.98.0");

@@ -48,10 +48,7 @@ impl Installation {
             fs::write(path.join(name), "text").unwrap();
         }
         let config = config(path, "https://hs.test", &format!("{tls}{lines}"));
-        for name in files
-            .into_iter()
-            .chain(["tls.crt", "tls.key", "config.yaml"])
-        {
+        for name in files.into_iter().chain(["tls.crt", "tls.key", "config.yaml"]) {
             chmod(path.join(name), 0o666);
         }
         chmod(path, 0o755);
@@ -77,11 +74,7 @@ fn each_file_that_the_service_cannot_use_is_named_with_its_key() {
         ("policy", 0o600, "policy.path"),
         ("secret", 0o600, "oidc.client_secret_path"),
         ("sealing", 0o600, "cluster.sealing_key_file"),
-        (
-            "backups",
-            0o755,
-            "backup.directory: the user svc cannot write",
-        ),
+        ("backups", 0o755, "backup.directory: the user svc cannot write"),
         ("data", 0o700, "chown -R svc"),
         ("data/db/log", 0o644, "chown -R svc"),
         ("run", 0o755, "unix_socket"),
@@ -106,12 +99,7 @@ fn a_closed_folder_behind_a_symbolic_link_is_named() {
     symlink(real, key).unwrap();
     chmod(&archive, 0o700);
     let report = installation.check(&service(), None);
-    assert_names(
-        &report,
-        Files,
-        Error,
-        &["cannot enter", "archive (owner", "u:svc:x"],
-    );
+    assert_names(&report, Files, Error, &["cannot enter", "archive (owner", "u:svc:x"]);
 }
 
 #[test]
@@ -125,34 +113,15 @@ fn access_by_a_group_or_an_access_control_list_counts() {
 
     // `setfacl -m u:svc:r`: owner, named user, group, mask, others.
     let mut list = 2_u32.to_le_bytes().to_vec();
-    for (tag, rights, id) in [
-        (1, 6, !0),
-        (2, 4, UID),
-        (4, 0, !0),
-        (16, 4, !0),
-        (32, 0, !0),
-    ] {
+    for (tag, rights, id) in [(1, 6, !0), (2, 4, UID), (4, 0, !0), (16, 4, !0), (32, 0, !0)] {
         list.extend([tag, 0, rights, 0].into_iter().chain(id.to_le_bytes()));
     }
     setxattr(&key, "system.posix_acl_access", &list, XattrFlags::empty()).unwrap();
     assert_silent(&installation.check(&service(), None));
-    let other_member = User {
-        uid: UID + 1,
-        ..member
-    };
-    assert_names(
-        &installation.check(&other_member, None),
-        Files,
-        Error,
-        &["tls.key"],
-    );
+    let other_member = User { uid: UID + 1, ..member };
+    assert_names(&installation.check(&other_member, None), Files, Error, &["tls.key"]);
     chmod(&key, 0o600);
-    assert_names(
-        &installation.check(&service(), None),
-        Files,
-        Error,
-        &["tls.key"],
-    );
+    assert_names(&installation.check(&service(), None), Files, Error, &["tls.key"]);
 }
 
 #[test]
@@ -160,12 +129,7 @@ fn a_folder_that_the_service_cannot_create_is_named() {
     let installation = Installation::new();
     fs::remove_dir(installation.path("backups")).unwrap();
     let report = installation.check(&service(), None);
-    assert_names(
-        &report,
-        Files,
-        Warning,
-        &["install --directory --owner svc"],
-    );
+    assert_names(&report, Files, Warning, &["install --directory --owner svc"]);
     chmod(installation.folder.path(), 0o777);
     assert_silent(&installation.check(&service(), None));
 }
@@ -175,9 +139,5 @@ fn a_file_outside_the_sandbox_of_the_service_is_named() {
     let installation = Installation::new();
     assert_silent(&installation.check(&service(), Some(Path::new("/"))));
     let report = installation.check(&service(), Some(&installation.path("run")));
-    assert!(
-        report
-            .to_string()
-            .contains("tls_key_path: the running replica does not see")
-    );
+    assert!(report.to_string().contains("tls_key_path: the running replica does not see"));
 }

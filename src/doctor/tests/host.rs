@@ -39,13 +39,7 @@ fn with_ports(folder: &Path, url: &str, client: SocketAddr, lines: &str) -> Conf
 }
 
 async fn run(probe: &Probe, config: &Config, configtest: Configtest) -> Report {
-    let host = Host {
-        probe,
-        config,
-        environment: &Environment::default(),
-        user: None,
-        configtest,
-    };
+    let host = Host { probe, config, environment: &Environment::default(), user: None, configtest };
     let mut report = Box::pin(host.check()).await;
     report.finish(&ELSEWHERE);
     report
@@ -65,43 +59,24 @@ async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_on
     let (listener, shared) = (socket(folder.path()), cluster.clone());
     let no_policy = r#"{"detail": "acl policy not found"}"#;
     let status = Router::new()
-        .route(
-            "/api/v1/policy",
-            get(async move || (StatusCode::NOT_FOUND, no_policy)),
-        )
+        .route("/api/v1/policy", get(async move || (StatusCode::NOT_FOUND, no_policy)))
         .fallback(async move || axum::Json(shared.report()));
     tokio::spawn(async { axum::serve(listener, status).await });
     let config = with_ports(folder.path(), &format!("http://{addr}"), addr, "");
     let report = run(&probe(), &config, VALID).await;
     assert_silent(&report);
-    assert_eq!(
-        (report.found(), report.not_checked.len()),
-        (None, ELSEWHERE.len())
-    );
+    assert_eq!((report.found(), report.not_checked.len()), (None, ELSEWHERE.len()));
     assert!(report.to_string().ends_with("No problems found"));
 
     cluster.raise_alarm("records", "bad file; correct it").await;
     let report = run(&probe(), &config, VALID).await;
-    assert_names(
-        &report,
-        Check::Cluster,
-        Warning,
-        &[&cluster.report().warnings[0]],
-    );
+    assert_names(&report, Check::Cluster, Warning, &[&cluster.report().warnings[0]]);
     assert_eq!(report.found().unwrap().exit_code(), 2);
     let refused: Configtest = |_| {
-        Ok(ConfigCheck {
-            errors: vec!["bad file; correct it".to_owned()],
-            warnings: Vec::new(),
-        })
+        Ok(ConfigCheck { errors: vec!["bad file; correct it".to_owned()], warnings: Vec::new() })
     };
     let report = run(&probe(), &config, refused).await;
-    assert_names(
-        &report,
-        Check::Configuration,
-        Error,
-        &["Found 1 error and 0 warnings"],
-    );
+    assert_names(&report, Check::Configuration, Error, &["Found 1 error and 0 warnings"]);
     assert_eq!(report.found().unwrap().exit_code(), 1);
 }
 
@@ -110,10 +85,7 @@ async fn a_frozen_replica_is_named_and_does_not_stop_the_run() {
     let (folder, (_listener, addr)) = (tempfile::tempdir().unwrap(), listen().await);
     let _socket = socket(folder.path());
     let config = with_ports(folder.path(), &format!("http://{addr}"), addr, "");
-    let probe = Probe {
-        timeout: SHORT,
-        ..probe()
-    };
+    let probe = Probe { timeout: SHORT, ..probe() };
     let report = run(&probe, &config, VALID).await;
     let checks: Vec<Check> = report.findings.iter().map(|it| it.check).collect();
     assert_eq!(checks, [Check::Ports, Check::Cluster], "{report}");
@@ -122,10 +94,7 @@ async fn a_frozen_replica_is_named_and_does_not_stop_the_run() {
 
 #[tokio::test]
 async fn a_file_system_that_hangs_is_named_and_does_not_stop_the_run() {
-    let probe = Probe {
-        files_timeout: SHORT,
-        ..probe()
-    };
+    let probe = Probe { files_timeout: SHORT, ..probe() };
     let (_sender, never) = mpsc::channel::<()>();
     let hangs = move |_: &mut Report| assert!(never.recv().is_err());
     let report = probe.blocking(Check::Backups, hangs).await;
@@ -135,10 +104,7 @@ async fn a_file_system_that_hangs_is_named_and_does_not_stop_the_run() {
 #[tokio::test]
 async fn on_a_stopped_replica_its_ports_and_its_certificate_are_checked() {
     let ((_socket, closed), (_listener, taken)) = (closed_port(), listen().await);
-    let (free, foreign) = (
-        "127.0.0.1:0".parse().unwrap(),
-        "192.0.2.1:1".parse().unwrap(),
-    );
+    let (free, foreign) = ("127.0.0.1:0".parse().unwrap(), "192.0.2.1:1".parse().unwrap());
     let check = async |client: SocketAddr, name: &str| {
         let (folder, issued) = (tempfile::tempdir().unwrap(), Issued::new(name, [-1, 89]));
         let tls = issued.install(folder.path());
@@ -161,12 +127,7 @@ async fn on_a_stopped_replica_its_ports_and_its_certificate_are_checked() {
         Error,
         &["address of this host"],
     );
-    assert_names(
-        &check(free, "a.test").await,
-        Check::Certificates,
-        Error,
-        &["tls.crt"],
-    );
+    assert_names(&check(free, "a.test").await, Check::Certificates, Error, &["tls.crt"]);
 }
 
 #[tokio::test]
@@ -187,12 +148,7 @@ async fn a_port_that_a_running_replica_has_not_opened_is_named() {
     let (mut advertised, mut report) = (config.cluster.peer_advertise, Report::default());
     advertised.port = closed.port();
     ports::check_advertised(&probe(), &advertised, true, &mut report).await;
-    assert_names(
-        &report,
-        Check::Names,
-        Warning,
-        &["cluster.peer_advertise_addr"],
-    );
+    assert_names(&report, Check::Names, Warning, &["cluster.peer_advertise_addr"]);
 }
 
 #[test]
@@ -208,15 +164,8 @@ fn two_keys_with_one_port_are_an_error() {
     ] {
         let lines = format!("listen_addr: '{client}'\nmetrics_listen_addr: '{metrics}'");
         let mut found = ConfigCheck::default();
-        check_collisions(
-            &config(folder.path(), "https://hs.test", &lines),
-            &mut found,
-        );
-        assert_eq!(
-            found.errors.len(),
-            usize::from(collides),
-            "{lines}: {found:?}"
-        );
+        check_collisions(&config(folder.path(), "https://hs.test", &lines), &mut found);
+        assert_eq!(found.errors.len(), usize::from(collides), "{lines}: {found:?}");
     }
 }
 
@@ -241,24 +190,9 @@ fn an_unreachable_replica_two_voters_and_a_lost_quorum_are_named() {
     };
     assert_silent(&check(&[true], true));
     assert_silent(&check(&[true; 3], true));
-    assert_names(
-        &check(&[true, false, true], true),
-        Check::Cluster,
-        Error,
-        &["replica 2"],
-    );
-    assert_names(
-        &check(&[true; 2], true),
-        Check::Cluster,
-        Warning,
-        &["two voters"],
-    );
-    assert_names(
-        &check(&[true; 3], false),
-        Check::Cluster,
-        Error,
-        &["no quorum"],
-    );
+    assert_names(&check(&[true, false, true], true), Check::Cluster, Error, &["replica 2"]);
+    assert_names(&check(&[true; 2], true), Check::Cluster, Warning, &["two voters"]);
+    assert_names(&check(&[true; 3], false), Check::Cluster, Error, &["no quorum"]);
 }
 
 #[test]

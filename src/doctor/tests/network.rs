@@ -45,18 +45,11 @@ async fn behind(balancer: Balancer, expects_proxy: bool, issued: Option<&Issued>
     let addr = replica.start().await;
     let front = balancer.start(vec![addr]).await;
     let (url, tls) = match issued {
-        Some(it) => (
-            format!("https://hs.test:{}", front.port()),
-            it.install(folder.path()),
-        ),
+        Some(it) => (format!("https://hs.test:{}", front.port()), it.install(folder.path())),
         None => (format!("http://{front}"), ""),
     };
     let proxy = if expects_proxy { EXPECTS_PROXY } else { "" };
-    let config = config(
-        folder.path(),
-        &url,
-        &format!("listen_addr: {addr}\n{tls}{proxy}"),
-    );
+    let config = config(folder.path(), &url, &format!("listen_addr: {addr}\n{tls}{proxy}"));
     from_replica(&issued.map_or_else(probe, Issued::trusting), &config).await
 }
 
@@ -68,10 +61,7 @@ async fn the_proxy_protocol_is_named_if_only_one_side_has_it() {
         let advice = "add the balancer's address to proxy_protocol.client";
         assert_names(&report, Check::Balancer, Error, &[advice]);
         let report = behind(Balancer::Tcp, true, issued).await;
-        let advice = [
-            "requires the PROXY protocol from 127.0.0.1/32",
-            "send-proxy-v2",
-        ];
+        let advice = ["requires the PROXY protocol from 127.0.0.1/32", "send-proxy-v2"];
         assert_names(&report, Check::Balancer, Error, &advice);
         let report = behind(Balancer::Tcp, false, issued).await;
         assert_names(&report, Check::Balancer, Warning, &["hides the address"]);
@@ -81,16 +71,8 @@ async fn the_proxy_protocol_is_named_if_only_one_side_has_it() {
 #[tokio::test]
 async fn a_proxy_that_is_not_trusted_is_named() {
     let front = FORWARDS.start(vec![Replica::default().start().await]).await;
-    assert_names(
-        &plain(front).await,
-        Check::Balancer,
-        Warning,
-        &["trusted_proxies"],
-    );
-    let trusting = Replica {
-        trusts_proxy: true,
-        ..Replica::default()
-    };
+    assert_names(&plain(front).await, Check::Balancer, Warning, &["trusted_proxies"]);
+    let trusting = Replica { trusts_proxy: true, ..Replica::default() };
     assert_silent(&plain(FORWARDS.start(vec![trusting.start().await]).await).await);
 }
 
@@ -99,21 +81,13 @@ async fn a_proxy_that_drops_the_upgrade_is_named() {
     let drops = Balancer::Rewrites("upgrade:", "x-upgrade:");
     let mut report = plain(drops.start(vec![Replica::default().start().await]).await).await;
     report.findings.retain(|it| it.severity == Error);
-    assert_names(
-        &report,
-        Check::Balancer,
-        Error,
-        &["POST /ts2021", "Upgrade"],
-    );
+    assert_names(&report, Check::Balancer, Error, &["POST /ts2021", "Upgrade"]);
 }
 
 #[tokio::test]
 async fn a_replica_that_the_balancer_never_uses_is_named() {
     let (first, log) = cluster(1).await;
-    let replica = Replica {
-        expects_proxy: true,
-        ..Replica::default()
-    };
+    let replica = Replica { expects_proxy: true, ..Replica::default() };
     let mut addrs = vec![replica.clone().join(&first).await];
     for id in [2, 3] {
         let member = log.join(ReplicaId(id)).await.unwrap();
@@ -123,20 +97,11 @@ async fn a_replica_that_the_balancer_never_uses_is_named() {
         let front = Balancer::SendsProxy.start(used.to_vec()).await;
         let folder = tempfile::tempdir().unwrap();
         let lines = format!("listen_addr: {}\n{EXPECTS_PROXY}", addrs[0]);
-        from_replica(
-            &probe(),
-            &config(folder.path(), &format!("http://{front}"), &lines),
-        )
-        .await
+        from_replica(&probe(), &config(folder.path(), &format!("http://{front}"), &lines)).await
     };
     assert_silent(&with(&addrs).await);
     let report = with(&addrs[1..]).await;
-    assert_names(
-        &report,
-        Check::Balancer,
-        Warning,
-        &["replicas 2, 3, but never"],
-    );
+    assert_names(&report, Check::Balancer, Warning, &["replicas 2, 3, but never"]);
     // A balancer may choose by the client's address.
     assert_silent(&with(&addrs[2..]).await);
 }
@@ -146,18 +111,10 @@ async fn a_closed_port_and_a_frozen_server_are_named() {
     let (_socket, closed) = closed_port();
     assert_names(&plain(closed).await, Check::ServerUrl, Error, &["firewall"]);
     let (_listener, frozen) = listen().await;
-    let probe = Probe {
-        timeout: SHORT,
-        ..probe()
-    };
+    let probe = Probe { timeout: SHORT, ..probe() };
     for scheme in ["http", "https"] {
         let report = from_outside(&probe, &format!("{scheme}://{frozen}")).await;
-        assert_names(
-            &report,
-            Check::ServerUrl,
-            Error,
-            &["does not answer", "frozen"],
-        );
+        assert_names(&report, Check::ServerUrl, Error, &["does not answer", "frozen"]);
     }
 }
 
@@ -166,22 +123,12 @@ async fn a_wrong_scheme_and_another_web_server_are_named() {
     let addr = Replica::default().start().await;
     assert_silent(&plain(addr).await);
     let report = from_outside(&probe(), &format!("https://{addr}")).await;
-    assert_names(
-        &report,
-        Check::ServerUrl,
-        Error,
-        &["does not answer with TLS"],
-    );
+    assert_names(&report, Check::ServerUrl, Error, &["does not answer with TLS"]);
     let report = plain(Issued::valid().replica().start().await).await;
     assert_names(&report, Check::ServerUrl, Error, &["use https://"]);
     let login = Router::new().fallback(async || Redirect::to("https://sso.test/"));
     let report = plain(web_server(login).await).await;
-    assert_names(
-        &report,
-        Check::ServerUrl,
-        Error,
-        &["303", "https://sso.test/"],
-    );
+    assert_names(&report, Check::ServerUrl, Error, &["303", "https://sso.test/"]);
     let hostile = Router::new().fallback(async || (StatusCode::BAD_GATEWAY, "a\x1b[2Jb"));
     let report = plain(web_server(hostile).await).await;
     assert_names(&report, Check::Balancer, Error, &["502", "a [2Jb"]);
@@ -200,12 +147,7 @@ async fn a_replica_that_is_not_ready_is_named_with_its_reason() {
     let (cluster, log) = cluster(1).await;
     let addr = Replica::default().join(&cluster).await;
     log.set_behind(1_000_000);
-    assert_names(
-        &plain(addr).await,
-        Check::ServerUrl,
-        Warning,
-        &["entries behind"],
-    );
+    assert_names(&plain(addr).await, Check::ServerUrl, Warning, &["entries behind"]);
 }
 
 #[tokio::test]
@@ -213,12 +155,7 @@ async fn a_name_without_an_address_is_named() {
     // A resolver refuses a label of this length without a request.
     let unknown = url(&format!("https://{}.invalid", "a".repeat(64)));
     let report = Box::pin(check_url(&probe(), &unknown, None)).await;
-    assert_names(
-        &report,
-        Check::Names,
-        Error,
-        &["cannot be resolved", "DNS record"],
-    );
+    assert_names(&report, Check::Names, Error, &["cannot be resolved", "DNS record"]);
     let addr = Replica::default().start().await;
     assert_silent(&Box::pin(check_url(&probe(), &url(&format!("http://{addr}")), None)).await);
 }
@@ -228,40 +165,17 @@ async fn a_name_that_leads_to_another_tailnet_is_named() {
     let own = Replica::default().start().await;
     let other_ip: IpAddr = "127.0.0.2".parse().unwrap();
     let listener = TcpListener::bind((other_ip, own.port())).await.unwrap();
-    Replica::default()
-        .serve(&cluster(2).await.0, listener)
-        .await;
+    Replica::default().serve(&cluster(2).await.0, listener).await;
     let (probe, url) = (&probe(), &url(&format!("http://hs.test:{}", own.port())));
-    let (site, mut report) = (
-        Site {
-            probe,
-            url,
-            local: None,
-        },
-        Report::default(),
-    );
+    let (site, mut report) = (Site { probe, url, local: None }, Report::default());
     Box::pin(site.check_addresses(&[LOOPBACK, other_ip], &mut report)).await;
-    assert_names(
-        &report,
-        Check::Names,
-        Error,
-        &["at 127.0.0.2 has another key"],
-    );
+    assert_names(&report, Check::Names, Error, &["at 127.0.0.2 has another key"]);
 
     let other = Replica::default().join(&cluster(2).await.0).await;
     let folder = tempfile::tempdir().unwrap();
-    let config = config(
-        folder.path(),
-        &format!("http://{other}"),
-        &format!("listen_addr: {own}"),
-    );
+    let config = config(folder.path(), &format!("http://{other}"), &format!("listen_addr: {own}"));
     let report = from_replica(probe, &config).await;
-    assert_names(
-        &report,
-        Check::Names,
-        Error,
-        &["another key than this replica"],
-    );
+    assert_names(&report, Check::Names, Error, &["another key than this replica"]);
 }
 
 #[tokio::test]
@@ -281,31 +195,17 @@ async fn with_port_80(http: SocketAddr, timeout: Duration, lines: &str) -> Repor
     let config = &config(folder.path(), "https://hs.test", lines);
     let replica = url(&format!("http://{}", Replica::default().start().await));
     let diagnosis = diagnose(&probe(), Target::of(&replica, LOOPBACK)).await;
-    let local = Local {
-        config,
-        diagnosis: diagnosis.unwrap().ok(),
-        chain: Vec::new(),
-    };
-    let probe = &Probe {
-        http_port: http.port(),
-        timeout,
-        ..probe()
-    };
+    let local = Local { config, diagnosis: diagnosis.unwrap().ok(), chain: Vec::new() };
+    let probe = &Probe { http_port: http.port(), timeout, ..probe() };
     let (url, diagnosis, local) = (&config.server_url, local.diagnosis.as_ref(), Some(&local));
     port_80::check(Site { probe, url, local }, LOOPBACK, diagnosis).await
 }
 
 /// Serves the challenges of a cluster whose Noise key consists of the byte `key`.
 async fn challenges_of(key: u8) -> SocketAddr {
-    let keys = Keys {
-        cluster: cluster(key).await.0,
-        keyring: Keyring::new(SealingKeys::default()),
-    };
-    web_server(challenge_routes(Responder::new(
-        keys,
-        AcmeMetrics::default(),
-    )))
-    .await
+    let keys =
+        Keys { cluster: cluster(key).await.0, keyring: Keyring::new(SealingKeys::default()) };
+    web_server(challenge_routes(Responder::new(keys, AcmeMetrics::default()))).await
 }
 
 #[tokio::test]
@@ -316,24 +216,14 @@ async fn port_80_is_named_if_it_delays_clients_or_does_not_answer_challenges() {
     let redirect = Router::new().fallback(async || Redirect::to("https://hs.test/"));
     let (redirect, challenges) = (web_server(redirect).await, challenges_of(1).await);
     let other = web_server(Router::new()).await;
-    for (addr, lines) in [
-        (closed, ""),
-        (other, ""),
-        (redirect, ""),
-        (challenges, ACME),
-    ] {
+    for (addr, lines) in [(closed, ""), (other, ""), (redirect, ""), (challenges, ACME)] {
         assert_silent(&with_port_80(addr, long, lines).await);
     }
     let report = with_port_80(silent, SHORT, "").await;
     assert_names(&report, Check::Port80, Warning, &["500 ms", "reject"]);
     for addr in [closed, other, redirect, challenges_of(2).await] {
         let report = with_port_80(addr, long, ACME).await;
-        assert_names(
-            &report,
-            Check::Port80,
-            Error,
-            &["HTTP-01", "HYDRASCALE_ACME=1"],
-        );
+        assert_names(&report, Check::Port80, Error, &["HTTP-01", "HYDRASCALE_ACME=1"]);
     }
 }
 
@@ -351,9 +241,6 @@ async fn the_api_key_is_sent_only_to_an_address_that_it_is_configured_for() {
         client.addresses = vec![address.to_owned()];
         let report = Box::pin(check_url(&probe(), &url(&text), Some(client.clone()))).await;
         assert_eq!(report.to_string().contains("webhook: fails"), has_status);
-        assert_eq!(
-            report.not_checked.contains_key(&Check::Cluster),
-            !has_status
-        );
+        assert_eq!(report.not_checked.contains_key(&Check::Cluster), !has_status);
     }
 }

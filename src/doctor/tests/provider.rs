@@ -34,12 +34,7 @@ async fn a_wrong_issuer_and_a_wrong_secret_are_named() {
     tokio::spawn(async { axum::serve(listener, routes).await });
     assert_silent(&check(&probe(), &issuer, "right").await);
     let report = check(&probe(), &issuer, "hush").await;
-    assert_names(
-        &report,
-        IdentityProvider,
-        Error,
-        &["invalid_client", "oidc.client_id"],
-    );
+    assert_names(&report, IdentityProvider, Error, &["invalid_client", "oidc.client_id"]);
     assert!(!report.to_string().contains("hush"));
     let report = check(&probe(), &format!("http://{addr}/realm"), "right").await;
     assert_names(&report, IdentityProvider, Error, &["404", "oidc.issuer"]);
@@ -48,10 +43,7 @@ async fn a_wrong_issuer_and_a_wrong_secret_are_named() {
 #[tokio::test]
 async fn a_provider_that_is_down_or_frozen_is_named() {
     let ((_socket, closed), (_listener, frozen)) = (closed_port(), listen().await);
-    let probe = Probe {
-        timeout: SHORT,
-        ..probe()
-    };
+    let probe = Probe { timeout: SHORT, ..probe() };
     for addr in [closed, frozen] {
         let report = check(&probe, &format!("http://{addr}"), "right").await;
         assert_names(&report, IdentityProvider, Error, &[&addr.to_string()]);

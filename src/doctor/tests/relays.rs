@@ -51,20 +51,12 @@ async fn an_announced_address_is_named_unless_its_replica_answers() {
     assert_silent(&announcing(sound.clone()).await);
 
     let (_socket, closed) = closed_port();
-    for (addr, text) in [
-        (closed, "does not work"),
-        (other.addr(), "outside this cluster"),
-    ] {
+    for (addr, text) in [(closed, "does not work"), (other.addr(), "outside this cluster")] {
         let mut relay = sound.clone();
         relay.derp_port = addr.port().into();
         assert_names(&announcing(relay).await, Check::Relays, Warning, &[text]);
     }
     let mut relay = sound;
     relay.stun_port = other_port;
-    assert_names(
-        &announcing(relay).await,
-        Check::Stun,
-        Warning,
-        &["outside this cluster"],
-    );
+    assert_names(&announcing(relay).await, Check::Stun, Warning, &["outside this cluster"]);
 }

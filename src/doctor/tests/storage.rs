@@ -24,25 +24,15 @@ fn check(files: &[(&str, &[u8], u32)], cluster_id: Option<&str>) -> Report {
         let file = File::open(path).unwrap();
         file.set_modified(UNIX_EPOCH + HOUR * *hour).unwrap();
     }
-    let config = BackupConfig {
-        directory: folder.path().to_owned(),
-        interval: HOUR * 24,
-        keep: 7,
-    };
-    let (now, mut report) = (
-        Timestamp::default().saturating_add(HOUR * 100),
-        Report::default(),
-    );
+    let config = BackupConfig { directory: folder.path().to_owned(), interval: HOUR * 24, keep: 7 };
+    let (now, mut report) = (Timestamp::default().saturating_add(HOUR * 100), Report::default());
     check_backups(Some(&config), cluster_id, now, &mut report);
     report
 }
 
 #[test]
 fn a_recent_backup_and_a_replica_before_its_first_start_are_not_mentioned() {
-    let files = [
-        ("1-c5.backup", &b"old"[..], 50),
-        ("2-c5.backup", BACKUP, 76),
-    ];
+    let files = [("1-c5.backup", &b"old"[..], 50), ("2-c5.backup", BACKUP, 76)];
     assert_silent(&check(&files, Some("c5")));
     assert_silent(&check(&files, None));
     assert_silent(&check(&[], None));
@@ -54,11 +44,7 @@ fn a_backup_that_is_missing_late_or_damaged_is_named() {
         (("other.backup", BACKUP, 99), Warning, "has no backup"),
         (("c5.backup", BACKUP, 900), Warning, "has no backup"),
         (("c5.backup", BACKUP, 75), Warning, "is late"),
-        (
-            ("c5.backup", &BACKUP[..BACKUP.len() - 1], 99),
-            Error,
-            "cannot be restored",
-        ),
+        (("c5.backup", &BACKUP[..BACKUP.len() - 1], 99), Error, "cannot be restored"),
     ] {
         assert_names(&check(&[file], Some("c5")), Backups, severity, &[text]);
     }

@@ -127,14 +127,8 @@ impl Replica {
             trusted_proxies: loopback(self.trusts_proxy).into(),
             ..ControlOptions::new("https://hs.test", VersionInfo::default())
         };
-        let senders = ProxySenders {
-            networks: loopback(self.expects_proxy),
-            is_optional: false,
-        };
-        let acceptor = Acceptor {
-            senders: senders.into(),
-            ..Acceptor::default()
-        };
+        let senders = ProxySenders { networks: loopback(self.expects_proxy), is_optional: false };
+        let acceptor = Acceptor { senders: senders.into(), ..Acceptor::default() };
         let streams = MapStreams::new(cluster.clone(), NetmapConfig::default().into(), now);
         let control = Control::new(cluster.clone(), streams, options, ControlMetrics::default());
         let transport = self.certificate.map_or(Transport::Plain, Issued::transport);
@@ -182,9 +176,7 @@ impl Balancer {
         };
         let mut replica = TcpStream::connect(replica).await?;
         replica.write_all(start.as_bytes()).await?;
-        copy_bidirectional(&mut client, &mut replica)
-            .await
-            .map(drop)
+        copy_bidirectional(&mut client, &mut replica).await.map(drop)
     }
 }
 
@@ -253,10 +245,7 @@ impl Issued {
     }
 
     pub(super) fn trusting(&self) -> Probe {
-        Probe {
-            authorities: vec![self.root.clone()],
-            ..probe()
-        }
+        Probe { authorities: vec![self.root.clone()], ..probe() }
     }
 
     /// Writes the files, and returns the lines of the configuration that name them.
@@ -267,10 +256,7 @@ impl Issued {
     }
 
     pub(super) fn replica(&self) -> Replica {
-        Replica {
-            certificate: Some(self.clone()),
-            ..Replica::default()
-        }
+        Replica { certificate: Some(self.clone()), ..Replica::default() }
     }
 
     fn chain(&self) -> String {

@@ -28,9 +28,7 @@ pub(super) fn check(claims: &Claims, trust: &Trust, now: Timestamp) -> Result<Wo
         elements(value).iter().any(|it| *it == trust.audience)
     })?;
     let subject = claims.get("sub");
-    require("subject", subject, |value| {
-        value.is_string() && value_matches(&trust.subject, value)
-    })?;
+    require("subject", subject, |value| value.is_string() && value_matches(&trust.subject, value))?;
     for rule in &trust.claims {
         let name = format!("claim {}", rule.name);
         require(&name, find(claims, &rule.name), |value| {

@@ -107,11 +107,7 @@ impl Known {
 impl Issuers {
     /// Creates an empty cache.
     pub fn new(transport: Arc<dyn Transport>) -> Self {
-        Self {
-            transport,
-            entries: Mutex::default(),
-            metrics: IssuerMetrics::default(),
-        }
+        Self { transport, entries: Mutex::default(), metrics: IssuerMetrics::default() }
     }
 
     /// Registers the counter of fetches in `registry`, which adds the prefix `hydrascale`.
@@ -210,10 +206,7 @@ async fn get_json(
     document: &'static str,
 ) -> Result<Value, FetchError> {
     let body = transport.get(url, DOCUMENT_BYTES_MAX).await;
-    let body = body.map_err(|error| FetchError::Request {
-        document,
-        cause: error.to_string(),
-    })?;
+    let body = body.map_err(|error| FetchError::Request { document, cause: error.to_string() })?;
     Ok(serde_json::from_slice(&body).unwrap_or_default())
 }
 

@@ -96,10 +96,7 @@ async fn each_wrong_claim_is_named() {
     ] {
         let mut claims = claims();
         claims[name] = value;
-        claims
-            .as_object_mut()
-            .unwrap()
-            .retain(|_, it| !it.is_null());
+        claims.as_object_mut().unwrap().retain(|_, it| !it.is_null());
         let result = verifier.verify(&verifier.issuer.sign(&claims)).await;
         let text = result.map_or_else(|it| it.to_string(), |_| "accepted".into());
         assert!(text.starts_with(expected), "{claims}: {text}");
@@ -145,14 +142,8 @@ async fn only_the_issuers_public_keys_verify_a_token() {
         (with_header(r#"{"alg":"none"}"#, ""), Refusal::Malformed),
         (by_secret.unwrap(), Refusal::Malformed),
         (with_header(r#"{"alg":"ES256"}"#, ""), Refusal::Signature),
-        (
-            with_header(r#"{"alg":"RS256"}"#, parts[2]),
-            Refusal::Signature,
-        ),
-        (
-            with_header(r#"{"alg":"EdDSA"}"#, parts[2]),
-            Refusal::Signature,
-        ),
+        (with_header(r#"{"alg":"RS256"}"#, parts[2]), Refusal::Signature),
+        (with_header(r#"{"alg":"EdDSA"}"#, parts[2]), Refusal::Signature),
         (TestIssuer::new().sign(&claims()), Refusal::Signature),
     ] {
         assert_eq!(verifier.verify(&token).await, Err(refusal), "{token}");

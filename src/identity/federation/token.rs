@@ -28,12 +28,7 @@ impl<'a> Token<'a> {
         if header.alg.family() == AlgorithmFamily::Hmac || header.crit.is_some() {
             return Err(Refusal::Malformed);
         }
-        Ok(Self {
-            header,
-            claims,
-            signed,
-            signature,
-        })
+        Ok(Self { header, claims, signed, signature })
     }
 
     pub(super) const fn claims(&self) -> &Claims {
@@ -43,9 +38,8 @@ impl<'a> Token<'a> {
     /// Returns true if one of `keys` has signed the token. Keys and URLs in its header are ignored.
     pub(super) fn is_signed_by(&self, keys: &[Key]) -> bool {
         let (id, algorithm) = (&self.header.kid, self.header.alg);
-        let mut candidates = keys
-            .iter()
-            .filter(|key| id.is_none() || key.id.is_none() || key.id == *id);
+        let mut candidates =
+            keys.iter().filter(|key| id.is_none() || key.id.is_none() || key.id == *id);
         candidates.any(|key| {
             crypto::verify(self.signature, self.signed.as_bytes(), &key.key, algorithm)
                 .unwrap_or(false)
@@ -66,10 +60,8 @@ pub(super) fn read_keys(set: &Value) -> Vec<Key> {
         let key = DecodingKey::from_jwk(&jwk).ok()?;
         let purpose = jwk.common.public_key_use;
         let can_sign = purpose.is_none_or(|it| it == PublicKeyUse::Signature);
-        (can_sign && key.family() != AlgorithmFamily::Hmac).then_some(Key {
-            id: jwk.common.key_id,
-            key,
-        })
+        (can_sign && key.family() != AlgorithmFamily::Hmac)
+            .then_some(Key { id: jwk.common.key_id, key })
     };
     let keys = set["keys"].as_array().into_iter().flatten();
     keys.filter_map(read).take(KEYS_MAX).collect()

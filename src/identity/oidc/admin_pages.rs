@@ -54,11 +54,7 @@ impl Visit {
         user_id: u64,
     ) -> Result<Response, Failure> {
         let expires_at = self.sso.now().saturating_add(SIGN_IN_LIFE);
-        let session = Session {
-            user_id,
-            task,
-            expires_at,
-        };
+        let session = Session { user_id, task, expires_at };
         let session = BASE64URL_NOPAD.encode(&self.sso.encrypt(&self.label("session"), &session)?);
         Ok(match task {
             AdminTask::Loopback(to) => {
@@ -76,9 +72,7 @@ impl Visit {
 
     /// Executes a form with the current rights of its user.
     pub(super) async fn continue_task(&mut self, form: &AdminForm) -> Result<Page, Failure> {
-        let bytes = BASE64URL_NOPAD
-            .decode(form.session.as_bytes())
-            .unwrap_or_default();
+        let bytes = BASE64URL_NOPAD.decode(form.session.as_bytes()).unwrap_or_default();
         let session = self.sso.decrypt(&self.label("session"), &bytes)?;
         let forged = || Reason::OtherBrowser.because("the session is forged or of another browser");
         let session: Session = session.ok_or_else(forged)?;
@@ -99,10 +93,7 @@ impl Visit {
             AdminTask::Test(_) => Err(Reason::Malformed.because("a test gives no access")),
             AdminTask::ApproveDevices => {
                 let credential = Some(Credential::UserId(user.id.0));
-                let caller = Caller {
-                    credential,
-                    ..Caller::default()
-                };
+                let caller = Caller { credential, ..Caller::default() };
                 with_caller(caller, self.decide_device(&state, form)).await
             }
             AdminTask::DeviceCode | AdminTask::Loopback(_) | AdminTask::Console(_) => {
@@ -117,10 +108,7 @@ impl Visit {
         user: UserId,
         form: &AdminForm,
     ) -> Result<Page, Failure> {
-        let taken = self
-            .sso
-            .callbacks_by_link
-            .check_key(&format!("codes of user {user}"));
+        let taken = self.sso.callbacks_by_link.check_key(&format!("codes of user {user}"));
         taken.map_err(|_| Reason::Busy.because("too many codes were entered"))?;
         let code = form.code.replace(['-', ' '], "").to_ascii_uppercase();
         let login = state
@@ -145,16 +133,8 @@ impl Visit {
                     .form(form.button("approve", "Approve").button("reject", "Cancel")));
             }
         };
-        let op = Op::DecideCliLogin(DecideCliLogin {
-            id: login.id.clone(),
-            user_id,
-        });
-        self.change(
-            op,
-            action,
-            format!("host {} ({})", login.source, login.host),
-        )
-        .await?;
+        let op = Op::DecideCliLogin(DecideCliLogin { id: login.id.clone(), user_id });
+        self.change(op, action, format!("host {} ({})", login.source, login.host)).await?;
         Ok(Page::new(title).text("You can close this page."))
     }
 
@@ -162,64 +142,41 @@ impl Visit {
         let node_id = form.node;
         let (op, action, verb) = match form.decision {
             Decision::Show => return Ok(self.devices_page(None, &form.session)),
-            Decision::Approve => (
-                Op::ApproveNode(ApproveNode { node_id }),
-                "node.approve",
-                "Approved",
-            ),
-            Decision::Reject => (
-                Op::DeleteNode(DeleteNode { node_id }),
-                "node.delete",
-                "Removed",
-            ),
+            Decision::Approve => {
+                (Op::ApproveNode(ApproveNode { node_id }), "node.approve", "Approved")
+            }
+            Decision::Reject => (Op::DeleteNode(DeleteNode { node_id }), "node.delete", "Removed"),
         };
-        let Some(node) = state
-            .node(NodeId(node_id))
-            .filter(|node| node.awaits_approval)
-        else {
+        let Some(node) = state.node(NodeId(node_id)).filter(|node| node.awaits_approval) else {
             let page = self.devices_page(Some("That device is no longer waiting."), &form.session);
             return Ok(page.status(StatusCode::CONFLICT));
         };
         let name = &node.given_name;
-        self.change(op, action, format!("node {node_id} ({name})"))
-            .await?;
+        self.change(op, action, format!("node {node_id} ({name})")).await?;
         Ok(self.devices_page(Some(&format!("{verb} {name}.")), &form.session))
     }
 
     async fn change(&mut self, op: Op, action: &str, target: String) -> Result<(), Failure> {
         (self.event.action, self.event.target) = (action.to_owned(), target);
-        self.sso
-            .cluster
-            .propose_audited(op, self.event.clone())
-            .await?;
+        self.sso.cluster.propose_audited(op, self.event.clone()).await?;
         Ok(())
     }
 
     fn code_page(&self, title: &str, session: &str) -> Page {
         let form = self.form(session).input("code", "Code from your terminal");
-        Page::new(title)
-            .warning(CLI_WARNING)
-            .form(form.button("show", "Continue"))
+        Page::new(title).warning(CLI_WARNING).form(form.button("show", "Continue"))
     }
 
     fn devices_page(&self, notice: Option<&str>, session: &str) -> Page {
         let state = self.sso.cluster.state();
         let waiting: Vec<_> = state.waiting_nodes().collect();
-        let mut page = notice
-            .into_iter()
-            .fold(Page::new("Waiting devices"), Page::text);
+        let mut page = notice.into_iter().fold(Page::new("Waiting devices"), Page::text);
         if waiting.is_empty() {
             page = page.text("No device is waiting for approval.");
         } else if waiting.len() > WAITING_DEVICES_SHOWN {
             page = page
-                .text(format!(
-                    "These are the newest of {}. To list all, run:",
-                    waiting.len()
-                ))
-                .command(format!(
-                    "{} nodes list --waiting",
-                    program(&self.sso.server_url)
-                ));
+                .text(format!("These are the newest of {}. To list all, run:", waiting.len()))
+                .command(format!("{} nodes list --waiting", program(&self.sso.server_url)));
         }
         for node in waiting.iter().rev().take(WAITING_DEVICES_SHOWN) {
             let form = self

@@ -113,10 +113,7 @@ pub(super) struct Loopback {
 impl Loopback {
     fn parse(id: &str) -> Option<Self> {
         let (port, challenge) = id.split_once('.')?;
-        Some(Self {
-            port: port.parse().ok()?,
-            challenge: parse_challenge(challenge)?,
-        })
+        Some(Self { port: port.parse().ok()?, challenge: parse_challenge(challenge)? })
     }
 
     /// Sends the browser to the command line, with a code or the reason of a refusal.

@@ -42,22 +42,13 @@ impl Claims {
     /// Reads the verified claims of an ID token or of the userinfo endpoint.
     pub(super) fn of(verified: &impl Serialize, names: &ClaimNames) -> Self {
         let json = serde_json::to_value(verified).unwrap_or_default();
-        let text = |value: &Value| {
-            value
-                .as_str()
-                .filter(|it| !it.is_empty())
-                .map(str::to_owned)
-        };
+        let text = |value: &Value| value.as_str().filter(|it| !it.is_empty()).map(str::to_owned);
         let (groups, email) = (claim(&json, &names.groups), claim(&json, &names.email));
         let email_verified = match &names.email_verified {
             Some(name) => claim(&json, name).as_bool(),
-            None => json["email_verified"]
-                .as_bool()
-                .filter(|_| json["email"] == *email),
+            None => json["email_verified"].as_bool().filter(|_| json["email"] == *email),
         };
-        let list = groups
-            .as_array()
-            .map(|list| list.iter().filter_map(text).collect());
+        let list = groups.as_array().map(|list| list.iter().filter_map(text).collect());
         Self {
             sub: text(&json["sub"]).unwrap_or_default(),
             oid: text(&json["oid"]),
@@ -132,16 +123,14 @@ impl Claims {
         };
         let groups = &config.allowed_groups;
         let has_group = groups.is_empty() || groups.iter().any(|it| self.groups().contains(it));
-        let problem = match (
-            passes(&config.allowed_domains, domain),
-            passes(&config.allowed_users, email),
-        ) {
-            (true, true) if has_group => return Ok(()),
-            (true, true) => "the account is in none of the allowed groups",
-            _ if email.is_none() => "the account has no verified e-mail address",
-            (false, _) => "the domain of the e-mail address is not allowed",
-            (true, false) => "the e-mail address is not among the allowed users",
-        };
+        let problem =
+            match (passes(&config.allowed_domains, domain), passes(&config.allowed_users, email)) {
+                (true, true) if has_group => return Ok(()),
+                (true, true) => "the account is in none of the allowed groups",
+                _ if email.is_none() => "the account has no verified e-mail address",
+                (false, _) => "the domain of the e-mail address is not allowed",
+                (true, false) => "the e-mail address is not among the allowed users",
+            };
         Err(Reason::NotAllowed.because(problem))
     }
 
@@ -150,9 +139,7 @@ impl Claims {
         let groups = self.groups().iter();
         // Accounts without a mailbox have no `email` in Entra ID.
         let principal = self.principal().filter(|_| !config.email_verified_required);
-        let email = self
-            .trusted_email(config)
-            .or_else(|| principal.map(String::as_str));
+        let email = self.trusted_email(config).or_else(|| principal.map(String::as_str));
         SyncUser {
             provider_id: provider_id(&config.issuer, &self.sub),
             name: self.user_name.clone().unwrap_or_default(),
@@ -170,14 +157,9 @@ impl Claims {
     /// Returns the values that identify the account in SCIM, without the values that its user can
     /// choose.
     fn scim_identity(&self) -> ScimIdentity {
-        let email = self
-            .email
-            .iter()
-            .filter(|_| self.email_verified == Some(true));
+        let email = self.email.iter().filter(|_| self.email_verified == Some(true));
         // Unicode would turn some other characters, such as the Kelvin sign, into ASCII letters.
-        let names = email
-            .chain(self.principal())
-            .map(|name| name.to_ascii_lowercase());
+        let names = email.chain(self.principal()).map(|name| name.to_ascii_lowercase());
         ScimIdentity {
             subjects: self.oid.iter().chain([&self.sub]).cloned().collect(),
             names: names.collect(),
@@ -216,9 +198,7 @@ mod tests {
     fn scim_gets_no_name_that_the_user_can_choose() {
         let names = |claim: &str, value: Value| {
             let claims = json!({"email": "A@a.org", "preferred_username": "B@a.org", claim: value});
-            Claims::of(&claims, &ClaimNames::default())
-                .scim_identity()
-                .names
+            Claims::of(&claims, &ClaimNames::default()).scim_identity().names
         };
         assert!(names("sub", "1".into()).is_empty());
         assert_eq!(names("email_verified", true.into()), ["a@a.org"]);

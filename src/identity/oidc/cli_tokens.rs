@@ -63,10 +63,7 @@ impl Visit {
     }
 
     fn source(&self) -> String {
-        self.event
-            .source
-            .map(|ip| ip.to_string())
-            .unwrap_or_default()
+        self.event.source.map(|ip| ip.to_string()).unwrap_or_default()
     }
 }
 
@@ -93,10 +90,7 @@ pub(super) async fn device_code(
         source: visit.source(),
         user_id: None,
     });
-    sso.cluster
-        .propose(op)
-        .await
-        .map_err(|error| OauthError::Busy.if_refused(&error))?;
+    sso.cluster.propose(op).await.map_err(|error| OauthError::Busy.if_refused(&error))?;
     Ok(answer(json!({
         "device_code": device_code,
         "user_code": halves.join("-"),
@@ -122,10 +116,9 @@ pub(super) async fn token(
     form: Result<Form<TokenRequest>, FormRejection>,
 ) -> Result<Response, OauthError> {
     let id = match form.map_err(|_| OauthError::Malformed)?.0 {
-        TokenRequest::Code {
-            code,
-            code_verifier,
-        } => login_id(&code, &Sha256::digest(code_verifier).into()),
+        TokenRequest::Code { code, code_verifier } => {
+            login_id(&code, &Sha256::digest(code_verifier).into())
+        }
         TokenRequest::Device { device_code } => login_id(&device_code, &[0; 32]),
     };
     let (cluster, now) = (&visit.sso.cluster, visit.sso.now());
@@ -134,10 +127,7 @@ pub(super) async fn token(
     }
     let mut state = cluster.state();
     if state.cli_login(&id, now).is_none() {
-        state = cluster
-            .linearizable()
-            .await
-            .map_err(|_| OauthError::Unavailable)?;
+        state = cluster.linearizable().await.map_err(|_| OauthError::Unavailable)?;
     }
     visit.event.action = "session.create".to_owned();
     let Some(login) = state.cli_login(&id, now) else {
@@ -159,10 +149,7 @@ async fn redeem(
 ) -> Result<Response, OauthError> {
     let key = SecretText::from_random(SecretKind::ApiKey, rand::random(), &rand::random());
     let pepper = state.secret_pepper().ok_or(OauthError::Unavailable)?;
-    visit.event.actor = state
-        .user(user)
-        .ok_or(OauthError::UnknownCode)?
-        .audit_name();
+    visit.event.actor = state.user(user).ok_or(OauthError::UnknownCode)?.audit_name();
     visit.event.target = format!("API key {}", key.prefix());
     let op = Op::RedeemCliLogin(RedeemCliLogin {
         id,

@@ -37,13 +37,8 @@ impl Visit {
         let state = self.sso.cluster.linearizable().await?;
         let (verified, preview) = self.open_ticket(&state, ticket)?;
         let user = &preview.user;
-        let (cluster, config) = (
-            &self.sso.cluster,
-            &self.sso.provider(&verified.provider)?.config,
-        );
-        let expiry = config
-            .use_expiry_from_token
-            .then_some(verified.token_expires_at);
+        let (cluster, config) = (&self.sso.cluster, &self.sso.provider(&verified.provider)?.config);
+        let expiry = config.use_expiry_from_token.then_some(verified.token_expires_at);
         if expiry.is_some_and(|at| at <= self.sso.now()) {
             return Err(Reason::Expired.because("the ID token expired before the confirmation"));
         }
@@ -60,11 +55,7 @@ impl Visit {
         });
         let done = cluster.propose_audited(op, self.event.clone()).await?;
         self.sso.metrics.confirmed.inc();
-        tracing::info!(
-            provider = config.name,
-            action = self.event.action,
-            "sign-in confirmed"
-        );
+        tracing::info!(provider = config.name, action = self.event.action, "sign-in confirmed");
         if let Purpose::Admin(task) = verified.purpose {
             return self.begin_task(task, done.id).await;
         }
@@ -88,9 +79,7 @@ impl Visit {
             let account = Account::new(&self.sso, &provider, &state, &preview.user);
             account.discard(&unused).await;
         }
-        self.sso
-            .cluster
-            .audit_refusal(self.event.clone(), "cancelled by the user");
+        self.sso.cluster.audit_refusal(self.event.clone(), "cancelled by the user");
         let text = match verified.purpose {
             Purpose::Admin(AdminTask::Loopback(to)) => {
                 return Ok(to.redirect(Err("cancelled in the browser")));
@@ -104,9 +93,7 @@ impl Visit {
     }
 
     fn open_ticket(&mut self, state: &State, ticket: &str) -> Result<(Verified, Preview), Failure> {
-        let row = state
-            .sign_in(&row_id(ticket))
-            .filter(|row| !row.details.is_empty());
+        let row = state.sign_in(&row_id(ticket)).filter(|row| !row.details.is_empty());
         let row = row.ok_or_else(|| Reason::Expired.because("the ticket is unknown or used"))?;
         let verified = self.sso.decrypt(&self.label(ticket), &row.details)?;
         let foreign = || Reason::OtherBrowser.because("the ticket is of another browser");

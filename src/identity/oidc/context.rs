@@ -69,8 +69,7 @@ impl Sso {
             Some(unchanged) => Arc::clone(unchanged),
             None => Arc::new(Provider::new(config.clone(), &self.server_url)),
         };
-        self.providers
-            .replace(config.providers.iter().map(provider).collect());
+        self.providers.replace(config.providers.iter().map(provider).collect());
     }
 
     pub(super) fn providers(&self) -> Arc<Vec<Arc<Provider>>> {
@@ -129,11 +128,7 @@ impl Preview {
     pub(super) fn of(state: &State, profile: &SyncUser) -> Result<Self, Failure> {
         let mut copy = state.clone();
         // No deadline is due at this time.
-        let ctx = ApplyContext {
-            index: 0,
-            now: Timestamp::default(),
-            level: FEATURE_LEVELS.min,
-        };
+        let ctx = ApplyContext { index: 0, now: Timestamp::default(), level: FEATURE_LEVELS.min };
         let op = Some(Op::SyncUser(profile.clone()));
         let applied = copy.apply(&ctx, &Command { op });
         let user = copy.user_by_provider_id(&profile.provider_id);

@@ -121,11 +121,7 @@ impl Discovery {
             let started = Instant::now();
             let result = async { Discovered::fetch(&config.issuer, http.clone()?).await };
             let result = result.await.map(Arc::new);
-            let pause = if result.is_ok() {
-                INTERVAL
-            } else {
-                RETRY_INTERVAL
-            };
+            let pause = if result.is_ok() { INTERVAL } else { RETRY_INTERVAL };
             self.cached.send_modify(|cached| {
                 match &result {
                     Ok(good) => cached.good = Some(Arc::clone(good)),

@@ -43,10 +43,7 @@ pub struct Failure {
 
 impl Reason {
     pub(super) fn because(self, detail: impl Display) -> Failure {
-        Failure {
-            reason: self,
-            detail: detail.to_string(),
-        }
+        Failure { reason: self, detail: detail.to_string() }
     }
 
     /// Returns true if the provider or its configuration needs an operator.
@@ -93,10 +90,9 @@ impl Reason {
             "Try again in a minute. Connected devices are not affected.";
         const ACCESS_ADVICE: &str = "Use another account, or ask your administrator for access.";
         match self {
-            Self::Malformed => (
-                "This link is not valid",
-                "Open the whole link from your device again.",
-            ),
+            Self::Malformed => {
+                ("This link is not valid", "Open the whole link from your device again.")
+            }
             Self::OtherBrowser => (
                 "This sign-in did not start in this browser",
                 "Allow cookies for this site, and open the link from your device again.",
@@ -113,10 +109,7 @@ impl Reason {
                 "The sign-in has a wrong time",
                 "Ask your administrator to check the clocks of this server and of the provider.",
             ),
-            Self::NotFresh => (
-                "The identity provider did not confirm a new sign-in",
-                RETRY_ADVICE,
-            ),
+            Self::NotFresh => ("The identity provider did not confirm a new sign-in", RETRY_ADVICE),
             Self::NotAllowed => ("This account is not allowed in this network", ACCESS_ADVICE),
             Self::NotOwner => (
                 "This account does not own the device",
@@ -124,10 +117,9 @@ impl Reason {
             ),
             Self::NoRole => ("This account lacks the necessary role", ACCESS_ADVICE),
             Self::Suspended => ("This account is suspended", ACCESS_ADVICE),
-            Self::NoRefreshToken => (
-                "This network needs offline access to your account",
-                RETRY_ADVICE,
-            ),
+            Self::NoRefreshToken => {
+                ("This network needs offline access to your account", RETRY_ADVICE)
+            }
             Self::OfflineRefused => (
                 "The identity provider refuses offline access for this account",
                 "Ask your administrator to allow it; in Keycloak it is the role offline_access.",

@@ -31,8 +31,7 @@ impl Grant {
 
     /// Returns the token that waits for the confirmation of a sign-in.
     pub(super) fn of_sign_in(sso: &Sso, config: &ProviderConfig, row: &SignInRow) -> Option<Self> {
-        sso.decrypt(&label(config, &row.provider_id), &row.refresh_token)
-            .ok()?
+        sso.decrypt(&label(config, &row.provider_id), &row.refresh_token).ok()?
     }
 
     pub(super) fn of(

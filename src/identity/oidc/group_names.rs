@@ -14,21 +14,13 @@ pub(super) fn problem_of_account(config: &ProviderConfig, sent: &[String]) -> Op
 /// Like [`problem_of_account`], for the groups that no user of the provider has.
 pub(super) fn problem_of_users(config: &ProviderConfig, state: &State) -> Option<String> {
     configured(config).next()?;
-    let users = || {
-        state
-            .users()
-            .filter(|user| config.has_user(user) && !user.imported)
-    };
+    let users = || state.users().filter(|user| config.has_user(user) && !user.imported);
     users().next()?;
     if users().all(|user| user.groups.is_empty()) {
         return without_groups(config);
     }
     let suffix = provider_group("", &config.name);
-    let sent = || {
-        users()
-            .flat_map(|user| &user.groups)
-            .filter_map(|it| it.strip_suffix(&suffix))
-    };
+    let sent = || users().flat_map(|user| &user.groups).filter_map(|it| it.strip_suffix(&suffix));
     let mut missing = configured(config).filter(|(_, wanted)| {
         let group = provider_group(wanted, &config.name);
         !users().any(|user| user.groups.contains(&group))
@@ -48,10 +40,7 @@ pub(super) fn without_groups(config: &ProviderConfig) -> Option<String> {
 /// Returns each group with its key.
 fn configured(config: &ProviderConfig) -> impl Iterator<Item = (&'static str, &String)> {
     let with_role = config.roles.iter().flat_map(|(_, groups)| groups);
-    let allowed = config
-        .allowed_groups
-        .iter()
-        .map(|it| ("allowed_groups", it));
+    let allowed = config.allowed_groups.iter().map(|it| ("allowed_groups", it));
     allowed.chain(with_role.map(|it| ("roles", it)))
 }
 
@@ -72,8 +61,5 @@ fn misspelled<'a>(
 /// Returns true if `path` is `name` in another case or with a leading slash, or if its last part is.
 fn is_path_of(path: &str, name: &str) -> bool {
     let forms = [Some(path), path.strip_prefix('/'), path.rsplit('/').next()];
-    forms
-        .into_iter()
-        .flatten()
-        .any(|it| it.eq_ignore_ascii_case(name))
+    forms.into_iter().flatten().any(|it| it.eq_ignore_ascii_case(name))
 }

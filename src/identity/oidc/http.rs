@@ -39,10 +39,7 @@ impl Http {
     }
 
     pub(super) fn with_timeout(&self, timeout: Duration) -> Self {
-        Self {
-            client: self.client.clone(),
-            timeout,
-        }
+        Self { client: self.client.clone(), timeout }
     }
 
     pub(super) async fn get_json<T: DeserializeOwned>(&self, url: &str) -> Result<T, Failure> {
@@ -76,13 +73,7 @@ impl Http {
 
     /// Returns the absolute URL to which `url` redirects, if it does.
     pub(super) async fn redirect_of(&self, url: &str) -> Option<Url> {
-        let response = self
-            .client
-            .get(url)
-            .timeout(self.timeout)
-            .send()
-            .await
-            .ok()?;
+        let response = self.client.get(url).timeout(self.timeout).send().await.ok()?;
         Url::parse(response.headers().get(LOCATION)?.to_str().ok()?).ok()
     }
 

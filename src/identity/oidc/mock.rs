@@ -104,10 +104,7 @@ impl MockProvider {
             key,
         };
         Ok(Router::new()
-            .route(
-                "/oidc/.well-known/openid-configuration",
-                get(Json(discovery)),
-            )
+            .route("/oidc/.well-known/openid-configuration", get(Json(discovery)))
             .route("/oidc/.well-known/jwks.json", get(Json(keys)))
             .route("/oidc/authorize", get(authorize))
             .route("/oidc/token", post(token))
@@ -130,9 +127,7 @@ async fn authorize(
     let url = Url::parse(param(&request, "redirect_uri"));
     let mut url = url.map_err(|_| refusal(StatusCode::BAD_REQUEST, "invalid_request"))?;
     let code = random_text();
-    url.query_pairs_mut()
-        .append_pair("code", &code)
-        .append_pair("state", param(&request, "state"));
+    url.query_pairs_mut().append_pair("code", &code).append_pair("state", param(&request, "state"));
     let user = shared.next_users.lock().pop_front();
     let mut sessions = shared.sessions.lock();
     sessions.truncate(SESSIONS_MAX - 1);
@@ -190,8 +185,7 @@ async fn user_info(
     let is_valid = |it: &&Session| token == Some(&it.access_token) && now < it.expires_at;
     let sessions = shared.sessions.lock();
     let user = sessions.iter().find(is_valid).map(|it| it.user.clone());
-    user.map(Json)
-        .ok_or_else(|| refusal(StatusCode::UNAUTHORIZED, "invalid_token"))
+    user.map(Json).ok_or_else(|| refusal(StatusCode::UNAUTHORIZED, "invalid_token"))
 }
 
 impl Session {

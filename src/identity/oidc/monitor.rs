@@ -71,9 +71,7 @@ impl Sso {
             } else if since.elapsed() >= pause.min(interval) {
                 since = Instant::now();
                 let result = self.refresh_all(provider).await;
-                let is_down = result
-                    .as_ref()
-                    .is_err_and(|it| it.reason == Reason::ProviderDown);
+                let is_down = result.as_ref().is_err_and(|it| it.reason == Reason::ProviderDown);
                 pause = if is_down { RETRY_PAUSE } else { interval };
                 if !is_down {
                     self.record_round(provider).await;
@@ -90,10 +88,7 @@ impl Sso {
         let now = self.now();
         if last.is_none_or(|at| at > now || now.saturating_since(at) >= ROUND_RECORD_PAUSE) {
             // The next round records its own time.
-            let _ = self
-                .cluster
-                .propose(RecordRefreshRound { provider }.into())
-                .await;
+            let _ = self.cluster.propose(RecordRefreshRound { provider }.into()).await;
         }
     }
 
@@ -119,14 +114,12 @@ impl Sso {
             {
                 let result = result.and(client_secret(&provider.config).await);
                 self.report(provider, DISCOVERY, result.map(drop)).await;
-                self.report(provider, NAMES, self.check_names(provider))
-                    .await;
+                self.report(provider, NAMES, self.check_names(provider)).await;
             }
             if self.cluster.leads() && self.is_on() {
                 let groups = problem_of_users(&provider.config, &self.cluster.state());
                 self.set_alarm(provider, GROUPS, groups).await;
-                self.set_alarm(provider, GRACE, self.grace_alarm(provider))
-                    .await;
+                self.set_alarm(provider, GRACE, self.grace_alarm(provider)).await;
             }
             subjects.extend(
                 [DISCOVERY, LOGIN, NAMES, GROUPS, GRACE].map(|part| subject(provider, part)),
@@ -146,8 +139,7 @@ impl Sso {
 
     pub(super) async fn report_unchecked(&self, provider: &Provider) {
         let (_, users) = self.users_to_refresh(provider);
-        self.metrics
-            .set_unchecked(&provider.config.name, users.len());
+        self.metrics.set_unchecked(&provider.config.name, users.len());
         let result = users.first().map_or(Ok(()), |id| {
             Err(Reason::NoRefreshToken.because(format!(
                 "user {id} ({} in all) has no refresh token, and keeps access if disabled at the \
@@ -160,9 +152,8 @@ impl Sso {
 
     fn check_names(&self, provider: &Provider) -> Result<(), Failure> {
         let state = self.cluster.state();
-        let mut nameless = state
-            .users()
-            .filter(|user| user.name.is_empty() && user.email.is_empty());
+        let mut nameless =
+            state.users().filter(|user| user.name.is_empty() && user.email.is_empty());
         // The status has a warning of its own for namesakes.
         let found = nameless.find(|user| {
             provider.has_user(user) && !user.is_suspended() && state.namesake(user).is_none()
@@ -200,8 +191,7 @@ impl Sso {
     }
 
     async fn report(&self, provider: &Provider, part: &str, result: Result<(), Failure>) {
-        self.set_alarm(provider, part, result.err().map(|it| it.detail))
-            .await;
+        self.set_alarm(provider, part, result.err().map(|it| it.detail)).await;
     }
 
     async fn set_alarm(&self, provider: &Provider, part: &str, text: Option<String>) {
@@ -218,8 +208,7 @@ pub fn alarms_of(state: &State, provider: &str) -> Vec<String> {
     let start = format!("{ALARM}{provider},");
     let alarms = state.alarms();
     let own = alarms.filter(|(subject, _)| format!("{subject},").starts_with(&start));
-    own.map(|(subject, text)| format!("{subject}: {text}"))
-        .collect()
+    own.map(|(subject, text)| format!("{subject}: {text}")).collect()
 }
 
 fn subject(provider: &Provider, part: &str) -> String {

@@ -145,11 +145,7 @@ impl Provider {
         let (state, nonce) = (CsrfToken::new(values.state), Nonce::new(values.nonce));
         let scopes = scopes.into_iter().filter(|scope| scope != "openid");
         let mut request = client
-            .authorize_url(
-                CoreAuthenticationFlow::AuthorizationCode,
-                || state,
-                || nonce,
-            )
+            .authorize_url(CoreAuthenticationFlow::AuthorizationCode, || state, || nonce)
             .add_scopes(scopes.map(Scope::new));
         for (name, value) in params.into_iter().filter(|(_, value)| !value.is_empty()) {
             request = request.add_extra_param(name, value);
@@ -187,16 +183,14 @@ impl Provider {
     /// Returns true if the provider refuses this server's own request with `error`. Any browser can
     /// report an error that the provider did not send.
     pub(super) async fn confirms_error(&self, values: Authorization, error: &str) -> bool {
-        let (Ok(url), Ok(found)) = (
-            self.authorization_url(values).await,
-            self.discovery.cached().await,
-        ) else {
+        let (Ok(url), Ok(found)) =
+            (self.authorization_url(values).await, self.discovery.cached().await)
+        else {
             return false;
         };
         let target = found.http.redirect_of(&url).await;
         target.is_some_and(|it| {
-            it.query_pairs()
-                .any(|(name, value)| name == "error" && value == error)
+            it.query_pairs().any(|(name, value)| name == "error" && value == error)
         })
     }
 
@@ -270,9 +264,7 @@ impl Provider {
     /// Returns true if the provider says that a refresh token is not valid (RFC 7662). Unlike a
     /// refresh, this does not rotate the token, so every replica can ask.
     pub(super) async fn is_token_inactive(&self, token: &RefreshToken) -> bool {
-        let answer = self
-            .send_token(token, |it| &it.introspection_endpoint)
-            .await;
+        let answer = self.send_token(token, |it| &it.introspection_endpoint).await;
         let answer = answer.and_then(|body| serde_json::from_slice::<Value>(&body).ok());
         answer.is_some_and(|it| it["active"] == false)
     }
@@ -290,14 +282,10 @@ impl Provider {
     ) -> Option<Vec<u8>> {
         let found = self.discovery.cached().await.ok()?;
         let url = endpoint(&found.endpoints).as_ref()?;
-        let (id, secret) = (
-            self.config.client_id.as_str(),
-            client_secret(&self.config).await.ok()?,
-        );
-        let mut form = vec![
-            ("token", token.secret().as_str()),
-            ("token_type_hint", "refresh_token"),
-        ];
+        let (id, secret) =
+            (self.config.client_id.as_str(), client_secret(&self.config).await.ok()?);
+        let mut form =
+            vec![("token", token.secret().as_str()), ("token_type_hint", "refresh_token")];
         let method = auth_type(&found, self.swaps_auth_method.load(Ordering::Relaxed));
         let is_basic = matches!(method, AuthType::BasicAuth) && !secret.is_empty();
         let basic = is_basic.then_some([id, &secret]);
@@ -324,10 +312,7 @@ impl Provider {
         };
         let client = self.client(&*self.discovery.cached().await?).await?;
         let mut signed = Signed::verify(&token, client.id_token_verifier());
-        if matches!(
-            signed,
-            Err(ClaimsVerificationError::SignatureVerification(_))
-        ) {
+        if matches!(signed, Err(ClaimsVerificationError::SignatureVerification(_))) {
             let client = self.client(&*self.discovery.fresh().await?).await?;
             signed = Signed::verify(&token, client.id_token_verifier());
         }
@@ -394,21 +379,14 @@ pub(super) async fn client_secret(config: &ProviderConfig) -> Result<String, Fai
         Ok(text) => return Ok(text.trim().to_owned()),
         Err(error) => error.to_string(),
     };
-    let detail = format!(
-        "cannot read client_secret_path {}: {problem}",
-        path.display()
-    );
+    let detail = format!("cannot read client_secret_path {}: {problem}", path.display());
     Err(Reason::ProviderError.because(detail))
 }
 
 fn auth_type(found: &Discovered, swaps: bool) -> AuthType {
     let methods = found.metadata.token_endpoint_auth_methods_supported();
     let basic = methods.is_none_or(|it| it.contains(&CoreClientAuthMethod::ClientSecretBasic));
-    if basic == swaps {
-        AuthType::RequestBody
-    } else {
-        AuthType::BasicAuth
-    }
+    if basic == swaps { AuthType::RequestBody } else { AuthType::BasicAuth }
 }
 
 /// Returns the failure of a refresh if it differs from the failure that the same answer causes in a
@@ -416,9 +394,7 @@ fn auth_type(found: &Discovered, swaps: bool) -> AuthType {
 fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Option<Failure> {
     let code = answer.error().as_ref();
     let is_declined = REFRESH_REFUSALS.contains(&code);
-    let is_disabled = answer
-        .error_description()
-        .is_some_and(|it| describes_disabled_account(it));
+    let is_disabled = answer.error_description().is_some_and(|it| describes_disabled_account(it));
     if is_disabled && (is_declined || code == "invalid_grant") {
         return Some(Reason::Disabled.because("the provider calls the account disabled"));
     }
@@ -430,8 +406,7 @@ fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Opt
 fn describes_disabled_account(description: &str) -> bool {
     let text = description.to_ascii_lowercase();
     let has = |words: &[&str]| {
-        text.split(|c: char| !c.is_ascii_alphabetic())
-            .any(|it| words.contains(&it))
+        text.split(|c: char| !c.is_ascii_alphabetic()).any(|it| words.contains(&it))
     };
     has(&["user", "account"])
         && has(&["disabled", "deactivated", "blocked", "suspended", "deleted"])

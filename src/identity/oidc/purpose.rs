@@ -78,10 +78,9 @@ impl Purpose {
     /// Returns the request if it still waits for a decision.
     pub(super) fn pending<'a>(&self, state: &'a State) -> Result<Pending<'a>, Failure> {
         let pending = match self {
-            Self::Admin(task) => self
-                .test()
-                .is_none_or(|id| id.is_open(state))
-                .then_some(Pending::Admin(*task)),
+            Self::Admin(task) => {
+                self.test().is_none_or(|id| id.is_open(state)).then_some(Pending::Admin(*task))
+            }
             Self::Node(id) => state
                 .pending_login(id)
                 .filter(|login| !login.rejected && login.approved_node.is_none())
@@ -214,9 +213,9 @@ impl Pending<'_> {
     pub(super) fn rejection(self) -> Option<Decision> {
         Some(match self {
             Self::Admin(_) => return None,
-            Self::Node(login) => Decision::RejectLogin(RejectLogin {
-                auth_id: login.auth_id.clone(),
-            }),
+            Self::Node(login) => {
+                Decision::RejectLogin(RejectLogin { auth_id: login.auth_id.clone() })
+            }
             Self::Check(check) => decide(check, false),
         })
     }
@@ -231,9 +230,7 @@ impl Pending<'_> {
             Self::Node(_) => Page::new("Device connected").fact("Device", name(state, NodeId(id))),
             Self::Check(_) | Self::Admin(_) => Page::new("Login approved"),
         };
-        let owner = state
-            .node(NodeId(id))
-            .and_then(|it| state.user(it.user_id?));
+        let owner = state.node(NodeId(id)).and_then(|it| state.user(it.user_id?));
         let page = match self {
             Self::Node(_) if owner.is_some_and(|it| state.namesake(it).is_some()) => page.warning(
                 "Another user already has your name or e-mail address, so you may lack your usual \
@@ -250,16 +247,11 @@ fn name(state: &State, node: NodeId) -> &str {
 }
 
 fn owner<'a>(state: &'a State, check: &SshCheck) -> Option<&'a User> {
-    state
-        .user(state.node(check.src)?.user_id?)
-        .map(AsRef::as_ref)
+    state.user(state.node(check.src)?.user_id?).map(AsRef::as_ref)
 }
 
 fn decide(check: &SshCheck, approved: bool) -> Decision {
-    Decision::DecideSshCheck(DecideSshCheck {
-        auth_id: check.auth_id.clone(),
-        approved,
-    })
+    Decision::DecideSshCheck(DecideSshCheck { auth_id: check.auth_id.clone(), approved })
 }
 
 async fn tag_grant(

@@ -37,10 +37,7 @@ impl Sso {
         for user in state.users().filter(|user| provider.has_user(user)) {
             if Grant::of(self, &provider.config, &state, user).is_some() {
                 users.push(user.id);
-            } else if state
-                .nodes_by_user(user.id)
-                .any(|node| node.has_access(self.now()))
-            {
+            } else if state.nodes_by_user(user.id).any(|node| node.has_access(self.now())) {
                 unchecked.push(user.id);
             }
         }
@@ -101,9 +98,7 @@ impl Refresh<'_> {
         if let Some(token) = rotated.filter(|new| new.secret() != self.grant.token.secret()) {
             self.grant.token = token.clone();
             // If a sign-in has stored a newer token, the claims below still count.
-            let _ = self
-                .store(Answer::RotatedToken(self.grant.encrypt(sso, config)?), None)
-                .await;
+            let _ = self.store(Answer::RotatedToken(self.grant.encrypt(sso, config)?), None).await;
         }
         let Some(mut claims) = self.claims(&tokens).await? else {
             return Ok(Outcome::NoIdToken);
@@ -118,11 +113,7 @@ impl Refresh<'_> {
         let profile = claims.sync_user(config);
         let is_refused = self.user.is_refused_by_provider();
         if is_refused || Preview::of(&sso.cluster.state(), &profile)?.changes_state {
-            let action = if is_refused {
-                "user.restore"
-            } else {
-                "user.refresh"
-            };
+            let action = if is_refused { "user.restore" } else { "user.refresh" };
             let event = self.event(action, &format!("account {}", claims.account(config)));
             self.store(Answer::Profile(profile), Some(event)).await?;
         }
@@ -156,12 +147,7 @@ impl Refresh<'_> {
 
     /// Returns `None` if the claims need an ID token, which a refresh does not have to return.
     async fn claims(&self, tokens: &CoreTokenResponse) -> Result<Option<Claims>, Failure> {
-        let Self {
-            sso,
-            provider,
-            grant,
-            ..
-        } = self;
+        let Self { sso, provider, grant, .. } = self;
         let signed = provider.id_token(tokens).await?;
         let of_token = signed.map(|it| it.claims(&provider.config, sso.now()));
         let of_token = of_token.transpose()?;
@@ -198,14 +184,9 @@ impl Refresh<'_> {
             return Ok(());
         }
         let event = self.event("user.suspend", &failure.detail);
-        self.store(Answer::Denial(denial.into()), Some(event))
-            .await?;
+        self.store(Answer::Denial(denial.into()), Some(event)).await?;
         self.sso.metrics.suspensions.inc();
-        tracing::info!(
-            user.id = self.read.user_id,
-            reason = failure.detail,
-            "user suspended"
-        );
+        tracing::info!(user.id = self.read.user_id, reason = failure.detail, "user suspended");
         Ok(())
     }
 
@@ -214,11 +195,7 @@ impl Refresh<'_> {
             actor: format!("identity provider {}", self.provider.config.name),
             source: None,
             action: action.to_owned(),
-            target: format!(
-                "{}, name {}: {note}",
-                self.user.audit_name(),
-                self.user.name
-            ),
+            target: format!("{}, name {}: {note}", self.user.audit_name(), self.user.name),
         }
     }
 
@@ -226,10 +203,8 @@ impl Refresh<'_> {
     /// round repeats the other answers.
     async fn store(&self, answer: Answer, event: Option<AuditEvent>) -> Result<(), ProposeError> {
         let cluster = &self.sso.cluster;
-        let op = Op::RefreshUser(RefreshUser {
-            read: Some(self.read.clone()),
-            answer: Some(answer),
-        });
+        let op =
+            Op::RefreshUser(RefreshUser { read: Some(self.read.clone()), answer: Some(answer) });
         if let Some(event) = event {
             return cluster.propose_audited(op, event).await.map(drop);
         }

@@ -61,10 +61,7 @@ impl Sso {
                 };
             });
         }
-        stream::iter(denials)
-            .buffer_unordered(REFRESHES_MAX)
-            .count()
-            .await;
+        stream::iter(denials).buffer_unordered(REFRESHES_MAX).count().await;
         round.first_failure.map_or(Ok(()), Err)
     }
 
@@ -94,9 +91,7 @@ impl Sso {
             let result = Box::pin(refresh.run()).await;
             Some((user, refresh, result))
         };
-        let mut results = stream::iter(users)
-            .map(refresh)
-            .buffer_unordered(REFRESHES_MAX);
+        let mut results = stream::iter(users).map(refresh).buffer_unordered(REFRESHES_MAX);
         while let Some(finished) = results.next().await {
             let failure = match finished {
                 Some((user, _, Ok(Outcome::Checked))) => {

@@ -57,12 +57,10 @@ struct Confirmation {
 }
 
 async fn limit_time(visit: Visit, request: Request, next: Next) -> Response {
-    timeout(PAGE_TIMEOUT, next.run(request))
-        .await
-        .unwrap_or_else(|_| {
-            visit.sso.metrics.limit_hit(Limit::PageTime);
-            visit.refuse(&Reason::Unavailable.because("the request took too long"))
-        })
+    timeout(PAGE_TIMEOUT, next.run(request)).await.unwrap_or_else(|_| {
+        visit.sso.metrics.limit_hit(Limit::PageTime);
+        visit.refuse(&Reason::Unavailable.because("the request took too long"))
+    })
 }
 
 async fn offer(mut visit: Visit, request: Request, next: Next) -> Response {
@@ -107,10 +105,7 @@ async fn ask(mut visit: Visit, query: Result<Query<Confirmation>, QueryRejection
         Ok(query) => visit.ask(&query.ticket).await,
         Err(_) => Err(Reason::Malformed.because("the parameter `ticket` is missing")),
     };
-    result.map_or_else(
-        |failure| visit.refuse(&failure),
-        IntoResponse::into_response,
-    )
+    result.map_or_else(|failure| visit.refuse(&failure), IntoResponse::into_response)
 }
 
 async fn decide(mut visit: Visit, form: Result<Form<Confirmation>, FormRejection>) -> Response {
@@ -119,10 +114,7 @@ async fn decide(mut visit: Visit, form: Result<Form<Confirmation>, FormRejection
         Ok(form) if form.decision == "cancel" => visit.cancel(&form.ticket).await,
         _ => Err(Reason::Malformed.because("the form needs `ticket` and `decision`")),
     };
-    result.map_or_else(
-        |failure| visit.refuse(&failure),
-        IntoResponse::into_response,
-    )
+    result.map_or_else(|failure| visit.refuse(&failure), IntoResponse::into_response)
 }
 
 /// Shows the first page of an administrator. Clients that wait for approval print `/admin`.
@@ -140,9 +132,9 @@ async fn offer_task(mut visit: Visit, uri: Uri) -> Response {
         false => Ok(None),
     };
     match page {
-        Ok(page) => page
-            .unwrap_or_else(|| without_provider(task, &visit.sso.server_url))
-            .into_response(),
+        Ok(page) => {
+            page.unwrap_or_else(|| without_provider(task, &visit.sso.server_url)).into_response()
+        }
         Err(failure) => visit.refuse(&failure),
     }
 }
@@ -152,8 +144,5 @@ async fn continue_task(mut visit: Visit, form: Result<Form<AdminForm>, FormRejec
         Ok(form) => visit.continue_task(&form).await,
         Err(_) => Err(Reason::Malformed.because("the form needs `session` and `decision`")),
     };
-    result.map_or_else(
-        |failure| visit.refuse(&failure),
-        IntoResponse::into_response,
-    )
+    result.map_or_else(|failure| visit.refuse(&failure), IntoResponse::into_response)
 }

@@ -39,9 +39,7 @@ pub(super) struct Callback {
 /// tailnet can decrypt the rest.
 pub fn tailnet_of_callback(uri: &Uri) -> Option<TailnetId> {
     let query = uri.query().filter(|_| uri.path() == "/oidc/callback")?;
-    let state = query
-        .split('&')
-        .find_map(|pair| pair.strip_prefix("state="))?;
+    let state = query.split('&').find_map(|pair| pair.strip_prefix("state="))?;
     state.split_once('.')?.0.parse().ok()
 }
 
@@ -58,26 +56,15 @@ impl Visit {
         let query = other_account.then(|| format!("?{OTHER_ACCOUNT}"));
         let query = query.unwrap_or_default();
         let providers = self.sso.providers();
-        let providers: Vec<_> = providers
-            .iter()
-            .filter(|it| pending.accepts(&state, it))
-            .collect();
-        let page = providers
-            .iter()
-            .fold(pending.first_page(), |page, provider| {
-                let url = format!("{server}/oidc/start/{}{link}{query}", provider.config.name);
-                page.button(
-                    format!("Sign in with {}", provider.config.display_name),
-                    url,
-                )
-            });
+        let providers: Vec<_> = providers.iter().filter(|it| pending.accepts(&state, it)).collect();
+        let page = providers.iter().fold(pending.first_page(), |page, provider| {
+            let url = format!("{server}/oidc/start/{}{link}{query}", provider.config.name);
+            page.button(format!("Sign in with {}", provider.config.display_name), url)
+        });
         if matches!(purpose, Purpose::Admin(_)) {
             return Ok(Some(page));
         }
-        let page = page.qr_code(
-            "Or scan this code with your phone",
-            &format!("{server}{link}"),
-        );
+        let page = page.qr_code("Or scan this code with your phone", &format!("{server}{link}"));
         Ok((!providers.is_empty()).then_some(page))
     }
 
@@ -131,12 +118,7 @@ impl Visit {
         attempt: &Attempt,
         other_account: bool,
     ) -> Result<Authorization, Failure> {
-        let tailnet = self
-            .sso
-            .cluster
-            .state()
-            .entry()
-            .map(|it| format!("{}.", it.id));
+        let tailnet = self.sso.cluster.state().entry().map(|it| format!("{}.", it.id));
         let encrypted = self.sso.encrypt(&self.label("state"), attempt)?;
         Ok(Authorization {
             state: tailnet.unwrap_or_default() + &BASE64URL_NOPAD.encode(&encrypted),
@@ -167,9 +149,7 @@ impl Visit {
         }
         let state = sso.cluster.state();
         let preview = self.authorize(&state, &verified);
-        let user = preview
-            .map_err(|failure| with_group_advice(provider, &verified, failure))?
-            .user;
+        let user = preview.map_err(|failure| with_group_advice(provider, &verified, failure))?.user;
         let account = Account::new(&sso, provider, &state, &user);
         let offline = account.offline(attempt, issued).await;
         match offline.inspect_err(|failure| provider.report_login(Err(failure.clone())))? {
@@ -196,10 +176,7 @@ impl Visit {
         query: Callback,
     ) -> Result<String, Failure> {
         // The code of one provider must not be sent to another (RFC 9207).
-        if query
-            .iss
-            .is_some_and(|iss| iss.trim_end_matches('/') != provider.config.issuer)
-        {
+        if query.iss.is_some_and(|iss| iss.trim_end_matches('/') != provider.config.issuer) {
             return Err(Reason::InvalidGrant.because("the callback names another issuer"));
         }
         let Some(error) = query.error else {
@@ -212,9 +189,7 @@ impl Visit {
         };
         let key = format!("errors of provider {}", provider.config.name);
         let is_confirmed = self.sso.callbacks_by_link.check_key(&key).is_ok()
-            && provider
-                .confirms_error(self.authorization(attempt, false)?, &error)
-                .await;
+            && provider.confirms_error(self.authorization(attempt, false)?, &error).await;
         if !is_confirmed {
             return Err(Reason::Declined.because(format!("the callback reports {advice}")));
         }
@@ -245,20 +220,13 @@ impl Visit {
             refresh_token,
         });
         sso.cluster.propose(op).await?;
-        Ok(redirect(&format!(
-            "{}/oidc/confirm?ticket={ticket}",
-            sso.server_url
-        )))
+        Ok(redirect(&format!("{}/oidc/confirm?ticket={ticket}", sso.server_url)))
     }
 
     /// Returns the attempt in the parameter `state` if it is of this browser, current and unused.
     async fn open_attempt(&mut self, parameter: &str) -> Result<Attempt, Failure> {
-        let encoded = parameter
-            .split_once('.')
-            .map_or(parameter, |(_tailnet, rest)| rest);
-        let bytes = BASE64URL_NOPAD
-            .decode(encoded.as_bytes())
-            .unwrap_or_default();
+        let encoded = parameter.split_once('.').map_or(parameter, |(_tailnet, rest)| rest);
+        let bytes = BASE64URL_NOPAD.decode(encoded.as_bytes()).unwrap_or_default();
         let attempt: Option<Attempt> = self.sso.decrypt(&self.label("state"), &bytes)?;
         let forged = || Reason::OtherBrowser.because("the state is forged or of another browser");
         let attempt = attempt.ok_or_else(forged)?;
@@ -308,18 +276,14 @@ async fn redeem_within_limits(
     };
     let key = match attempt.purpose {
         // Any host knows these links, and could use up their limit.
-        Purpose::Admin(_) => visit
-            .event
-            .source
-            .and_then(|ip| Some(ClientAddress(ip).network()?.to_string())),
+        Purpose::Admin(_) => {
+            visit.event.source.and_then(|ip| Some(ClientAddress(ip).network()?.to_string()))
+        }
         Purpose::Node(_) | Purpose::Check(_) => Some(attempt.purpose.link()),
     };
     let taken = key.map_or(Ok(()), |key| sso.callbacks_by_link.check_key(&key));
     taken.map_err(|_| busy(Limit::LinkCallbacks))?;
-    let _waiting = provider
-        .callbacks
-        .try_acquire()
-        .map_err(|_| busy(Limit::Callbacks))?;
+    let _waiting = provider.callbacks.try_acquire().map_err(|_| busy(Limit::Callbacks))?;
     let _running = provider.exchanges.acquire().await;
     let result = Box::pin(redeem(sso, provider, attempt, code)).await;
     match &result {
@@ -340,9 +304,7 @@ async fn redeem(
     code: String,
 ) -> Result<(Verified, Option<Grant>), Failure> {
     let verifier = attempt.verifier();
-    let tokens = provider
-        .tokens(&Credential::Code { code, verifier })
-        .await?;
+    let tokens = provider.tokens(&Credential::Code { code, verifier }).await?;
     let missing = || Reason::InvalidToken.because("the provider issued no ID token");
     let signed = provider.id_token(&tokens).await?.ok_or_else(missing)?;
     let of_token = signed.claims(&provider.config, sso.now())?;
@@ -351,11 +313,7 @@ async fn redeem(
         signed.check_fresh(sso.now().saturating_since(attempt.started_at))?;
     }
     let info = provider.user_info(&tokens, &of_token.sub).await?;
-    let mut claims = info
-        .as_ref()
-        .unwrap_or(&of_token)
-        .clone()
-        .or(of_token.clone());
+    let mut claims = info.as_ref().unwrap_or(&of_token).clone().or(of_token.clone());
     let grant = tokens.refresh_token().map(|token| Grant {
         token: token.clone(),
         subject: claims.sub.clone(),
@@ -365,10 +323,7 @@ async fn redeem(
     });
     if claims.limit(&provider.config) {
         sso.metrics.limit_hit(Limit::Claims);
-        tracing::warn!(
-            subject = claims.sub,
-            "too many groups or too long claims are ignored"
-        );
+        tracing::warn!(subject = claims.sub, "too many groups or too long claims are ignored");
     }
     let verified = Verified {
         provider: attempt.provider.clone(),

@@ -39,12 +39,7 @@ impl TestId {
 
     /// Parses the hexadecimal form.
     pub fn parse(text: &str) -> Option<Self> {
-        HEXLOWER
-            .decode(text.as_bytes())
-            .ok()?
-            .try_into()
-            .ok()
-            .map(Self)
+        HEXLOWER.decode(text.as_bytes()).ok()?.try_into().ok().map(Self)
     }
 
     /// Returns the path of the link.
@@ -127,10 +122,7 @@ impl Visit {
             name: user.name,
             email: user.email,
             refresh_token: refresh_token.to_owned(),
-            warnings: warning
-                .into_iter()
-                .chain(nameless.map(str::to_owned))
-                .collect(),
+            warnings: warning.into_iter().chain(nameless.map(str::to_owned)).collect(),
             refusal: refusal.map(|it| it.detail).unwrap_or_default(),
         };
         self.finish_test(id, &report).await
@@ -155,10 +147,7 @@ impl Visit {
 
     async fn finish_test(&self, id: TestId, report: &TestReport) -> Result<Response, Failure> {
         let details = serde_json::to_vec(report).unwrap_or_default();
-        self.sso
-            .cluster
-            .propose(store(id.report_id(), details))
-            .await?;
+        self.sso.cluster.propose(store(id.report_id(), details)).await?;
         let page = Page::new("Test finished").text("The result is where you started the test.");
         Ok(page.into_response())
     }

@@ -124,9 +124,7 @@ impl Visit {
     /// Records a failure, and returns its page.
     pub(super) fn refuse(&self, failure: &Failure) -> Response {
         self.sso.metrics.failed(failure.reason);
-        self.sso
-            .cluster
-            .audit_refusal(self.event.clone(), &failure.detail);
+        self.sso.cluster.audit_refusal(self.event.clone(), &failure.detail);
         if let Some(to) = self.loopback.filter(|_| failure.reason == Reason::NoRole) {
             let account = shorten(&self.event.actor);
             return to.redirect(Err(&format!("{account}: {failure}")));
@@ -144,9 +142,7 @@ impl Visit {
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
         ) {
             let seconds = retry_after(RETRY_AFTER, rand::random());
-            response
-                .headers_mut()
-                .insert(header::RETRY_AFTER, seconds.into());
+            response.headers_mut().insert(header::RETRY_AFTER, seconds.into());
         }
         response
     }
@@ -161,9 +157,5 @@ fn is_https(sso: &Sso) -> bool {
 
 /// The prefix keeps other hosts of the domain from setting the cookie.
 fn cookie_name(sso: &Sso) -> &'static str {
-    if is_https(sso) {
-        "__Host-hydrascale_sign_in"
-    } else {
-        "hydrascale_sign_in"
-    }
+    if is_https(sso) { "__Host-hydrascale_sign_in" } else { "hydrascale_sign_in" }
 }

@@ -45,11 +45,7 @@ impl Call {
         action: &str,
         target: String,
     ) -> Result<(), ProposeError> {
-        let event = AuditEvent {
-            action: action.to_owned(),
-            target,
-            ..self.event.clone()
-        };
+        let event = AuditEvent { action: action.to_owned(), target, ..self.event.clone() };
         self.cluster.propose_audited(op, event).await.map(drop)
     }
 

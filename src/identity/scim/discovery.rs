@@ -66,9 +66,7 @@ fn document(base: &str, kind: &str, id: &str, name: &str) -> Value {
 
 fn describe(parent: &str, attribute: &Attribute) -> Value {
     let name = attribute.name;
-    let is_key = RESOURCES
-        .map(|it| (it.name(), it.key()))
-        .contains(&(parent, name));
+    let is_key = RESOURCES.map(|it| (it.name(), it.key())).contains(&(parent, name));
     let kind = match attribute.kind {
         Kind::Text | Kind::Id => "string",
         Kind::Boolean => "boolean",

@@ -132,27 +132,16 @@ impl Filter {
 
 /// Returns the items of a list, or else the value itself.
 pub(super) fn items(value: &Value) -> &[Value] {
-    value
-        .as_array()
-        .map_or_else(|| slice::from_ref(value), Vec::as_slice)
+    value.as_array().map_or_else(|| slice::from_ref(value), Vec::as_slice)
 }
 
 fn compare(kind: Kind, value: &Value, op: &CompareOp, operand: &Value) -> bool {
     let (Some(value), Some(operand)) = (value.as_str(), operand.as_str()) else {
-        return *op
-            == if value == operand {
-                CompareOp::Eq
-            } else {
-                CompareOp::Ne
-            };
+        return *op == if value == operand { CompareOp::Eq } else { CompareOp::Ne };
     };
     let time = |text| OffsetDateTime::parse(text, &Rfc3339).ok();
     let times = time(value).zip(time(operand));
-    let fold = if kind == Kind::Id {
-        str::to_owned
-    } else {
-        str::to_lowercase
-    };
+    let fold = if kind == Kind::Id { str::to_owned } else { str::to_lowercase };
     let (value, operand) = (fold(value), fold(operand));
     let order = times.map_or_else(|| value.cmp(&operand), |(left, right)| left.cmp(&right));
     match op {
@@ -177,7 +166,5 @@ pub(super) fn check_length(name: &str, text: &str) -> Result<(), ScimError> {
 }
 
 fn unknown(path: &AttrPath) -> ScimError {
-    ScimError::Filter(format!(
-        "the filter names the unknown attribute {path}; see /Schemas"
-    ))
+    ScimError::Filter(format!("the filter names the unknown attribute {path}; see /Schemas"))
 }

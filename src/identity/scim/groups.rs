@@ -76,8 +76,7 @@ pub(super) async fn delete(call: &Call, id: u64) -> Result<Response, ScimError> 
     let name = group.ok_or_else(|| call.not_found(id))?.display_name;
     let provider = Some(call.provider.scim_provider());
     let op = Op::DeleteScimGroup(DeleteScimGroup { provider, id });
-    call.propose(op, "scim.group.delete", format!("group {name}"))
-        .await?;
+    call.propose(op, "scim.group.delete", format!("group {name}")).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -176,11 +175,7 @@ fn selected_ids(filter: &Filter) -> Option<Vec<&str>> {
 }
 
 async fn store(call: &Call, op: PutScimGroup) -> Result<(), ScimError> {
-    let action = if op.create {
-        "scim.group.create"
-    } else {
-        "scim.group.update"
-    };
+    let action = if op.create { "scim.group.create" } else { "scim.group.update" };
     let target = describe(call.directory(&call.cluster.state()), &op);
     Ok(call.propose(Op::PutScimGroup(op), action, target).await?)
 }

@@ -59,9 +59,7 @@ pub(super) fn deactivates(body: &Map<String, Value>) -> bool {
 
 fn entries(body: &Map<String, Value>) -> Result<&[Value], ScimError> {
     let entries = member(body, "Operations").and_then(Value::as_array);
-    entries
-        .map(Vec::as_slice)
-        .ok_or_else(|| syntax("Operations must be a list"))
+    entries.map(Vec::as_slice).ok_or_else(|| syntax("Operations must be a list"))
 }
 
 /// Returns the verb, path and value of each change in one entry of `Operations`.
@@ -77,10 +75,9 @@ fn changes(entry: &Value) -> Result<Vec<(Verb, &str, &Value)>, ScimError> {
     };
     match (verb, text("path"), member(entry, "value")) {
         (Verb::Remove, "", _) => Err(ScimError::NoTarget("remove needs a path")),
-        (_, "", Some(Value::Object(values))) => Ok(values
-            .iter()
-            .map(|(path, value)| (verb, path.as_str(), value))
-            .collect()),
+        (_, "", Some(Value::Object(values))) => {
+            Ok(values.iter().map(|(path, value)| (verb, path.as_str(), value)).collect())
+        }
         (_, "", _) => Err(syntax("without a path, value must be an object")),
         (Verb::Add | Verb::Replace, _, None) => Err(syntax("value is missing")),
         (_, path, value) => Ok(vec![(verb, path, value.unwrap_or(&Value::Null))]),
@@ -104,13 +101,7 @@ impl Operation {
             Ok(PatchPath::Attr(attribute)) => (attribute, None),
             Ok(PatchPath::Value(list)) => {
                 let sub_attr = list.sub_attr.or(list.attr.sub_attr);
-                (
-                    AttrPath {
-                        sub_attr,
-                        ..list.attr
-                    },
-                    Some(list.filter),
-                )
+                (AttrPath { sub_attr, ..list.attr }, Some(list.filter))
             }
             Err(error) => return Err(invalid(error.to_string())),
         };
@@ -132,12 +123,7 @@ impl Operation {
         if value.is_null() && [resource.key(), ACTIVE.name].contains(&last.name) {
             return Err(ScimError::Required(last.name));
         }
-        Ok(Some(Self {
-            verb,
-            steps,
-            filter,
-            value,
-        }))
+        Ok(Some(Self { verb, steps, filter, value }))
     }
 
     /// Changes a resource in canonical form. Removed values become null.
@@ -147,10 +133,7 @@ impl Operation {
         while let Some(step) = steps.next() {
             target = &mut target[step.name];
             if matches!(step.kind, Kind::List(_)) {
-                let mut items = target
-                    .as_array_mut()
-                    .map(std::mem::take)
-                    .unwrap_or_default();
+                let mut items = target.as_array_mut().map(std::mem::take).unwrap_or_default();
                 match (&self.filter, steps.next()) {
                     (None, None) => self.change_list(&mut items)?,
                     (_, child) => self.change_items(step, child, &mut items)?,
@@ -193,9 +176,7 @@ impl Operation {
             let children = list.children().iter();
             let item: Value = children.filter_map(|child| required(child.name)).collect();
             if !selects(&item) {
-                return Err(ScimError::NoTarget(
-                    "no item matches the filter of the path",
-                ));
+                return Err(ScimError::NoTarget("no item matches the filter of the path"));
             }
             items.push(item);
         }

@@ -134,7 +134,5 @@ fn paths(resource: ResourceType, name: &str, list: &str) -> Result<Vec<Path>, Sc
         PatchPath::Value(_) => None,
     };
     let known = list.split(',').filter_map(resolve);
-    Ok(known
-        .map(|steps| steps.iter().map(|step| step.name).collect())
-        .collect())
+    Ok(known.map(|steps| steps.iter().map(|step| step.name).collect()).collect())
 }

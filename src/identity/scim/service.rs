@@ -42,9 +42,7 @@ pub fn router(
         providers,
         metrics: metrics.clone(),
     };
-    Router::new()
-        .route("/scim/v2/{*path}", any(serve))
-        .with_state(Arc::new(service))
+    Router::new().route("/scim/v2/{*path}", any(serve)).with_state(Arc::new(service))
 }
 
 struct Service {
@@ -253,9 +251,7 @@ fn describe(base: &str, method: &Method, endpoint: &str, id: &str) -> Result<Res
         ".search" => return Err(ScimError::Unsupported("a search in all types of resources")),
         _ => return Err(ScimError::not_found("endpoint", endpoint)),
     };
-    (method == Method::GET)
-        .then_some(response)
-        .ok_or(ScimError::Method)
+    (method == Method::GET).then_some(response).ok_or(ScimError::Method)
 }
 
 fn resource_id(resource: ResourceType, text: &str) -> Result<Option<u64>, ScimError> {
@@ -275,14 +271,12 @@ async fn read_body(method: &Method, body: Body) -> Result<Map<String, Value>, Sc
     })?;
     let repaired = |_| serde_json::from_slice(&without_surrogates(&bytes));
     // The text of the decoder's error can repeat the body, which may contain a password.
-    serde_json::from_slice(&bytes)
-        .or_else(repaired)
-        .map_err(|error| {
-            let (line, column) = (error.line(), error.column());
-            ScimError::Syntax(format!(
-                "the body is not a JSON object: see line {line}, column {column}"
-            ))
-        })
+    serde_json::from_slice(&bytes).or_else(repaired).map_err(|error| {
+        let (line, column) = (error.line(), error.column());
+        ScimError::Syntax(format!(
+            "the body is not a JSON object: see line {line}, column {column}"
+        ))
+    })
 }
 
 /// Replaces escaped surrogates with U+FFFD. JSON allows unpaired ones but the decoder does not, so

@@ -50,13 +50,9 @@ async fn a_token_reaches_only_the_resources_of_its_provider() {
 #[tokio::test(start_paused = true)]
 async fn a_replaced_shared_or_empty_token_is_refused_and_audited() {
     let mut api = Api::new().await;
-    for (stored, sent, status) in [
-        ("a", "a", 200),
-        ("c", "a", 401),
-        ("c", "c", 200),
-        ("b", "b", 401),
-        ("", "", 401),
-    ] {
+    for (stored, sent, status) in
+        [("a", "a", 200), ("c", "a", 401), ("c", "c", 200), ("b", "b", 401), ("", "", 401)]
+    {
         std::fs::write(api.folder.path().join("a"), stored.repeat(32)).unwrap();
         tokio::time::sleep(std::time::Duration::from_secs(10)).await;
         api.token = sent.repeat(32);
@@ -132,20 +128,9 @@ impl Api {
         let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
         let routers = [&cluster, &lagging].map(|it| {
             let providers = super::Providers::new(&config.oidc).into();
-            router(
-                config.server_url.as_str(),
-                providers,
-                it,
-                &ScimMetrics::default(),
-            )
+            router(config.server_url.as_str(), providers, it, &ScimMetrics::default())
         });
-        Self {
-            cluster,
-            control,
-            routers: routers.into(),
-            token: "a".repeat(32),
-            folder,
-        }
+        Self { cluster, control, routers: routers.into(), token: "a".repeat(32), folder }
     }
 
     fn next_router(&self) -> Router {
@@ -175,8 +160,7 @@ impl Api {
     }
 
     async fn patch(&self, path: &str, operations: Value) -> (u16, Value) {
-        self.send("PATCH", path, json!({"Operations": operations}))
-            .await
+        self.send("PATCH", path, json!({"Operations": operations})).await
     }
 
     async fn create(&self, path: &str, resource: Value) -> String {

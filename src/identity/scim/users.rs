@@ -36,11 +36,7 @@ pub(super) fn show(call: &Call, id: u64, status: StatusCode) -> Result<Response,
 }
 
 pub(super) async fn create(call: &Call, body: &Map<String, Value>) -> Result<Response, ScimError> {
-    let blank = ScimUserRow {
-        id: new_id(),
-        active: true,
-        ..ScimUserRow::default()
-    };
+    let blank = ScimUserRow { id: new_id(), active: true, ..ScimUserRow::default() };
     let user = with_attributes(&blank, canonical(call.resource.attributes(), body)?.into())?;
     store(call, &user, "scim.user.create").await?;
     show(call, user.id, StatusCode::CREATED)
@@ -92,12 +88,7 @@ async fn update(
         if !(is_deactivation && status.is_client_error() && stored(call, id)?.active) {
             return Err(error);
         }
-        let deactivate = |old: &ScimUserRow| {
-            Ok(ScimUserRow {
-                active: false,
-                ..old.clone()
-            })
-        };
+        let deactivate = |old: &ScimUserRow| Ok(ScimUserRow { active: false, ..old.clone() });
         change(call, id, deactivate).await?;
         let reason = format!("the user was deactivated with the old profile: {error}");
         call.cluster.audit_refusal(call.event.clone(), &reason);
@@ -107,11 +98,7 @@ async fn update(
 
 pub(super) async fn delete(call: &Call, id: u64) -> Result<Response, ScimError> {
     let edit = |old: &ScimUserRow| {
-        Ok(ScimUserRow {
-            deleted: true,
-            attributes_json: String::new(),
-            ..old.clone()
-        })
+        Ok(ScimUserRow { deleted: true, attributes_json: String::new(), ..old.clone() })
     };
     change(call, id, edit).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -148,8 +135,7 @@ async fn store(call: &Call, user: &ScimUserRow, action: &str) -> Result<(), Prop
         user: Some(user.clone()),
         imported: imported(call, &call.cluster.state(), user),
     });
-    call.propose(op, action, format!("user {}", user.name))
-        .await
+    call.propose(op, action, format!("user {}", user.name)).await
 }
 
 /// Returns the matching users of the provider who have never logged in at this cluster.

@@ -100,10 +100,7 @@ impl C2n {
     pub fn set_server_url(&self, url: &str) {
         // Clients use Noise only for the scheme https.
         let host = url.split_once("://").map_or(url, |(_, host)| host);
-        let _ = self
-            .shared
-            .answer_url
-            .set(format!("https://{host}/machine/c2n"));
+        let _ = self.shared.answer_url.set(format!("https://{host}/machine/c2n"));
     }
 
     /// Sends a request such as [`ECHO`] to a node. Returns the bytes of its HTTP response, unchecked.
@@ -111,8 +108,7 @@ impl C2n {
     /// # Errors
     /// See [`AskError`]. The client may have executed the request in any case.
     pub async fn ask(&self, node: &Node, line: &str, wait: Duration) -> Result<Bytes, AskError> {
-        self.ask_at(self.replica_of(node.id), node, line, wait)
-            .await
+        self.ask_at(self.replica_of(node.id), node, line, wait).await
     }
 
     /// Like [`Self::ask`], through the node's map stream on this replica, even if another one is
@@ -123,8 +119,7 @@ impl C2n {
         line: &str,
         wait: Duration,
     ) -> Result<Bytes, AskError> {
-        self.ask_at(self.cluster.replica_id(), node, line, wait)
-            .await
+        self.ask_at(self.cluster.replica_id(), node, line, wait).await
     }
 
     async fn ask_at(
@@ -168,14 +163,8 @@ impl C2n {
             return Err(AskError::NotConnected);
         }
         sleep(wait).await;
-        let check = Request {
-            node_id,
-            ..Request::default()
-        };
-        let now = self
-            .call(replica, Kind::Request(check))
-            .await
-            .ok_or(unreachable)?;
+        let check = Request { node_id, ..Request::default() };
+        let now = self.call(replica, Kind::Request(check)).await.ok_or(unreachable)?;
         if stream != Some(now) || self.replica_of(NodeId(node_id)) != replica {
             return Err(AskError::NotConnected);
         }
@@ -207,17 +196,7 @@ impl C2n {
         }
         let _slot = self.forwarding_slot(machine)?;
         let machine_key = Bytes::copy_from_slice(machine.as_bytes());
-        match self
-            .call(
-                replica,
-                Kind::Answer(Answer {
-                    token,
-                    machine_key,
-                    http,
-                }),
-            )
-            .await
-        {
+        match self.call(replica, Kind::Answer(Answer { token, machine_key, http })).await {
             None => Err(AnswerError::Replica),
             Some(0) => Err(AnswerError::NotRequested),
             Some(_) => Ok(()),
@@ -227,10 +206,7 @@ impl C2n {
     fn forwarding_slot(&self, machine: MachineKey) -> Result<Arc<()>, AnswerError> {
         let mut forwarded = self.shared.forwarded.lock();
         forwarded.retain(|_, slots| slots.strong_count() > 0);
-        let slot = forwarded
-            .get(&machine)
-            .and_then(Weak::upgrade)
-            .unwrap_or_default();
+        let slot = forwarded.get(&machine).and_then(Weak::upgrade).unwrap_or_default();
         if Arc::strong_count(&slot) > FORWARDED_ANSWERS_MAX {
             self.shared.metrics.limit_hit(Limit::ForwardedAnswers);
             return Err(AnswerError::TooMany);
@@ -246,20 +222,12 @@ impl C2n {
 
     /// Handles a message of another replica; returns false if it is not about requests to clients.
     pub fn receive(&self, from: ReplicaId, message: &[u8]) -> bool {
-        let Ok(Envelope {
-            call,
-            kind: Some(kind),
-        }) = Envelope::decode(message)
-        else {
+        let Ok(Envelope { call, kind: Some(kind) }) = Envelope::decode(message) else {
             return false;
         };
         if let Kind::Receipt(receipt) = kind {
             self.shared.links.receipts.complete((from, call), receipt);
-        } else if !self
-            .shared
-            .links
-            .send_receipt(from, call, self.handle(from, kind))
-        {
+        } else if !self.shared.links.send_receipt(from, call, self.handle(from, kind)) {
             self.shared.metrics.limit_hit(Limit::Receipts);
         }
         true
@@ -276,11 +244,7 @@ impl C2n {
     fn handle(&self, from: ReplicaId, kind: Kind) -> u64 {
         match kind {
             Kind::Request(request) => self.deliver(from, request).unwrap_or(0),
-            Kind::Answer(Answer {
-                token,
-                machine_key,
-                http,
-            }) => {
+            Kind::Answer(Answer { token, machine_key, http }) => {
                 let machine = MachineKey::from_slice(&machine_key);
                 machine
                     .is_some_and(|machine| self.shared.answers.complete((machine, token), http))

@@ -25,12 +25,7 @@ pub(super) struct Inboxes(Mutex<BTreeMap<NodeId, InboxSender>>);
 
 impl Inboxes {
     pub(super) fn inbox(&self, node: NodeId) -> Inbox<'_> {
-        Inbox {
-            inboxes: self,
-            node,
-            number: rand::random(),
-            requests: None,
-        }
+        Inbox { inboxes: self, node, number: rand::random(), requests: None }
     }
 
     pub(super) fn get(&self, node: NodeId) -> Option<InboxSender> {
@@ -51,10 +46,7 @@ impl Inbox<'_> {
     pub(crate) fn open(&mut self) {
         let (requests, receiver) = mpsc::channel(REQUESTS_MAX);
         self.requests = Some(receiver);
-        let sender = InboxSender {
-            number: self.number,
-            requests,
-        };
+        let sender = InboxSender { number: self.number, requests };
         self.inboxes.0.lock().insert(self.node, sender);
     }
 
@@ -70,10 +62,7 @@ impl Inbox<'_> {
 impl Drop for Inbox<'_> {
     fn drop(&mut self) {
         let mut inboxes = self.inboxes.0.lock();
-        if inboxes
-            .get(&self.node)
-            .is_some_and(|it| it.number == self.number)
-        {
+        if inboxes.get(&self.node).is_some_and(|it| it.number == self.number) {
             inboxes.remove(&self.node);
         }
     }

@@ -36,10 +36,7 @@ pub(super) struct Links {
 
 impl Links {
     pub(super) fn new() -> Self {
-        Self {
-            links: Mutex::default(),
-            receipts: Pending::new(),
-        }
+        Self { links: Mutex::default(), receipts: Pending::new() }
     }
 
     pub(super) fn open(&self, to: ReplicaId) -> BoxStream<'static, Bytes> {
@@ -50,9 +47,7 @@ impl Links {
             stream::poll_fn(move |cx| queued_calls.poll_recv(cx)),
             stream::poll_fn(move |cx| queued_receipts.poll_recv(cx)),
         );
-        envelopes
-            .map(|envelope| envelope.encode_to_vec().into())
-            .boxed()
+        envelopes.map(|envelope| envelope.encode_to_vec().into()).boxed()
     }
 
     /// Sends a message and returns its receipt; `None` if there is none in time.

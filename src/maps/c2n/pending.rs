@@ -23,11 +23,7 @@ impl<K: Ord + Copy, T> Pending<K, T> {
     pub(super) fn enter(&self, key: K) -> Waiter<'_, K, T> {
         let (sender, value) = oneshot::channel();
         self.0.lock().insert(key, sender);
-        Waiter {
-            table: self,
-            key,
-            value,
-        }
+        Waiter { table: self, key, value }
     }
 
     /// Passes a value to the task that waits for it; returns false if there is none.

@@ -50,11 +50,9 @@ impl Prober {
         }
         let SetRouterHealth { failing, healthy } = changes.clone();
         match self.cluster.propose(Op::SetRouterHealth(changes)).await {
-            Ok(_) => tracing::info!(
-                ?failing,
-                ?healthy,
-                "health of routers or service hosts changed"
-            ),
+            Ok(_) => {
+                tracing::info!(?failing, ?healthy, "health of routers or service hosts changed")
+            }
             Err(error) => tracing::debug!(%error, "health of subnet routers not stored"),
         }
     }

@@ -23,11 +23,7 @@ pub(super) struct ComputeLimit {
 
 impl ComputeLimit {
     pub(super) fn new(cpu: CpuShare) -> Self {
-        Self {
-            cpu,
-            permits: Arc::new(Semaphore::new(permit_count())),
-            jobs: Arc::default(),
-        }
+        Self { cpu, permits: Arc::new(Semaphore::new(permit_count())), jobs: Arc::default() }
     }
 
     /// Runs the work when a permit is available; `None` when the replica stops. Returns the permit

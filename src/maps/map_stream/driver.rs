@@ -150,10 +150,7 @@ impl<'a> Driver<'a> {
         if self.stream.has_new_warnings() {
             return Event::Warnings;
         }
-        let store_at = || {
-            self.store_at
-                .unwrap_or_else(|| coarse_deadline(STORE_FILTER_AFTER))
-        };
+        let store_at = || self.store_at.unwrap_or_else(|| coarse_deadline(STORE_FILTER_AFTER));
         self.store_at = self.stream.has_unstored_filter().then(store_at);
         let deadlines = [self.leave_at, self.store_at].into_iter().flatten();
         let due = deadlines.fold(self.keep_alive_at, Instant::min);
@@ -323,12 +320,10 @@ impl<'a> Driver<'a> {
             return sent;
         }
         let slow = slot.release().ok_or(StreamEnd::Slow)?;
-        timeout(slow.time_limit(), sending)
-            .await
-            .unwrap_or_else(|_| {
-                context.metrics.bound_hit(Bound::Rate);
-                Err(StreamEnd::Slow)
-            })
+        timeout(slow.time_limit(), sending).await.unwrap_or_else(|_| {
+            context.metrics.bound_hit(Bound::Rate);
+            Err(StreamEnd::Slow)
+        })
     }
 
     /// Waits for `preparation` of a message, and sends keep-alives meanwhile. Requests for a single
@@ -420,9 +415,7 @@ async fn build_full_map(
     let build = move || {
         let now = shared.clock.now();
         let basis = shared.feed.basis();
-        let full_map = shared
-            .full_maps
-            .newest(basis, shared.config.get(), needed, now);
+        let full_map = shared.full_maps.newest(basis, shared.config.get(), needed, now);
         let step = stream.full_map(&full_map, service);
         shared.full_maps.count_unshared_pages(&full_map);
         shared.full_maps.drop_unused_state();

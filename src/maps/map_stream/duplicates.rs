@@ -43,30 +43,19 @@ pub(super) fn announce(is_duplicated: bool, message: &mut MapResponse, capver: u
         impacts_connectivity: true,
         primary_action: None,
     });
-    message
-        .display_messages
-        .insert(WARNING_ID.to_owned(), warning);
+    message.display_messages.insert(WARNING_ID.to_owned(), warning);
 }
 
 /// Logs the nodes that are duplicated in only one of two states.
 pub(super) fn log_changes(before: &State, after: &State) {
-    for node in after
-        .duplicated_nodes()
-        .filter(|it| !before.is_duplicated(it.id))
-    {
+    for node in after.duplicated_nodes().filter(|it| !before.is_duplicated(it.id)) {
         tracing::warn!(
             node.id = node.id.0,
             node.name = node.given_name,
             "node runs on several devices; delete the state folder of each copy and log in again"
         );
     }
-    for node in before
-        .duplicated_nodes()
-        .filter(|it| !after.is_duplicated(it.id))
-    {
-        tracing::info!(
-            node.id = node.id.0,
-            "node no longer runs on several devices"
-        );
+    for node in before.duplicated_nodes().filter(|it| !after.is_duplicated(it.id)) {
+        tracing::info!(node.id = node.id.0, "node no longer runs on several devices");
     }
 }

@@ -97,11 +97,7 @@ impl Feed {
         let (sender, service) = watch::channel(ServiceState::Normal);
         tasks.spawn(watch_cluster(cluster.clone(), sender, report_sender));
         tasks.spawn(wake_on_change(service.clone(), Arc::clone(&subscribers)));
-        Self {
-            subscribers,
-            basis,
-            service,
-        }
+        Self { subscribers, basis, service }
     }
 
     /// Subscribes to the items for a node that are sent from now on.
@@ -286,10 +282,7 @@ impl Batcher {
         if is_same && !self.batch.reset && !has_ended_access(&self.basis, now) {
             return Some(false);
         }
-        let reports = [
-            std::mem::replace(&mut self.reports, Arc::clone(&reports)),
-            reports,
-        ];
+        let reports = [std::mem::replace(&mut self.reports, Arc::clone(&reports)), reports];
         let Batch { change, reset, .. } = std::mem::take(&mut self.batch);
         // Settings affect every message and change very rarely.
         let reset = reset || change.settings;
@@ -308,8 +301,7 @@ impl Batcher {
         let concerns = reset || delta.delta().concerns_clients();
         if reset {
             self.joins = None;
-            self.subscribers
-                .send(&Item::Reset(before, self.basis.version()));
+            self.subscribers.send(&Item::Reset(before, self.basis.version()));
         } else if concerns {
             self.send_delta(Arc::new(delta)).await;
         }
@@ -385,9 +377,7 @@ fn compute_delta(
     }
     // Access ends by this replica's clock, also while the cluster cannot commit that.
     state = state.without_ended_access(now).map_or(state, Arc::new);
-    let users = state
-        .indexed_users()
-        .changed_since(before.state.indexed_users());
+    let users = state.indexed_users().changed_since(before.state.indexed_users());
     change.users.extend(users);
     let is_local = reset || !reported.is_empty() || has_ended_access(&before, now);
     let (mut after, change) = match reset {

@@ -97,11 +97,7 @@ impl FullMaps {
                 self.slots.acquire().await.ok()
             }
         };
-        Slot {
-            full_maps: self,
-            permit,
-            memory: None,
-        }
+        Slot { full_maps: self, permit, memory: None }
     }
 
     /// Runs a build on a blocking thread when a permit is available; `None` when the replica stops.
@@ -227,20 +223,14 @@ impl FrameMemory {
                 self.fresh.acquire_many(len).await.ok()
             }
         };
-        FreshFrame {
-            len,
-            _permit: permit,
-        }
+        FreshFrame { len, _permit: permit }
     }
 
     /// Moves a frame to the budget for slow clients; `None` if that is exhausted.
     fn move_to_slow(&self, fresh: FreshFrame<'_>) -> Option<SlowFrame<'_>> {
         let len = fresh.len;
         match self.slow.try_acquire_many(len) {
-            Ok(permit) => Some(SlowFrame {
-                len,
-                _permit: permit,
-            }),
+            Ok(permit) => Some(SlowFrame { len, _permit: permit }),
             Err(_) => {
                 self.metrics.bound_hit(Bound::SlowBytes);
                 None
@@ -282,12 +272,7 @@ impl SharedFullMap {
         config: Arc<NetmapConfig>,
         metrics: MapMetrics,
     ) -> Self {
-        Self {
-            builder,
-            config,
-            cache: Mutex::default(),
-            metrics,
-        }
+        Self { builder, config, cache: Mutex::default(), metrics }
     }
 
     pub(super) const fn builder(&self) -> &FullMapBuilder {

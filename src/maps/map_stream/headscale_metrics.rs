@@ -55,14 +55,8 @@ impl HeadscaleMetrics {
             MessageKind::KeepAlive => "keepalive",
         };
         let status = if is_ok { "ok" } else { "error" };
-        let sent = || {
-            self.sent
-                .get_or_create_owned(&[("status", status), ("type", name)])
-        };
-        let generated = || {
-            self.generated
-                .get_or_create_owned(&[("response_type", name)])
-        };
+        let sent = || self.sent.get_or_create_owned(&[("status", status), ("type", name)]);
+        let generated = || self.generated.get_or_create_owned(&[("response_type", name)]);
         if kind == MessageKind::Delta && is_ok {
             for counter in self.deltas.get_or_init(|| [sent(), generated()]) {
                 counter.inc();

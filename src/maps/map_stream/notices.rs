@@ -60,13 +60,9 @@ impl Notices {
         let required = above(features.minimum_release).map(VersionNotice::Required);
         let recommended = above(features.recommended_release).map(VersionNotice::Recommended);
         let longest = state.node_expiry().map(|life| life / WARNED_PART_OF_LIFE);
-        let warning = features
-            .expiry_warning
-            .min(longest.unwrap_or(Duration::MAX));
+        let warning = features.expiry_warning.min(longest.unwrap_or(Duration::MAX));
         // The message about the account already asks for a login, and clients report an expired key.
-        let valid = state
-            .node(node)
-            .filter(|it| !it.is_expired(state.effective_now(now)));
+        let valid = state.node(node).filter(|it| !it.is_expired(state.effective_now(now)));
         let expiry = valid.and_then(|it| it.expires_at);
         let expiry = expiry.filter(|_| account.is_none() && !warning.is_zero());
         let wait = expiry.map(|at| at.saturating_since(now).saturating_sub(warning));

@@ -14,9 +14,7 @@ pub(super) struct OnceMap<K, V> {
 
 impl<K, V> Default for OnceMap<K, V> {
     fn default() -> Self {
-        Self {
-            cells: Mutex::default(),
-        }
+        Self { cells: Mutex::default() }
     }
 }
 

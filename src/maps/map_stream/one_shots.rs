@@ -39,12 +39,7 @@ impl OneShots {
         if let Some((_, older)) = older {
             older.cancel();
         }
-        OneShot {
-            one_shots: self,
-            node,
-            number,
-            replaced,
-        }
+        OneShot { one_shots: self, node, number, replaced }
     }
 }
 
@@ -58,11 +53,7 @@ impl OneShot<'_> {
 impl Drop for OneShot<'_> {
     fn drop(&mut self) {
         let mut latest = self.one_shots.latest.lock();
-        if latest
-            .by_node
-            .get(&self.node)
-            .is_some_and(|(number, _)| *number == self.number)
-        {
+        if latest.by_node.get(&self.node).is_some_and(|(number, _)| *number == self.number) {
             latest.by_node.remove(&self.node);
         }
     }

@@ -122,10 +122,8 @@ impl Recorder {
         c2n: Arc<C2n>,
         metrics: MapMetrics,
     ) -> Self {
-        let this_replica = ThisReplica {
-            replica: cluster.replica_id(),
-            incarnation: cluster.incarnation(),
-        };
+        let this_replica =
+            ThisReplica { replica: cluster.replica_id(), incarnation: cluster.incarnation() };
         Self {
             cluster,
             registry,
@@ -174,11 +172,7 @@ impl Recorder {
     }
 
     fn handle_result(&mut self, opened: OpenResult) {
-        let OpenResult {
-            node,
-            stream,
-            result,
-        } = opened;
+        let OpenResult { node, stream, result } = opened;
         self.registry.set_opening(node, stream, false);
         match result {
             // The stream may have ended meanwhile.
@@ -227,11 +221,7 @@ impl Recorder {
         let c2n = Arc::clone(&self.c2n);
         self.checks.spawn(async move {
             let is_running = is_client_running(&c2n, &row).await;
-            CheckResult {
-                node,
-                stream,
-                is_running,
-            }
+            CheckResult { node, stream, is_running }
         });
     }
 
@@ -244,11 +234,7 @@ impl Recorder {
         let stream =
             stream.filter(|it| result.is_running && it.number == result.stream && !it.opening);
         if let Some(stream) = stream {
-            self.open(
-                result.node,
-                &stream,
-                self.cluster.newest_stream(result.node),
-            );
+            self.open(result.node, &stream, self.cluster.newest_stream(result.node));
         }
     }
 
@@ -258,11 +244,7 @@ impl Recorder {
         let cluster = self.cluster.clone();
         self.openings.spawn(async move {
             let result = cluster.record_stream(node, known, process).await;
-            OpenResult {
-                node,
-                stream,
-                result,
-            }
+            OpenResult { node, stream, result }
         });
     }
 }

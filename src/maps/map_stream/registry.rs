@@ -54,22 +54,12 @@ impl Registry {
         let mut streams = self.streams.lock();
         streams.last_number += 1;
         let number = streams.last_number;
-        let stream = OpenStream {
-            number,
-            known,
-            process,
-            opening: false,
-        };
+        let stream = OpenStream { number, known, process, opening: false };
         streams.by_node.insert(node, (stream, sender));
         streams.changed.insert(node);
         drop(streams);
         self.changed.notify_one();
-        Registration {
-            registry: self,
-            node,
-            number,
-            replaced,
-        }
+        Registration { registry: self, node, number, replaced }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -83,11 +73,7 @@ impl Registry {
 
     /// Returns the node's open stream.
     pub(super) fn stream(&self, node: NodeId) -> Option<OpenStream> {
-        self.streams
-            .lock()
-            .by_node
-            .get(&node)
-            .map(|(stream, _)| *stream)
+        self.streams.lock().by_node.get(&node).map(|(stream, _)| *stream)
     }
 
     /// Sets `opening` of the stream with this number.
@@ -159,10 +145,7 @@ mod tests {
         let registry = Registry::default();
         let registration = registry.enter(NodeId(1), MapStreamNo::default(), 0);
         registry.enter(NodeId(2), MapStreamNo::default(), 0);
-        assert_eq!(
-            registry.changed().await,
-            BTreeSet::from([NodeId(1), NodeId(2)])
-        );
+        assert_eq!(registry.changed().await, BTreeSet::from([NodeId(1), NodeId(2)]));
         drop(registration);
         assert_eq!(registry.changed().await, BTreeSet::from([NodeId(1)]));
     }

@@ -80,11 +80,7 @@ impl ServiceState {
     pub fn announce(self, message: &mut MapResponse, capver: u16) {
         let warn = self.warns();
         if capver < DISPLAY_MESSAGES_CAPVER {
-            message.health = Some(if warn {
-                vec![WARNING_TEXT.to_owned()]
-            } else {
-                vec![]
-            });
+            message.health = Some(if warn { vec![WARNING_TEXT.to_owned()] } else { vec![] });
         } else {
             let warning = warn.then(|| DisplayMessage {
                 title: WARNING_TITLE.to_owned(),
@@ -107,10 +103,7 @@ mod tests {
     #[test]
     fn clients_leave_only_if_another_replica_commits_or_may_commit() {
         let state = |scope, seconds, drained| {
-            let outage = Outage {
-                scope,
-                ..Outage::without_leader(Duration::from_secs(seconds))
-            };
+            let outage = Outage { scope, ..Outage::without_leader(Duration::from_secs(seconds)) };
             ServiceState::of(Some(&outage), drained)
         };
         assert_eq!(state(Scope::Own, 1, false), ServiceState::CutOff);

@@ -107,8 +107,7 @@ impl SharedDelta {
             let make = || self.delta.frame(config, part, encoding);
             common.frames.get_or_make(encoding, make)
         };
-        self.delta
-            .frames_for(config, viewer, outline, encoding, shared)
+        self.delta.frames_for(config, viewer, outline, encoding, shared)
     }
 
     fn common(&self, viewer: NodeId) -> Arc<Common> {
@@ -118,10 +117,7 @@ impl SharedDelta {
 
     fn common_of(&self, outline: Outline) -> Arc<Common> {
         self.commons.get_or_make(outline.clone(), || {
-            Arc::new(Common {
-                outline,
-                frames: OnceMap::default(),
-            })
+            Arc::new(Common { outline, frames: OnceMap::default() })
         })
     }
 }
@@ -152,10 +148,8 @@ mod tests {
     }
 
     fn moved(net: &mut Netmaps) -> SharedDelta {
-        let update = pb::UpdateNode {
-            endpoints: Some(endpoints(&["192.0.2.1:1"])),
-            ..Default::default()
-        };
+        let update =
+            pb::UpdateNode { endpoints: Some(endpoints(&["192.0.2.1:1"])), ..Default::default() };
         net.update(NodeId(2), update);
         SharedDelta::new(net.take_delta())
     }
@@ -175,16 +169,9 @@ mod tests {
         let mut net = tailnet();
         let delta = moved(&mut net);
         let own = delta.basis().state.node(NodeId(2)).unwrap();
-        assert_eq!(
-            delta.frames_for(&net.config, own, Encoding::Zstd).0,
-            DeltaFrames::Empty
-        );
+        assert_eq!(delta.frames_for(&net.config, own, Encoding::Zstd).0, DeltaFrames::Empty);
         let frames = [1, 3, 4].map(|id| frame(&net, &delta, id, Encoding::Zstd));
-        assert!(
-            frames
-                .iter()
-                .all(|frame| frame.as_ptr() == frames[0].as_ptr())
-        );
+        assert!(frames.iter().all(|frame| frame.as_ptr() == frames[0].as_ptr()));
         let raw = frame(&net, &delta, 1, Encoding::Raw);
         assert_eq!(
             &raw[4..],
@@ -219,10 +206,7 @@ mod tests {
         heavy.frames_for(&net.config, viewer, Encoding::Raw);
         let own = heavy.delta.may_change_own_results_of(NodeId(2));
         assert_eq!(heavy.is_heavy_for(NodeId(2), Encoding::Raw), own);
-        assert!(
-            heavy.is_heavy_for(NodeId(3), Encoding::Raw),
-            "has a new filter"
-        );
+        assert!(heavy.is_heavy_for(NodeId(3), Encoding::Raw), "has a new filter");
     }
 
     #[test]

@@ -132,11 +132,7 @@ impl MapStream {
     }
 
     pub(super) const fn encoding(&self) -> Encoding {
-        if self.request.zstd {
-            Encoding::Zstd
-        } else {
-            Encoding::Raw
-        }
+        if self.request.zstd { Encoding::Zstd } else { Encoding::Raw }
     }
 
     /// Returns the full map.
@@ -270,13 +266,11 @@ impl MapStream {
         }
         let state = &delta.basis().state;
         let viewer = self.viewer(state)?;
-        Some(
-            match (self.is_expired, viewer.is_expired(state.effective_now(now))) {
-                (false, false) => delta.frames_for(config, viewer, self.encoding()),
-                (true, true) => (DeltaFrames::Empty, false),
-                (false, true) | (true, false) => (DeltaFrames::FullMap(None), false),
-            },
-        )
+        Some(match (self.is_expired, viewer.is_expired(state.effective_now(now))) {
+            (false, false) => delta.frames_for(config, viewer, self.encoding()),
+            (true, true) => (DeltaFrames::Empty, false),
+            (false, true) | (true, false) => (DeltaFrames::FullMap(None), false),
+        })
     }
 
     /// Returns the message that reports a new service state to the client, if it needs one.
@@ -318,11 +312,8 @@ impl MapStream {
     /// Returns the message with a request to the client. It is a keep-alive, so that the client does
     /// not process its netmap again.
     pub(super) fn request_frame(&self, request: PingRequest) -> Bytes {
-        let message = MapResponse {
-            keep_alive: true,
-            ping_request: Some(request),
-            ..MapResponse::default()
-        };
+        let message =
+            MapResponse { keep_alive: true, ping_request: Some(request), ..MapResponse::default() };
         encode(&message, self.encoding())
     }
 

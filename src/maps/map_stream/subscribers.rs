@@ -89,10 +89,7 @@ pub(super) struct Subscription<'a> {
 
 impl Subscribers {
     pub(super) fn new(metrics: MapMetrics) -> Self {
-        Self {
-            queues: Mutex::default(),
-            metrics,
-        }
+        Self { queues: Mutex::default(), metrics }
     }
 
     /// Subscribes to the items for a node that are sent from now on.
@@ -102,11 +99,7 @@ impl Subscribers {
         queues.last_number += 1;
         let key = (node, queues.last_number);
         queues.by_node.insert(key, Arc::clone(&queue));
-        Subscription {
-            subscribers: self,
-            key,
-            queue,
-        }
+        Subscription { subscribers: self, key, queue }
     }
 
     pub(super) fn count(&self) -> usize {

@@ -39,8 +39,7 @@ struct TestSink(mpsc::Sender<Bytes>);
 impl FrameSink for TestSink {
     async fn send(&mut self, frame: Bytes) -> Result<(), SinkError> {
         let sent = timeout(STALL, self.0.send(frame)).await;
-        sent.map_err(|_| SinkError::Stalled)?
-            .map_err(|_| SinkError::Closed)
+        sent.map_err(|_| SinkError::Stalled)?.map_err(|_| SinkError::Closed)
     }
 
     async fn closed(&mut self) {
@@ -79,12 +78,7 @@ impl Replica {
         let streams = streams_on(&cluster);
         sleep(JOIN_DELAY_MAX).await;
         settle().await;
-        Self {
-            cluster,
-            control,
-            streams,
-            tasks: JoinSet::new(),
-        }
+        Self { cluster, control, streams, tasks: JoinSet::new() }
     }
 
     async fn register(&self, device: u8) -> NodeId {
@@ -108,16 +102,14 @@ impl Replica {
     ) -> mpsc::Receiver<Bytes> {
         let (sender, frames) = mpsc::channel(capacity);
         let (streams, found) = (streams.clone(), self.cluster.state());
-        self.tasks
-            .spawn(async move { streams.serve(request, found, &mut TestSink(sender)).await });
+        self.tasks.spawn(async move { streams.serve(request, found, &mut TestSink(sender)).await });
         frames
     }
 
     /// Serves a client with another sink.
     fn serve_to(&mut self, request: StreamRequest, mut sink: impl FrameSink + 'static) {
         let (streams, found) = (self.streams.clone(), self.cluster.state());
-        self.tasks
-            .spawn(async move { streams.serve(request, found, &mut sink).await });
+        self.tasks.spawn(async move { streams.serve(request, found, &mut sink).await });
     }
 
     /// Returns the reason for the next end of a stream.
@@ -168,10 +160,7 @@ async fn settle() {
 
 fn message(frame: &[u8]) -> MapResponse {
     let (len, payload) = frame.split_at(4);
-    assert_eq!(
-        u32::from_le_bytes(len.try_into().unwrap()) as usize,
-        payload.len()
-    );
+    assert_eq!(u32::from_le_bytes(len.try_into().unwrap()) as usize, payload.len());
     decode(payload).unwrap()
 }
 

@@ -20,73 +20,59 @@ pub(super) fn pre_auth_keys(
 ) -> Vec<PreAuthKey> {
     let mut old_tags: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for row in tables.rows("pre_auth_key_acl_tags") {
-        let tags = old_tags
-            .entry(row.text("pre_auth_key_id").to_owned())
-            .or_default();
+        let tags = old_tags.entry(row.text("pre_auth_key_id").to_owned()).or_default();
         tags.insert(row.text("tag").to_owned());
     }
     let mut prefixes = BTreeSet::new();
-    convert_rows(
-        tables.rows("pre_auth_keys"),
-        Kind::PreAuthKeys,
-        report,
-        |row, _, _| {
-            let user_id = row.reference("user_id")?;
-            if let Some(id) = user_id.filter(|id| !users.contains(id)) {
-                return Err(RowError::UnknownUser(id));
+    convert_rows(tables.rows("pre_auth_keys"), Kind::PreAuthKeys, report, |row, _, _| {
+        let user_id = row.reference("user_id")?;
+        if let Some(id) = user_id.filter(|id| !users.contains(id)) {
+            return Err(RowError::UnknownUser(id));
+        }
+        let mut tags: BTreeSet<String> = row.json("tags")?;
+        if tags.is_empty() {
+            tags = old_tags.remove(row.text("id")).unwrap_or_default();
+        }
+        let (prefix, hash, plaintext) = match row.text("key") {
+            text if text.is_empty() || !row.blob("hash").is_empty() => {
+                (row.text("prefix").to_owned(), Some(hash(row, "hash")?), None)
             }
-            let mut tags: BTreeSet<String> = row.json("tags")?;
-            if tags.is_empty() {
-                tags = old_tags.remove(row.text("id")).unwrap_or_default();
+            text => {
+                let key = SecretText::parse(SecretKind::PreAuthKey, text)
+                    .map_err(|_| RowError::Unreadable("key"))?;
+                (key.prefix().to_owned(), None, Some(text.to_owned()))
             }
-            let (prefix, hash, plaintext) = match row.text("key") {
-                text if text.is_empty() || !row.blob("hash").is_empty() => (
-                    row.text("prefix").to_owned(),
-                    Some(hash(row, "hash")?),
-                    None,
-                ),
-                text => {
-                    let key = SecretText::parse(SecretKind::PreAuthKey, text)
-                        .map_err(|_| RowError::Unreadable("key"))?;
-                    (key.prefix().to_owned(), None, Some(text.to_owned()))
-                }
-            };
-            Ok(PreAuthKey {
-                id: row.id()?,
-                prefix: unique(&prefix, &mut prefixes)?,
-                hash,
-                plaintext,
-                user_id,
-                tags,
-                description: storable_text(row.text("description")),
-                reusable: row.flag("reusable")?,
-                ephemeral: row.flag("ephemeral")?,
-                used: row.flag("used")?,
-                created_at: row.created_at(),
-                expires_at: row.time("expiration")?,
-                revoked_at: row.time("revoked")?,
-            })
-        },
-    )
+        };
+        Ok(PreAuthKey {
+            id: row.id()?,
+            prefix: unique(&prefix, &mut prefixes)?,
+            hash,
+            plaintext,
+            user_id,
+            tags,
+            description: storable_text(row.text("description")),
+            reusable: row.flag("reusable")?,
+            ephemeral: row.flag("ephemeral")?,
+            used: row.flag("used")?,
+            created_at: row.created_at(),
+            expires_at: row.time("expiration")?,
+            revoked_at: row.time("revoked")?,
+        })
+    })
 }
 
 pub(super) fn api_keys(tables: &Tables, report: &mut Report) -> Vec<ApiKey> {
     let mut prefixes = BTreeSet::new();
-    convert_rows(
-        tables.rows("api_keys"),
-        Kind::ApiKeys,
-        report,
-        |row, _, _| {
-            Ok(ApiKey {
-                id: row.id()?,
-                prefix: unique(row.text("prefix"), &mut prefixes)?,
-                hash: hash(row, "hash")?,
-                user_id: row.reference("user_id")?,
-                created_at: row.created_at(),
-                expires_at: row.time("expiration")?,
-            })
-        },
-    )
+    convert_rows(tables.rows("api_keys"), Kind::ApiKeys, report, |row, _, _| {
+        Ok(ApiKey {
+            id: row.id()?,
+            prefix: unique(row.text("prefix"), &mut prefixes)?,
+            hash: hash(row, "hash")?,
+            user_id: row.reference("user_id")?,
+            created_at: row.created_at(),
+            expires_at: row.time("expiration")?,
+        })
+    })
 }
 
 pub(super) fn oauth_clients(tables: &Tables, report: &mut Report) -> Vec<OauthClient> {
@@ -101,11 +87,7 @@ pub(super) fn oauth_clients(tables: &Tables, report: &mut Report) -> Vec<OauthCl
             }
             let scopes: Vec<String> = row.json("scopes")?;
             for scope in scopes.iter().filter(|it| Rights::of_scope(it).is_err()) {
-                report.note(
-                    subject,
-                    format!("the scope {scope} is unknown"),
-                    "it grants nothing",
-                );
+                report.note(subject, format!("the scope {scope} is unknown"), "it grants nothing");
             }
             Ok(OauthClient {
                 id: unique(row.text("client_id"), &mut ids)?,
@@ -125,11 +107,9 @@ pub(super) fn oauth_tokens(tables: &Tables, report: &mut Report) -> Vec<OauthTok
     for row in tables.rows("oauth_access_tokens") {
         match oauth_token(row) {
             Ok(token) => tokens.push(token),
-            Err(problem) => report.note(
-                &format!("OAuth token {}", row.text("id")),
-                problem,
-                "skipped",
-            ),
+            Err(problem) => {
+                report.note(&format!("OAuth token {}", row.text("id")), problem, "skipped")
+            }
         }
     }
     tokens

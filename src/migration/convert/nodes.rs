@@ -33,11 +33,8 @@ pub(super) fn nodes(
     }
     let keys = tables.rows("pre_auth_keys").into_iter();
     let keys: BTreeMap<_, _> = keys.filter_map(|row| Some((row.id().ok()?, row))).collect();
-    let mut nodes = convert_rows(
-        tables.rows(table),
-        Kind::Nodes,
-        report,
-        |row, subject, report| {
+    let mut nodes =
+        convert_rows(tables.rows(table), Kind::Nodes, report, |row, subject, report| {
             let mut node = node(row)?;
             let key = node.pre_auth_key_id.and_then(|id| keys.get(&id));
             node.ephemeral = key.is_some_and(|key| key.flag("ephemeral") == Ok(true));
@@ -49,15 +46,9 @@ pub(super) fn nodes(
                 // The upgrade to 0.29.0 deleted the users of some nodes; 0.29.1 repairs it this way.
                 let user = key.and_then(|key| key.reference("user_id").ok()?);
                 node.user_id = Some(user.ok_or(RowError::NoOwner)?);
-                report.note(
-                    subject,
-                    "it has no user",
-                    "assigned to the user of its pre-auth key",
-                );
+                report.note(subject, "it has no user", "assigned to the user of its pre-auth key");
             }
-            if let Some(id) = node
-                .user_id
-                .filter(|id| !users.contains(id) && node.tags.is_empty())
+            if let Some(id) = node.user_id.filter(|id| !users.contains(id) && node.tags.is_empty())
             {
                 return Err(RowError::UnknownUser(id));
             }
@@ -71,8 +62,7 @@ pub(super) fn nodes(
             add_addresses(&mut node, row, subject, report);
             add_optional_values(&mut node, row, subject, report);
             Ok(node)
-        },
-    );
+        });
     if version < Version(26) {
         add_routes(&mut nodes, tables, version, report);
     }
@@ -81,11 +71,7 @@ pub(super) fn nodes(
     for node in &nodes {
         if let Some(version) = outdated_version(node) {
             let problem = format!("its client has version {version}, which cannot connect");
-            report.note(
-                &node.subject(),
-                problem,
-                format!("imported; {UPGRADE_CLIENT}"),
-            );
+            report.note(&node.subject(), problem, format!("imported; {UPGRADE_CLIENT}"));
         }
     }
     nodes
@@ -121,9 +107,7 @@ fn node(row: Row<'_>) -> Result<Node, RowError> {
 /// Reads a key, which 0.22 stores without its prefix.
 fn key<T: FromStr>(row: Row<'_>, column: &'static str, prefix: &str) -> Result<T, RowError> {
     let digits = row.text(column).trim_start_matches(prefix);
-    format!("{prefix}{digits}")
-        .parse()
-        .map_err(|_| RowError::Unreadable(column))
+    format!("{prefix}{digits}").parse().map_err(|_| RowError::Unreadable(column))
 }
 
 fn add_addresses(node: &mut Node, row: Row<'_>, subject: &str, report: &mut Report) {
@@ -140,11 +124,9 @@ fn add_addresses(node: &mut Node, row: Row<'_>, subject: &str, report: &mut Repo
                 format!("{ip} is its second address of one family"),
                 "address dropped",
             ),
-            Err(_) => report.note(
-                subject,
-                format!("{text:?} is not an address"),
-                "address dropped",
-            ),
+            Err(_) => {
+                report.note(subject, format!("{text:?} is not an address"), "address dropped")
+            }
         }
     }
 }
@@ -173,11 +155,7 @@ fn add_optional_values(node: &mut Node, row: Row<'_>, subject: &str, report: &mu
 
 /// Approves the enabled rows of the table of routes. The nodes are sorted by ID.
 fn add_routes(nodes: &mut [Node], tables: &Tables, version: Version, report: &mut Report) {
-    let column = if version == Version(22) {
-        "machine_id"
-    } else {
-        "node_id"
-    };
+    let column = if version == Version(22) { "machine_id" } else { "node_id" };
     let mut add = |row: Row<'_>| -> Result<(), RowError> {
         row.id()?;
         if row.is_deleted() {
@@ -187,10 +165,8 @@ fn add_routes(nodes: &mut [Node], tables: &Tables, version: Version, report: &mu
         let at = nodes.binary_search_by_key(&id, |node| node.id).ok();
         let node = at.and_then(|at| nodes.get_mut(at));
         let node = node.ok_or(RowError::UnknownNode(id))?;
-        let prefix: IpNet = row
-            .blob("prefix")
-            .parse()
-            .map_err(|_| RowError::Unreadable("prefix"))?;
+        let prefix: IpNet =
+            row.blob("prefix").parse().map_err(|_| RowError::Unreadable("prefix"))?;
         if row.flag("enabled")? {
             node.approved_routes.insert(prefix.trunc());
         }
@@ -249,11 +225,7 @@ fn make_names_unique(nodes: &mut [Node], report: &mut Report) {
         |name: &String| free_label(name, |_| false) == *name && taken.insert(name.clone());
     let others: Vec<_> = nodes.iter_mut().filter(|node| !keeps(&node.name)).collect();
     for node in others {
-        let base = if node.name.is_empty() {
-            &node.hostname
-        } else {
-            &node.name
-        };
+        let base = if node.name.is_empty() { &node.hostname } else { &node.name };
         let name = free_label(base, |label| taken.contains(label));
         let problem = "the name belongs to an older node, or is not a DNS label in lower case";
         report.note(&node.subject(), problem, format!("renamed to {name}"));

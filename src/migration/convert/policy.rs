@@ -47,11 +47,7 @@ pub(super) fn policy(
             reasons.push("it has no acls, which allowed nothing in that version");
         }
     }
-    if version == Version(22)
-        && translation
-            .sections()
-            .any(|it| it.eq_ignore_ascii_case("ssh"))
-    {
+    if version == Version(22) && translation.sections().any(|it| it.eq_ignore_ascii_case("ssh")) {
         let problem = "0.22 applied its ssh rules only with HEADSCALE_EXPERIMENTAL_FEATURE_SSH";
         report.note("policy", problem, "they apply here");
     }
@@ -69,11 +65,7 @@ pub(super) fn policy(
     let translated = translation.into_text();
     // The error of the original has the lines that the operator can find.
     parse(&translated).map_err(|error| parsed.err().unwrap_or(error))?;
-    report.note(
-        "policy",
-        reasons.join("; "),
-        "translated, without its comments",
-    );
+    report.note("policy", reasons.join("; "), "translated, without its comments");
     report.translated_policy = Some(translated.clone());
     Ok(translated)
 }
@@ -86,10 +78,7 @@ fn old_user_name(member: &str, users: &BTreeSet<&str>) -> Option<String> {
     }
     let member = member.to_lowercase().replace('\'', "");
     let is_invalid = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '.';
-    let names = [
-        member.replace('@', "."),
-        member.split('@').next()?.to_owned(),
-    ];
+    let names = [member.replace('@', "."), member.split('@').next()?.to_owned()];
     let mut names = names.into_iter().map(|name| name.replace(is_invalid, "-"));
     names.find(|name| users.contains(name.as_str()))
 }

@@ -49,11 +49,7 @@ pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {
         if user.provider_id.is_empty()
             && (user.name.is_empty() || !local_names.insert(user.name.clone()))
         {
-            let base = if user.name.is_empty() {
-                "user"
-            } else {
-                &user.name
-            };
+            let base = if user.name.is_empty() { "user" } else { &user.name };
             let mut name = format!("{base}-{}", user.id);
             while all_names.contains(name.as_str()) {
                 name.push('_');
@@ -71,10 +67,7 @@ pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {
 
 /// Reports users of single sign-on from before 0.24, of whom headscale stored only a name.
 pub(super) fn note_unlinked(document: &Document, report: &mut Report) {
-    let nodes = document
-        .nodes
-        .iter()
-        .filter(|it| it.register_method == "oidc");
+    let nodes = document.nodes.iter().filter(|it| it.register_method == "oidc");
     let owners: BTreeSet<u64> = nodes.filter_map(|node| node.user_id).collect();
     for user in &document.users {
         if user.provider_id.is_empty() && owners.contains(&user.id) {

@@ -17,33 +17,15 @@ impl Planner<'_> {
         let wanted: BTreeSet<String> = (document.users.iter().map(user_origin))
             .chain(document.nodes.iter().map(origin_of))
             .chain(
-                document
-                    .pre_auth_keys
-                    .iter()
-                    .map(|it| origin_name(Kind::PreAuthKeys, &it.prefix)),
+                document.pre_auth_keys.iter().map(|it| origin_name(Kind::PreAuthKeys, &it.prefix)),
             )
-            .chain(
-                document
-                    .api_keys
-                    .iter()
-                    .map(|it| origin_name(Kind::ApiKeys, &it.prefix)),
-            )
-            .chain(
-                document
-                    .oauth_clients
-                    .iter()
-                    .map(|it| origin_name(Kind::OauthClients, &it.id)),
-            )
+            .chain(document.api_keys.iter().map(|it| origin_name(Kind::ApiKeys, &it.prefix)))
+            .chain(document.oauth_clients.iter().map(|it| origin_name(Kind::OauthClients, &it.id)))
             .collect();
         let missing = self.state.origins().filter(|it| !wanted.contains(&it.name));
         let missing: Vec<_> = missing.cloned().collect();
-        for kind in [
-            Kind::Nodes,
-            Kind::PreAuthKeys,
-            Kind::ApiKeys,
-            Kind::OauthClients,
-            Kind::Users,
-        ] {
+        for kind in [Kind::Nodes, Kind::PreAuthKeys, Kind::ApiKeys, Kind::OauthClients, Kind::Users]
+        {
             for origin in &missing {
                 let identity = origin.name.strip_prefix(&origin_name(kind, ""));
                 let Some((name, change)) =
@@ -54,8 +36,7 @@ impl Planner<'_> {
                 let (subject, problem) =
                     (format!("{} {name}", kind.noun()), "no longer in headscale");
                 if self.is_damaged(kind, origin) {
-                    self.report
-                        .note(&subject, "its row is damaged", "kept as it is here");
+                    self.report.note(&subject, "its row is damaged", "kept as it is here");
                 } else if let Err(reason) = self.push(Some(change), None, &origin.name) {
                     self.pass.note(&subject, problem, format!("kept: {reason}"));
                 } else {
@@ -70,11 +51,7 @@ impl Planner<'_> {
     fn is_damaged(&self, kind: Kind, origin: &OriginRow) -> bool {
         // The origin of a node ends with its ID in headscale, which may differ from the one here.
         let id = match kind {
-            Kind::Nodes => origin
-                .name
-                .rsplit('/')
-                .next()
-                .and_then(|id| id.parse().ok()),
+            Kind::Nodes => origin.name.rsplit('/').next().and_then(|id| id.parse().ok()),
             Kind::Users | Kind::PreAuthKeys | Kind::ApiKeys | Kind::OauthClients => Some(origin.id),
         };
         id.is_some_and(|id| self.document.unreadable.contains(&(kind, id)))
@@ -86,10 +63,7 @@ impl Planner<'_> {
         let (name, change) = match kind {
             Kind::Users => (&state.user(UserId(id))?.name, Change::DeleteUser(id)),
             Kind::Nodes => (&state.node(NodeId(id))?.given_name, Change::DeleteNode(id)),
-            Kind::PreAuthKeys => (
-                &state.pre_auth_key(id)?.prefix,
-                Change::DeletePreAuthKey(id),
-            ),
+            Kind::PreAuthKeys => (&state.pre_auth_key(id)?.prefix, Change::DeletePreAuthKey(id)),
             Kind::ApiKeys => (&state.api_key(id)?.prefix, Change::DeleteApiKey(id)),
             Kind::OauthClients => {
                 let id = &state.oauth_client(identity)?.id;

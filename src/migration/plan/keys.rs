@@ -18,13 +18,9 @@ const PLAINTEXT_BYTES_MAX: usize = 255;
 impl Planner<'_> {
     pub(super) fn merge_keys(&mut self) {
         let (document, last) = (self.document, self.state.last_ids());
-        for key in in_order(&document.pre_auth_keys, last.pre_auth_key, |it| {
-            (it.id, false)
-        }) {
-            let (subject, result) = (
-                format!("pre-auth key {}", key.id),
-                self.merge_pre_auth_key(key),
-            );
+        for key in in_order(&document.pre_auth_keys, last.pre_auth_key, |it| (it.id, false)) {
+            let (subject, result) =
+                (format!("pre-auth key {}", key.id), self.merge_pre_auth_key(key));
             if let Some(id) = self.report_result(Kind::PreAuthKeys, &subject, key.id, result) {
                 self.key_ids.insert(key.id, id);
             }
@@ -35,23 +31,15 @@ impl Planner<'_> {
         }
         for client in &document.oauth_clients {
             if let Err(problem) = self.merge_oauth_client(client) {
-                self.pass.skip(
-                    Kind::OauthClients,
-                    &format!("OAuth client {}", client.id),
-                    problem,
-                );
+                self.pass.skip(Kind::OauthClients, &format!("OAuth client {}", client.id), problem);
             }
         }
         for token in &document.oauth_tokens {
             if let Err(problem) = self.add_oauth_token(token) {
-                self.pass
-                    .note(&format!("OAuth token {}", token.prefix), problem, "skipped");
+                self.pass.note(&format!("OAuth token {}", token.prefix), problem, "skipped");
             }
         }
-        let ends = document
-            .pre_auth_keys
-            .iter()
-            .map(|it| it.revoked_at.or(it.expires_at));
+        let ends = document.pre_auth_keys.iter().map(|it| it.revoked_at.or(it.expires_at));
         let ends = ends.chain(document.api_keys.iter().map(|it| it.expires_at));
         let invalid = ends.flatten().filter(|at| *at <= self.now).count();
         if invalid > 0 {
@@ -96,12 +84,7 @@ impl Planner<'_> {
             self.store_plaintext(text, &mut new)?;
         }
         let old = old.as_deref().map(Change::from);
-        self.put_key(
-            Kind::PreAuthKeys,
-            (&key.prefix, new.id),
-            old,
-            Change::from(&new),
-        )
+        self.put_key(Kind::PreAuthKeys, (&key.prefix, new.id), old, Change::from(&new))
     }
 
     /// Stores the hash of a key, and an encrypted copy for an export.
@@ -124,26 +107,18 @@ impl Planner<'_> {
 
     fn merge_api_key(&mut self, key: &ApiKey) -> Result<u64, MergeError> {
         let old = self.state.api_key_by_prefix(&key.prefix).cloned();
-        let mut new = old
-            .as_deref()
-            .cloned()
-            .unwrap_or_else(|| hydrascale_state::ApiKey {
-                id: key.id.max(self.state.last_ids().api_key + 1),
-                prefix: key.prefix.clone(),
-                secret_hash: UNVERIFIED,
-                imported_hash: key.hash.clone(),
-                owner_id: self.owner(key.user_id).unwrap_or_default(),
-                created_at: key.created_at,
-                ..Default::default()
-            });
+        let mut new = old.as_deref().cloned().unwrap_or_else(|| hydrascale_state::ApiKey {
+            id: key.id.max(self.state.last_ids().api_key + 1),
+            prefix: key.prefix.clone(),
+            secret_hash: UNVERIFIED,
+            imported_hash: key.hash.clone(),
+            owner_id: self.owner(key.user_id).unwrap_or_default(),
+            created_at: key.created_at,
+            ..Default::default()
+        });
         new.expires_at = new.expires_at.into_iter().chain(key.expires_at).min();
         let old = old.as_deref().map(Change::from);
-        self.put_key(
-            Kind::ApiKeys,
-            (&key.prefix, new.id),
-            old,
-            Change::from(&new),
-        )
+        self.put_key(Kind::ApiKeys, (&key.prefix, new.id), old, Change::from(&new))
     }
 
     fn merge_oauth_client(&mut self, client: &OauthClient) -> Result<u64, MergeError> {
@@ -155,20 +130,12 @@ impl Planner<'_> {
             scopes: client.scopes.clone(),
             tags: client.tags.iter().cloned().collect(),
             description: client.description.clone(),
-            creator_id: self
-                .owner(client.user_id)
-                .unwrap_or_default()
-                .map(|id| id.0),
+            creator_id: self.owner(client.user_id).unwrap_or_default().map(|id| id.0),
             created_at_ms: client.created_at.unix_ms(),
             ..Default::default()
         });
         let old = old.map(Change::OauthClient);
-        self.put_key(
-            Kind::OauthClients,
-            (&client.id, 0),
-            old,
-            Change::OauthClient(new),
-        )
+        self.put_key(Kind::OauthClients, (&client.id, 0), old, Change::OauthClient(new))
     }
 
     fn add_oauth_token(&mut self, token: &OauthToken) -> Result<(), MergeError> {
@@ -199,16 +166,7 @@ impl Planner<'_> {
         if old.is_none() && self.state.origin(&name).is_some() {
             return Err(MergeError::DeletedHere);
         }
-        self.put(
-            kind,
-            OriginRow {
-                name,
-                id,
-                digests: Vec::new(),
-            },
-            old,
-            new,
-        )?;
+        self.put(kind, OriginRow { name, id, digests: Vec::new() }, old, new)?;
         Ok(id)
     }
 }

@@ -32,38 +32,21 @@ impl Planner<'_> {
             let Some(same) = same.filter(|_| self.state.origin(&name).is_none()) else {
                 continue;
             };
-            let earlier = self
-                .state
-                .origin_of(same)
-                .map(|it| it.name.clone())
-                .unwrap_or_default();
+            let earlier = self.state.origin_of(same).map(|it| it.name.clone()).unwrap_or_default();
             if !wanted.contains(&earlier) {
-                let origin = OriginRow {
-                    name,
-                    id: same.id.0,
-                    digests: Vec::new(),
-                };
-                self.push(None, Some(origin), &earlier)
-                    .map_err(ImportError::conflict)?;
+                let origin = OriginRow { name, id: same.id.0, digests: Vec::new() };
+                self.push(None, Some(origin), &earlier).map_err(ImportError::conflict)?;
             }
         }
         Ok(())
     }
 
     pub(super) fn merge_nodes(&mut self) -> Result<(), ImportError> {
-        let names: BTreeSet<&str> = self
-            .document
-            .nodes
-            .iter()
-            .map(|it| it.name.as_str())
-            .collect();
+        let names: BTreeSet<&str> = self.document.nodes.iter().map(|it| it.name.as_str()).collect();
         let key = |node: &Node| (node.id, self.state.origin(&origin_of(node)).is_some());
         for node in in_order(&self.document.nodes, self.state.last_ids().node, key) {
             let result = self.merge_node(node, &names);
-            if result
-                .as_ref()
-                .is_err_and(|problem| !matches!(problem, MergeError::DeletedHere))
-            {
+            if result.as_ref().is_err_and(|problem| !matches!(problem, MergeError::DeletedHere)) {
                 self.refuse_taken_address(node)?;
             }
             if let Some(id) = self.report_result(Kind::Nodes, &node.subject(), node.id, result) {
@@ -76,11 +59,7 @@ impl Planner<'_> {
     fn merge_node(&mut self, node: &Node, names: &BTreeSet<&str>) -> Result<u64, MergeError> {
         let name = origin_of(node);
         let origin = self.state.origin(&name);
-        let old = origin.map(|it| {
-            self.state
-                .node(NodeId(it.id))
-                .ok_or(MergeError::DeletedHere)
-        });
+        let old = origin.map(|it| self.state.node(NodeId(it.id)).ok_or(MergeError::DeletedHere));
         let old = old.transpose()?.map(|old| NodeRow::from(&**old));
         let mut row = old.clone().unwrap_or_else(|| NodeRow {
             id: self.state.imported_id(node.id, self.state.last_ids().node),
@@ -109,11 +88,7 @@ impl Planner<'_> {
             row.ipv6 = node.ipv6.map(|ip| ip.to_string()).unwrap_or_default();
         }
         if routes {
-            row.approved_routes = node
-                .approved_routes
-                .iter()
-                .map(ToString::to_string)
-                .collect();
+            row.approved_routes = node.approved_routes.iter().map(ToString::to_string).collect();
         }
         if expiry {
             row.expires_at_ms = node.expires_at.map(Timestamp::unix_ms);
@@ -132,19 +107,13 @@ impl Planner<'_> {
             }
         }
         let change = |row: &NodeRow| Change::Node(row.encode_to_vec().into());
-        let origin = OriginRow {
-            name,
-            id: row.id,
-            digests: digests.into(),
-        };
+        let origin = OriginRow { name, id: row.id, digests: digests.into() };
         self.put(Kind::Nodes, origin, old.as_ref().map(change), change(&row))?;
         Ok(row.id)
     }
 
     fn copy_login(&self, node: &Node, row: &mut NodeRow) {
-        let method = METHODS
-            .iter()
-            .find(|(name, _)| *name == node.register_method);
+        let method = METHODS.iter().find(|(name, _)| *name == node.register_method);
         let key = node.pre_auth_key_id.and_then(|id| self.key_ids.get(&id));
         row.node_key = node.node_key.as_bytes().to_vec().into();
         row.set_register_method(method.map(|it| it.1).unwrap_or_default());
@@ -176,14 +145,8 @@ impl Planner<'_> {
         };
         self.pass.approved_routes += node.approved_routes.len();
         for (ip, prefix) in [
-            (
-                node.ipv4.map(IpAddr::V4),
-                settings.ipv4_prefix.map(ipnet::IpNet::V4),
-            ),
-            (
-                node.ipv6.map(IpAddr::V6),
-                settings.ipv6_prefix.map(ipnet::IpNet::V6),
-            ),
+            (node.ipv4.map(IpAddr::V4), settings.ipv4_prefix.map(ipnet::IpNet::V4)),
+            (node.ipv6.map(IpAddr::V6), settings.ipv6_prefix.map(ipnet::IpNet::V6)),
         ] {
             if let Some(ip) = ip.filter(|ip| !prefix.is_some_and(|it| it.contains(ip))) {
                 self.pass.note(
@@ -200,15 +163,10 @@ impl Planner<'_> {
             }
         }
         if node.is_expired(self.now) {
-            self.pass
-                .note(subject, "expired", "imported; it must log in again");
+            self.pass.note(subject, "expired", "imported; it must log in again");
         }
         if self.state.lock().locks_out(node) {
-            self.pass.note(
-                subject,
-                "Tailnet Lock is enabled here",
-                "imported; it must be signed",
-            );
+            self.pass.note(subject, "Tailnet Lock is enabled here", "imported; it must be signed");
         }
     }
 }
@@ -222,13 +180,7 @@ fn digests(node: &Node) -> [u64; 7] {
         digest(&node.approved_routes),
         digest(&node.expires_at),
         digest(&(node.node_key, &node.register_method, node.ephemeral)),
-        digest(&(
-            &node.hostname,
-            &node.hostinfo,
-            node.disco_key,
-            &node.endpoints,
-            node.last_seen,
-        )),
+        digest(&(&node.hostname, &node.hostinfo, node.disco_key, &node.endpoints, node.last_seen)),
     ]
 }
 
@@ -239,11 +191,7 @@ fn copy_reports(node: &Node, row: &mut NodeRow) {
     row.home_derp = home.map_or(0, |region| region.0.into());
     row.hostname.clone_from(&node.hostname);
     row.hostinfo_json = node.hostinfo.clone().into();
-    row.disco_key = node
-        .disco_key
-        .map(|it| it.as_bytes().to_vec())
-        .unwrap_or_default()
-        .into();
+    row.disco_key = node.disco_key.map(|it| it.as_bytes().to_vec()).unwrap_or_default().into();
     row.endpoints = Some(Endpoints {
         addresses: node.endpoints.iter().map(ToString::to_string).collect(),
         types: vec![0; node.endpoints.len()],

@@ -82,19 +82,13 @@ impl<'a> Planner<'a> {
             origin,
             delete_origin: delete_origin.to_owned(),
         };
-        self.apply(Op::ImportRows(ImportRows {
-            steps: vec![step.clone()],
-        }))?;
+        self.apply(Op::ImportRows(ImportRows { steps: vec![step.clone()] }))?;
         self.steps.push(step);
         Ok(())
     }
 
     fn apply(&mut self, op: Op) -> Result<(), MergeError> {
-        let ctx = ApplyContext {
-            index: 0,
-            now: self.now,
-            level: FEATURE_LEVELS.max,
-        };
+        let ctx = ApplyContext { index: 0, now: self.now, level: FEATURE_LEVELS.max };
         let applied = self.state.apply(&ctx, &Command { op: Some(op) });
         if let Some(outcome::Result::Refusal(refusal)) = applied?.outcome.result {
             self.needs_second_pass = true;
@@ -136,11 +130,9 @@ impl<'a> Planner<'a> {
     ) -> Option<u64> {
         match &result {
             Ok(id) if *id == wanted => {}
-            Ok(id) => self.pass.note(
-                subject,
-                "the id cannot be kept",
-                format!("has the id {id} here"),
-            ),
+            Ok(id) => {
+                self.pass.note(subject, "the id cannot be kept", format!("has the id {id} here"))
+            }
             Err(problem) => self.pass.skip(kind, subject, problem),
         }
         result.ok()
@@ -148,29 +140,16 @@ impl<'a> Planner<'a> {
 
     /// Returns the ID in this tailnet of an owner in the document.
     pub(super) fn owner(&self, id: Option<u64>) -> Result<Option<UserId>, MergeError> {
-        let find = |id| {
-            self.user_ids
-                .get(&id)
-                .copied()
-                .ok_or(MergeError::UserSkipped(id))
-        };
+        let find = |id| self.user_ids.get(&id).copied().ok_or(MergeError::UserSkipped(id));
         id.map(find).transpose()
     }
 
     /// Reports that a name is taken. Returns the digest to store for it: in the first pass one that
     /// makes the second pass try again.
     pub(super) fn name_taken(&mut self, subject: &str, wanted: &str, given: &str) -> u64 {
-        self.pass.note(
-            subject,
-            "the name is in use here",
-            format!("renamed to {given}"),
-        );
+        self.pass.note(subject, "the name is in use here", format!("renamed to {given}"));
         self.needs_second_pass = true;
-        if self.is_second_pass {
-            digest(&wanted)
-        } else {
-            0
-        }
+        if self.is_second_pass { digest(&wanted) } else { 0 }
     }
 
     pub(super) fn begin_second_pass(&mut self) -> bool {

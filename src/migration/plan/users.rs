@@ -13,10 +13,7 @@ use crate::error::{ImportError, MergeError};
 
 /// The time is part of the name because SQLite databases of older versions reuse IDs.
 pub(super) fn user_origin(user: &User) -> String {
-    origin_name(
-        Kind::Users,
-        format_args!("{}/{}", user.id, user.created_at.unix_ms()),
-    )
+    origin_name(Kind::Users, format_args!("{}/{}", user.id, user.created_at.unix_ms()))
 }
 
 fn subject(user: &User) -> String {
@@ -29,18 +26,13 @@ impl Planner<'_> {
     pub(super) fn link_users(&mut self) -> Result<(), ImportError> {
         let wanted: BTreeSet<String> = self.document.users.iter().map(user_origin).collect();
         let start = origin_name(Kind::Users, "");
-        let origins = self
-            .state
-            .origins()
-            .filter(|it| it.name.starts_with(&start));
+        let origins = self.state.origins().filter(|it| it.name.starts_with(&start));
         let mut linked: BTreeMap<u64, String> =
             origins.map(|it| (it.id, it.name.clone())).collect();
         for user in &self.document.users {
             let name = user_origin(user);
-            let exported = self
-                .state
-                .user(UserId(user.id))
-                .filter(|it| it.created_at == user.created_at);
+            let exported =
+                self.state.user(UserId(user.id)).filter(|it| it.created_at == user.created_at);
             let same = match user.provider_id.as_str() {
                 "" => self.local_user(&user.name),
                 id => self.state.user_by_provider_id(id).map(|it| it.id),
@@ -54,13 +46,8 @@ impl Planner<'_> {
                 continue;
             }
             linked.insert(id, name.clone());
-            let origin = OriginRow {
-                name,
-                id,
-                digests: Vec::new(),
-            };
-            self.push(None, Some(origin), &earlier)
-                .map_err(ImportError::conflict)?;
+            let origin = OriginRow { name, id, digests: Vec::new() };
+            self.push(None, Some(origin), &earlier).map_err(ImportError::conflict)?;
             self.report.note(
                 &subject(user),
                 format!("it exists here as user {id}"),
@@ -83,27 +70,16 @@ impl Planner<'_> {
     fn merge_user(&mut self, user: &User) -> Result<u64, MergeError> {
         let name = user_origin(user);
         let origin = self.state.origin(&name);
-        let old = origin.map(|it| {
-            self.state
-                .user(UserId(it.id))
-                .cloned()
-                .ok_or(MergeError::DeletedHere)
-        });
+        let old =
+            origin.map(|it| self.state.user(UserId(it.id)).cloned().ok_or(MergeError::DeletedHere));
         let old = old.transpose()?;
-        let mut new = old
-            .as_deref()
-            .cloned()
-            .unwrap_or_else(|| hydrascale_state::User {
-                id: UserId(self.state.imported_id(user.id, self.state.last_ids().user)),
-                created_at: user.created_at,
-                ..Default::default()
-            });
+        let mut new = old.as_deref().cloned().unwrap_or_else(|| hydrascale_state::User {
+            id: UserId(self.state.imported_id(user.id, self.state.last_ids().user)),
+            created_at: user.created_at,
+            ..Default::default()
+        });
         let profile = (&user.display_name, &user.email, &user.picture_url);
-        let mut digests = [
-            digest(&user.name),
-            digest(&profile),
-            digest(&user.provider_id),
-        ];
+        let mut digests = [digest(&user.name), digest(&profile), digest(&user.provider_id)];
         let [has_new_name, has_new_profile, has_new_identity] = changed(origin, &digests);
         if has_new_profile {
             new.display_name.clone_from(&user.display_name);
@@ -123,24 +99,13 @@ impl Planner<'_> {
                 digests[0] = self.name_taken(&subject(user), &user.name, &new.name);
             }
         }
-        let origin = OriginRow {
-            name,
-            id: new.id.0,
-            digests: digests.into(),
-        };
-        self.put(
-            Kind::Users,
-            origin,
-            old.as_deref().map(Change::from),
-            Change::from(&new),
-        )?;
+        let origin = OriginRow { name, id: new.id.0, digests: digests.into() };
+        self.put(Kind::Users, origin, old.as_deref().map(Change::from), Change::from(&new))?;
         Ok(new.id.0)
     }
 
     fn local_user(&self, name: &str) -> Option<UserId> {
         let mut named = self.state.users_by_name(name);
-        named
-            .find(|user| user.provider.is_empty())
-            .map(|user| user.id)
+        named.find(|user| user.provider.is_empty()).map(|user| user.id)
     }
 }

@@ -16,9 +16,7 @@ pub(super) fn read_archive(path: &Path) -> io::Result<Tables> {
         ))
     })?;
     if !output.status.success() {
-        return Err(io::Error::other(
-            String::from_utf8_lossy(&output.stderr).trim(),
-        ));
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim()));
     }
     read_plain(output.stdout.as_slice())
 }
@@ -62,10 +60,7 @@ fn copy_statement(line: &str) -> Option<(String, Table)> {
     let inner = line.strip_prefix("COPY ")?.strip_suffix(") FROM stdin;")?;
     let (name, columns) = inner.split_once(" (")?;
     let unquoted = |name: &str| name.trim_matches('"').to_owned();
-    let table = Table {
-        columns: columns.split(", ").map(unquoted).collect(),
-        rows: Vec::new(),
-    };
+    let table = Table { columns: columns.split(", ").map(unquoted).collect(), rows: Vec::new() };
     Some((unquoted(name.rsplit('.').next()?), table))
 }
 
@@ -100,13 +95,8 @@ mod tests {
         let dump = "COPY public.api_keys (id, \"prefix\", hash) FROM stdin;\r\n\
                     1\ta\\tb\\\\n\t\\\\x2432\n2\t\\N\n\\.\n\n-- PostgreSQL database dump complete\n";
         let tables = read_plain(dump.as_bytes()).unwrap();
-        let [short, whole] = tables.rows("api_keys")[..] else {
-            panic!("not two rows")
-        };
-        assert_eq!(
-            (whole.text("prefix"), &*whole.blob("hash")),
-            ("a\tb\\n", "$2")
-        );
+        let [short, whole] = tables.rows("api_keys")[..] else { panic!("not two rows") };
+        assert_eq!((whole.text("prefix"), &*whole.blob("hash")), ("a\tb\\n", "$2"));
         assert!(short.id().is_err());
         for end in 0..dump.len() - 1 {
             assert!(read_plain(&dump.as_bytes()[..end]).is_err());

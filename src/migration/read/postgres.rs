@@ -44,9 +44,7 @@ pub(super) enum PostgresError {
 /// Runs on a thread of its own, so that callers can be inside a runtime or not.
 pub(super) fn read(server: &PostgresServer) -> Result<Tables, PostgresError> {
     let run = || {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(PostgresError::Runtime)?.block_on(async {
             let read = tokio::time::timeout(READ_TIMEOUT, connect_and_read(server)).await;
             read.map_err(|_| PostgresError::Timeout)?
@@ -94,9 +92,7 @@ fn tls(roots: Option<RootCertStore>) -> Result<ClientConfig, rustls::Error> {
         .with_safe_default_protocol_versions()?;
     let builder = match roots {
         Some(roots) => builder.with_root_certificates(roots),
-        None => builder
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AcceptAll(provider))),
+        None => builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAll(provider))),
     };
     Ok(builder.with_no_client_auth())
 }

@@ -34,11 +34,8 @@ pub(super) fn uses_log(header: &[u8]) -> bool {
 fn table(database: &Connection, name: &str) -> rusqlite::Result<Table> {
     let mut select = database.prepare(&format!("SELECT * FROM {name}"))?;
     let columns: Vec<_> = select.column_names().map(String::from).collect();
-    let rows = select.query_map([], |row| {
-        (0..columns.len())
-            .map(|at| row.get_ref(at).map(text))
-            .collect()
-    })?;
+    let rows = select
+        .query_map([], |row| (0..columns.len()).map(|at| row.get_ref(at).map(text)).collect())?;
     let rows = rows.collect::<Result<_, _>>()?;
     Ok(Table { columns, rows })
 }
@@ -62,9 +59,6 @@ fn uri(path: &Path, header: &[u8]) -> String {
     let has = |suffix| fs::metadata(format!("{path}-{suffix}")).is_ok_and(|file| file.len() > 0);
     let is_closed = uses_log(header) && !has("wal") && !has("shm");
     let mode = if is_closed { "immutable=1" } else { "mode=ro" };
-    let escaped = path
-        .replace('%', "%25")
-        .replace('?', "%3f")
-        .replace('#', "%23");
+    let escaped = path.replace('%', "%25").replace('?', "%3f").replace('#', "%23");
     format!("file:{escaped}?{mode}")
 }

@@ -154,10 +154,7 @@ struct Checksum {
 
 impl Checksum {
     const fn new(is_big_endian: bool) -> Self {
-        Self {
-            is_big_endian,
-            sums: [0; 2],
-        }
+        Self { is_big_endian, sums: [0; 2] }
     }
 
     fn add(&mut self, data: &[u8]) {

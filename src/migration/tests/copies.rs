@@ -20,10 +20,8 @@ fn copy(importer: &Importer, suffixes: &[&str]) -> (Source, PathBuf) {
         fs::copy(format!("{from}{suffix}"), to).unwrap();
     }
     let path = folder.join("db.sqlite");
-    let source = Source {
-        database: HeadscaleDatabase::File(path.clone()),
-        ..importer.source.clone()
-    };
+    let source =
+        Source { database: HeadscaleDatabase::File(path.clone()), ..importer.source.clone() };
     (source, path)
 }
 
@@ -43,9 +41,7 @@ fn with_recent_changes() -> Importer {
     let importer = Importer::new(V30);
     importer.sql("PRAGMA wal_checkpoint(RESTART)");
     for name in ["a", "b", "c"] {
-        importer.sql(&format!(
-            "UPDATE nodes SET given_name = '{name}' WHERE id = 1"
-        ));
+        importer.sql(&format!("UPDATE nodes SET given_name = '{name}' WHERE id = 1"));
     }
     importer
 }
@@ -117,10 +113,7 @@ fn an_empty_or_missing_database_is_refused_only_beside_other_files_of_headscale(
             }
             source
         };
-        let without_key = |source| Source {
-            noise_key: None,
-            ..source
-        };
+        let without_key = |source| Source { noise_key: None, ..source };
         assert!(refusal(&prepare(&[])).contains("but the Noise key"));
         assert!(refusal(&without_key(prepare(&["-wal"]))).contains("db.sqlite-wal has data"));
         let unused = without_key(prepare(&[]));
@@ -155,8 +148,5 @@ fn what_users_would_notice_is_said_before_the_move() {
     }
     assert!(old.import().contains("version 1.44"));
     let said = warnings(&Importer::new(V30), "policy: {mode: database}");
-    assert!(
-        said.starts_with("the import skips") && !said.contains('\n'),
-        "{said}"
-    );
+    assert!(said.starts_with("the import skips") && !said.contains('\n'), "{said}");
 }

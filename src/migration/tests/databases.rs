@@ -34,9 +34,7 @@ fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
         assert_eq!(importer.node(15).tags, ["tag:web"]);
         assert!(importer.node(20).ephemeral && importer.node(1).expires_at.is_none());
         assert_eq!(
-            state
-                .imported_user("https://idp/17", "bob@example.org")
-                .is_some(),
+            state.imported_user("https://idp/17", "bob@example.org").is_some(),
             fixture != V22
         );
         assert_eq!(state.noise_private_key().unwrap(), NOISE_KEY.expose_bytes());
@@ -58,12 +56,7 @@ fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
 
 #[test]
 fn a_closed_database_is_read_without_new_files() {
-    let Importer {
-        database,
-        folder,
-        source,
-        ..
-    } = Importer::new(V30);
+    let Importer { database, folder, source, .. } = Importer::new(V30);
     drop(database);
     assert!(source.load().unwrap().is_some());
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
@@ -98,20 +91,12 @@ fn a_damaged_value_costs_at_most_its_node() {
         let copy = format!("(SELECT {column} FROM nodes WHERE id = 21)");
         for value in ["NULL", "x'ff001b'", "-1", "'[\"x\"]'", &copy] {
             let mut importer = Importer::new(V30);
-            importer.sql(&format!(
-                "UPDATE nodes SET {column} = {value} WHERE id = 16"
-            ));
+            importer.sql(&format!("UPDATE nodes SET {column} = {value} WHERE id = 16"));
             let report = importer.import();
             let mut ids = importer.node_ids();
-            assert!(
-                ids.contains(&16) || report.contains("node 16"),
-                "{column} {value}"
-            );
+            assert!(ids.contains(&16) || report.contains("node 16"), "{column} {value}");
             ids.retain(|id| *id != 16);
-            assert!(
-                ids.len() == 7 && !report.contains('\x1b'),
-                "{column} {value}"
-            );
+            assert!(ids.len() == 7 && !report.contains('\x1b'), "{column} {value}");
         }
     }
 }
@@ -133,10 +118,7 @@ fn an_old_policy_is_translated_or_refused_but_never_opened() {
 
     for text in ["{", "[]", "words", r#"{"acls": [{"action": "drop"}]}"#, ""] {
         importer.set_policy_file(text);
-        assert!(
-            importer.refusal().contains("the policy cannot be imported"),
-            "{text}"
-        );
+        assert!(importer.refusal().contains("the policy cannot be imported"), "{text}");
     }
 }
 
@@ -144,21 +126,12 @@ fn an_old_policy_is_translated_or_refused_but_never_opened() {
 fn an_exported_database_contains_the_same_tailnet() {
     let mut importer = Importer::new(V22);
     importer.import();
-    let suspend = v1::SetUserSuspended {
-        user_id: 3,
-        by: 3,
-        suspended: true,
-    };
+    let suspend = v1::SetUserSuspended { user_id: 3, by: 3, suspended: true };
     assert!(importer.apply(Op::SetUserSuspended(suspend)));
     let first = export(&importer.state, &NOISE_KEY, importer.now);
     assert!(first.omitted.concat().contains("exported as expired (2)"));
     let folder = importer.folder.path().join("export");
-    assert!(
-        write_headscale(&first, &folder)
-            .unwrap()
-            .concat()
-            .contains("before 0.25")
-    );
+    assert!(write_headscale(&first, &folder).unwrap().concat().contains("before 0.25"));
     assert!(write_headscale(&first, &folder).is_err());
 
     let mut other = Importer::new("");
@@ -213,10 +186,7 @@ fn a_permanent_node_is_not_exported_as_ephemeral() {
     let mut importer = Importer::new(V30);
     importer.import();
     let mut document = export(&importer.state, &NOISE_KEY, importer.now);
-    document
-        .nodes
-        .iter_mut()
-        .for_each(|it| it.ephemeral = false);
+    document.nodes.iter_mut().for_each(|it| it.ephemeral = false);
     let folder = importer.folder.path().join("export");
     write_headscale(&document, &folder).unwrap();
     let mut other = Importer::new("");

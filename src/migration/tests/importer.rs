@@ -67,10 +67,7 @@ impl Importer {
         let (document, read) = self.source.load()?.unwrap_or_default();
         let Plan { commands, report } =
             plan(&document, &self.state, &SealingKeys::default(), self.now)?;
-        Ok(Plan {
-            commands,
-            report: read.with_plan(report),
-        })
+        Ok(Plan { commands, report: read.with_plan(report) })
     }
 
     pub(super) fn refusal(&self) -> String {
@@ -91,11 +88,8 @@ impl Importer {
 
     /// Returns false if the command is refused.
     pub(super) fn apply(&mut self, op: Op) -> bool {
-        let ctx = ApplyContext {
-            index: 1,
-            now: self.now,
-            level: hydrascale_raft::FEATURE_LEVELS.max,
-        };
+        let ctx =
+            ApplyContext { index: 1, now: self.now, level: hydrascale_raft::FEATURE_LEVELS.max };
         let applied = self.state.apply(&ctx, &Command { op: Some(op) }).unwrap();
         matches!(applied.outcome.result, Some(outcome::Result::Done(_)))
     }

@@ -22,10 +22,7 @@ fn changes_and_deletions_of_both_sides_survive_a_repetition() {
         op::delete_node(20),
         op::rename_node(12, "gate"),
         op::set_expiry(12, Some(5)),
-        Op::ExpirePreAuthKey(v1::ExpirePreAuthKey {
-            key_id: 1,
-            revoke: false,
-        }),
+        Op::ExpirePreAuthKey(v1::ExpirePreAuthKey { key_id: 1, revoke: false }),
         Op::DeleteApiKey(v1::DeleteApiKey { key_id: 1 }),
         op::set_policy("acls: []"),
     ] {
@@ -46,10 +43,7 @@ fn changes_and_deletions_of_both_sides_survive_a_repetition() {
         ["web", "gate", "laptop"]
     );
     assert!(router.approved_routes.is_empty() && router.is_expired(importer.now));
-    assert_eq!(
-        state.pre_auth_key(1).unwrap().expires_at,
-        Some(importer.now)
-    );
+    assert_eq!(state.pre_auth_key(1).unwrap().expires_at, Some(importer.now));
     assert_eq!(state.api_keys().count() + state.oauth_tokens().count(), 0);
     assert_eq!(state.policy().unwrap().text, "acls: []");
 }
@@ -81,10 +75,7 @@ fn objects_that_were_created_here_keep_their_ids_and_addresses() {
         assert!(importer.apply(op::create_user(name)));
     }
     importer.import();
-    assert_eq!(
-        [1, 12].map(|id| importer.node(id).user_id),
-        [2, 3].map(|id| Some(UserId(id)))
-    );
+    assert_eq!([1, 12].map(|id| importer.node(id).user_id), [2, 3].map(|id| Some(UserId(id))));
     register(&mut importer);
     importer.sql("UPDATE nodes SET user_id = 1, ipv4 = '100.64.0.21' WHERE id = 22");
     assert!(importer.refusal().contains("nodes delete -i 22"));
@@ -96,20 +87,14 @@ fn objects_that_were_created_here_keep_their_ids_and_addresses() {
 
     // After the way back, headscale has the IDs of this tailnet.
     let (folder, ids) = (importer.folder.path().join("export"), importer.node_ids());
-    std::fs::write(
-        importer.folder.path().join("key"),
-        format!("privkey:{}", "1".repeat(64)),
-    )
-    .unwrap();
+    std::fs::write(importer.folder.path().join("key"), format!("privkey:{}", "1".repeat(64)))
+        .unwrap();
     assert!(importer.refusal().contains("Noise key cannot be replaced"));
     write_headscale(&export(&importer.state, &NOISE_KEY, importer.now), &folder).unwrap();
     importer.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
     importer.source.noise_key = None;
     importer.import();
-    assert_eq!(
-        (importer.node_ids(), importer.state.users().count()),
-        (ids, 4)
-    );
+    assert_eq!((importer.node_ids(), importer.state.users().count()), (ids, 4));
 }
 
 #[test]
@@ -153,10 +138,7 @@ fn register(importer: &mut Importer) {
         node_key: vec![1; 32].into(),
         auth_key: Some(v1::PreAuthKeyProof {
             prefix: key.prefix().to_owned(),
-            secret_hash: key
-                .hash(importer.state.secret_pepper().unwrap())
-                .to_vec()
-                .into(),
+            secret_hash: key.hash(importer.state.secret_pepper().unwrap()).to_vec().into(),
         }),
         ..Default::default()
     };

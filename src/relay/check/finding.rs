@@ -62,9 +62,7 @@ pub(super) fn judge(
         }
     };
     let (service, owners) = (address.service, names(owners));
-    Some(format!(
-        "{service}: {address}, the address of {owners}, {problem}: {remedy}"
-    ))
+    Some(format!("{service}: {address}, the address of {owners}, {problem}: {remedy}"))
 }
 
 fn remedy(address: &Address, error: &ProbeError) -> String {
@@ -94,11 +92,7 @@ fn remedy(address: &Address, error: &ProbeError) -> String {
 }
 
 fn names(replicas: &[&Announced]) -> String {
-    let noun = if replicas.len() == 1 {
-        "replica"
-    } else {
-        "replicas"
-    };
+    let noun = if replicas.len() == 1 { "replica" } else { "replicas" };
     let each = replicas.iter().map(|it| format!("{} ({})", it.id, it.name));
     format!("{noun} {}", each.collect::<Vec<_>>().join(", "))
 }

@@ -105,10 +105,7 @@ impl Batch {
 
     /// Returns the first unwritten slices, for one vectored write.
     pub(crate) fn slices(&self) -> SmallVec<[IoSlice<'_>; SLICES_INLINE]> {
-        self.frames()
-            .take(SLICES_PER_WRITE)
-            .map(|frame| IoSlice::new(frame))
-            .collect()
+        self.frames().take(SLICES_PER_WRITE).map(|frame| IoSlice::new(frame)).collect()
     }
 
     /// Advances the write position by `bytes`.
@@ -126,10 +123,7 @@ impl Batch {
     /// Counts the frames as sent and empties the batch, but keeps its allocation.
     pub(crate) fn finish(&mut self, metrics: &RelayMetrics) {
         let counts = std::mem::take(&mut self.counts);
-        for (count, kind) in [
-            (counts.data, PacketKind::Data),
-            (counts.disco, PacketKind::Disco),
-        ] {
+        for (count, kind) in [(counts.data, PacketKind::Data), (counts.disco, PacketKind::Disco)] {
             if count.packets > 0 {
                 metrics.sent.add(kind, count.packets, count.bytes);
             }
@@ -151,10 +145,7 @@ impl Batch {
     /// Counts the packets as lost to a failed write and empties the batch.
     pub(crate) fn fail(&mut self, metrics: &RelayMetrics) {
         let counts = std::mem::take(&mut self.counts);
-        for (count, kind) in [
-            (counts.data, PacketKind::Data),
-            (counts.disco, PacketKind::Disco),
-        ] {
+        for (count, kind) in [(counts.data, PacketKind::Data), (counts.disco, PacketKind::Disco)] {
             if count.packets > 0 {
                 metrics.drop_packets(DropReason::WriteError, kind, count.packets, count.bytes);
             }
@@ -181,10 +172,7 @@ mod tests {
         let mut batch = Batch::default();
         for len in lens {
             let wire = Bytes::from(vec![0; 37 + len]);
-            let frame = RecvPacket {
-                kind: PacketKind::Data,
-                wire,
-            };
+            let frame = RecvPacket { kind: PacketKind::Data, wire };
             batch.push_packet(frame, Duration::from_micros(3));
         }
         batch
@@ -194,16 +182,10 @@ mod tests {
     fn a_partial_write_resumes_inside_a_frame() {
         let mut batch = batch(&[3, 5]);
         batch.advance(40);
-        assert_eq!(
-            batch.slices().iter().map(|s| s.len()).collect::<Vec<_>>(),
-            [42]
-        );
+        assert_eq!(batch.slices().iter().map(|s| s.len()).collect::<Vec<_>>(), [42]);
         batch.advance(41);
         assert!(!batch.is_written());
-        assert_eq!(
-            batch.slices().iter().map(|s| s.len()).collect::<Vec<_>>(),
-            [1]
-        );
+        assert_eq!(batch.slices().iter().map(|s| s.len()).collect::<Vec<_>>(), [1]);
         batch.advance(1);
         assert!(batch.is_written());
         batch.advance(99);
@@ -217,10 +199,7 @@ mod tests {
         batch.push_keep_alive();
         batch.finish(&metrics);
         assert_eq!((metrics.sent.data.get(), metrics.sent.bytes.get()), (2, 8));
-        assert_eq!(
-            (metrics.queue_wait_us.get(), metrics.keep_alives.get()),
-            (6, 1)
-        );
+        assert_eq!((metrics.queue_wait_us.get(), metrics.keep_alives.get()), (6, 1));
         assert!(batch.is_written());
         batch.finish(&metrics);
         assert_eq!(metrics.sent.data.get(), 2);

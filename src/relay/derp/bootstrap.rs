@@ -27,12 +27,7 @@ pub struct StaticNames(BTreeMap<String, Vec<IpAddr>>);
 
 impl FromIterator<(String, Vec<IpAddr>)> for StaticNames {
     fn from_iter<T: IntoIterator<Item = (String, Vec<IpAddr>)>>(names: T) -> Self {
-        Self(
-            names
-                .into_iter()
-                .filter(|(_, addresses)| !addresses.is_empty())
-                .collect(),
-        )
+        Self(names.into_iter().filter(|(_, addresses)| !addresses.is_empty()).collect())
     }
 }
 
@@ -143,17 +138,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_literal_address_resolves_to_itself() {
-        assert_eq!(
-            resolve("192.0.2.7").await,
-            Some(vec!["192.0.2.7".parse().unwrap()])
-        );
+        assert_eq!(resolve("192.0.2.7").await, Some(vec!["192.0.2.7".parse().unwrap()]));
     }
 
     fn source(given: &str, resolve: bool) -> NameSource {
-        NameSource {
-            given: vec![given.parse().unwrap()],
-            resolve,
-        }
+        NameSource { given: vec![given.parse().unwrap()], resolve }
     }
 
     #[tokio::test]
@@ -164,10 +153,7 @@ mod tests {
             let names = Names::from([(name.to_owned(), source("192.0.2.7", false))]);
             refresh(&names, &mut resolved, &known).await;
         }
-        let expected = [(
-            "relay.example".to_owned(),
-            vec!["192.0.2.7".parse().unwrap()],
-        )];
+        let expected = [("relay.example".to_owned(), vec!["192.0.2.7".parse().unwrap()])];
         assert_eq!(**known.load(), expected.into());
     }
 

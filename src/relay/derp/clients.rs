@@ -103,11 +103,7 @@ impl Clients {
             return; // the connection was evicted
         }
         peer.update_flags();
-        let gone = if after == 0 {
-            shard.remove(&client.key)
-        } else {
-            None
-        };
+        let gone = if after == 0 { shard.remove(&client.key) } else { None };
         drop(shard);
         self.mesh.push_presence(&client.key);
         self.metrics.current_connections.dec();
@@ -153,10 +149,7 @@ impl Clients {
         let Some(peer) = shard.get_mut(&client.key) else {
             return;
         };
-        let place = peer
-            .connections
-            .iter()
-            .position(|other| other.id == client.id);
+        let place = peer.connections.iter().position(|other| other.id == client.id);
         if let Some(place) = place {
             let client = peer.connections.remove(place);
             peer.connections.push(client);
@@ -167,9 +160,7 @@ impl Clients {
     /// Returns the connection that gets packets for `dst` in the tailnet of `from`, and registers it
     /// to get a `PeerGone` when the key of `from` disconnects.
     pub(crate) fn route(&self, from: &Client, dst: &NodeKey) -> Option<Arc<Client>> {
-        let target = self
-            .active(dst)
-            .filter(|it| it.tailnet() == from.tailnet())?;
+        let target = self.active(dst).filter(|it| it.tailnet() == from.tailnet())?;
         let mut shard = self.shard(&from.key).lock();
         shard.get_mut(&from.key)?.watchers.insert(&target);
         Some(target)
@@ -177,12 +168,7 @@ impl Clients {
 
     /// Returns the active connection of a key.
     pub(crate) fn active(&self, key: &NodeKey) -> Option<Arc<Client>> {
-        self.shard(key)
-            .lock()
-            .get(key)?
-            .connections
-            .last()
-            .map(Arc::clone)
+        self.shard(key).lock().get(key)?.connections.last().map(Arc::clone)
     }
 
     /// Queues a packet for another relay.
@@ -201,9 +187,7 @@ impl Clients {
             packet: Bytes::copy_from_slice(packet),
         };
         let metrics = &self.metrics;
-        metrics
-            .forwarded_out
-            .add(packet.kind, 1, packet.packet.len());
+        metrics.forwarded_out.add(packet.kind, 1, packet.packet.len());
         link.push_packet(packet, metrics);
     }
 
@@ -227,11 +211,7 @@ impl Clients {
     /// Like [`Clients::close_where`] for one key, without a pass over the other connections.
     pub(crate) fn close_key(&self, key: &NodeKey, reason: CloseReason) {
         self.close_generation.fetch_add(1, Ordering::SeqCst);
-        let closed = self
-            .shard(key)
-            .lock()
-            .get(key)
-            .map(|peer| peer.connections.clone());
+        let closed = self.shard(key).lock().get(key).map(|peer| peer.connections.clone());
         for client in closed.iter().flatten() {
             client.queue.close(reason);
         }
@@ -246,12 +226,7 @@ impl Clients {
     pub(crate) fn all(&self) -> Vec<Arc<Client>> {
         let mut all = Vec::new();
         for shard in &self.shards {
-            all.extend(
-                shard
-                    .lock()
-                    .values()
-                    .flat_map(|peer| peer.connections.iter().cloned()),
-            );
+            all.extend(shard.lock().values().flat_map(|peer| peer.connections.iter().cloned()));
         }
         all
     }
@@ -262,10 +237,7 @@ impl Clients {
     }
 
     fn send_peer_gone(&self, key: &NodeKey, watchers: Watchers) {
-        let notice = PeerGone {
-            key: *key,
-            reason: PeerGoneReason::Disconnected,
-        };
+        let notice = PeerGone { key: *key, reason: PeerGoneReason::Disconnected };
         for watcher in watchers.into_live() {
             if watcher.queue.push_gone(notice) {
                 self.metrics.peer_gone_disconnected.inc();
@@ -317,9 +289,7 @@ impl Peer {
         let active = self.connections.last().map(|client| client.id);
         for client in &self.connections {
             client.duplicate.store(duplicate, Ordering::Relaxed);
-            client
-                .active
-                .store(active == Some(client.id), Ordering::Relaxed);
+            client.active.store(active == Some(client.id), Ordering::Relaxed);
         }
     }
 }

@@ -76,12 +76,8 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let (id, progress) = (relay.next_connection_id(), WriteProgress::default());
-    let upgraded = UpgradedConnection {
-        relay,
-        id,
-        connection: &connection,
-        progress: progress.clone(),
-    };
+    let upgraded =
+        UpgradedConnection { relay, id, connection: &connection, progress: progress.clone() };
     let wrap = |tcp| {
         let counted = Intercepted::new(listener::adopt(tcp, &relay.forwarding)?, progress);
         let mut buffered = Intercepted::new(counted, ReadBuffer::default());
@@ -125,18 +121,11 @@ async fn connect(
     connection: &Connection,
 ) -> Result<(), ConnectError> {
     let (counted, progress) = counting(stream);
-    let accept = relay
-        .tls_acceptor()
-        .accept(Intercepted::new(counted, ReadBuffer::default()));
+    let accept = relay.tls_acceptor().accept(Intercepted::new(counted, ReadBuffer::default()));
     let io = timeout(TLS_HANDSHAKE_TIMEOUT, accept).await;
     let io = io.unwrap_or_else(|elapsed| Err(elapsed.into()));
     let mut io = io.map_err(ConnectError::Tls)?;
-    let upgraded = UpgradedConnection {
-        relay,
-        id,
-        connection,
-        progress,
-    };
+    let upgraded = UpgradedConnection { relay, id, connection, progress };
     match http::serve(&mut io, &relay.route_context()).await? {
         Outcome::Done => {
             let _ = timeout(CLOSE_TIMEOUT, io.shutdown()).await;
@@ -163,9 +152,7 @@ struct Registered {
 
 impl Drop for Registered {
     fn drop(&mut self) {
-        self.client
-            .queue
-            .discard(DropReason::GoneDisconnected, &self.relay.metrics);
+        self.client.queue.discard(DropReason::GoneDisconnected, &self.relay.metrics);
         self.relay.clients.remove(&self.client);
     }
 }
@@ -255,22 +242,13 @@ where
                 return Ok(frame);
             }
             read_ahead.reserve(READ_BYTES);
-            if io
-                .read_buf(read_ahead)
-                .await
-                .map_err(ConnectError::HandshakeIo)?
-                == 0
-            {
-                return Err(ConnectError::HandshakeIo(
-                    io::ErrorKind::UnexpectedEof.into(),
-                ));
+            if io.read_buf(read_ahead).await.map_err(ConnectError::HandshakeIo)? == 0 {
+                return Err(ConnectError::HandshakeIo(io::ErrorKind::UnexpectedEof.into()));
             }
         }
     };
     let timed_out = |_| Err(ConnectError::HandshakeIo(io::ErrorKind::TimedOut.into()));
-    let frame = timeout(CLIENT_INFO_TIMEOUT, exchange)
-        .await
-        .unwrap_or_else(timed_out)?;
+    let frame = timeout(CLIENT_INFO_TIMEOUT, exchange).await.unwrap_or_else(timed_out)?;
     Ok(AuthenticatedClient::open(&relay.key, &frame)?)
 }
 
@@ -295,10 +273,7 @@ fn register(
         ..Client::new(id, authenticated.key(), Instant::now())
     });
     relay.clients.insert(&client);
-    let registered = Registered {
-        relay: Arc::clone(relay),
-        client: Arc::clone(&client),
-    };
+    let registered = Registered { relay: Arc::clone(relay), client: Arc::clone(&client) };
     if relay.is_draining() {
         client.queue.close(CloseReason::Draining);
     }
@@ -336,9 +311,7 @@ async fn write<S>(io: &mut S, wire: &[u8]) -> Result<(), ConnectError>
 where
     S: AsyncWrite + Unpin,
 {
-    io.write_all(wire)
-        .await
-        .map_err(ConnectError::HandshakeIo)?;
+    io.write_all(wire).await.map_err(ConnectError::HandshakeIo)?;
     io.flush().await.map_err(ConnectError::HandshakeIo)
 }
 

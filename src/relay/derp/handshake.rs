@@ -92,10 +92,7 @@ impl ClientInfo {
 /// Returns a field name in lower case and without underscores: Go sends `CanAckPings`, tailscale-rs
 /// `can_ack_pings`.
 fn normalized(name: &str) -> String {
-    name.chars()
-        .filter(|&c| c != '_')
-        .map(|c| c.to_ascii_lowercase())
-        .collect()
+    name.chars().filter(|&c| c != '_').map(|c| c.to_ascii_lowercase()).collect()
 }
 
 /// Authenticated client, with the cipher of the boxes between it and this relay.
@@ -123,11 +120,7 @@ impl AuthenticatedClient {
             .decrypt(&frame.nonce.into(), &frame.sealed[..])
             .map_err(|_| HandshakeError::Sealed)?;
         let info = ClientInfo::from_json(&json)?;
-        Ok(Self {
-            key: frame.key,
-            cipher,
-            info,
-        })
+        Ok(Self { key: frame.key, cipher, info })
     }
 
     /// Returns the client's key.
@@ -192,28 +185,18 @@ mod tests {
 
     #[test]
     fn go_and_rust_spellings_are_understood() {
-        let expected = ClientInfo {
-            version: 2,
-            can_ack_pings: true,
-            is_prober: false,
-        };
+        let expected = ClientInfo { version: 2, can_ack_pings: true, is_prober: false };
         let go = br#"{"version":2,"CanAckPings":true,"AppName":"x","later":[1]}"#;
         assert_eq!(open(go).unwrap(), expected);
         let rust = br#"{"version":2,"mesh_key":"none","can_ack_pings":true,"is_prober":false}"#;
         assert_eq!(open(rust).unwrap(), expected);
-        assert_eq!(
-            open(br#"{"version":"two","IsProber":1}"#).unwrap(),
-            ClientInfo::default()
-        );
+        assert_eq!(open(br#"{"version":"two","IsProber":1}"#).unwrap(), ClientInfo::default());
     }
 
     #[test]
     fn what_is_no_object_is_refused() {
         for json in [&b""[..], b"[]", b"null", b"{", b"\xff"] {
-            assert!(
-                matches!(open(json), Err(HandshakeError::Json(_))),
-                "{json:?}"
-            );
+            assert!(matches!(open(json), Err(HandshakeError::Json(_))), "{json:?}");
         }
     }
 
@@ -221,16 +204,10 @@ mod tests {
     fn a_box_for_another_relay_or_a_changed_key_does_not_open() {
         let other = RelayPrivateKey::from_bytes([0x44; 32]);
         let frame = client_info(&other, b"{}");
-        assert!(matches!(
-            AuthenticatedClient::open(&relay(), &frame),
-            Err(HandshakeError::Sealed)
-        ));
+        assert!(matches!(AuthenticatedClient::open(&relay(), &frame), Err(HandshakeError::Sealed)));
         let mut frame = client_info(&relay(), b"{}");
         frame.key = NodeKey::from_bytes([0x09; 32]);
-        assert!(matches!(
-            AuthenticatedClient::open(&relay(), &frame),
-            Err(HandshakeError::Sealed)
-        ));
+        assert!(matches!(AuthenticatedClient::open(&relay(), &frame), Err(HandshakeError::Sealed)));
     }
 
     #[test]
@@ -238,15 +215,10 @@ mod tests {
         let client = AuthenticatedClient::open(&relay(), &client_info(&relay(), b"{}")).unwrap();
         let answer = client.server_info([9; NONCE_BYTES]).unwrap();
         // type, length of nonce + authenticator + JSON, nonce
-        assert_eq!(
-            &answer[..29],
-            &[&[0x03, 0, 0, 0, 24 + 16 + 13][..], &[9; 24]].concat()[..]
-        );
+        assert_eq!(&answer[..29], &[&[0x03, 0, 0, 0, 24 + 16 + 13][..], &[9; 24]].concat()[..]);
         let secret = crypto_box::SecretKey::from([0x33; 32]);
         let cipher = SalsaBox::new(&crypto_box::PublicKey::from(relay().public()), &secret);
-        let json = cipher
-            .decrypt(&[9; NONCE_BYTES].into(), &answer[29..])
-            .unwrap();
+        let json = cipher.decrypt(&[9; NONCE_BYTES].into(), &answer[29..]).unwrap();
         assert_eq!(json, br#"{"version":2}"#);
     }
 
@@ -264,10 +236,7 @@ mod tests {
                 let mut frame = client_info(&relay(), b"{}");
                 frame.key = NodeKey::from_bytes(point);
                 let refused = AuthenticatedClient::open(&relay(), &frame);
-                assert!(
-                    matches!(refused, Err(HandshakeError::WeakKey)),
-                    "{point:x?}"
-                );
+                assert!(matches!(refused, Err(HandshakeError::WeakKey)), "{point:x?}");
             }
         }
     }

@@ -22,10 +22,7 @@ struct Flags {
 impl RelayHealth {
     /// Creates the health of a relay that has this budget and does not accept connections yet.
     pub(crate) fn new(budget: Budget) -> Self {
-        Self(Arc::new(Flags {
-            budget,
-            ..Flags::default()
-        }))
+        Self(Arc::new(Flags { budget, ..Flags::default() }))
     }
 
     /// Returns true if the relay accepts connections, is below its connection limit, and has not

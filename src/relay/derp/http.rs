@@ -120,9 +120,7 @@ where
             Ok(read) => read?,
         };
     }
-    timeout(HTTP_HEAD_TIMEOUT, read_rest_of_head(io, buf))
-        .await
-        .map_err(|_| HttpError::Timeout)?
+    timeout(HTTP_HEAD_TIMEOUT, read_rest_of_head(io, buf)).await.map_err(|_| HttpError::Timeout)?
 }
 
 async fn read_rest_of_head<S>(
@@ -156,9 +154,7 @@ where
         io.write_all(&wire).await?;
         io.flush().await
     };
-    timeout(HTTP_WRITE_TIMEOUT, write)
-        .await
-        .map_err(|_| HttpError::Timeout)??;
+    timeout(HTTP_WRITE_TIMEOUT, write).await.map_err(|_| HttpError::Timeout)??;
     Ok(())
 }
 
@@ -212,9 +208,7 @@ mod tests {
             "HTTP/1.1 101 Switching Protocols\r\nUpgrade: DERP\r\nConnection: Upgrade\r\n\
              Derp-Version: 2\r\nDerp-Public-Key: 5e5e\r\n\r\n"
         );
-        let Ok(Outcome::Upgraded(rest)) = outcome else {
-            panic!("{outcome:?}")
-        };
+        let Ok(Outcome::Upgraded(rest)) = outcome else { panic!("{outcome:?}") };
         assert_eq!(&rest[..], b"\x02\0\0\0\x40rest");
     }
 
@@ -239,10 +233,7 @@ mod tests {
     async fn garbage_and_endless_heads_get_400_and_an_error() {
         let (outcome, answer) = talk(&[b"\x16\x03\x01\x02\0"]).await;
         assert!(matches!(outcome, Err(HttpError::Head(_))), "{outcome:?}");
-        assert!(
-            answer.starts_with("HTTP/1.1 400 Bad Request\r\n"),
-            "{answer}"
-        );
+        assert!(answer.starts_with("HTTP/1.1 400 Bad Request\r\n"), "{answer}");
         let endless = [b"GET / HTTP/1.1\r\na: ".as_slice(), &[b'x'; 20_000]].concat();
         let (outcome, answer) = talk(&[&endless]).await;
         assert!(matches!(outcome, Err(HttpError::Head(HeadError::TooLong))));

@@ -72,20 +72,15 @@ impl RelayPrivateKey {
                 RelayKeyError::Parse { path, source }
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Self::create(path),
-            Err(source) => Err(RelayKeyError::Read {
-                path: path.to_owned(),
-                source,
-            }),
+            Err(source) => Err(RelayKeyError::Read { path: path.to_owned(), source }),
         }
     }
 
     fn create(path: &Path) -> Result<Self, RelayKeyError> {
         let key = Self::generate();
         let text = Zeroizing::new(format!("{}\n", *key.expose_text()));
-        files::write_private(path, text.as_bytes()).map_err(|source| RelayKeyError::Write {
-            path: path.to_owned(),
-            source,
-        })?;
+        files::write_private(path, text.as_bytes())
+            .map_err(|source| RelayKeyError::Write { path: path.to_owned(), source })?;
         tracing::info!(path = %path.display(), "relay key created");
         Ok(key)
     }
@@ -96,11 +91,7 @@ impl RelayPrivateKey {
     /// # Errors
     /// [`RelayKeyError::SameAsNoise`].
     pub fn ensure_differs(&self, noise: &MachinePrivateKey) -> Result<(), RelayKeyError> {
-        if &self.0 == noise.expose_bytes() {
-            Err(RelayKeyError::SameAsNoise)
-        } else {
-            Ok(())
-        }
+        if &self.0 == noise.expose_bytes() { Err(RelayKeyError::SameAsNoise) } else { Ok(()) }
     }
 
     /// Returns the public key.
@@ -115,11 +106,7 @@ impl RelayPrivateKey {
 
     /// Returns the text form `privkey:<64 hex>`.
     fn expose_text(&self) -> Zeroizing<String> {
-        Zeroizing::new(format!(
-            "{}{}",
-            MachinePrivateKey::PREFIX,
-            HEXLOWER.encode(&self.0)
-        ))
+        Zeroizing::new(format!("{}{}", MachinePrivateKey::PREFIX, HEXLOWER.encode(&self.0)))
     }
 
     /// Returns the key for `crypto_box`.
@@ -144,8 +131,7 @@ impl FromStr for RelayPrivateKey {
     type Err = KeyParseError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        text.parse()
-            .map(|key: MachinePrivateKey| Self(*key.expose_bytes()))
+        text.parse().map(|key: MachinePrivateKey| Self(*key.expose_bytes()))
     }
 }
 
@@ -167,13 +153,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("relay.key");
         fs::write(&path, "nodekey:00").unwrap();
-        let error = RelayPrivateKey::load_or_create(&path)
-            .unwrap_err()
-            .to_string();
-        assert!(
-            error.contains("relay.key") && error.contains("privkey:"),
-            "{error}"
-        );
+        let error = RelayPrivateKey::load_or_create(&path).unwrap_err().to_string();
+        assert!(error.contains("relay.key") && error.contains("privkey:"), "{error}");
         assert_eq!(fs::read_to_string(&path).unwrap(), "nodekey:00");
     }
 
@@ -181,10 +162,7 @@ mod tests {
     fn the_noise_key_is_refused() {
         let key = RelayPrivateKey::from_bytes([0x11; 32]);
         let noise = MachinePrivateKey::from_bytes([0x11; 32]);
-        assert!(matches!(
-            key.ensure_differs(&noise),
-            Err(RelayKeyError::SameAsNoise)
-        ));
+        assert!(matches!(key.ensure_differs(&noise), Err(RelayKeyError::SameAsNoise)));
         assert!(RelayPrivateKey::generate().ensure_differs(&noise).is_ok());
         assert!(!format!("{key:?}").contains("11"));
     }

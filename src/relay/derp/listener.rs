@@ -102,9 +102,6 @@ mod tests {
         let poller = Handle::current();
         let (accepted, dialled) = tokio::join!(listener.accept(&poller), dial);
         assert!(dialled.is_ok());
-        assert!(
-            accepted.unwrap().1.is_ipv4(),
-            "mapped addresses are unmapped"
-        );
+        assert!(accepted.unwrap().1.is_ipv4(), "mapped addresses are unmapped");
     }
 }

@@ -90,9 +90,7 @@ impl Mesh {
     /// it.
     pub(crate) fn close_link(&self, to: ReplicaId, link: &Arc<Link>) -> bool {
         let mut links = self.links.write();
-        let is_current = links
-            .get(&to)
-            .is_some_and(|current| Arc::ptr_eq(current, link));
+        let is_current = links.get(&to).is_some_and(|current| Arc::ptr_eq(current, link));
         if is_current {
             links.remove(&to);
         }

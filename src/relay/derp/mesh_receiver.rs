@@ -27,11 +27,7 @@ pub struct MeshReceiver {
 impl MeshReceiver {
     pub(crate) fn new(clients: Arc<Clients>, from: ReplicaId) -> Self {
         let stream = clients.mesh.remote_clients.new_stream(from);
-        Self {
-            clients,
-            stream,
-            keys: 0,
-        }
+        Self { clients, stream, keys: 0 }
     }
 
     /// Handles the next message. Malformed parts are counted and skipped.

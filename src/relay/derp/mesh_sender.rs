@@ -82,11 +82,7 @@ impl From<OutgoingPacket> for ForwardedPacket {
             src: Bytes::copy_from_slice(packet.src.as_bytes()),
             dst: Bytes::copy_from_slice(packet.dst.as_bytes()),
             packet: packet.packet,
-            tailnet_id: if packet.tailnet == TailnetId::FIRST {
-                0
-            } else {
-                packet.tailnet.0
-            },
+            tailnet_id: if packet.tailnet == TailnetId::FIRST { 0 } else { packet.tailnet.0 },
         }
     }
 }

@@ -146,19 +146,14 @@ impl SendQueue {
     /// Waits until the connection must end immediately, even during a write. Cancel-safe.
     pub(crate) async fn aborted(&self) -> CloseReason {
         self.abort.notified().await;
-        self.inner
-            .lock()
-            .closing
-            .unwrap_or(CloseReason::ShuttingDown)
+        self.inner.lock().closing.unwrap_or(CloseReason::ShuttingDown)
     }
 
     /// Closes the queue and counts the queued packets as dropped for `reason`.
     pub(crate) fn discard(&self, reason: DropReason, metrics: &RelayMetrics) {
         let mut inner = self.inner.lock();
         inner.closing.get_or_insert(CloseReason::PeerClosed);
-        let Inner {
-            disco, data, gone, ..
-        } = &mut *inner;
+        let Inner { disco, data, gone, .. } = &mut *inner;
         for Queued { frame, .. } in disco.frames.drain(..).chain(data.frames.drain(..)) {
             metrics.drop_packet(reason, frame.kind, frame.packet_len());
         }
@@ -252,13 +247,7 @@ struct Queued {
 
 impl PacketQueue {
     fn new(bytes_max: usize) -> Self {
-        Self {
-            frames: VecDeque::new(),
-            bytes: 0,
-            bytes_max,
-            pinned: 0,
-            last_slab: None,
-        }
+        Self { frames: VecDeque::new(), bytes: 0, bytes_max, pinned: 0, last_slab: None }
     }
 
     fn push(&mut self, packet: Packet, now: Instant, metrics: &RelayMetrics) {
@@ -312,13 +301,7 @@ mod tests {
         let mut wire = BytesMut::from(&[5, 0, 0, 0, 0][..]);
         wire.put_bytes(0xaa, 32);
         wire.put_bytes(fill, len);
-        Packet {
-            frame: RecvPacket {
-                kind,
-                wire: wire.freeze(),
-            },
-            slab: None,
-        }
+        Packet { frame: RecvPacket { kind, wire: wire.freeze() }, slab: None }
     }
 
     fn take(queue: &SendQueue) -> Batch {
@@ -336,11 +319,7 @@ mod tests {
     async fn the_oldest_packets_make_room() {
         let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
         for fill in 0..40 {
-            queue.push(
-                packet(PacketKind::Data, fill, 100),
-                Instant::now(),
-                &metrics,
-            );
+            queue.push(packet(PacketKind::Data, fill, 100), Instant::now(), &metrics);
         }
         assert_eq!(tails(&take(&queue)), (8..40).collect::<Vec<_>>());
         assert_eq!(metrics.dropped_queue_head.data.get(), 8);
@@ -351,18 +330,10 @@ mod tests {
     async fn bytes_are_bounded_as_well() {
         let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
         for fill in 0..5 {
-            queue.push(
-                packet(PacketKind::Data, fill, 65_536),
-                Instant::now(),
-                &metrics,
-            );
+            queue.push(packet(PacketKind::Data, fill, 65_536), Instant::now(), &metrics);
         }
         assert_eq!(tails(&take(&queue)), [2, 3, 4]);
-        queue.push(
-            packet(PacketKind::Data, 9, 65_536),
-            Instant::now(),
-            &metrics,
-        );
+        queue.push(packet(PacketKind::Data, 9, 65_536), Instant::now(), &metrics);
         assert_eq!(tails(&take(&queue)), [9], "a taken queue has room again");
     }
 
@@ -370,17 +341,10 @@ mod tests {
     async fn batch_goes_out_in_order_of_worth() {
         let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
         let key = NodeKey::from_bytes([1; 32]);
-        assert!(queue.push_gone(PeerGone {
-            key,
-            reason: PeerGoneReason::NotHere
-        }));
+        assert!(queue.push_gone(PeerGone { key, reason: PeerGoneReason::NotHere }));
         queue.push(packet(PacketKind::Data, 0xda, 10), Instant::now(), &metrics);
         queue.push_keep_alive();
-        queue.push(
-            packet(PacketKind::Disco, 0xd1, 10),
-            Instant::now(),
-            &metrics,
-        );
+        queue.push(packet(PacketKind::Disco, 0xd1, 10), Instant::now(), &metrics);
         queue.push_pong([0x99; 8]);
         queue.push_pong([0x11; 8]);
         assert_eq!(tails(&take(&queue)), [0x99, 0xd1, 0x00, 0xda, 0x01]);
@@ -391,10 +355,7 @@ mod tests {
     async fn notices_are_bounded() {
         let queue = SendQueue::new();
         let key = NodeKey::from_bytes([1; 32]);
-        let notice = PeerGone {
-            key,
-            reason: PeerGoneReason::Disconnected,
-        };
+        let notice = PeerGone { key, reason: PeerGoneReason::Disconnected };
         let accepted = (0..2000).filter(|_| queue.push_gone(notice)).count();
         assert_eq!(accepted, PEER_GONE_QUEUE_MAX);
     }
@@ -415,22 +376,10 @@ mod tests {
     #[tokio::test]
     async fn a_backlog_keeps_few_read_buffers_alive() {
         let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
-        let slabs = (0..10)
-            .map(|_| BytesMut::from(&[7; 1000][..]).freeze())
-            .collect::<Vec<_>>();
+        let slabs = (0..10).map(|_| BytesMut::from(&[7; 1000][..]).freeze()).collect::<Vec<_>>();
         for (number, slab) in (0..).zip(&slabs) {
-            let frame = RecvPacket {
-                kind: PacketKind::Data,
-                wire: slab.slice(..500),
-            };
-            queue.push(
-                Packet {
-                    frame,
-                    slab: Some(number),
-                },
-                Instant::now(),
-                &metrics,
-            );
+            let frame = RecvPacket { kind: PacketKind::Data, wire: slab.slice(..500) };
+            queue.push(Packet { frame, slab: Some(number) }, Instant::now(), &metrics);
         }
         let shared = slabs.iter().filter(|slab| !slab.is_unique()).count();
         assert_eq!(shared, PINNED_SLABS_MAX);

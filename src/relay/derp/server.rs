@@ -36,25 +36,14 @@ impl RelayServer {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn start(listener: Option<RelayListener>, config: RelayConfig) -> std::io::Result<Self> {
-        let local_addr = listener
-            .as_ref()
-            .map(RelayListener::local_addr)
-            .transpose()?;
+        let local_addr = listener.as_ref().map(RelayListener::local_addr).transpose()?;
         let (threads, forwarding) = ForwardingThreads::start()?;
         let relay = Arc::new(Relay::new(config, forwarding));
         let mut tasks = JoinSet::new();
         tasks.spawn(relay.track(accept_connections(Arc::clone(&relay), listener)));
         tasks.spawn(relay.track(refresh_certificate(Arc::clone(&relay))));
-        tracing::info!(
-            addr = local_addr.map(tracing::field::display),
-            "relay started"
-        );
-        Ok(Self {
-            relay,
-            local_addr,
-            tasks: Tasks::new("the relay", tasks),
-            _threads: threads,
-        })
+        tracing::info!(addr = local_addr.map(tracing::field::display), "relay started");
+        Ok(Self { relay, local_addr, tasks: Tasks::new("the relay", tasks), _threads: threads })
     }
 
     /// Returns the address of the separate port.

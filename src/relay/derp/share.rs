@@ -22,17 +22,12 @@ pub struct TailnetShare {
 impl TailnetShare {
     /// Creates the share of a tailnet, without a quota.
     pub fn new(id: TailnetId) -> Self {
-        Self {
-            id,
-            bytes_per_second: u64::MAX.into(),
-            used_until: Mutex::new(Instant::now()),
-        }
+        Self { id, bytes_per_second: u64::MAX.into(), used_until: Mutex::new(Instant::now()) }
     }
 
     /// Sets the quota `relayed_bytes_per_second`.
     pub fn set_quota(&self, bytes_per_second: u64) {
-        self.bytes_per_second
-            .store(bytes_per_second.max(1), Ordering::Relaxed);
+        self.bytes_per_second.store(bytes_per_second.max(1), Ordering::Relaxed);
     }
 
     /// Counts a packet. Returns false if it exceeds the quota.

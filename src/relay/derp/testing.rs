@@ -60,13 +60,7 @@ impl TestRelay {
         let server = RelayServer::start(Some(listener), config).unwrap();
         let handle = server.handle();
         let cert_name = handle.cert_name().borrow().clone().unwrap();
-        Self {
-            public_key: handle.public_key(),
-            server,
-            handle,
-            cert_name,
-            _folder: folder,
-        }
+        Self { public_key: handle.public_key(), server, handle, cert_name, _folder: folder }
     }
 
     /// Connects a client and waits for its admission. `seed` determines its key.

@@ -103,13 +103,7 @@ impl RelayTls {
             own: CurrentCertificate::new(certificate),
         });
         let server_config = server_config(provider, Arc::clone(&resolver))?;
-        Ok(Self {
-            source: Arc::new(Mutex::new(source)),
-            is_pinned,
-            meta,
-            resolver,
-            server_config,
-        })
+        Ok(Self { source: Arc::new(Mutex::new(source)), is_pinned, meta, resolver, server_config })
     }
 
     /// Replaces the certificate if its files changed, or if it is self-signed and expires soon.
@@ -135,12 +129,10 @@ impl RelayTls {
 
     /// Presents the cluster's certificate instead of the self-signed one. Configured files stay.
     pub fn present(&self, issued: Option<IssuedCertificate>) {
-        let issued = issued
-            .filter(|_| self.is_pinned)
-            .map(|issued| IssuedCertificate {
-                certificate: Arc::new(with_meta((*issued.certificate).clone(), &self.meta)),
-                name: issued.name,
-            });
+        let issued = issued.filter(|_| self.is_pinned).map(|issued| IssuedCertificate {
+            certificate: Arc::new(with_meta((*issued.certificate).clone(), &self.meta)),
+            name: issued.name,
+        });
         self.resolver.issued.store(issued.map(Arc::new));
     }
 
@@ -153,11 +145,7 @@ impl RelayTls {
 
     /// Returns the interval at which [`Self::refresh`] must be called.
     pub(crate) const fn check_interval(&self) -> Duration {
-        if self.is_pinned {
-            SELF_SIGNED_CHECK_INTERVAL
-        } else {
-            CHECK_INTERVAL
-        }
+        if self.is_pinned { SELF_SIGNED_CHECK_INTERVAL } else { CHECK_INTERVAL }
     }
 
     /// Returns the value of `DERPNode.CertName`: `sha256-raw:<hex>` for a self-signed certificate,
@@ -186,9 +174,7 @@ pub(crate) fn pin_of(der: &[u8]) -> String {
 
 impl fmt::Debug for RelayTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RelayTls")
-            .field("source", &self.source)
-            .finish_non_exhaustive()
+        f.debug_struct("RelayTls").field("source", &self.source).finish_non_exhaustive()
     }
 }
 
@@ -234,19 +220,9 @@ mod tests {
         let pin = tls.cert_name().unwrap();
         assert_eq!(pin.len(), "sha256-raw:".len() + 64, "{pin}");
         let later = NOW.saturating_add(DAY * 200);
-        assert_eq!(
-            RelayTls::load(source, KEY, later)
-                .unwrap()
-                .cert_name()
-                .unwrap(),
-            pin
-        );
+        assert_eq!(RelayTls::load(source, KEY, later).unwrap().cert_name().unwrap(), pin);
         assert!(!tls.refresh(later).unwrap());
-        assert_eq!(
-            tls.resolver.own.get().cert.len(),
-            1,
-            "a pinned certificate is the only one"
-        );
+        assert_eq!(tls.resolver.own.get().cert.len(), 1, "a pinned certificate is the only one");
     }
 
     #[test]
@@ -265,10 +241,7 @@ mod tests {
     #[test]
     fn configured_files_are_read_again_when_they_change() {
         let folder = tempfile::tempdir().unwrap();
-        let (cert, key) = (
-            folder.path().join("cert.pem"),
-            folder.path().join("key.pem"),
-        );
+        let (cert, key) = (folder.path().join("cert.pem"), folder.path().join("key.pem"));
         let write = || {
             let made = rcgen::generate_simple_self_signed(vec!["relay.example".into()]).unwrap();
             fs::write(&cert, made.cert.pem()).unwrap();

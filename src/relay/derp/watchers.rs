@@ -35,15 +35,11 @@ impl Watchers {
 
     /// Returns the connections that still exist.
     pub(crate) fn into_live(self) -> impl Iterator<Item = Arc<Client>> {
-        self.connections
-            .into_values()
-            .filter_map(|client| client.upgrade())
+        self.connections.into_values().filter_map(|client| client.upgrade())
     }
 }
 
 /// Returns true if the connection accepts frames; a route cache may keep a closed one in memory.
 fn is_live(client: &Weak<Client>) -> bool {
-    client
-        .upgrade()
-        .is_some_and(|client| !client.queue.is_closing())
+    client.upgrade().is_some_and(|client| !client.queue.is_closing())
 }

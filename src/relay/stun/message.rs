@@ -59,9 +59,8 @@ pub(super) enum MessageError {
 /// # Errors
 /// See [`MessageError`]. The server does not respond to such datagrams.
 pub(super) fn parse_request(datagram: &[u8]) -> Result<TransactionId, MessageError> {
-    let (header, attributes) = datagram
-        .split_first_chunk::<HEADER_BYTES>()
-        .ok_or(MessageError::NotStun)?;
+    let (header, attributes) =
+        datagram.split_first_chunk::<HEADER_BYTES>().ok_or(MessageError::NotStun)?;
     let [t0, t1, _, _, c0, c1, c2, c3, transaction @ ..] = *header;
     if t0 & 0xc0 != 0 || [c0, c1, c2, c3] != COOKIE {
         return Err(MessageError::NotStun);
@@ -102,9 +101,7 @@ fn split_attribute(bytes: &[u8]) -> Result<(u16, &[u8], &[u8]), MessageError> {
     let (&[k0, k1, l0, l1], rest) = bytes.split_first_chunk().ok_or(MessageError::Attributes)?;
     let len = usize::from(u16::from_be_bytes([l0, l1]));
     let (value, _) = rest.split_at_checked(len).ok_or(MessageError::Attributes)?;
-    let after = rest
-        .get(len.next_multiple_of(4)..)
-        .ok_or(MessageError::Attributes)?;
+    let after = rest.get(len.next_multiple_of(4)..).ok_or(MessageError::Attributes)?;
     Ok((u16::from_be_bytes([k0, k1]), value, after))
 }
 
@@ -170,10 +167,7 @@ pub(super) struct Response {
 impl Response {
     /// Creates the response to a request that came from `source`.
     pub(super) fn new(transaction: &TransactionId, source: SocketAddr) -> Self {
-        let mut response = Self {
-            bytes: [0; RESPONSE_BYTES_MAX],
-            len: 0,
-        };
+        let mut response = Self { bytes: [0; RESPONSE_BYTES_MAX], len: 0 };
         let [port_high, port_low] = source.port().to_be_bytes();
         let port = [port_high ^ COOKIE[0], port_low ^ COOKIE[1]];
         match source.ip().to_canonical() {
@@ -246,11 +240,7 @@ const CRC_TABLE: [u32; 256] = {
         let mut crc = byte as u32;
         let mut bit = 0;
         while bit < 8 {
-            crc = if crc & 1 == 1 {
-                (crc >> 1) ^ POLYNOMIAL
-            } else {
-                crc >> 1
-            };
+            crc = if crc & 1 == 1 { (crc >> 1) ^ POLYNOMIAL } else { crc >> 1 };
             bit += 1;
         }
         table[byte] = crc;
@@ -328,14 +318,8 @@ pub(super) mod tests {
         );
         assert_eq!(with(23, 255), Err(MessageError::Attributes));
         assert_eq!(parse_request(&request()[..19]), Err(MessageError::NotStun));
-        assert_eq!(
-            parse_request(&request()[..32]),
-            Err(MessageError::Fingerprint)
-        );
-        assert_eq!(
-            parse_request(&request()[..34]),
-            Err(MessageError::Attributes)
-        );
+        assert_eq!(parse_request(&request()[..32]), Err(MessageError::Fingerprint));
+        assert_eq!(parse_request(&request()[..34]), Err(MessageError::Attributes));
         let trailing = [&request()[..], &[0; 4]].concat();
         assert_eq!(
             parse_request(&trailing),
@@ -346,18 +330,11 @@ pub(super) mod tests {
 
     #[test]
     fn other_software_is_refused_even_with_a_right_fingerprint() {
-        assert_eq!(
-            parse_request(&request_with(b"")),
-            Err(MessageError::OtherSoftware)
-        );
+        assert_eq!(parse_request(&request_with(b"")), Err(MessageError::OtherSoftware));
         let other = request_with(b"\x80\x22\0\x08otherone");
         assert_eq!(parse_request(&other), Err(MessageError::OtherSoftware));
         let padded = request_with(b"\x80\x22\0\x08tailnode\0\x06\0\x01x\0\0\0");
-        assert_eq!(
-            parse_request(&padded),
-            Ok(TRANSACTION),
-            "more attributes are fine"
-        );
+        assert_eq!(parse_request(&padded), Ok(TRANSACTION), "more attributes are fine");
     }
 
     #[test]
@@ -367,11 +344,7 @@ pub(super) mod tests {
         };
         let v4 = "0101000c2112a4420102030405060708090a0b0c002000080001f523e112a663";
         assert_eq!(answer("192.0.2.33:54321"), v4);
-        assert_eq!(
-            answer("[::ffff:192.0.2.33]:54321"),
-            v4,
-            "mapped addresses are unmapped"
-        );
+        assert_eq!(answer("[::ffff:192.0.2.33]:54321"), v4, "mapped addresses are unmapped");
         assert_eq!(
             answer("[2001:db8::1]:54321"),
             "010100182112a4420102030405060708090a0b0c\

@@ -112,12 +112,7 @@ impl StunServer {
         let metrics = Arc::new(StunMetrics::default());
         let mut tasks = JoinSet::new();
         for socket in sockets.0 {
-            tasks.spawn(serve(
-                socket,
-                health.clone(),
-                identity,
-                Arc::clone(&metrics),
-            ));
+            tasks.spawn(serve(socket, health.clone(), identity, Arc::clone(&metrics)));
         }
         Self { tasks, metrics }
     }
@@ -217,15 +212,10 @@ mod tests {
     /// Starts a server on the loopback interface and connects a client socket to it.
     async fn server(health: &RelayHealth) -> (StunServer, UdpSocket) {
         let sockets = StunSockets::bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let [addr] = sockets.local_addrs().unwrap()[..] else {
-            panic!("one socket")
-        };
+        let [addr] = sockets.local_addrs().unwrap()[..] else { panic!("one socket") };
         let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         client.connect(addr).await.unwrap();
-        (
-            StunServer::start(sockets, health, Identity::default()),
-            client,
-        )
+        (StunServer::start(sockets, health, Identity::default()), client)
     }
 
     fn healthy() -> RelayHealth {
@@ -236,10 +226,7 @@ mod tests {
 
     async fn receive(client: &UdpSocket) -> Vec<u8> {
         let mut buf = [0; 100];
-        let len = timeout(Duration::from_secs(5), client.recv(&mut buf))
-            .await
-            .unwrap()
-            .unwrap();
+        let len = timeout(Duration::from_secs(5), client.recv(&mut buf)).await.unwrap().unwrap();
         buf[..len].to_vec()
     }
 
@@ -257,12 +244,7 @@ mod tests {
         server.shutdown().await;
         assert_eq!((metrics.success.get(), metrics.ipv4.get()), (1, 1));
         assert_eq!(metrics.not_stun.get(), 2);
-        let others = [
-            &metrics.quiet,
-            &metrics.read_error,
-            &metrics.write_error,
-            &metrics.ipv6,
-        ];
+        let others = [&metrics.quiet, &metrics.read_error, &metrics.write_error, &metrics.ipv6];
         assert_eq!(others.map(|counter| counter.get()), [0; 4]);
     }
 
@@ -278,11 +260,7 @@ mod tests {
         health.set_quiet(false);
         client.send(&request()).await.unwrap();
         receive(&client).await;
-        assert_eq!(
-            server.metrics().success.get(),
-            1,
-            "the first request got no response"
-        );
+        assert_eq!(server.metrics().success.get(), 1, "the first request got no response");
     }
 
     #[tokio::test]

@@ -34,30 +34,18 @@ impl Verifier {
             return false;
         }
         let checked = schedule.clone();
-        let damage = spawn_blocking(move || checked.damage())
-            .await
-            .ok()
-            .flatten();
-        let pause = begin
-            .elapsed()
-            .saturating_mul(PAUSE_RATIO)
-            .clamp(PAUSE_MIN, PAUSE_MAX);
+        let damage = spawn_blocking(move || checked.damage()).await.ok().flatten();
+        let pause = begin.elapsed().saturating_mul(PAUSE_RATIO).clamp(PAUSE_MIN, PAUSE_MAX);
         self.due = Some(Instant::now() + schedule.verify_interval.unwrap_or(pause));
         let Some(damage) = damage else { return false };
         tracing::error!(damage, "newest backup is damaged and is written again");
-        self.damage = Some((
-            begin,
-            format!("{damage}; a new backup was written, check the disk"),
-        ));
+        self.damage = Some((begin, format!("{damage}; a new backup was written, check the disk")));
         true
     }
 
     /// Returns the text of the alarm about a backup that was damaged within a day.
     pub(super) fn alarm(&self) -> Option<&str> {
-        let recent = self
-            .damage
-            .as_ref()
-            .filter(|(at, _)| at.elapsed() < ALARM_DURATION);
+        let recent = self.damage.as_ref().filter(|(at, _)| at.elapsed() < ALARM_DURATION);
         recent.map(|(_, text)| text.as_str())
     }
 }
@@ -73,11 +61,7 @@ impl Schedule {
             check(BufReader::new(file))?;
             Ok(())
         };
-        Some(format!(
-            "{} is damaged: {}",
-            path.display(),
-            chain(&verify().err()?)
-        ))
+        Some(format!("{} is damaged: {}", path.display(), chain(&verify().err()?)))
     }
 
     fn newest_file(&self) -> io::Result<Option<PathBuf>> {

@@ -17,9 +17,8 @@ pub(super) fn store(view: &View) -> Rendered {
     }
     let mut by_class = BTreeMap::new();
     let lines = view.for_nodes(|Node { id, given_name, .. }| {
-        let visible = by_class
-            .entry(engine.class(*id))
-            .or_insert_with(|| engine.class_peers(*id).count());
+        let visible =
+            by_class.entry(engine.class(*id)).or_insert_with(|| engine.class_peers(*id).count());
         let peers = visible.saturating_sub(usize::from(engine.sees(*id, *id)));
         Ok(format!("  - Node {id} ({given_name}): {peers} peers\n"))
     })?;
@@ -78,10 +77,7 @@ pub(super) fn streams(view: &View) -> Rendered {
         );
     }
     text += &format!("\nSummary: {connected} connected, {} total\n", nodes.len());
-    Ok(view.either(
-        &json!({"connected_nodes": nodes, "total_nodes": nodes.len()}),
-        text,
-    ))
+    Ok(view.either(&json!({"connected_nodes": nodes, "total_nodes": nodes.len()}), text))
 }
 
 /// Shows the first message that a new map stream of the node would get.
@@ -92,9 +88,7 @@ pub(super) fn full_map(view: &View) -> Rendered {
     let builder = FullMapBuilder::new(Arc::clone(&view.basis), view.now);
     let (message, peers) = builder.message(&config, node);
     let pages = builder.pages(node, &peers, Encoding::Raw);
-    let pages = pages
-        .iter()
-        .map(|(page, _)| builder.page(&config, node.id, page));
+    let pages = pages.iter().map(|(page, _)| builder.page(&config, node.id, page));
     let frame = FullMapBuilder::frame(&message, pages.collect(), Encoding::Raw);
     // A frame starts with its length.
     let map = String::from_utf8_lossy(&frame[size_of::<u32>()..]);

@@ -32,19 +32,15 @@ pub(super) async fn page(
     let page = match selection.find(&state) {
         Ok(None) => page,
         Ok(Some(node)) => match streams.c2n().ask(node, ECHO, TIMEOUT).await {
-            Ok(_) => page.text(format!(
-                "Pong from {} in {:.1?}.",
-                node.given_name,
-                start.elapsed()
-            )),
+            Ok(_) => {
+                page.text(format!("Pong from {} in {:.1?}.", node.given_name, start.elapsed()))
+            }
             Err(error) => page.warning(format!("No answer from {}: {error}.", node.given_name)),
         },
         Err((status, text)) => page.status(status).warning(text),
     };
     let form = Form::new("/debug/ping").input("node", "Id, name or address");
-    let mut page = page
-        .form(form.button("ping", "Ping"))
-        .heading("Online nodes");
+    let mut page = page.form(form.button("ping", "Ping")).heading("Online nodes");
     let mut online = state.nodes().filter(|node| state.is_online(node.id));
     for node in online.by_ref().take(LINKS_MAX) {
         page = page.link(&node.given_name, format!("/debug/ping?node={}", node.id));

@@ -9,11 +9,7 @@ use super::view::{Rendered, View, json};
 
 pub(super) fn text(view: &View) -> Rendered {
     let text = stored(view).to_owned();
-    Ok(if view.wants_json {
-        json(text)
-    } else {
-        text.into_response()
-    })
+    Ok(if view.wants_json { json(text) } else { text.into_response() })
 }
 
 /// Lists the distinct rules that nodes receive. The engine has no filter of the whole tailnet.
@@ -35,10 +31,8 @@ pub(super) fn filter(view: &View) -> Rendered {
 
 pub(super) fn ssh(view: &View) -> Rendered {
     view.object(|node| {
-        let key = format!(
-            "id:{} hostname:{} givenname:{}",
-            node.id, node.hostname, node.given_name
-        );
+        let key =
+            format!("id:{} hostname:{} givenname:{}", node.id, node.hostname, node.given_name);
         (key, view.basis.engine.ssh_policy(node.id))
     })
 }

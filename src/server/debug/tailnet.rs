@@ -16,13 +16,8 @@ pub(super) fn overview(view: &View) -> Rendered {
     let ephemeral = state.nodes().filter(|it| it.ephemeral).count();
     let mut users = BTreeMap::<&str, usize>::new();
     for node in state.nodes() {
-        let user = node
-            .user_id
-            .filter(|_| !node.is_tagged())
-            .and_then(|id| state.user(id));
-        *users
-            .entry(user.map_or("tagged-devices", |it| &it.name))
-            .or_default() += 1;
+        let user = node.user_id.filter(|_| !node.is_tagged()).and_then(|id| state.user(id));
+        *users.entry(user.map_or("tagged-devices", |it| &it.name)).or_default() += 1;
     }
     let user_count = state.users().count();
     let regions = view.basis.derp_map().regions.unwrap_or_default().len();
@@ -35,10 +30,7 @@ pub(super) fn overview(view: &View) -> Rendered {
         text += &format!("  - {}: {nodes} nodes\n", name.escape_debug());
     }
     let mut policy = json!({"mode": view.config.policy.mode});
-    text += &format!(
-        "\nPolicy:\n  - Mode: {}\n",
-        policy["mode"].as_str().unwrap_or_default()
-    );
+    text += &format!("\nPolicy:\n  - Mode: {}\n", policy["mode"].as_str().unwrap_or_default());
     if let Some(path) = &view.config.policy.path {
         policy["path"] = path.to_string_lossy().into();
         text += &format!("  - Path: {}\n", path.display());
@@ -118,12 +110,7 @@ pub(super) fn logins(view: &View) -> Rendered {
 fn primary_routes(state: &State) -> BTreeMap<String, NodeId> {
     let (table, mut routes) = (RouteTable::of(state), BTreeMap::new());
     for node in state.nodes().filter(|it| state.is_connected(it)) {
-        routes.extend(
-            table
-                .primary(node.id)
-                .iter()
-                .map(|it| (it.to_string(), node.id)),
-        );
+        routes.extend(table.primary(node.id).iter().map(|it| (it.to_string(), node.id)));
     }
     routes
 }

@@ -23,26 +23,12 @@ async fn only_trusted_addresses_and_the_key_give_access() {
     ];
     let tailnet = TestTailnet::new().await;
     let pages = pages(&tailnet, &variables);
-    for from in [
-        "::ffff:127.0.0.1",
-        "100.64.0.9",
-        "fd7a:115c:a1e0::9",
-        "192.0.2.1",
-        "10.1.2.3",
-    ] {
+    for from in ["::ffff:127.0.0.1", "100.64.0.9", "fd7a:115c:a1e0::9", "192.0.2.1", "10.1.2.3"] {
         assert_eq!(fetch(&pages, from, "", "accept").await.0, 200, "{from}");
         assert_eq!(fetch(&pages, from, "", "x-forwarded-for").await.0, 403);
     }
-    for name in PAGES
-        .iter()
-        .map(|it| it.0)
-        .chain(["", "ping", "?debugkey="])
-    {
-        assert_eq!(
-            fetch(&pages, "10.2.0.1", name, "accept").await.0,
-            403,
-            "{name}"
-        );
+    for name in PAGES.iter().map(|it| it.0).chain(["", "ping", "?debugkey="]) {
+        assert_eq!(fetch(&pages, "10.2.0.1", name, "accept").await.0, 403, "{name}");
     }
     std::fs::write(&key, "right\n").unwrap();
     for (page, status) in [("?debugkey=right", 200), ("?debugkey=wrong", 403)] {
@@ -55,13 +41,9 @@ async fn the_pages_have_the_fields_of_headscale_and_no_secret() {
     let mut tailnet = TestTailnet::new().await;
     tailnet.node("ann", "a", &[]).await;
     tailnet.node("bob", "b", &[]).await;
-    tailnet
-        .pending_login("hskey-authreq-0123456789abcdef01234567", "c")
-        .await;
+    tailnet.pending_login("hskey-authreq-0123456789abcdef01234567", "c").await;
     let policy = r#"{"acls": [{"action": "accept", "src": ["*"], "dst": ["*:22"]}]}"#;
-    tailnet
-        .ok("PUT", "/policy", json!({"policy": policy}))
-        .await;
+    tailnet.ok("PUT", "/policy", json!({"policy": policy})).await;
     let pages = pages(&tailnet, &[("HEADSCALE_CLI_API_KEY", "hskey-api-secret")]);
     for (page, pointer, expected) in [
         ("overview", "/users", json!({"ann": 1, "bob": 1})),
@@ -79,11 +61,7 @@ async fn the_pages_have_the_fields_of_headscale_and_no_secret() {
     ] {
         let (_, text) = fetch(&pages, LOCAL, page, "accept").await;
         let value: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(
-            value.pointer(pointer).unwrap_or(&Value::Null),
-            &expected,
-            "{page}: {text}"
-        );
+        assert_eq!(value.pointer(pointer).unwrap_or(&Value::Null), &expected, "{page}: {text}");
         assert!(!text.contains("hskey"), "{text}");
     }
     for (page, status, part) in [
@@ -96,26 +74,18 @@ async fn the_pages_have_the_fields_of_headscale_and_no_secret() {
         ("pprof/heap", 501, "Go runtime"),
     ] {
         let answer = fetch(&pages, LOCAL, page, "unused").await;
-        assert!(
-            answer.0 == status && answer.1.contains(part),
-            "{page}: {answer:?}"
-        );
+        assert!(answer.0 == status && answer.1.contains(part), "{page}: {answer:?}");
     }
 }
 
 fn pages(tailnet: &TestTailnet, variables: &[(&str, &str)]) -> Router {
-    let variables = variables
-        .iter()
-        .map(|&(name, value)| (name.into(), value.into()));
+    let variables = variables.iter().map(|&(name, value)| (name.into(), value.into()));
     let text = "server_url: http://127.0.0.1\nprefixes: {v4: 100.64.0.0/10}\n\
                 dns: {base_domain: t.test, override_local_dns: false}";
     let environment = Environment::new(variables, None);
     let config = Config::from_text(&environment, Path::new("/c.yaml"), text).unwrap();
-    let streams = MapStreams::new(
-        tailnet.cluster.clone(),
-        config.netmap().into(),
-        Timestamp::default,
-    );
+    let streams =
+        MapStreams::new(tailnet.cluster.clone(), config.netmap().into(), Timestamp::default);
     router(&tailnet.cluster, &streams, config.into())
 }
 
@@ -124,10 +94,7 @@ async fn fetch(pages: &Router, from: &str, page: &str, header: &str) -> (u16, St
     let request = Request::get(format!("/debug/{page}"))
         .header(header, "application/json")
         .extension(ConnectInfo(SocketAddr::new(from.parse().unwrap(), 1)));
-    let Ok(response) = pages
-        .clone()
-        .oneshot(request.body(Body::empty()).unwrap())
-        .await;
+    let Ok(response) = pages.clone().oneshot(request.body(Body::empty()).unwrap()).await;
     let status = response.status().as_u16();
     let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
     (status, String::from_utf8(body.into()).unwrap())

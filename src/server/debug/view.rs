@@ -44,8 +44,7 @@ impl Selection {
                 .or_else(|| state.nodes().find(|it| it.hostname == text)),
         };
         let unknown = "there is no node with this id, name or address\n";
-        node.map(Some)
-            .ok_or_else(|| (StatusCode::NOT_FOUND, unknown.to_owned()))
+        node.map(Some).ok_or_else(|| (StatusCode::NOT_FOUND, unknown.to_owned()))
     }
 }
 
@@ -82,22 +81,14 @@ impl View {
     pub(super) fn object<T: Serialize>(&self, entry: impl Fn(&Node) -> (String, T)) -> Rendered {
         let entries = self.for_nodes(|node| {
             let (key, value) = entry(node);
-            Ok(format!(
-                "\n  {}: {},",
-                Value::from(key),
-                serde_json::to_string(&value)?
-            ))
+            Ok(format!("\n  {}: {},", Value::from(key), serde_json::to_string(&value)?))
         })?;
         Ok(json(format!("{{{}\n}}\n", entries.trim_end_matches(','))))
     }
 
     /// Returns the form that the request accepts.
     pub(super) fn either(&self, value: &Value, text: String) -> Response {
-        if self.wants_json {
-            pretty(value)
-        } else {
-            text.into_response()
-        }
+        if self.wants_json { pretty(value) } else { text.into_response() }
     }
 }
 
@@ -110,15 +101,9 @@ pub(super) fn json(text: impl Into<Body>) -> Response {
 }
 
 pub(super) fn needs_node(reason: &str) -> Failure {
-    (
-        StatusCode::BAD_REQUEST,
-        format!("{reason}: add ?node= with an id, name or address\n"),
-    )
+    (StatusCode::BAD_REQUEST, format!("{reason}: add ?node= with an id, name or address\n"))
 }
 
 pub(super) fn failed(error: impl Display) -> Failure {
-    (
-        StatusCode::INTERNAL_SERVER_ERROR,
-        format!("cannot render the page: {error}\n"),
-    )
+    (StatusCode::INTERNAL_SERVER_ERROR, format!("cannot render the page: {error}\n"))
 }

@@ -24,11 +24,7 @@ async fn a_failing_source_keeps_its_regions_under_a_new_leader_while_others_chan
     for (status, body, reason) in [
         (StatusCode::BAD_GATEWAY, map(1, &["x"]), "502"),
         (StatusCode::OK, "{}".to_owned(), "not a DERP map"),
-        (
-            StatusCode::OK,
-            " ".repeat(fetch::TEXT_BYTES_MAX + 1),
-            "longer than",
-        ),
+        (StatusCode::OK, " ".repeat(fetch::TEXT_BYTES_MAX + 1), "longer than"),
     ] {
         *leader.answer.lock() = (status, body);
         leader.elect();
@@ -46,10 +42,7 @@ async fn a_region_at_server_url_is_omitted_only_if_it_has_no_certificate() {
     let other_port = json!({"HostName": "hs.example.org", "DERPPort": 444});
     leader.answer.lock().1 = json!({"Regions": {"1": {"Nodes": [other_port]}}}).to_string();
     leader.write("HS.example.org");
-    assert_eq!(
-        leader.step(HOUR).await,
-        ["hs.example.org", "HS.example.org"]
-    );
+    assert_eq!(leader.step(HOUR).await, ["hs.example.org", "HS.example.org"]);
     let plain = ServerUrl::parse("http://hs.example.org:443");
     leader.config.derp_sources.server_url = plain.unwrap();
     leader.elect();
@@ -117,12 +110,7 @@ async fn credentials_of_a_url_reach_neither_logs_nor_the_state() {
     leader.server.shutdown().await;
     leader.step(HOUR).await;
     assert!(leader.warnings().starts_with("DERP map http://127.0.0.1:"));
-    let all = format!(
-        "{} {:?} {:?}",
-        lines.text(),
-        leader.cluster.state(),
-        leader.config
-    );
+    let all = format!("{} {:?} {:?}", lines.text(), leader.cluster.state(), leader.config);
     assert!(!all.contains("hush"), "{all}");
 }
 
@@ -158,15 +146,7 @@ impl Leader {
         let mut server = JoinSet::new();
         server.spawn(axum::serve(listener, router).into_future());
         let updater = Updater::new(&config.derp_sources, DerpSourceMetrics::default());
-        let leader = Self {
-            cluster,
-            config,
-            updater,
-            now: Instant::now(),
-            answer,
-            server,
-            folder,
-        };
+        let leader = Self { cluster, config, updater, now: Instant::now(), answer, server, folder };
         leader.write("file");
         leader
     }

@@ -46,9 +46,7 @@ pub(super) async fn run(cluster: Cluster) {
                 }
             }
         };
-        stream::iter(due)
-            .for_each_concurrent(TAILNETS_MAX, delete)
-            .await;
+        stream::iter(due).for_each_concurrent(TAILNETS_MAX, delete).await;
     }
 }
 
@@ -58,20 +56,13 @@ fn due(
     me: ReplicaId,
     now: Timestamp,
 ) -> Option<(TailnetId, AuditRetention, Vec<u64>)> {
-    let audit = AuditRetention {
-        age_max: AUDIT_AGE_MAX,
-        bytes_max: state.quota(Quota::AuditBytes)?,
-    };
+    let audit =
+        AuditRetention { age_max: AUDIT_AGE_MAX, bytes_max: state.quota(Quota::AuditBytes)? };
     let is_crowded = state.usage(Quota::Keys)? > state.quota(Quota::Keys)? / 2;
-    let ended = Some(now.saturating_sub(if is_crowded {
-        KEY_RETENTION_MIN
-    } else {
-        KEY_RETENTION
-    }));
+    let ended =
+        Some(now.saturating_sub(if is_crowded { KEY_RETENTION_MIN } else { KEY_RETENTION }));
     let mut keys = state.pre_auth_keys_to_delete(ended, ended);
     keys.truncate(KEYS_MAX);
-    let trims = state
-        .audit_log()
-        .trim_command(audit.age_max, audit.bytes_max, me, now);
+    let trims = state.audit_log().trim_command(audit.age_max, audit.bytes_max, me, now);
     (trims.is_some() || !keys.is_empty()).then(|| (state.id(), audit, keys))
 }

@@ -79,11 +79,8 @@ impl Services {
             retired: retired.clone(),
             ..first.control.1.clone()
         };
-        let (url, clock, noise_key) = (
-            config.url.clone(),
-            options.clock.clone(),
-            Arc::clone(&options.noise_key),
-        );
+        let (url, clock, noise_key) =
+            (config.url.clone(), options.clock.clone(), Arc::clone(&options.noise_key));
         let webhooks = WebhookOptions {
             // `webhooks.allowed_networks` are the operator's networks.
             destinations: Destinations::new(Reloadable::default()),
@@ -91,14 +88,8 @@ impl Services {
         };
         let domain = options.base_domain.clone();
         tasks.spawn(
-            Delivery::new(
-                cluster.clone(),
-                webhooks.clone(),
-                url.clone(),
-                domain,
-                clock.clone(),
-            )
-            .run(),
+            Delivery::new(cluster.clone(), webhooks.clone(), url.clone(), domain, clock.clone())
+                .run(),
         );
         let services = Self {
             sso: Arc::new(Sso::new(
@@ -108,10 +99,7 @@ impl Services {
                 clock,
                 noise_key,
             )),
-            control: first
-                .control
-                .0
-                .for_tailnet(cluster.clone(), streams.clone(), options),
+            control: first.control.0.for_tailnet(cluster.clone(), streams.clone(), options),
             router: OnceLock::new(),
             first,
             config,
@@ -178,12 +166,7 @@ impl Services {
             .extend(hydrascale_control::tailnet_router(self.control.clone()))
             .merge(hydrascale_api::router(api))
             .merge(console.router())
-            .merge(scim::router(
-                url,
-                providers,
-                &self.cluster,
-                &first.scim_metrics,
-            ));
+            .merge(scim::router(url, providers, &self.cluster, &first.scim_metrics));
         first.http_metrics.observe(router)
     }
 

@@ -11,12 +11,8 @@ fn history(nemesis: &str, connection: Connection, seconds: &str) -> History {
         at: second * SECOND,
         connection,
         step: match letter {
-            '+' | '-' => ConnectionStep::Acknowledged {
-                permitted: letter == '+',
-            },
-            '?' => ConnectionStep::Requested {
-                what: String::new(),
-            },
+            '+' | '-' => ConnectionStep::Acknowledged { permitted: letter == '+' },
+            '?' => ConnectionStep::Requested { what: String::new() },
             _ => ping(letter == 'y'),
         },
     };
@@ -49,10 +45,7 @@ fn a_revoked_connection_that_works_too_long_is_found() {
     assert!(is_red(&revoked("kill", "?-yyyyyn")));
     assert!(is_red(&revoked("kill", "?-nnnnnyn")), "it works again");
     assert!(!is_red(&revoked("freeze", "?-yyyyyn")));
-    assert!(
-        !is_red(&revoked("kill", "?-nnnn?yy")),
-        "it may be permitted"
-    );
+    assert!(!is_red(&revoked("kill", "?-nnnn?yy")), "it may be permitted");
 }
 
 #[test]
@@ -92,12 +85,8 @@ fn a_run_without_a_revocation_has_shown_nothing() {
 fn the_guide_states_the_limits() {
     let guide = include_str!("../../../../deploy/docs/OPERATIONS.md");
     for failure in [Failure::Noticed, Failure::Silent, Failure::CutOff] {
-        let measures = [
-            Measure::Revoked,
-            Measure::NewlyPermitted,
-            Measure::Relayed,
-            Measure::Direct,
-        ];
+        let measures =
+            [Measure::Revoked, Measure::NewlyPermitted, Measure::Relayed, Measure::Direct];
         let cells = measures.map(|one| format!("| {} s ", one.limit(failure).as_secs()));
         assert!(guide.contains(&cells.concat()), "{failure:?}: {cells:?}");
     }

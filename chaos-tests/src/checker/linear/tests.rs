@@ -48,18 +48,9 @@ proptest! {
 #[test]
 fn a_read_sees_what_was_written_before_it_began() {
     let write = interval(Step::Write(1), 0, Some(1));
-    assert!(linearizable(&[
-        write.clone(),
-        interval(Step::Read(1), 2, Some(3))
-    ]));
+    assert!(linearizable(&[write.clone(), interval(Step::Read(1), 2, Some(3))]));
     let stale = [write, interval(Step::Read(0), 2, Some(3))];
-    assert_eq!(
-        search(&Register, &stale, STATES),
-        Search::Impossible {
-            placed: 1,
-            stuck: 1
-        }
-    );
+    assert_eq!(search(&Register, &stale, STATES), Search::Impossible { placed: 1, stuck: 1 });
 }
 
 #[test]
@@ -76,9 +67,8 @@ fn an_operation_without_an_end_happens_late_early_or_never() {
 
 #[test]
 fn a_search_that_is_too_long_says_so() {
-    let mut operations: Vec<Interval<Step>> = (0..30)
-        .map(|value| interval(Step::Write(value), 0, Some(10)))
-        .collect();
+    let mut operations: Vec<Interval<Step>> =
+        (0..30).map(|value| interval(Step::Write(value), 0, Some(10))).collect();
     operations.push(interval(Step::Read(99), 11, Some(12)));
     let found = search(&Register, &operations, 1000);
     assert_eq!(found, Search::GaveUp { states: 1000 });

@@ -22,18 +22,13 @@ fn list(at: u64, nodes: &[ListedNode]) -> Operation {
 }
 
 fn register(at: u64, node_key: &str) -> Operation {
-    let op = Op::Register {
-        auth_key: "1".to_owned(),
-        single_use: false,
-        node_key: node_key.to_owned(),
-    };
+    let op =
+        Op::Register { auth_key: "1".to_owned(), single_use: false, node_key: node_key.to_owned() };
     done(at, op, (at, at + 1), Answer::Nothing)
 }
 
 fn delete(at: u64, id: u8) -> Operation {
-    let op = Op::Delete {
-        node: id.to_string(),
-    };
+    let op = Op::Delete { node: id.to_string() };
     done(at, op, (at, at + 1), Answer::Nothing)
 }
 
@@ -66,11 +61,7 @@ fn a_good_history_passes_all() {
 
 #[test]
 fn what_was_acknowledged_is_not_lost() {
-    let lost = vec![
-        register(0, "a"),
-        register(2, "b"),
-        list(10, &[node(1, "a")]),
-    ];
+    let lost = vec![register(0, "a"), register(2, "b"), list(10, &[node(1, "a")])];
     assert!(complaint(kept, lost).contains("b was acknowledged but is missing"));
     // During a deletion the node may be listed or not.
     let deleting = vec![
@@ -96,11 +87,7 @@ fn what_was_deleted_does_not_come_back() {
     let back = vec![register(0, "a"), delete(5, 1), list(10, &[node(1, "a")])];
     assert!(complaint(deleted, back).contains("is listed again"));
     // With another id it is another node: the registration took effect after the deletion.
-    let again = vec![
-        unknown(register(0, "a")),
-        delete(5, 1),
-        list(10, &[node(2, "a")]),
-    ];
+    let again = vec![unknown(register(0, "a")), delete(5, 1), list(10, &[node(2, "a")])];
     assert_eq!(deleted(&history(again)), Verdict::Holds(1));
 }
 
@@ -108,36 +95,19 @@ fn what_was_deleted_does_not_come_back() {
 fn a_registration_has_one_effect() {
     let twice = vec![register(0, "a"), list(5, &[node(1, "a"), node(2, "a")])];
     assert!(complaint(once, twice).contains("listed twice"));
-    let moved = vec![
-        register(0, "a"),
-        list(5, &[node(1, "a")]),
-        list(7, &[node(2, "a")]),
-    ];
+    let moved = vec![register(0, "a"), list(5, &[node(1, "a")]), list(7, &[node(2, "a")])];
     assert!(complaint(once, moved).contains("has several node ids"));
-    let between = vec![
-        list(5, &[node(1, "a")]),
-        delete(6, 1),
-        list(8, &[node(2, "a")]),
-    ];
+    let between = vec![list(5, &[node(1, "a")]), delete(6, 1), list(8, &[node(2, "a")])];
     assert_eq!(once(&history(between)), Verdict::Holds(1));
 }
 
 #[test]
 fn addresses_are_of_each_family_and_belong_to_one_node_for_ever() {
-    let shared = ListedNode {
-        addresses: node(1, "a").addresses,
-        ..node(2, "b")
-    };
+    let shared = ListedNode { addresses: node(1, "a").addresses, ..node(2, "b") };
     let what = complaint(addresses, vec![list(0, &[node(1, "a"), shared])]);
     assert!(what.contains("share 100.64.0.1"), "{what}");
-    let changed = ListedNode {
-        addresses: node(3, "a").addresses,
-        ..node(1, "a")
-    };
-    let what = complaint(
-        addresses,
-        vec![list(0, &[node(1, "a")]), list(2, &[changed])],
-    );
+    let changed = ListedNode { addresses: node(3, "a").addresses, ..node(1, "a") };
+    let what = complaint(addresses, vec![list(0, &[node(1, "a")]), list(2, &[changed])]);
     assert!(what.contains("changed"), "{what}");
     let mut foreign = node(1, "a");
     foreign.addresses[0] = IpAddr::from([100, 128, 0, 1]);
@@ -151,30 +121,17 @@ fn a_route_has_one_primary() {
         online: true,
         ..node
     };
-    let exits = list(
-        0,
-        &[
-            routes(node(1, "a"), &["0.0.0.0/0"]),
-            routes(node(2, "b"), &["0.0.0.0/0"]),
-        ],
-    );
+    let exits =
+        list(0, &[routes(node(1, "a"), &["0.0.0.0/0"]), routes(node(2, "b"), &["0.0.0.0/0"])]);
     assert_eq!(primaries(&history(vec![exits])), Verdict::NothingSeen);
-    let two = list(
-        0,
-        &[
-            routes(node(1, "a"), &["10.0.0.0/8"]),
-            routes(node(2, "b"), &["10.0.0.0/8"]),
-        ],
-    );
+    let two =
+        list(0, &[routes(node(1, "a"), &["10.0.0.0/8"]), routes(node(2, "b"), &["10.0.0.0/8"])]);
     assert!(complaint(primaries, vec![two]).contains("10.0.0.0/8"));
 
     let candidate = |id: u8, online, is_primary: bool| ListedNode {
         granted: vec!["10.0.0.0/8".to_owned()],
         online,
-        ..routes(
-            node(id, "a"),
-            if is_primary { &["10.0.0.0/8"] } else { &[] },
-        )
+        ..routes(node(id, "a"), if is_primary { &["10.0.0.0/8"] } else { &[] })
     };
     let listed = |one, two| vec![list(0, &[one, two])];
     let fine = listed(candidate(1, false, false), candidate(2, true, true));

@@ -36,14 +36,7 @@ fn any_plan() -> impl Strategy<Value = Plan> {
         1 => Just(Fate::LostAndNotDone),
     ];
     (0u8..3, 0u8..3, 0u64..9, 0u64..30, 0u64..30, fate).prop_map(
-        |(key, kind, pause, before, after, fate)| Plan {
-            key,
-            kind,
-            pause,
-            before,
-            after,
-            fate,
-        },
+        |(key, kind, pause, before, after, fate)| Plan { key, kind, pause, before, after, fate },
     )
 }
 
@@ -70,10 +63,7 @@ fn simulate(clients: &[Vec<Plan>]) -> Vec<Operation> {
     for (number, (_, client, call, end, plan)) in moments.into_iter().enumerate() {
         let value = u64::try_from(number).unwrap() + 1;
         let operation = happen(&mut registers, plan, value, (call, end));
-        operations.push(Operation {
-            process: u32::try_from(client).unwrap(),
-            ..operation
-        });
+        operations.push(Operation { process: u32::try_from(client).unwrap(), ..operation });
     }
     operations.sort_by_key(|one| one.call);
     operations
@@ -84,39 +74,24 @@ fn happen(registers: &mut [u64; 3], plan: Plan, value: u64, times: (u64, u64)) -
     let before = *register;
     let happens = matches!(plan.fate, Fate::Answered | Fate::LostAndDone);
     // Every second swap expects a value that the register does not have.
-    let from = if value.is_multiple_of(2) {
-        before
-    } else {
-        value + 1_000_000
-    };
+    let from = if value.is_multiple_of(2) { before } else { value + 1_000_000 };
     let fits = from == before;
     let key = key(plan.key);
     let (op, answer) = match plan.kind {
         0 => (Op::Read { key }, Answer::Value { value: before }),
         1 => (Op::Write { key, value }, Answer::Nothing),
-        _ => (
-            Op::Swap {
-                key,
-                from,
-                to: value,
-            },
-            Answer::Nothing,
-        ),
+        _ => (Op::Swap { key, from, to: value }, Answer::Nothing),
     };
     if happens && (plan.kind == 1 || (plan.kind == 2 && fits)) {
         *register = value;
     }
     let operation = done(value, op, times, answer);
     match plan.fate {
-        Fate::Answered if plan.kind == 2 && !fits => Operation {
-            answer: Answer::Mismatch,
-            ..failed(operation)
-        },
+        Fate::Answered if plan.kind == 2 && !fits => {
+            Operation { answer: Answer::Mismatch, ..failed(operation) }
+        }
         Fate::Answered => operation,
-        Fate::Refused => Operation {
-            answer: Answer::Nothing,
-            ..failed(operation)
-        },
+        Fate::Refused => Operation { answer: Answer::Nothing, ..failed(operation) },
         Fate::LostAndDone | Fate::LostAndNotDone => unknown(operation),
     }
 }
@@ -225,23 +200,10 @@ fn the_checker_agrees_with_trying_every_order() {
 
 #[test]
 fn only_operations_without_effect_and_result_are_left_out() {
-    let write = |value| {
-        done(
-            value,
-            Op::Write { key: key(0), value },
-            (0, 1),
-            Answer::Nothing,
-        )
-    };
+    let write = |value| done(value, Op::Write { key: key(0), value }, (0, 1), Answer::Nothing);
     let read = |value| done(9, Op::Read { key: key(0) }, (2, 3), Answer::Value { value });
-    let with = |last| {
-        check(&history(vec![
-            unknown(write(5)),
-            failed(write(6)),
-            unknown(read(7)),
-            last,
-        ]))
-    };
+    let with =
+        |last| check(&history(vec![unknown(write(5)), failed(write(6)), unknown(read(7)), last]));
     assert_eq!(with(read(5)), Verdict::Holds(2));
     assert!(matches!(with(read(6)), Verdict::Violated(_)));
 }
@@ -250,25 +212,14 @@ fn only_operations_without_effect_and_result_are_left_out() {
 fn the_operation_without_a_place_is_named() {
     let read = |value| Answer::Value { value };
     let operations = vec![
-        done(
-            1,
-            Op::Write {
-                key: key(0),
-                value: 5,
-            },
-            (0, 1),
-            Answer::Nothing,
-        ),
+        done(1, Op::Write { key: key(0), value: 5 }, (0, 1), Answer::Nothing),
         done(2, Op::Read { key: key(0) }, (2, 3), read(0)),
         done(3, Op::Read { key: key(1) }, (2, 3), read(0)),
     ];
     let Verdict::Violated(what) = check(&history(operations)) else {
         panic!("the checker accepted a stale read");
     };
-    assert!(
-        what.contains("k0") && what.contains("operation 2"),
-        "{what}"
-    );
+    assert!(what.contains("k0") && what.contains("operation 2"), "{what}");
 }
 
 #[test]
@@ -279,24 +230,11 @@ fn many_unknown_writes_take_no_long_search() {
         let write = |value| Op::Write { key: key(0), value };
         let id = 3 * number + 1;
         operations.push(done(id, write(id), (at, at + 1), Answer::Nothing));
-        operations.push(unknown(done(
-            id + 1,
-            write(id + 1),
-            (at, at + 1),
-            Answer::Nothing,
-        )));
+        operations.push(unknown(done(id + 1, write(id + 1), (at, at + 1), Answer::Nothing)));
         let read = Answer::Value { value: id };
-        operations.push(done(
-            id + 2,
-            Op::Read { key: key(0) },
-            (at + 2, at + 3),
-            read,
-        ));
+        operations.push(done(id + 2, Op::Read { key: key(0) }, (at + 2, at + 3), read));
     }
-    assert_eq!(
-        check_within(&history(operations), 5_000),
-        Verdict::Holds(1800)
-    );
+    assert_eq!(check_within(&history(operations), 5_000), Verdict::Holds(1800));
 }
 
 #[test]
@@ -305,21 +243,14 @@ fn a_mismatch_that_only_an_unknown_write_explains_takes_no_long_search() {
     let written = |value, times| done(value, write(value), times, Answer::Nothing);
     let mut operations: Vec<_> = (101..140).map(|it| unknown(written(it, (0, 1)))).collect();
     let (from, to) = (1, 4);
-    let swap = Op::Swap {
-        key: key(0),
-        from,
-        to,
-    };
+    let swap = Op::Swap { key: key(0), from, to };
     let read = Answer::Value { value: 1 };
     operations.extend([
         // The search tries the wrong order of these two first.
         written(1, (2, 5)),
         written(2, (3, 5)),
         done(3, Op::Read { key: key(0) }, (6, 7), read),
-        Operation {
-            answer: Answer::Mismatch,
-            ..failed(done(4, swap, (8, 9), Answer::Nothing))
-        },
+        Operation { answer: Answer::Mismatch, ..failed(done(4, swap, (8, 9), Answer::Nothing)) },
     ]);
     let verdict = check_within(&history(operations), 5_000);
     assert_eq!(verdict, Verdict::Holds(43));

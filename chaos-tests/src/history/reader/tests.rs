@@ -50,10 +50,7 @@ fn recorded() -> (Memory, Recorder) {
 #[test]
 fn what_was_recorded_is_read_back_in_pairs() {
     let (memory, recorder) = recorded();
-    let write = Op::Write {
-        key: key(),
-        value: 1,
-    };
+    let write = Op::Write { key: key(), value: 1 };
     let one = recorder.invoke(1, write.clone());
     let two = recorder.invoke(2, Op::Read { key: key() });
     recorder.fault("clock", "replica a".to_owned(), 5000, false);

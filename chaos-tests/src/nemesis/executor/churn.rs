@@ -28,13 +28,9 @@ impl Executor<'_> {
         let voters = self.voters;
         match step {
             ChurnStep::Join => {
-                let made = self
-                    .retry_command(&["cluster", "join-token", "create"], None)
-                    .await?;
-                let token = made["joinToken"]
-                    .as_str()
-                    .context("no join token in the output")?
-                    .to_owned();
+                let made = self.retry_command(&["cluster", "join-token", "create"], None).await?;
+                let token =
+                    made["joinToken"].as_str().context("no join token in the output")?.to_owned();
                 self.cluster.start_new(spare, &token).await?;
                 *id = self.cluster.id_of(spare).await?;
                 self.wait_voters(voters + 1, spare).await

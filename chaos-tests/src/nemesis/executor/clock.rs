@@ -39,12 +39,7 @@ impl Executor<'_> {
             let offset = replica.metric(CLOCK_OFFSET).await.ok()?;
             (offset.abs() > TIME_TOLERANCE.as_secs_f64() / 2.0).then_some(())
         };
-        wait::until(
-            "the replica reports its wrong clock",
-            REPORT_LIMIT,
-            is_wrong,
-        )
-        .await?;
+        wait::until("the replica reports its wrong clock", REPORT_LIMIT, is_wrong).await?;
         Ok(())
     }
 

@@ -71,10 +71,7 @@ impl Executor<'_> {
         }
         let why = self.reason(victim).await?;
         self.cluster.mark_stopped(victim)?;
-        self.cluster
-            .up(victim)
-            .await
-            .context("start the replica after its disk was freed")?;
+        self.cluster.up(victim).await.context("start the replica after its disk was freed")?;
         Ok(format!("it exited: {why}"))
     }
 
@@ -109,11 +106,7 @@ impl Executor<'_> {
     pub(super) async fn replace(&mut self, victim: usize) -> Result<String> {
         let why = self.reason(victim).await?;
         self.cluster.mark_stopped(victim)?;
-        let id = self
-            .damaged
-            .get(&victim)
-            .cloned()
-            .context("the replica has no damaged files")?;
+        let id = self.damaged.get(&victim).cloned().context("the replica has no damaged files")?;
         self.replace_stopped(victim, &id).await?;
         Ok(why)
     }
@@ -123,10 +116,7 @@ impl Executor<'_> {
         self.damaged.remove(&victim);
         let words = ["cluster", "replace", id];
         let made = self.retry_command(&words, Some(victim)).await?;
-        let token = made["joinToken"]
-            .as_str()
-            .context("no join token in the output")?
-            .to_owned();
+        let token = made["joinToken"].as_str().context("no join token in the output")?.to_owned();
         self.cluster.start_new(victim, &token).await?;
         self.wait_voters(self.voters, victim).await
     }
@@ -199,12 +189,7 @@ mod tests {
     use super::*;
 
     fn damage(kind: DamageKind) -> Damage {
-        Damage {
-            file: FileKind::Table,
-            kind,
-            in_order: true,
-            pick: 7,
-        }
+        Damage { file: FileKind::Table, kind, in_order: true, pick: 7 }
     }
 
     #[test]

@@ -40,7 +40,6 @@ impl Executor<'_> {
     async fn start_refused(&mut self, victim: usize) -> Result<()> {
         self.cluster.start_replica(victim)?;
         let exit = self.cluster.wait_exit(victim, REFUSAL_LIMIT).await?;
-        exit.check(Exit::NEEDS_OPERATOR, &["went back in time"])
-            .await
+        exit.check(Exit::NEEDS_OPERATOR, &["went back in time"]).await
     }
 }

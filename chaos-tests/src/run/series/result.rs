@@ -57,13 +57,10 @@ pub(super) struct RunResult {
 
 impl RunResult {
     pub(super) fn of(parameters: &RunParameters, summary: &Summary, commit: String) -> Self {
-        let held = summary
-            .verdicts()
-            .iter()
-            .filter_map(|(name, verdict)| match verdict {
-                Verdict::Holds(count) => Some(((*name).to_owned(), *count)),
-                Verdict::Violated(_) | Verdict::GaveUp(_) | Verdict::NothingSeen => None,
-            });
+        let held = summary.verdicts().iter().filter_map(|(name, verdict)| match verdict {
+            Verdict::Holds(count) => Some(((*name).to_owned(), *count)),
+            Verdict::Violated(_) | Verdict::GaveUp(_) | Verdict::NothingSeen => None,
+        });
         let faults = parameters.nemeses.iter().map(|one| {
             let count = summary.faults().get(one.name()).copied();
             (one.name().to_owned(), count.unwrap_or_default())

@@ -52,25 +52,14 @@ enum Attempt {
 pub(super) async fn change_policy(mut client: Client, policy: Policy, pings: Pings) -> Result<()> {
     while !client.is_stopped() {
         for permitted in [false, true] {
-            change(
-                &mut client,
-                &pings,
-                Access::Policy(&policy),
-                permitted,
-                None,
-            )
-            .await?;
+            change(&mut client, &pings, Access::Policy(&policy), permitted, None).await?;
         }
     }
     Ok(())
 }
 
 pub(super) async fn change_guest(mut client: Client, guest: Guest, pings: Pings) -> Result<()> {
-    let mut order = [
-        Revocation::Expiry,
-        Revocation::Suspension,
-        Revocation::Deletion,
-    ];
+    let mut order = [Revocation::Expiry, Revocation::Suspension, Revocation::Deletion];
     order.shuffle(&mut client.random);
     for revocation in order.into_iter().cycle() {
         if client.is_stopped() {

@@ -52,11 +52,8 @@ impl Pings {
         let works = async || from.ping(&address, PING_LIMIT).await.then_some(());
         let first = wait::until("a ping is answered", FIRST_LIMIT, works).await;
         first.with_context(|| format!("connection {connection:?}"))?;
-        let pings = Self {
-            connection,
-            recorder: client.recorder.clone(),
-            progress: Arc::default(),
-        };
+        let pings =
+            Self { connection, recorder: client.recorder.clone(), progress: Arc::default() };
         pings.acknowledged(true);
         let ends = [from, to].map(Arc::clone);
         tasks.spawn(pings.clone().run(client, ends, address));

@@ -66,11 +66,7 @@ impl Issuer<'_> {
         let secret = text(&made["apiKey"])?;
         let prefix = secret.split('-').nth(2)?;
         let revoke = match self.turn % 2 {
-            0 => post(
-                "apikey.expire",
-                "/apikey/expire",
-                json!({ "prefix": prefix }),
-            ),
+            0 => post("apikey.expire", "/apikey/expire", json!({ "prefix": prefix })),
             _ => delete("apikey.delete", format!("/apikey/{prefix}")),
         };
         Some(self.issued(Proof::bearer(&secret), revoke, None))
@@ -98,11 +94,7 @@ impl Issuer<'_> {
         let user = self.new_user().await?;
         let (id, proof) = self.new_reusable_key(&user).await?;
         let revoke = match self.turn % 3 {
-            0 => post(
-                "preauthkey.expire",
-                "/preauthkey/expire",
-                json!({ "id": id }),
-            ),
+            0 => post("preauthkey.expire", "/preauthkey/expire", json!({ "id": id })),
             1 => delete("preauthkey.delete", format!("/preauthkey?id={id}")),
             _ => delete("key.delete", format!("{KEYS}/{id}")),
         };
@@ -135,9 +127,7 @@ impl Issuer<'_> {
     async fn login_link(&mut self) -> Option<Issued> {
         let user = self.new_user().await?;
         let request = self.owner.machine(&self.name).registration(json!({}));
-        let begun = self
-            .make(Change::registration("login.start", request))
-            .await?;
+        let begun = self.make(Change::registration("login.start", request)).await?;
         let (_, auth_id) = begun["AuthURL"].as_str()?.rsplit_once('/')?;
         let reject = post("auth.reject", "/auth/reject", json!({ "authId": auth_id }));
         let proofs = vec![Proof::Link(auth_id.to_owned())];
@@ -158,9 +148,7 @@ impl Issuer<'_> {
         let find = ApiRequest::get(format!("/user?name={}", self.name));
         let user = text(&self.owner.fetch(&find).await?["users"][0]["id"])?;
         let body = json!({ "userName": self.name, "externalId": self.name });
-        let made = self
-            .make(post("scim.user.create", scim::USERS, body))
-            .await?;
+        let made = self.make(post("scim.user.create", scim::USERS, body)).await?;
         let path = format!("{}/{}", scim::USERS, text(&made["id"])?);
         let set_active = |action, active: bool| {
             Change::api(action, scim::replace(&path, "active", &active.into()))
@@ -175,8 +163,7 @@ impl Issuer<'_> {
 
     async fn lock_key(&mut self) -> Option<Issued> {
         let (signer, key) = self.owner.chain.as_ref()?.key(self.turn)?;
-        self.make(Change::lock("lock.add", KeyChange::Add(key)))
-            .await?;
+        self.make(Change::lock("lock.add", KeyChange::Add(key))).await?;
         let remove = Change::lock("lock.remove", KeyChange::Remove(key));
         Some(self.issued(vec![Proof::LockKey(signer, key)], remove, None))
     }
@@ -207,18 +194,13 @@ impl Issuer<'_> {
     async fn new_oauth_client(&mut self) -> Option<(String, String)> {
         let body = json!({ "keyType": "client", "scopes": ["dns:read"] });
         let made = self.make(post("key.create", KEYS, body)).await?;
-        Some((
-            format!("{KEYS}/{}", text(&made["id"])?),
-            text(&made["key"])?,
-        ))
+        Some((format!("{KEYS}/{}", text(&made["id"])?), text(&made["key"])?))
     }
 
     /// Returns the id and the secret of a new pre-auth key. A reusable one admits ephemeral nodes.
     async fn new_key(&mut self, user: &str, reusable: bool) -> Option<(String, String)> {
         let body = json!({ "user": user, "reusable": reusable, "ephemeral": reusable, "expiration": NEVER });
-        let made = self
-            .make(post("preauthkey.create", "/preauthkey", body))
-            .await?;
+        let made = self.make(post("preauthkey.create", "/preauthkey", body)).await?;
         let key = &made["preAuthKey"];
         Some((text(&key["id"])?, text(&key["key"])?))
     }
@@ -255,9 +237,7 @@ impl Issuer<'_> {
 }
 
 async fn nodes_of(owner: &mut Owner, user: &str) -> Option<Vec<Value>> {
-    let listed = owner
-        .fetch(&ApiRequest::get(format!("/node?user={user}")))
-        .await?;
+    let listed = owner.fetch(&ApiRequest::get(format!("/node?user={user}"))).await?;
     listed["nodes"].as_array().cloned()
 }
 

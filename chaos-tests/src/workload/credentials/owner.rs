@@ -52,11 +52,7 @@ impl Change {
     }
 
     const fn new(action: &'static str, request: ChangeRequest) -> Self {
-        Self {
-            action,
-            request,
-            event: None,
-        }
+        Self { action, request, event: None }
     }
 
     /// Adds the event that webhooks get.
@@ -83,12 +79,7 @@ impl Owner {
         chain: Option<Chain>,
     ) -> Self {
         client.avoid_local_socket();
-        Self {
-            client,
-            kind,
-            chain,
-            server_key,
-        }
+        Self { client, kind, chain, server_key }
     }
 
     /// Returns a node with new keys.

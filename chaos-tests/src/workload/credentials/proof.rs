@@ -44,10 +44,7 @@ type Verdict = (Outcome, Answer);
 impl Proof {
     /// Returns a linearizable and a stale read.
     pub(super) fn bearer(secret: &str) -> Vec<Self> {
-        let read = |stale| Self::Bearer {
-            secret: secret.to_owned(),
-            stale,
-        };
+        let read = |stale| Self::Bearer { secret: secret.to_owned(), stale };
         vec![read(false), read(true)]
     }
 
@@ -77,9 +74,7 @@ impl Proof {
             Self::Bearer { secret, stale } => {
                 let query = if *stale { "?consistency=stale" } else { "" };
                 let call = ApiRequest::get(format!("/api/v2/tailnet/-/dns/preferences{query}"));
-                let sent = Api::remote(address, secret)
-                    .send_within(ANSWER_LIMIT, &call)
-                    .await;
+                let sent = Api::remote(address, secret).send_within(ANSWER_LIMIT, &call).await;
                 match judge(Request::Read, sent) {
                     (Outcome::Ok, _) if *stale => (Outcome::Ok, Answer::Stale),
                     verdict => verdict,
@@ -87,10 +82,7 @@ impl Proof {
             }
             Self::ClientSecret(secret) => {
                 let call = ApiRequest::token(secret);
-                judge(
-                    Request::Write,
-                    Api::remote(address, api_key).send(&call).await,
-                )
+                judge(Request::Write, Api::remote(address, api_key).send(&call).await)
             }
             Self::AuthKey(machine, secret) => {
                 let request = machine.registration(json!({ "Auth": { "AuthKey": secret } }));
@@ -133,9 +125,7 @@ pub(super) async fn present(
         credential: name.clone(),
         effect: Effect::Use,
         action: proof.action().to_owned(),
-        event: proof
-            .new_node(name)
-            .map(|node| format!("nodeCreated {node}")),
+        event: proof.new_node(name).map(|node| format!("nodeCreated {node}")),
     };
     let id = client.recorder.invoke(client.process, Op::Credential(step));
     let (outcome, answer) = proof.send(name, address, &client.api_key).await;

@@ -25,9 +25,7 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn check(replica: &Replica) -> Fact {
     let describe = |error| format!("backup of replica {}: {error:#}", replica.name());
-    Fact::Backup {
-        problem: compare(replica).await.err().map(describe),
-    }
+    Fact::Backup { problem: compare(replica).await.err().map(describe) }
 }
 
 /// Repeats failed requests and different digests. A violated invariant is final.

@@ -68,13 +68,8 @@ impl Webhook {
         let body = json!({ "endpointUrl": format!("http://{ADDRESS}/"), "subscriptions": events });
         let create = ApiRequest::of("POST", "/api/v2/tailnet/-/webhooks", Some(body));
         let made = request(cluster, &create).await?;
-        let id = made["endpointId"]
-            .as_str()
-            .context("the webhook has no id")?;
-        Ok(Self {
-            id: id.to_owned(),
-            endpoint,
-        })
+        let id = made["endpointId"].as_str().context("the webhook has no id")?;
+        Ok(Self { id: id.to_owned(), endpoint })
     }
 
     /// Queues a test event behind all others, and waits for it.
@@ -99,17 +94,13 @@ async fn receive(
     }
     for event in events {
         let (kind, data) = (event["type"].as_str().unwrap_or_default(), &event["data"]);
-        let name = data["deviceName"]
-            .as_str()
-            .or_else(|| data["user"].as_str());
+        let name = data["deviceName"].as_str().or_else(|| data["user"].as_str());
         let label = name.and_then(|name| name.split('.').next());
         endpoint.recorder.fact(Fact::Delivered {
             id: event["id"].as_str().unwrap_or_default().to_owned(),
             event: format!("{kind} {}", label.unwrap_or_default()),
         });
-        endpoint
-            .has_test_event
-            .fetch_or(kind == "test", Ordering::Relaxed);
+        endpoint.has_test_event.fetch_or(kind == "test", Ordering::Relaxed);
     }
     StatusCode::OK
 }

@@ -37,32 +37,20 @@ async fn grow(context: Context) -> Result<()> {
     let first_ip = replica_ip(0).to_string();
     certificate::make(context.scratch(), CONTROL_NAME)?;
     netns::add_host(CONTROL_NAME, &first_ip)?;
-    let servers = [
-        prepare(&context, 0)?,
-        prepare(&context, 1)?,
-        prepare(&context, 2)?,
-    ];
+    let servers = [prepare(&context, 0)?, prepare(&context, 1)?, prepare(&context, 2)?];
     let mut first = servers[0].start(&[])?;
     servers[0].wait_ready().await?;
     check_public_ports().await?;
-    let key = servers[0]
-        .command("preauthkeys create -u 1 --reusable")
-        .await?;
+    let key = servers[0].command("preauthkeys create -u 1 --reusable").await?;
     let url = format!("https://{CONTROL_NAME}:{CLIENT_PORT}");
     let login = (url.as_str(), &*text(&key["key"]));
-    let (a, b) = tokio::try_join!(
-        join(&context, "left", login),
-        join(&context, "right", login)
-    )?;
+    let (a, b) = tokio::try_join!(join(&context, "left", login), join(&context, "right", login))?;
     let map: Value = serde_json::from_str(&a.run("debug derp-map").await?)?;
     let as_headscale = json!({
         "Name": "999a", "RegionID": 999, "HostName": CONTROL_NAME, "IPv4": first_ip,
         "STUNPort": STUN_PORT, "DERPPort": CLIENT_PORT,
     });
-    ensure!(
-        map["Regions"]["999"]["Nodes"] == json!([as_headscale]),
-        "{map}"
-    );
+    ensure!(map["Regions"]["999"]["Nodes"] == json!([as_headscale]), "{map}");
     exchange(&context, "one replica", &a, &b).await?;
 
     for (index, server) in servers.iter().enumerate() {
@@ -85,10 +73,7 @@ async fn grow(context: Context) -> Result<()> {
     netns::move_host(CONTROL_NAME, &first_ip, &BALANCER_IP.to_string())?;
     let is_sound = async || {
         let status = servers[1].command("cluster status").await.ok()?;
-        let voters = status["members"]
-            .as_array()?
-            .iter()
-            .filter(|it| it["voter"] == true);
+        let voters = status["members"].as_array()?.iter().filter(|it| it["voter"] == true);
         (voters.count() == 3 && status["warnings"] == json!([])).then_some(())
     };
     wait::until("three voters and no warning", STEP_LIMIT, is_sound).await?;
@@ -100,10 +85,7 @@ async fn grow(context: Context) -> Result<()> {
 }
 
 async fn plain(context: Context) -> Result<()> {
-    let options = Options {
-        balanced_relays: true,
-        ..Options::default()
-    };
+    let options = Options { balanced_relays: true, ..Options::default() };
     let cluster = Cluster::start_with(&context, 3, options).await?;
     let balancer = Balancer::start(&context).await?;
     balancer.wait_checked().await?;
@@ -127,10 +109,7 @@ async fn plain(context: Context) -> Result<()> {
         let is_named = warnings.contains("`hydrascale stun`");
         (is_named == expected && !warnings.contains("relay: ")).then_some(())
     };
-    wait::until("a warning about STUN", STEP_LIMIT, async || {
-        warns(true).await
-    })
-    .await?;
+    wait::until("a warning about STUN", STEP_LIMIT, async || warns(true).await).await?;
     let _stun = start_stun(&context)?;
     wait::until("no warning", STEP_LIMIT, async || warns(false).await).await?;
     Ok(())
@@ -195,9 +174,7 @@ proxy_protocol: {{client: [{BALANCER_IP}/24], optional: true}}",
 async fn check_public_ports() -> Result<()> {
     let sockets = Command::new("ss").arg("-Hlntu").output().await?.stdout;
     let sockets = String::from_utf8(sockets)?;
-    let addresses = sockets
-        .lines()
-        .filter_map(|it| it.split_whitespace().nth(4));
+    let addresses = sockets.lines().filter_map(|it| it.split_whitespace().nth(4));
     let mut public: Vec<_> = addresses.filter(|it| !it.starts_with("127.")).collect();
     public.sort_unstable();
     let expected = [STUN_PORT, CLIENT_PORT].map(|port| format!("{}:{port}", replica_ip(0)));
@@ -222,10 +199,7 @@ async fn exchange(context: &Context, when: &str, a: &Tailscaled, b: &Tailscaled)
     let start = Instant::now();
     a.reach(b.hostname()).await?;
     b.reach(a.hostname()).await?;
-    let ping = format!(
-        "ping --c=1 --until-direct=false --timeout=1s {}",
-        b.hostname()
-    );
+    let ping = format!("ping --c=1 --until-direct=false --timeout=1s {}", b.hostname());
     a.expect(&ping, "via DERP(").await?;
     context.measured(when, format!("relayed after {:.1?}", start.elapsed()));
     Ok(())

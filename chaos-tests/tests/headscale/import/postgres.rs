@@ -36,20 +36,13 @@ impl Postgres {
         fs::create_dir(&folder)?;
         fs::write(folder.join("password"), "secret")?;
         certificate::make(&folder, "127.0.0.1")?;
-        fs::set_permissions(
-            certificate::both(&folder),
-            fs::Permissions::from_mode(0o600),
-        )?;
+        fs::set_permissions(certificate::both(&folder), fs::Permissions::from_mode(0o600))?;
         for path in [&folder, &certificate::both(&folder)] {
             chown(path, Some(USER), None)?;
         }
         let unprivileged = |name| {
             let mut command = program(name);
-            command
-                .uid(USER)
-                .gid(USER)
-                .current_dir(&folder)
-                .args(["-D", "data"]);
+            command.uid(USER).gid(USER).current_dir(&folder).args(["-D", "data"]);
             command
         };
         run(unprivileged("initdb").args([
@@ -59,29 +52,17 @@ impl Postgres {
         ]))
         .await?;
         fs::write(folder.join("data/postgresql.conf"), SETTINGS)?;
-        fs::write(
-            folder.join("data/pg_hba.conf"),
-            "hostssl all all all scram-sha-256\n",
-        )?;
-        let process = Process::start(
-            "postgres",
-            unprivileged("postgres"),
-            &folder.join("postgres.log"),
-        )?;
+        fs::write(folder.join("data/pg_hba.conf"), "hostssl all all all scram-sha-256\n")?;
+        let process =
+            Process::start("postgres", unprivileged("postgres"), &folder.join("postgres.log"))?;
         let is_ready = |line: &str| line.contains("ready to accept connections");
-        process
-            .log()
-            .wait_for("PostgreSQL is ready", Mark::START, STEP_LIMIT, is_ready)
-            .await?;
+        process.log().wait_for("PostgreSQL is ready", Mark::START, STEP_LIMIT, is_ready).await?;
         let rows = fixture
             .replace(" datetime", " timestamptz")
             .replace(" numeric", " boolean")
             .replace(" blob", " bytea");
         run(program("psql").args([URL, "-c", &rows])).await?;
-        Ok(Self {
-            folder,
-            _process: process,
-        })
+        Ok(Self { folder, _process: process })
     }
 
     pub(super) fn certificate(&self) -> PathBuf {
@@ -104,10 +85,6 @@ fn program(name: &str) -> Command {
 
 async fn run(command: &mut Command) -> Result<()> {
     let done = command.output().await?;
-    ensure!(
-        done.status.success(),
-        "{}",
-        String::from_utf8_lossy(&done.stderr)
-    );
+    ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     Ok(())
 }

@@ -65,23 +65,13 @@ impl Server {
                 .ok()?;
             (answer.status == 200).then_some(())
         };
-        wait::until("the server is ready", STEP_LIMIT, is_ready)
-            .await
-            .map(drop)
+        wait::until("the server is ready", STEP_LIMIT, is_ready).await.map(drop)
     }
 
     pub(crate) async fn command(&self, line: &str) -> Result<Value> {
         let mut command = self.program();
-        let done = command
-            .args(line.split(' '))
-            .args(["-o", "json"])
-            .output()
-            .await?;
-        ensure!(
-            done.status.success(),
-            "`{line}`: {}",
-            String::from_utf8_lossy(&done.stderr)
-        );
+        let done = command.args(line.split(' ')).args(["-o", "json"]).output().await?;
+        ensure!(done.status.success(), "`{line}`: {}", String::from_utf8_lossy(&done.stderr));
         Ok(serde_json::from_slice(&done.stdout)?)
     }
 

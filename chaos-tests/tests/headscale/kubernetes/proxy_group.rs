@@ -35,15 +35,10 @@ pub(super) async fn ingress(context: Context) -> Result<()> {
     };
     let (service, _) = wait::until("the service exists", STEP_LIMIT, look).await?;
     let definition = json!([service["name"], service["tags"], service["ports"]]);
-    ensure!(
-        definition == json!(["svc:shop", ["tag:k8s"], ["tcp:443"]]),
-        "{service}"
-    );
+    ensure!(definition == json!(["svc:shop", ["tag:k8s"], ["tcp:443"]]), "{service}");
     // The operator names the Secret for the certificate after the service.
     kubectl(&context, "get secret -n tailscale shop.tail.test").await?;
-    proxy
-        .run("serve --service=svc:shop --tcp=443 tcp://127.0.0.1:1")
-        .await?;
+    proxy.run("serve --service=svc:shop --tcp=443 tcp://127.0.0.1:1").await?;
     proxy.expect_status("service-host").await?;
 
     context.step("deleting both after the leader has died");
@@ -103,10 +98,6 @@ async fn start_proxy(context: &Context, tailnet: &Tailnet) -> Result<Tailscaled>
         "data": {"_current-profile": current, &profile: state[&profile]},
         "stringData": {"pod_uid": uid, "device_fqdn": "edge-0.tail.test."},
     });
-    kubectl(
-        context,
-        &format!("patch secret -n tailscale edge-0 -p {patch}"),
-    )
-    .await?;
+    kubectl(context, &format!("patch secret -n tailscale edge-0 -p {patch}")).await?;
     Ok(proxy)
 }

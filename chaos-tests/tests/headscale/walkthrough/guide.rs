@@ -59,15 +59,10 @@ impl Guide {
 fn parse_steps(block: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for line in block.lines().filter(|line| !line.starts_with('#')) {
-        let after_prompt = line
-            .strip_prefix("$ ")
-            .or_else(|| Some(line.split_once(":/# ")?.1));
+        let after_prompt = line.strip_prefix("$ ").or_else(|| Some(line.split_once(":/# ")?.1));
         let command = after_prompt.unwrap_or(line);
         if PROGRAMS.iter().any(|name| command.starts_with(name)) {
-            steps.push(Step {
-                line: command.to_owned(),
-                output: String::new(),
-            });
+            steps.push(Step { line: command.to_owned(), output: String::new() });
         } else if let Some(step) = steps.last_mut().filter(|_| !line.is_empty()) {
             step.output += &format!("{line}\n");
         }

@@ -65,10 +65,7 @@ impl Site {
             clients,
             ids,
             signer: None,
-            case: Case {
-                devices: Default::default(),
-                ..Case::plain()
-            },
+            case: Case { devices: Default::default(), ..Case::plain() },
             _hosts: hosts,
         })
     }
@@ -83,14 +80,8 @@ impl Site {
         }
         for (index, user) in USERS.into_iter().enumerate() {
             if case.suspended[index] != self.case.suspended[index] {
-                let verb = if case.suspended[index] {
-                    "suspend"
-                } else {
-                    "restore"
-                };
-                self.tailnet
-                    .administer(&format!("users {verb} {user}"))
-                    .await?;
+                let verb = if case.suspended[index] { "suspend" } else { "restore" };
+                self.tailnet.administer(&format!("users {verb} {user}")).await?;
             }
         }
         for (index, new) in case.devices.iter().enumerate() {
@@ -143,13 +134,8 @@ impl Site {
     async fn enable_lock(&mut self) -> Result<()> {
         let mut options = self.tailnet.client("signer");
         options.auth_key = self.tailnet.cluster.create_auth_key("carol").await?;
-        self.tailnet
-            .administer("users role set carol admin")
-            .await?;
-        let signer = self
-            .tailnet
-            .join_with(Program::Tailscale, &options, "")
-            .await?;
+        self.tailnet.administer("users role set carol admin").await?;
+        let signer = self.tailnet.join_with(Program::Tailscale, &options, "").await?;
         lock::init(&signer, &[&signer]).await?;
         for client in &self.clients {
             client.expect("lock status", lock::SIGNED).await?;
@@ -184,11 +170,7 @@ impl Site {
             self.rest.ok("POST", &path, body).await?;
         }
         if new.expired != old.expired {
-            let time = if new.expired {
-                ""
-            } else {
-                " -e 2099-01-01T00:00:00Z"
-            };
+            let time = if new.expired { "" } else { " -e 2099-01-01T00:00:00Z" };
             let expire = format!("nodes expire -i {id}{time}");
             self.tailnet.administer(&expire).await?;
         }
@@ -262,9 +244,7 @@ async fn set_preference(client: &Tailscaled, name: &str, value: Value) -> Result
     let mask = format!("{name}Set");
     let body = json!({name: value, mask: true}).to_string();
     let api = client.local_api();
-    api.call(Method::PATCH, "prefs", &body, LIMIT)
-        .await
-        .map(drop)
+    api.call(Method::PATCH, "prefs", &body, LIMIT).await.map(drop)
 }
 
 /// Listens at the IPv4 addresses behind routers, to which `user` has no route of its own.
@@ -272,9 +252,7 @@ async fn start_hosts(user: u32) -> Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     for address in ADDRESSES.into_iter().filter(|it| !it.contains(':')) {
         ip(&format!("route add local {address} dev lo"))?;
-        ip(&format!(
-            "rule add pref 10 uidrange {user}-{user} to {address} unreachable"
-        ))?;
+        ip(&format!("rule add pref 10 uidrange {user}-{user} to {address} unreachable"))?;
         for port in [web::PORT, web::SECOND_PORT] {
             listeners.push(TcpListener::bind((address, port)).await?);
         }

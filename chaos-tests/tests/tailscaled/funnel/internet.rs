@@ -26,23 +26,16 @@ impl Internet {
         command.args(["--net", "sleep", "infinity"]);
         let holder = Process::start("internet", command, &context.scratch().join("internet.log"))?;
         let (pid, own) = (holder.pid(), fs::read_link("/proc/self/ns/net")?);
-        let look = async || {
-            fs::read_link(format!("/proc/{pid}/ns/net"))
-                .ok()
-                .filter(|it| *it != own)
-        };
+        let look =
+            async || fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|it| *it != own);
         wait::until("the namespace exists", START_LIMIT, look).await?;
-        netns::ip(&format!(
-            "link add public up type veth peer name eth0 netns {pid}"
-        ))?;
+        netns::ip(&format!("link add public up type veth peer name eth0 netns {pid}"))?;
         for ip in INGRESS_IPS {
             netns::ip(&format!("addr add {ip}/24 dev public"))?;
         }
         let trusted = certificate::certificate(context.scratch());
         let internet = Self { holder, trusted };
-        internet
-            .run(&format!("ip addr add {CLIENT_IP}/24 dev eth0"))
-            .await?;
+        internet.run(&format!("ip addr add {CLIENT_IP}/24 dev eth0")).await?;
         internet.run("ip link set eth0 up").await?;
         Ok(internet)
     }

@@ -78,12 +78,7 @@ async fn disco_key(site: &Site, id: &str) -> Result<Value> {
 }
 
 async fn get(site: &Site, path: &str) -> Result<String> {
-    let (_, replica) = site
-        .tailnet
-        .cluster
-        .running()
-        .next()
-        .context("no replica")?;
+    let (_, replica) = site.tailnet.cluster.running().next().context("no replica")?;
     let answer = http::get_local(&replica.socket(), &format!("/api/v1/{path}"), LIMIT).await?;
     Ok(answer.body)
 }

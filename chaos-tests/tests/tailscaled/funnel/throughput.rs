@@ -20,16 +20,13 @@ const BUFFER_BYTES: usize = 64 * 1024;
 
 pub(crate) async fn compare(context: Context) -> Result<()> {
     let mut site = Site::start(&context).await?;
-    let ingress = site
-        .ingress(0, "--source-rate 100000 --node-rate 100000")
-        .await?;
+    let ingress = site.ingress(0, "--source-rate 100000 --node-rate 100000").await?;
     site.publish("443").await?;
     let [funnel_ip, forwarder_ip] = INGRESS_IPS;
     site.expect_page(funnel_ip, 443).await?;
     let node_ip = site.web.run("ip -4").await?.trim().to_owned();
     let listener = TcpListener::bind((forwarder_ip, 443)).await?;
-    site.tasks
-        .spawn(forward(listener, ingress.node.local_api(), node_ip));
+    site.tasks.spawn(forward(listener, ingress.node.local_api(), node_ip));
 
     let ordinary = json!({"tagOwners": {"tag:ingress": []}});
     let mut rates = [Vec::new(), Vec::new()];
@@ -38,19 +35,11 @@ pub(crate) async fn compare(context: Context) -> Result<()> {
         for ((ip, policy), rates) in variants.into_iter().zip(&mut rates) {
             site.tailnet.set_policy(policy).await?;
             let url = format!("--http1.1 -o /dev/null --resolve {NAME}:443:{ip} https://{NAME}");
-            let works = async || {
-                site.internet
-                    .curl(&format!("--max-time 2 {url}/"))
-                    .await
-                    .ok()
-            };
+            let works = async || site.internet.curl(&format!("--max-time 2 {url}/")).await.ok();
             wait::until("the page is reachable", LIMIT, works).await?;
             // This succeeds once the path is direct.
             ingress.node.expect("ping --c=1 web", "pong").await?;
-            let rate = site
-                .internet
-                .curl(&format!("-w %{{speed_download}} {url}/large"))
-                .await?;
+            let rate = site.internet.curl(&format!("-w %{{speed_download}} {url}/large")).await?;
             rates.push(rate.parse::<f64>()? * 8e-6);
         }
     }
@@ -66,10 +55,7 @@ pub(crate) async fn compare(context: Context) -> Result<()> {
     });
     let ratio = funnel / forwarder;
     context.measured("ratio of the medians", format!("{ratio:.2}"));
-    ensure!(
-        ratio >= RATIO_MIN,
-        "the ingress has {ratio:.2} times the throughput of the forwarder"
-    );
+    ensure!(ratio >= RATIO_MIN, "the ingress has {ratio:.2} times the throughput of the forwarder");
     Ok(())
 }
 

@@ -37,10 +37,8 @@ impl Host {
     fn step_with(&mut self, voters: usize, offsets: &[i64], times: &[(i64, u64)]) -> i64 {
         self.passed_ms += 1000;
         let (real_ms, now) = (START_MS + self.passed_ms, self.now());
-        let time = |(offset, epoch): &(i64, u64)| ReplicatedTime {
-            ms: real_ms + offset,
-            epoch: *epoch,
-        };
+        let time =
+            |(offset, epoch): &(i64, u64)| ReplicatedTime { ms: real_ms + offset, epoch: *epoch };
         let evidence = Evidence {
             voters,
             clocks: offsets.iter().map(|offset| real_ms + offset).collect(),
@@ -182,16 +180,8 @@ const GAP: Duration = Duration::from_millis(GAP_MS.unsigned_abs());
 fn a_leap_of_the_monotonic_clock_does_not_move_the_time() {
     assert_eq!(steps_after_gap(1, &[0]), (0, 0));
     assert_eq!(steps_after_gap(3, &[0, 0, 0]), (0, 0));
-    assert_eq!(
-        steps_after_gap(3, &[GAP_MS, 0, 0]),
-        (0, 0),
-        "both clocks of a host"
-    );
-    assert_eq!(
-        steps_after_gap(3, &[GAP_MS, 0]),
-        (0, 0),
-        "and a voter is down"
-    );
+    assert_eq!(steps_after_gap(3, &[GAP_MS, 0, 0]), (0, 0), "both clocks of a host");
+    assert_eq!(steps_after_gap(3, &[GAP_MS, 0]), (0, 0), "and a voter is down");
 }
 
 #[test]

@@ -63,32 +63,16 @@ proptest! {
 
 #[test]
 fn a_row_under_another_key_or_without_checksum_is_refused() {
-    let entry = Entry {
-        log_id: log_id(1, 1, 7),
-        payload: EntryPayload::Blank,
-    };
+    let entry = Entry { log_id: log_id(1, 1, 7), payload: EntryPayload::Blank };
     let row = encode_row(&entry);
-    assert!(matches!(
-        decode_row(8, &row),
-        Err(CodecError::WrongIndex { key: 8, row: 7 })
-    ));
-    assert!(matches!(
-        decode_row(7, &row.slice(..3)),
-        Err(CodecError::ShortRow(3))
-    ));
+    assert!(matches!(decode_row(8, &row), Err(CodecError::WrongIndex { key: 8, row: 7 })));
+    assert!(matches!(decode_row(7, &row.slice(..3)), Err(CodecError::ShortRow(3))));
 }
 
 #[test]
 fn a_payload_of_a_newer_version_is_an_error_not_a_blank() {
-    let log_id = Some(pb::LogId {
-        term: 1,
-        replica_id: 1,
-        index: 5,
-    });
-    let unknown = pb::Entry {
-        log_id,
-        payload: None,
-    };
+    let log_id = Some(pb::LogId { term: 1, replica_id: 1, index: 5 });
+    let unknown = pb::Entry { log_id, payload: None };
     let error = entry_from_proto(unknown).unwrap_err();
     assert!(matches!(error, CodecError::UnknownPayload { index: 5 }));
     let missing = entry_from_proto(pb::Entry::default());
@@ -97,17 +81,9 @@ fn a_payload_of_a_newer_version_is_an_error_not_a_blank() {
 
 #[test]
 fn a_voter_that_is_no_member_is_refused() {
-    let configs = vec![pb::VoterSet {
-        replica_ids: vec![1],
-    }];
-    let membership = pb::Membership {
-        configs,
-        members: Vec::new(),
-    };
-    let stored = pb::StoredMembership {
-        log_id: None,
-        membership: Some(membership),
-    };
+    let configs = vec![pb::VoterSet { replica_ids: vec![1] }];
+    let membership = pb::Membership { configs, members: Vec::new() };
+    let stored = pb::StoredMembership { log_id: None, membership: Some(membership) };
     let error = stored_membership_from_proto(stored).unwrap_err();
     assert!(matches!(error, CodecError::Membership(_)));
 }
@@ -133,14 +109,9 @@ fn a_rows_bytes_are_pinned() {
         lowest_unacked: 5,
         body,
     };
-    let entry = Entry {
-        log_id: log_id(2, 3, 300),
-        payload: EntryPayload::Normal(Command(proposal)),
-    };
-    let hex: String = encode_row(&entry)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let entry =
+        Entry { log_id: log_id(2, 3, 300), payload: EntryPayload::Normal(Command(proposal)) };
+    let hex: String = encode_row(&entry).iter().map(|byte| format!("{byte:02x}")).collect();
     let expected = concat!(
         "0a070802100318ac02", // log_id { term 2, replica_id 3, index 300 }
         "1a1e",               // proposal
@@ -170,10 +141,8 @@ fn vote() -> impl Strategy<Value = Vote> {
 fn membership() -> impl Strategy<Value = Membership> {
     let members = btree_map(any::<u64>(), ("[a-z]{0,8}", "[a-z:0-9]{0,8}"), 1..6);
     (members, vec(vec(any::<prop::sample::Index>(), 1..4), 1..3)).prop_map(|(members, configs)| {
-        let members: BTreeMap<u64, Member> = members
-            .into_iter()
-            .map(|(id, (name, addr))| (id, Member { name, addr }))
-            .collect();
+        let members: BTreeMap<u64, Member> =
+            members.into_iter().map(|(id, (name, addr))| (id, Member { name, addr })).collect();
         let ids: Vec<u64> = members.keys().copied().collect();
         let pick = |set: Vec<prop::sample::Index>| -> BTreeSet<u64> {
             set.into_iter().map(|index| *index.get(&ids)).collect()

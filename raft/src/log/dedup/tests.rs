@@ -40,9 +40,7 @@ impl Model {
         self.lowest.retain(|client, _| !forgotten(client));
         self.used.insert(step.client, now);
         let lowest = self.lowest.entry(step.client).or_default();
-        *lowest = (*lowest)
-            .max(step.lowest)
-            .max((step.seq + 1).saturating_sub(WINDOW));
+        *lowest = (*lowest).max(step.lowest).max((step.seq + 1).saturating_sub(WINDOW));
         if step.seq < *lowest {
             return DedupDecision::Stale;
         }
@@ -130,16 +128,10 @@ fn rows_that_do_not_belong_are_refused() {
     let mut dedup = Dedup::default();
     let short = (Bytes::from_static(b"short"), Bytes::new());
     assert!(matches!(dedup.load_row(short), Err(DedupError::Key(5))));
-    let orphan = (
-        [id(1).as_slice(), &7_u64.to_be_bytes()].concat().into(),
-        Bytes::new(),
-    );
+    let orphan = ([id(1).as_slice(), &7_u64.to_be_bytes()].concat().into(), Bytes::new());
     assert!(matches!(dedup.load_row(orphan), Err(DedupError::Orphan(7))));
     let damaged = (id(1).to_vec().into(), Bytes::from_static(b"\xff"));
-    assert!(matches!(
-        dedup.load_row(damaged),
-        Err(DedupError::Client(_))
-    ));
+    assert!(matches!(dedup.load_row(damaged), Err(DedupError::Client(_))));
 }
 
 #[test]
@@ -181,10 +173,7 @@ fn a_jump_of_time_removes_no_proposer() {
     let mut dedup = Dedup::default();
     let mut batch = WriteBatch::new();
     let client = [7; 16];
-    assert_eq!(
-        dedup.admit(1_000, client, 1, 1, &mut batch),
-        DedupDecision::Execute
-    );
+    assert_eq!(dedup.admit(1_000, client, 1, 1, &mut batch), DedupDecision::Execute);
     dedup.record(client, 1, Bytes::from_static(b"done"), &mut batch);
     let leap = 2 * UNUSED_MS;
     dedup.leap(leap);
@@ -208,8 +197,5 @@ fn a_proposer_is_not_forgotten_by_its_own_command() {
     dedup.expire(late, Some(own), &mut batch);
     let done = DedupDecision::Stored(Bytes::from_static(b"done"));
     assert_eq!(dedup.admit(late, own, 1, 1, &mut batch), done);
-    assert_eq!(
-        dedup.admit(late, other, 1, 1, &mut batch),
-        DedupDecision::Execute
-    );
+    assert_eq!(dedup.admit(late, other, 1, 1, &mut batch), DedupDecision::Execute);
 }

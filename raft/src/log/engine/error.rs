@@ -21,10 +21,7 @@ pub(crate) struct EngineError {
 impl EngineError {
     /// Creates the error of the operation `step` with its cause.
     pub(crate) fn new(step: &'static str, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self {
-            step,
-            source: source.into(),
-        }
+        Self { step, source: source.into() }
     }
 
     /// Returns true if another process has the database open.

@@ -123,10 +123,7 @@ impl Engine for FaultEngine {
     }
 
     fn view(&self) -> Box<dyn Read + '_> {
-        assert!(
-            !self.panic_in_views.load(Ordering::SeqCst),
-            "injected panic"
-        );
+        assert!(!self.panic_in_views.load(Ordering::SeqCst), "injected panic");
         self.inner.view()
     }
 

@@ -106,12 +106,7 @@ pub(super) fn write_ahead_logs(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>>
 
 /// Only regular files with a name such as `000027.log` count, so that no other file is ever cut.
 fn log_number(entry: &DirEntry) -> Option<u64> {
-    let number = entry
-        .file_name()
-        .to_str()?
-        .strip_suffix(".log")?
-        .parse()
-        .ok();
+    let number = entry.file_name().to_str()?.strip_suffix(".log")?.parse().ok();
     number.filter(|_| entry.file_type().is_ok_and(|kind| kind.is_file()))
 }
 
@@ -151,10 +146,7 @@ impl Drop for CutCopy {
 /// RocksDB takes its own lock too late for the check, and not at all to read.
 pub(super) fn lock(folder: &Path) -> Result<File, EngineError> {
     const STEP: &str = "lock the database";
-    let file = File::options()
-        .append(true)
-        .create(true)
-        .open(folder.join(FILE));
+    let file = File::options().append(true).create(true).open(folder.join(FILE));
     let file = file.map_err(|error| EngineError::new(STEP, error))?;
     file.try_lock().map_err(|error| match error {
         TryLockError::Error(error) => EngineError::new(STEP, error),

@@ -43,12 +43,7 @@ impl RocksEngine {
         let db = Db::open_cf_descriptors(&database_options(), path, tables)
             .map_err(|error| EngineError::new("open the database", error))?;
         synced.check(db.latest_sequence_number())?;
-        Ok(Self {
-            db,
-            synced,
-            lock,
-            log_end: Mutex::new(log_end(path)?),
-        })
+        Ok(Self { db, synced, lock, log_end: Mutex::new(log_end(path)?) })
     }
 
     /// Passes `tables` of the database in `path` to `read`, unless it has lost synced writes.
@@ -118,10 +113,7 @@ fn log_end(path: &Path) -> Result<Option<(u64, u64)>, EngineError> {
     let Some((number, log)) = logs.into_iter().max() else {
         return Ok(None);
     };
-    Ok(Some((
-        number,
-        fs::metadata(log).map_err(framing::failed)?.len(),
-    )))
+    Ok(Some((number, fs::metadata(log).map_err(framing::failed)?.len())))
 }
 
 /// Makes the next reads of the files in a folder come from the disk. A failure only weakens a check.
@@ -136,24 +128,18 @@ fn evict_from_page_cache(path: &Path) {
 }
 
 fn column_family(db: &Db, table: Table) -> &ColumnFamily {
-    db.cf_handle(table.name())
-        .expect("every table in use is opened with the database")
+    db.cf_handle(table.name()).expect("every table in use is opened with the database")
 }
 
 impl Read for Db {
     fn value(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let value = self.get_cf_opt(column_family(self, table), key, &ReadOptions::default());
-        Ok(value
-            .map_err(|error| EngineError::new("read a row", error))?
-            .map(Bytes::from))
+        Ok(value.map_err(|error| EngineError::new("read a row", error))?.map(Bytes::from))
     }
 
     fn rows(&self, table: Table, range: KeyRange) -> Rows<'_> {
         let options = read_options(&range);
-        rows(
-            self.raw_iterator_cf_opt(column_family(self, table), options),
-            &range,
-        )
+        rows(self.raw_iterator_cf_opt(column_family(self, table), options), &range)
     }
 
     fn last(&self, table: Table, range: KeyRange) -> Result<Option<KeyValue>, EngineError> {
@@ -190,16 +176,12 @@ impl Engine for RocksEngine {
         }
         let mut options = WriteOptions::default();
         options.set_sync(false);
-        self.db
-            .write_opt(native, &options)
-            .map_err(|error| EngineError::new("write", error))
+        self.db.write_opt(native, &options).map_err(|error| EngineError::new("write", error))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
         let written = self.db.latest_sequence_number();
-        self.db
-            .flush_wal(true)
-            .map_err(|error| EngineError::new("sync", error))?;
+        self.db.flush_wal(true).map_err(|error| EngineError::new("sync", error))?;
         self.synced.note(written)
     }
 
@@ -212,10 +194,7 @@ impl Engine for RocksEngine {
     }
 
     fn view(&self) -> Box<dyn Read + '_> {
-        Box::new(RocksView {
-            engine: self,
-            snapshot: self.db.snapshot(),
-        })
+        Box::new(RocksView { engine: self, snapshot: self.db.snapshot() })
     }
 
     fn close(&self) -> Result<(), EngineError> {
@@ -267,26 +246,17 @@ struct RocksView<'a> {
 impl Read for RocksView<'_> {
     fn value(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let value = self.snapshot.get_cf(self.engine.table(table), key);
-        Ok(value
-            .map_err(|error| EngineError::new("read a row", error))?
-            .map(Bytes::from))
+        Ok(value.map_err(|error| EngineError::new("read a row", error))?.map(Bytes::from))
     }
 
     fn rows(&self, table: Table, range: KeyRange) -> Rows<'_> {
         let options = read_options(&range);
-        rows(
-            self.snapshot
-                .raw_iterator_cf_opt(self.engine.table(table), options),
-            &range,
-        )
+        rows(self.snapshot.raw_iterator_cf_opt(self.engine.table(table), options), &range)
     }
 
     fn last(&self, table: Table, range: KeyRange) -> Result<Option<KeyValue>, EngineError> {
         let options = read_options(&range);
-        last(
-            self.snapshot
-                .raw_iterator_cf_opt(self.engine.table(table), options),
-        )
+        last(self.snapshot.raw_iterator_cf_opt(self.engine.table(table), options))
     }
 }
 
@@ -339,14 +309,9 @@ fn current<D: DBAccess>(
     native: &DBRawIteratorWithThreadMode<'_, D>,
 ) -> Result<Option<KeyValue>, EngineError> {
     if let Some((key, value)) = native.item() {
-        return Ok(Some((
-            Bytes::copy_from_slice(key),
-            Bytes::copy_from_slice(value),
-        )));
+        return Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))));
     }
-    native
-        .status()
-        .map_err(|error| EngineError::new("iterate", error))?;
+    native.status().map_err(|error| EngineError::new("iterate", error))?;
     Ok(None)
 }
 

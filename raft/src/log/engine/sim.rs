@@ -47,9 +47,7 @@ impl SimEngine {
             synced: state.synced + kept.min(state.pending.len()) as u64,
             pending: Vec::new(),
         };
-        Self {
-            state: Mutex::new(state),
-        }
+        Self { state: Mutex::new(state) }
     }
 }
 
@@ -59,11 +57,7 @@ impl Read for SimEngine {
     }
 
     fn rows(&self, table: Table, range: KeyRange) -> Rows<'_> {
-        Box::new(
-            select(&self.state.lock().live, table, &range)
-                .into_iter()
-                .map(Ok),
-        )
+        Box::new(select(&self.state.lock().live, table, &range).into_iter().map(Ok))
     }
 
     fn last(&self, table: Table, range: KeyRange) -> Result<Option<KeyValue>, EngineError> {
@@ -82,12 +76,7 @@ impl Engine for SimEngine {
 
     fn sync(&self) -> Result<(), EngineError> {
         let mut state = self.state.lock();
-        let State {
-            durable,
-            pending,
-            synced,
-            ..
-        } = &mut *state;
+        let State { durable, pending, synced, .. } = &mut *state;
         *synced += pending.len() as u64;
         for batch in pending.drain(..) {
             apply(durable, &batch);
@@ -133,19 +122,13 @@ fn apply(tables: &mut Tables, writes: &[Write]) {
     for write in writes {
         match write {
             Write::Put(table, key, value) => {
-                tables
-                    .entry(*table)
-                    .or_default()
-                    .insert(key.clone(), value.clone());
+                tables.entry(*table).or_default().insert(key.clone(), value.clone());
             }
             Write::Delete(table, key) => {
                 tables.entry(*table).or_default().remove(key);
             }
             Write::DeleteRange(table, lower, upper) => {
-                tables
-                    .entry(*table)
-                    .or_default()
-                    .retain(|key, _| key < lower || key >= upper);
+                tables.entry(*table).or_default().retain(|key, _| key < lower || key >= upper);
             }
         }
     }
@@ -159,17 +142,10 @@ fn select(tables: &Tables, table: Table, range: &KeyRange) -> Vec<KeyValue> {
     let Some(rows) = tables.get(&table) else {
         return Vec::new();
     };
-    if range
-        .upper
-        .as_ref()
-        .is_some_and(|upper| *upper <= range.lower)
-    {
+    if range.upper.as_ref().is_some_and(|upper| *upper <= range.lower) {
         return Vec::new();
     }
-    let upper = range
-        .upper
-        .as_deref()
-        .map_or(Bound::Unbounded, Bound::Excluded);
+    let upper = range.upper.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
     rows.range::<[u8], _>((Bound::Included(range.lower.as_slice()), upper))
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect()

@@ -45,11 +45,7 @@ impl SyncedMark {
         }
         let is_blank = text == [0; BYTES];
         let noted = AtomicU64::new(if is_blank { 0 } else { decode(text)? });
-        Ok(Self {
-            file,
-            noted,
-            is_blank,
-        })
+        Ok(Self { file, noted, is_blank })
     }
 
     /// Returns true if the file had no number when it was opened.
@@ -70,10 +66,7 @@ impl SyncedMark {
     /// Returns an error if the database ends before the newest synced write.
     pub(crate) fn check(&self, found: u64) -> Result<(), EngineError> {
         if found < self.newest() {
-            let damage = Damage::Short {
-                found,
-                synced: self.newest(),
-            };
+            let damage = Damage::Short { found, synced: self.newest() };
             return Err(EngineError::new("check the synced mark", damage));
         }
         Ok(())

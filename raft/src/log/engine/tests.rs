@@ -15,12 +15,7 @@ fn rows_come_in_key_order_within_their_bounds() {
         assert_eq!(keys(engine, range(b"c", Some(b"c"))), [""; 0]);
         assert_eq!(keys(engine, range(b"e", None)), [""; 0]);
         assert_eq!(engine.rows(Table::Dedup, KeyRange::all()).count(), 0);
-        let last = |range| {
-            engine
-                .last(Table::State, range)
-                .unwrap()
-                .map(|row| text(&row))
-        };
+        let last = |range| engine.last(Table::State, range).unwrap().map(|row| text(&row));
         assert_eq!(last(KeyRange::all()).as_deref(), Some("d"));
         assert_eq!(last(range(b"a", Some(b"c"))).as_deref(), Some("b"));
         assert_eq!(last(range(b"x", None)), None);
@@ -33,11 +28,7 @@ fn a_batch_takes_effect_in_its_order() {
         write(engine, &[b"a", b"b", b"c", b"d"]);
         let mut batch = WriteBatch::new();
         batch.delete_range(Table::State, Bytes::new(), Bytes::from_static(b"c"));
-        batch.put(
-            Table::State,
-            Bytes::from_static(b"b"),
-            Bytes::from_static(b"again"),
-        );
+        batch.put(Table::State, Bytes::from_static(b"b"), Bytes::from_static(b"again"));
         batch.delete(Table::State, Bytes::from_static(b"d"));
         batch.delete(Table::State, Bytes::from_static(b"absent"));
         assert_eq!(batch.bytes(), 1 + 5 + 1 + 6);
@@ -80,10 +71,7 @@ fn a_crash_keeps_a_prefix_of_the_unsynced_batches() {
     assert_eq!(engine.unsynced(), 3);
     assert_eq!(keys(&engine.crash(0), KeyRange::all()), ["a"]);
     assert_eq!(keys(&engine.crash(2), KeyRange::all()), ["a", "b", "c"]);
-    assert_eq!(
-        keys(&engine.crash(9), KeyRange::all()),
-        ["a", "b", "c", "d"]
-    );
+    assert_eq!(keys(&engine.crash(9), KeyRange::all()), ["a", "b", "c", "d"]);
 }
 
 #[test]
@@ -113,17 +101,11 @@ fn write(engine: &dyn Engine, keys: &[&[u8]]) {
 }
 
 fn range(lower: &[u8], upper: Option<&[u8]>) -> KeyRange {
-    KeyRange {
-        lower: lower.to_vec(),
-        upper: upper.map(<[u8]>::to_vec),
-    }
+    KeyRange { lower: lower.to_vec(), upper: upper.map(<[u8]>::to_vec) }
 }
 
 fn keys(engine: &(impl Read + ?Sized), range: KeyRange) -> Vec<String> {
-    engine
-        .rows(Table::State, range)
-        .map(|row| text(&row.unwrap()))
-        .collect()
+    engine.rows(Table::State, range).map(|row| text(&row.unwrap())).collect()
 }
 
 fn text((key, _): &KeyValue) -> String {

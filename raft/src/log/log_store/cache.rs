@@ -14,21 +14,14 @@ pub(crate) struct EntryCache {
 impl EntryCache {
     /// Creates a cache for up to `bytes_max` bytes of encoded entries.
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self {
-            entries: VecDeque::new(),
-            bytes: 0,
-            bytes_max,
-        }
+        Self { entries: VecDeque::new(), bytes: 0, bytes_max }
     }
 
     /// Adds the log's new last entry of `bytes` encoded bytes, and removes the oldest entries if
     /// the cache is full.
     pub(crate) fn push(&mut self, entry: Entry, bytes: usize) {
         let index = entry.log_id.index();
-        if self
-            .last_index()
-            .is_some_and(|last| last.checked_add(1) != Some(index))
-        {
+        if self.last_index().is_some_and(|last| last.checked_add(1) != Some(index)) {
             self.entries.clear();
             self.bytes = 0;
         }

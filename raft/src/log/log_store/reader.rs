@@ -141,11 +141,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         let changed = move || {
             let vote = *vote.lock();
             let same = vote.is_some_and(|vote| vote.leader_id == leader && vote.committed);
-            if same {
-                None
-            } else {
-                Some(LeaderChanged::new(leader, vote))
-            }
+            if same { None } else { Some(LeaderChanged::new(leader, vote)) }
         };
         if let Some(error) = changed() {
             return stream::iter([Err(LeaderBoundedStreamError::from(error))]).boxed();
@@ -234,18 +230,12 @@ fn missing_entry(index: u64) -> io::Error {
 
 /// Returns the key range of the indices from `start` to `end` (excluded).
 pub(super) fn range(start: u64, end: u64) -> KeyRange {
-    KeyRange {
-        lower: start.to_be_bytes().to_vec(),
-        upper: Some(end.to_be_bytes().to_vec()),
-    }
+    KeyRange { lower: start.to_be_bytes().to_vec(), upper: Some(end.to_be_bytes().to_vec()) }
 }
 
 /// Returns the key range of all indices from `start`.
 pub(super) fn range_from(start: u64) -> KeyRange {
-    KeyRange {
-        lower: start.to_be_bytes().to_vec(),
-        upper: None,
-    }
+    KeyRange { lower: start.to_be_bytes().to_vec(), upper: None }
 }
 
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, Option<u64>) {
@@ -272,10 +262,7 @@ pub(crate) fn log_behind(
     after: Option<LogId>,
 ) -> impl Iterator<Item = Result<Entry, MetaError>> + '_ {
     let first = after.map_or(0, |id| id.index().saturating_add(1));
-    let range = KeyRange {
-        lower: codec::log_key(first).to_vec(),
-        upper: None,
-    };
+    let range = KeyRange { lower: codec::log_key(first).to_vec(), upper: None };
     let entry = |row: Result<KeyValue, EngineError>| -> Result<Entry, MetaError> {
         let (key, row) = row?;
         Ok(codec::decode_row(codec::log_index(&key)?, &row)?)

@@ -70,18 +70,12 @@ impl SyncThread {
         if let Some(world) = crate::world::current() {
             tokio::spawn(simulated(world, engine, fatal, queued));
             let queue = SyncQueue { waiters };
-            return Ok(Self {
-                queue,
-                thread: None,
-            });
+            return Ok(Self { queue, thread: None });
         }
         let thread = thread::Builder::new()
             .name("raft-log-sync".to_owned())
             .spawn(move || run(&*engine, &fatal, &counters, queued))?;
-        Ok(Self {
-            queue: SyncQueue { waiters },
-            thread: Some(thread),
-        })
+        Ok(Self { queue: SyncQueue { waiters }, thread: Some(thread) })
     }
 
     /// Returns the queue of the thread.
@@ -109,11 +103,7 @@ impl Drop for SyncThread {
     /// Waits for the thread, so that the database is closed when its last reference is dropped.
     fn drop(&mut self) {
         self.end();
-        if self
-            .thread
-            .take()
-            .is_some_and(|thread| thread.join().is_err())
-        {
+        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
             tracing::error!("log sync thread panicked");
         }
     }

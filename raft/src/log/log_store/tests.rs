@@ -21,22 +21,13 @@ fn the_cache_keeps_the_newest_entries_within_its_bytes() {
         cache.push(blank(1, index), 20);
     }
     assert_eq!(cache.range(9, None, usize::MAX), None);
-    assert_eq!(
-        indices(&cache.range(10, None, usize::MAX).unwrap()),
-        [10, 11, 12, 13, 14]
-    );
-    assert_eq!(
-        indices(&cache.range(11, Some(13), usize::MAX).unwrap()),
-        [11, 12]
-    );
+    assert_eq!(indices(&cache.range(10, None, usize::MAX).unwrap()), [10, 11, 12, 13, 14]);
+    assert_eq!(indices(&cache.range(11, Some(13), usize::MAX).unwrap()), [11, 12]);
     assert_eq!(indices(&cache.range(10, None, 50).unwrap()), [10, 11]);
     assert_eq!(indices(&cache.range(10, None, 1).unwrap()), [10]);
     assert_eq!(indices(&cache.range(15, None, 50).unwrap()), [0; 0]);
     cache.truncate(13);
-    assert_eq!(
-        indices(&cache.range(10, None, usize::MAX).unwrap()),
-        [10, 11, 12]
-    );
+    assert_eq!(indices(&cache.range(10, None, usize::MAX).unwrap()), [10, 11, 12]);
     cache.purge(10);
     assert_eq!(cache.range(10, None, usize::MAX), None);
     cache.push(blank(1, 20), 20);
@@ -54,16 +45,10 @@ async fn reads_give_the_same_from_memory_and_from_disk() {
         let mut reader = opened.log.get_log_reader().await;
         let from_memory = reader.try_get_log_entries(3..30).await.unwrap();
         opened.log.reader.tail().lock().cache = EntryCache::new(0);
-        assert_eq!(
-            reader.try_get_log_entries(3..30).await.unwrap(),
-            from_memory
-        );
+        assert_eq!(reader.try_get_log_entries(3..30).await.unwrap(), from_memory);
         assert_eq!(from_memory, entries[2..29]);
         assert_eq!(reader.try_get_log_entries(..).await.unwrap(), entries);
-        assert_eq!(
-            reader.try_get_log_entries(39..=99).await.unwrap(),
-            entries[38..]
-        );
+        assert_eq!(reader.try_get_log_entries(39..=99).await.unwrap(), entries[38..]);
     }
 }
 
@@ -71,9 +56,7 @@ async fn reads_give_the_same_from_memory_and_from_disk() {
 async fn a_limited_read_is_bounded_by_bytes_and_never_empty() {
     let (_dir, mut opened) = sim();
     let big = vec![b'x'; 400 << 10];
-    let entries = (1..=8)
-        .map(|index| proposal(index, 0, b"", 0, 0, &big))
-        .collect();
+    let entries = (1..=8).map(|index| proposal(index, 0, b"", 0, 0, &big)).collect();
     opened.append(entries).await.unwrap();
     let mut reader = opened.log.get_log_reader().await;
     for cached in [true, false] {
@@ -87,30 +70,18 @@ async fn a_limited_read_is_bounded_by_bytes_and_never_empty() {
         assert_eq!(indices(&streamed), [2, 3, 4, 5, 6, 7]);
     }
     let huge = vec![b'x'; 3 << 20];
-    opened
-        .append(vec![proposal(9, 0, b"", 0, 0, &huge)])
-        .await
-        .unwrap();
-    assert_eq!(
-        indices(&reader.limited_get_log_entries(9, 10).await.unwrap()),
-        [9]
-    );
+    opened.append(vec![proposal(9, 0, b"", 0, 0, &huge)]).await.unwrap();
+    assert_eq!(indices(&reader.limited_get_log_entries(9, 10).await.unwrap()), [9]);
 }
 
 #[tokio::test]
 async fn a_purged_start_reads_as_nothing_and_a_hole_as_an_error() {
     let (_dir, mut opened) = sim();
-    opened
-        .append((1..=10).map(|index| blank(1, index)).collect())
-        .await
-        .unwrap();
+    opened.append((1..=10).map(|index| blank(1, index)).collect()).await.unwrap();
     opened.log.purge(log_id(1, 4)).await.unwrap();
     let mut reader = opened.log.get_log_reader().await;
     assert_eq!(reader.limited_get_log_entries(3, 6).await.unwrap(), []);
-    assert_eq!(
-        indices(&reader.try_get_log_entries(0..7).await.unwrap()),
-        [5, 6]
-    );
+    assert_eq!(indices(&reader.try_get_log_entries(0..7).await.unwrap()), [5, 6]);
     opened.log.reader.tail().lock().cache = EntryCache::new(0);
     let mut batch = WriteBatch::new();
     batch.delete(Table::RaftLog, codec::log_key(7));
@@ -137,17 +108,10 @@ async fn a_former_leader_that_reads_its_truncated_entries_gets_nothing_instead_o
 #[tokio::test]
 async fn a_damaged_row_is_an_error_not_an_entry() {
     let (_dir, mut opened) = sim();
-    opened
-        .append((1..=3).map(|index| blank(1, index)).collect())
-        .await
-        .unwrap();
+    opened.append((1..=3).map(|index| blank(1, index)).collect()).await.unwrap();
     opened.log.reader.tail().lock().cache = EntryCache::new(0);
     let engine = opened.log.reader.engine();
-    let mut row = engine
-        .value(Table::RaftLog, &codec::log_key(2))
-        .unwrap()
-        .unwrap()
-        .to_vec();
+    let mut row = engine.value(Table::RaftLog, &codec::log_key(2)).unwrap().unwrap().to_vec();
     row[1] ^= 0x10;
     let mut batch = WriteBatch::new();
     batch.put(Table::RaftLog, codec::log_key(2), row);
@@ -164,10 +128,7 @@ async fn a_purge_deletes_every_row_and_survives_reopening() {
         let engine = kind.open(dir.path());
         let last = PURGE_STEP as u64 * 2 + 10;
         let mut opened = open(Arc::clone(&engine), dir.path());
-        opened
-            .append((0..=last).map(|index| blank(1, index)).collect())
-            .await
-            .unwrap();
+        opened.append((0..=last).map(|index| blank(1, index)).collect()).await.unwrap();
         opened.log.purge(log_id(1, last - 2)).await.unwrap();
         let rows = engine.rows(Table::RaftLog, KeyRange::all()).count();
         assert_eq!(rows, 2);
@@ -183,9 +144,7 @@ async fn a_purge_deletes_every_row_and_survives_reopening() {
 async fn a_leaders_stream_ends_when_the_vote_changes_between_chunks() {
     let (_dir, mut opened) = sim();
     let big = vec![b'x'; 600 << 10];
-    let entries = (1..=4)
-        .map(|index| proposal(index, 0, b"", 0, 0, &big))
-        .collect();
+    let entries = (1..=4).map(|index| proposal(index, 0, b"", 0, 0, &big)).collect();
     opened.append(entries).await.unwrap();
     opened.log.save_vote(&vote(1, true)).await.unwrap();
     let mut reader = opened.log.get_log_reader().await;
@@ -221,11 +180,7 @@ async fn one_sync_completes_all_pending_appends_in_order() {
     let last = answers.pop().unwrap();
     last.await.unwrap().unwrap();
     // Appends complete in order: once the last one has completed, all earlier ones have.
-    assert!(
-        answers
-            .iter_mut()
-            .all(|answer| matches!(answer.try_recv(), Ok(Ok(()))))
-    );
+    assert!(answers.iter_mut().all(|answer| matches!(answer.try_recv(), Ok(Ok(())))));
     let syncs = engine.steps() - 50;
     assert!(syncs <= 3, "{syncs} syncs for 50 appends");
 }
@@ -234,9 +189,7 @@ async fn one_sync_completes_all_pending_appends_in_order() {
 async fn sync_append_returns_only_when_durable() {
     let engine = Arc::new(SimEngine::default());
     let dir = TempDir::new().unwrap();
-    let mut opened = open_with(engine.clone(), dir.path(), |config| {
-        config.sync_append = true
-    });
+    let mut opened = open_with(engine.clone(), dir.path(), |config| config.sync_append = true);
     let (done, _answer) = signal();
     opened.log.append([blank(1, 1)], done).await.unwrap();
     assert_eq!(engine.unsynced(), 0);

@@ -57,10 +57,7 @@ fn check_and_install(
     snapshots: &SnapshotStore,
     file: &SnapshotFile,
 ) -> Result<(), InstallError> {
-    let bad_file = |source| InstallError::Snapshot {
-        name: file.name(),
-        source,
-    };
+    let bad_file = |source| InstallError::Snapshot { name: file.name(), source };
     let file = snapshots.import_file(file).map_err(bad_file)?;
     let meta = SnapshotReader::open(file.path())
         .and_then(SnapshotReader::verify)
@@ -72,11 +69,7 @@ fn check_and_install(
         engine.write(batch)?;
         engine.sync()?;
     }
-    replace_tables(
-        engine,
-        snapshots,
-        &SnapshotFile::new(file.path().to_owned(), meta),
-    )
+    replace_tables(engine, snapshots, &SnapshotFile::new(file.path().to_owned(), meta))
 }
 
 /// Repeats an install that a crash interrupted. Returns true if there was one.
@@ -102,10 +95,7 @@ fn replace_tables(
     for table in Table::REPLICATED {
         clear(engine, table)?;
     }
-    let bad_file = |source| InstallError::Snapshot {
-        name: file.name(),
-        source,
-    };
+    let bad_file = |source| InstallError::Snapshot { name: file.name(), source };
     let mut reader = SnapshotReader::open(file.path()).map_err(bad_file)?;
     let mut batch = WriteBatch::new();
     while let Some((table, rows)) = reader.next_block().map_err(bad_file)? {

@@ -69,28 +69,14 @@ async fn a_repeated_command_is_recognised_after_a_restart_and_after_an_install()
         drop(opened);
         let mut opened = open(engine, dir.path());
         let again = answers(&mut opened, vec![proposal(2, 0, CLIENT, 1, 1, b"a")]);
-        assert_eq!(
-            again,
-            [Response::Outcome(1_u64.to_le_bytes().to_vec().into())]
-        );
+        assert_eq!(again, [Response::Outcome(1_u64.to_le_bytes().to_vec().into())]);
 
-        let mut builder = opened
-            .machine
-            .try_create_snapshot_builder(true)
-            .await
-            .unwrap();
+        let mut builder = opened.machine.try_create_snapshot_builder(true).await.unwrap();
         let snapshot = builder.build_snapshot().await.unwrap();
         let (_other_dir, mut other) = sim();
-        other
-            .machine
-            .install_snapshot(&snapshot.meta, snapshot.snapshot)
-            .await
-            .unwrap();
+        other.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
         let again = answers(&mut other, vec![proposal(3, 0, CLIENT, 1, 1, b"a")]);
-        assert_eq!(
-            again,
-            [Response::Outcome(1_u64.to_le_bytes().to_vec().into())]
-        );
+        assert_eq!(again, [Response::Outcome(1_u64.to_le_bytes().to_vec().into())]);
         assert_eq!(other.counter.count("a"), 1);
     }
 }
@@ -100,17 +86,11 @@ async fn readers_see_a_chunk_only_after_it_was_written() {
     let dir = TempDir::new().unwrap();
     let engine = Arc::new(FaultEngine::new(Arc::new(SimEngine::default())));
     let mut opened = open(engine.clone(), dir.path());
-    opened
-        .apply(vec![count(1, "a"), count(2, "a")])
-        .await
-        .unwrap();
+    opened.apply(vec![count(1, "a"), count(2, "a")]).await.unwrap();
     let applied = opened.storage.applied();
     assert_eq!(*applied.borrow(), 2);
     let mut chunk = Chunk::default();
-    opened
-        .machine
-        .apply_entry(&mut chunk, count(3, "a"))
-        .unwrap();
+    opened.machine.apply_entry(&mut chunk, count(3, "a")).unwrap();
     assert_eq!((opened.counter.count("a"), *applied.borrow()), (2, 2));
     opened.machine.commit(chunk).unwrap();
     assert_eq!((opened.counter.count("a"), *applied.borrow()), (3, 3));
@@ -137,10 +117,7 @@ async fn a_slow_stream_is_written_when_it_pauses_and_a_long_one_in_bounded_batch
     opened.machine.apply(Box::pin(slow)).await.unwrap();
     assert_eq!(engine.steps(), 2);
     engine.die_after(u64::MAX);
-    opened
-        .apply((11..=1300).map(|index| count(index, "a")).collect())
-        .await
-        .unwrap();
+    opened.apply((11..=1300).map(|index| count(index, "a")).collect()).await.unwrap();
     let log_rows = 1;
     assert_eq!(engine.steps(), log_rows + 3);
     assert_eq!(opened.counter.count("a"), 1300);
@@ -152,14 +129,8 @@ async fn an_unknown_command_and_a_refusing_machine_halt_the_replica() {
     let engine = Arc::new(SimEngine::default());
     let mut opened = open(engine.clone(), dir.path());
     let unknown = |body| {
-        let proposal = Proposal {
-            body,
-            ..Proposal::default()
-        };
-        Entry {
-            log_id: log_id(1, 2),
-            payload: EntryPayload::Normal(Command(proposal)),
-        }
+        let proposal = Proposal { body, ..Proposal::default() };
+        Entry { log_id: log_id(1, 2), payload: EntryPayload::Normal(Command(proposal)) }
     };
     let newer_admin = unknown(Some(body::Body::Admin(Admin { op: None })));
     for bad in [unknown(None), newer_admin, count(2, "!halt")] {
@@ -180,17 +151,9 @@ async fn admin_changes_reach_the_records_their_rows_and_the_next_start() {
         level: FEATURE_LEVELS.min,
         ..InitCluster::default()
     };
-    let body = Some(body::Body::Admin(Admin {
-        op: Some(admin::Op::Init(init)),
-    }));
-    let proposal = Proposal {
-        body,
-        ..Proposal::default()
-    };
-    let entry = Entry {
-        log_id: log_id(1, 1),
-        payload: EntryPayload::Normal(Command(proposal)),
-    };
+    let body = Some(body::Body::Admin(Admin { op: Some(admin::Op::Init(init)) }));
+    let proposal = Proposal { body, ..Proposal::default() };
+    let entry = Entry { log_id: log_id(1, 1), payload: EntryPayload::Normal(Command(proposal)) };
     opened.apply(vec![entry]).await.unwrap();
     let cluster = records.load().cluster().cloned().unwrap();
     assert_eq!(cluster.cluster_id, "c1");
@@ -203,19 +166,10 @@ async fn admin_changes_reach_the_records_their_rows_and_the_next_start() {
 
 #[tokio::test]
 async fn the_log_of_a_cluster_that_started_below_the_supported_levels_halts_apply() {
-    let init = InitCluster {
-        level: FEATURE_LEVELS.min - 1,
-        ..InitCluster::default()
-    };
+    let init = InitCluster { level: FEATURE_LEVELS.min - 1, ..InitCluster::default() };
     let op = Some(admin::Op::Init(init));
-    let proposal = Proposal {
-        body: Some(body::Body::Admin(Admin { op })),
-        ..Proposal::default()
-    };
-    let entry = Entry {
-        log_id: log_id(1, 1),
-        payload: EntryPayload::Normal(Command(proposal)),
-    };
+    let proposal = Proposal { body: Some(body::Body::Admin(Admin { op })), ..Proposal::default() };
+    let entry = Entry { log_id: log_id(1, 1), payload: EntryPayload::Normal(Command(proposal)) };
     let dir = TempDir::new().unwrap();
     let mut opened = open(Arc::new(SimEngine::default()), dir.path());
     let halted = opened.apply(vec![entry]).await.unwrap_err();
@@ -224,11 +178,7 @@ async fn the_log_of_a_cluster_that_started_below_the_supported_levels_halts_appl
 
 #[tokio::test]
 async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start() {
-    let raise = Admin {
-        op: Some(admin::Op::RaiseLevel(RaiseLevel {
-            to: FEATURE_LEVELS.max,
-        })),
-    };
+    let raise = Admin { op: Some(admin::Op::RaiseLevel(RaiseLevel { to: FEATURE_LEVELS.max })) };
     let entry = |index, level, body| Entry {
         log_id: log_id(1, index),
         payload: EntryPayload::Normal(Command(Proposal {
@@ -245,14 +195,9 @@ async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start(
         level: FEATURE_LEVELS.min,
         ..InitCluster::default()
     };
-    let init = Admin {
-        op: Some(admin::Op::Init(init)),
-    };
+    let init = Admin { op: Some(admin::Op::Init(init)) };
     let init = entry(1, 0, body::Body::Admin(init));
-    let old = Levels {
-        max: FEATURE_LEVELS.min,
-        ..FEATURE_LEVELS
-    };
+    let old = Levels { max: FEATURE_LEVELS.min, ..FEATURE_LEVELS };
     let dir = TempDir::new().unwrap();
     let engine: Arc<dyn Engine> = Arc::new(SimEngine::default());
     let mut opened = open_with(Arc::clone(&engine), dir.path(), |config| {
@@ -261,9 +206,7 @@ async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start(
     opened.apply(vec![init]).await.unwrap();
     let halted = opened.apply(vec![raised.clone()]).await.unwrap_err();
     assert!(
-        halted
-            .to_string()
-            .contains(&format!("has feature level {}", FEATURE_LEVELS.max)),
+        halted.to_string().contains(&format!("has feature level {}", FEATURE_LEVELS.max)),
         "{halted}"
     );
     drop(opened);
@@ -272,17 +215,9 @@ async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start(
     opened.apply(vec![raised]).await.unwrap();
     assert_eq!(opened.storage.records().load().level(), FEATURE_LEVELS.max);
     let halted = opened.apply(vec![newer]).await.unwrap_err();
-    assert!(
-        halted
-            .to_string()
-            .contains(&format!("has feature level {unsupported}")),
-        "{halted}"
-    );
+    assert!(halted.to_string().contains(&format!("has feature level {unsupported}")), "{halted}");
     drop(opened);
-    let config = StorageConfig {
-        levels: old,
-        ..StorageConfig::new(dir.path())
-    };
+    let config = StorageConfig { levels: old, ..StorageConfig::new(dir.path()) };
     let refused = Storage::open_on(engine, &config, Arc::new(Counter::default()));
     assert!(matches!(refused, Err(OpenError::Level(_))));
 }
@@ -290,10 +225,7 @@ async fn entries_above_the_supported_levels_halt_apply_and_refuse_a_later_start(
 #[tokio::test]
 async fn a_membership_is_part_of_the_applied_state() {
     let (_dir, mut opened) = sim();
-    opened
-        .apply(vec![membership(1, &[1, 2, 3]), blank(1, 2)])
-        .await
-        .unwrap();
+    opened.apply(vec![membership(1, &[1, 2, 3]), blank(1, 2)]).await.unwrap();
     let (applied, members) = opened.machine.applied_state().await.unwrap();
     assert_eq!(applied, Some(log_id(1, 2)));
     assert_eq!(members.log_id(), &Some(log_id(1, 1)));
@@ -370,10 +302,7 @@ fn answers(opened: &mut Opened, entries: Vec<Entry>) -> Vec<Response> {
 }
 
 fn rows(engine: &dyn Engine, table: Table) -> Vec<KeyValue> {
-    engine
-        .rows(table, KeyRange::all())
-        .map(Result::unwrap)
-        .collect()
+    engine.rows(table, KeyRange::all()).map(Result::unwrap).collect()
 }
 
 fn sim() -> (TempDir, Opened) {

@@ -47,10 +47,7 @@ impl ClusterRecords {
         op: &RenewCertificates,
     ) -> (Vec<RowWrite>, u64) {
         let asked = op.replica_ids.iter().map(|id| {
-            let row = RenewalRow {
-                replica_id: *id,
-                index,
-            };
+            let row = RenewalRow { replica_id: *id, index };
             self.renewals.insert(*id, index);
             put(numbered(RENEWAL_PREFIX, *id), &row)
         });

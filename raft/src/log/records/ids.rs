@@ -15,8 +15,7 @@ impl ClusterRecords {
     /// A replica keeps its key until it has joined. If it repeats the join, even with another
     /// token, it gets the id of its earlier attempt.
     pub(super) fn id_of_joiner(&self, public_key: &Bytes) -> u64 {
-        self.pending_id(public_key)
-            .unwrap_or_else(|| self.last_replica_id().saturating_add(1))
+        self.pending_id(public_key).unwrap_or_else(|| self.last_replica_id().saturating_add(1))
     }
 
     fn pending_id(&self, public_key: &Bytes) -> Option<u64> {
@@ -38,8 +37,6 @@ impl ClusterRecords {
     }
 
     pub(super) fn last_replica_id(&self) -> u64 {
-        self.cluster
-            .as_ref()
-            .map_or(0, |cluster| cluster.last_replica_id)
+        self.cluster.as_ref().map_or(0, |cluster| cluster.last_replica_id)
     }
 }

@@ -12,9 +12,7 @@ use crate::log::engine::{EngineError, Read, Table};
 impl ClusterRecords {
     /// Returns the cluster's feature level; the lowest supported one until a level is recorded.
     pub(crate) fn level(&self) -> u32 {
-        self.level
-            .as_ref()
-            .map_or(FEATURE_LEVELS.min, |row| row.level)
+        self.level.as_ref().map_or(FEATURE_LEVELS.min, |row| row.level)
     }
 
     /// Raises the feature level. It is never lowered: a request for the current or a lower level
@@ -28,10 +26,7 @@ impl ClusterRecords {
         if self.level.as_ref().is_some_and(|row| row.level >= level) {
             return None;
         }
-        let row = LevelRow {
-            level,
-            raised_at_ms: now_ms,
-        };
+        let row = LevelRow { level, raised_at_ms: now_ms };
         let write = put(Bytes::from_static(LEVEL_KEY), &row);
         self.level = Some(row);
         Some(write)
@@ -86,9 +81,7 @@ pub(crate) fn level_of(view: &dyn Read) -> Result<u32, LevelRowError> {
         let has_cluster = view.value(Table::Cluster, CLUSTER_KEY)?.is_some();
         return Ok(if has_cluster { 1 } else { FEATURE_LEVELS.min });
     };
-    let row = LevelRow::decode(row).map_err(|source| RecordsError::Unreadable {
-        key: lossy(LEVEL_KEY),
-        source,
-    })?;
+    let row = LevelRow::decode(row)
+        .map_err(|source| RecordsError::Unreadable { key: lossy(LEVEL_KEY), source })?;
     Ok(row.level)
 }

@@ -35,10 +35,7 @@ impl ClusterRecords {
     /// Returns every replica id that the records show as assigned.
     pub(crate) fn assigned_ids(&self) -> impl Iterator<Item = u64> + '_ {
         let placed = self.replacements().flat_map(|(old, with)| [old, with]);
-        self.joined()
-            .chain(placed)
-            .chain(self.removed())
-            .chain(self.non_voting.keys().copied())
+        self.joined().chain(placed).chain(self.removed()).chain(self.non_voting.keys().copied())
     }
 
     /// Returns true if the record under `key` remains valid in a new cluster: it describes the
@@ -63,17 +60,13 @@ impl ClusterRecords {
             REPAIR_PREFIX,
             REPAIR_SETTINGS_PREFIX,
         ];
-        let ended = rows
-            .iter()
-            .filter(|row| of_members.iter().any(|prefix| row.key.starts_with(prefix)));
+        let ended =
+            rows.iter().filter(|row| of_members.iter().any(|prefix| row.key.starts_with(prefix)));
         let mut writes: Vec<RowWrite> =
             ended.map(|row| RowWrite::Delete(row.key.clone())).collect();
         writes.push(put(CLUSTER_KEY.into(), own));
         for replica_id in old {
-            let row = RemovedReplicaRow {
-                replica_id: *replica_id,
-                removed_at_ms: now_ms,
-            };
+            let row = RemovedReplicaRow { replica_id: *replica_id, removed_at_ms: now_ms };
             writes.push(put(numbered(REMOVED_PREFIX, *replica_id), &row));
         }
         writes

@@ -29,8 +29,7 @@ impl ClusterRecords {
 
     /// Returns the repairs that have assigned a new id.
     pub(crate) fn rejoins(&self) -> impl Iterator<Item = &RepairRow> {
-        self.repairs()
-            .filter(|it| it.kind() != RepairKind::Takeover)
+        self.repairs().filter(|it| it.kind() != RepairKind::Takeover)
     }
 
     /// Returns the repair that has assigned the id `with`.
@@ -141,11 +140,7 @@ impl ClusterRecords {
         }
         let mut writes = self.note_duty(op.with, Duty::Voter);
         // A replacement of the dead voter that arrives later has the new role too.
-        for id in self
-            .replacement_of(op.replica_id)
-            .into_iter()
-            .chain([op.replica_id])
-        {
+        for id in self.replacement_of(op.replica_id).into_iter().chain([op.replica_id]) {
             writes.extend(self.note_duty(id, Duty::Spare));
         }
         writes.extend(self.note_repair(RepairRow {
@@ -186,23 +181,14 @@ impl ClusterRecords {
             return Err(refusals::was_removed(op.replica_id));
         }
         if op.zone.is_empty() && !op.manual {
-            return Ok((
-                Vec::from_iter(self.forget_repair_settings(op.replica_id)),
-                0,
-            ));
+            return Ok((Vec::from_iter(self.forget_repair_settings(op.replica_id)), 0));
         }
         self.repair_settings.insert(op.replica_id, op.clone());
-        Ok((
-            vec![put(numbered(REPAIR_SETTINGS_PREFIX, op.replica_id), op)],
-            0,
-        ))
+        Ok((vec![put(numbered(REPAIR_SETTINGS_PREFIX, op.replica_id), op)], 0))
     }
 
     pub(super) fn forget_repair_settings(&mut self, replica_id: u64) -> Option<RowWrite> {
         self.repair_settings.remove(&replica_id)?;
-        Some(RowWrite::Delete(numbered(
-            REPAIR_SETTINGS_PREFIX,
-            replica_id,
-        )))
+        Some(RowWrite::Delete(numbered(REPAIR_SETTINGS_PREFIX, replica_id)))
     }
 }

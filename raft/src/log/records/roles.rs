@@ -71,8 +71,7 @@ impl ClusterRecords {
     /// Returns the replicas that `replica_id` replaces or has replaced.
     pub(crate) fn replaces(&self, replica_id: u64) -> impl Iterator<Item = u64> + '_ {
         let all = self.replacements();
-        all.filter(move |(_, with)| *with == replica_id)
-            .map(|(old, _)| old)
+        all.filter(move |(_, with)| *with == replica_id).map(|(old, _)| old)
     }
 
     /// Returns true if the records show that the id was assigned to a replica, which need not be a
@@ -121,10 +120,7 @@ impl ClusterRecords {
             return Err(refusals::replaces_another(with, another));
         }
         self.replacements.insert(old, with);
-        let row = ReplacementRow {
-            replica_id: old,
-            with,
-        };
+        let row = ReplacementRow { replica_id: old, with };
         let mut writes = vec![put(numbered(REPLACEMENT_PREFIX, old), &row)];
         writes.extend(self.note_duty(with, self.duty(old)));
         Ok(writes)
@@ -153,10 +149,7 @@ impl ClusterRecords {
         if !self.removed.insert(replica_id) {
             return (Vec::new(), replica_id);
         }
-        let row = RemovedReplicaRow {
-            replica_id,
-            removed_at_ms: now_ms,
-        };
+        let row = RemovedReplicaRow { replica_id, removed_at_ms: now_ms };
         let mut writes = vec![put(numbered(REMOVED_PREFIX, replica_id), &row)];
         writes.extend(self.note_duty(replica_id, Duty::Voter));
         writes.extend(self.forget_repair_settings(replica_id));

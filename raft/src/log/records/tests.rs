@@ -25,11 +25,7 @@ fn a_token_admits_no_new_replica_while_the_application_stops_it() {
     let mut records = with_token();
     let mut join = |is_stopped: bool| {
         let op = use_op("t", b"hash", "key");
-        result(
-            records
-                .apply_unless(42, 0, &op, |id| id == "t" && is_stopped)
-                .1,
-        )
+        result(records.apply_unless(42, 0, &op, |id| id == "t" && is_stopped).1)
     };
     let refusal = join(true).unwrap_err();
     assert!(refusal.contains("a user who is suspended"), "{refusal}");
@@ -64,18 +60,10 @@ fn expired_revoked_unknown_and_wrong_tokens_are_told_apart() {
         Err("the secret of join token t is wrong".to_owned())
     );
     let unknown = use_op("u", b"hash", "key");
-    assert_eq!(
-        result(records.apply(9, 0, &unknown).1),
-        Err("join token u is unknown".to_owned())
-    );
-    let revoke = admin(admin::Op::RevokeJoinToken(RevokeJoinToken {
-        id: "t".to_owned(),
-    }));
+    assert_eq!(result(records.apply(9, 0, &unknown).1), Err("join token u is unknown".to_owned()));
+    let revoke = admin(admin::Op::RevokeJoinToken(RevokeJoinToken { id: "t".to_owned() }));
     assert_eq!(result(records.apply(9, 0, &revoke).1), Ok(0));
-    assert_eq!(
-        use_token(&mut records, 42, 0, "key"),
-        Err("join token t was revoked".to_owned())
-    );
+    assert_eq!(use_token(&mut records, 42, 0, "key"), Err("join token t was revoked".to_owned()));
 }
 
 #[test]
@@ -175,10 +163,7 @@ fn initialised() -> ClusterRecords {
 
 fn with_token() -> ClusterRecords {
     let mut records = initialised();
-    assert_eq!(
-        result(records.apply(5, 0, &create_op("t", HOUR_MS)).1),
-        Ok(0)
-    );
+    assert_eq!(result(records.apply(5, 0, &create_op("t", HOUR_MS)).1), Ok(0));
     records
 }
 
@@ -190,11 +175,9 @@ fn a_replica_has_one_replacement_and_may_get_another_once_that_is_removed() {
     assert_eq!(apply(replace(2, 5)), Ok(5), "repeated request");
     assert_eq!(
         apply(replace(2, 6)),
-        Err(
-            "replica 5 takes the place of replica 2 already: to let another take it, run \
+        Err("replica 5 takes the place of replica 2 already: to let another take it, run \
              `cluster remove 5` first"
-                .to_owned()
-        )
+            .to_owned())
     );
     assert_eq!(apply(remove(5)), Ok(5));
     assert_eq!(apply(replace(2, 6)), Ok(6));
@@ -226,10 +209,7 @@ fn a_joiner_takes_the_place_that_its_token_names() {
         let refused = result(records.apply(43, 0, &late).1).unwrap_err();
         assert!(refused.contains("`cluster remove 42` first"), "{refused}");
     }
-    assert!(
-        records.tokens["u"].r#use.is_none(),
-        "a refusal changes nothing"
-    );
+    assert!(records.tokens["u"].r#use.is_none(), "a refusal changes nothing");
     result(records.apply(44, 0, &remove(2)).1).unwrap();
     let late = result(records.apply(45, 0, &replacing("v")).1);
     assert_eq!(late, Err("replica 2 was removed for good".to_owned()));
@@ -254,10 +234,7 @@ fn a_replica_cannot_replace_itself_or_two_others_at_once() {
     assert!(own.contains("cannot take its own place"), "{own}");
     assert_eq!(apply(replace(2, 5)), Ok(5));
     let second = apply(replace(3, 5)).unwrap_err();
-    assert!(
-        second.contains("takes the place of replica 2 already"),
-        "{second}"
-    );
+    assert!(second.contains("takes the place of replica 2 already"), "{second}");
     assert_eq!(apply(remove(2)), Ok(2), "done");
     assert_eq!(apply(replace(3, 5)), Ok(5));
     assert_eq!(apply(remove(5)), Ok(5));
@@ -287,18 +264,11 @@ fn a_joiner_without_a_vote_does_not_take_the_place_of_a_voter() {
 }
 
 fn voting(replica_id: u64, voting: bool) -> Admin {
-    admin(admin::Op::SetVoting(SetVoting {
-        replica_id,
-        voting,
-        spare: false,
-    }))
+    admin(admin::Op::SetVoting(SetVoting { replica_id, voting, spare: false }))
 }
 
 fn replace(replica_id: u64, with: u64) -> Admin {
-    admin(admin::Op::ReplaceReplica(ReplaceReplica {
-        replica_id,
-        with,
-    }))
+    admin(admin::Op::ReplaceReplica(ReplaceReplica { replica_id, with }))
 }
 
 fn remove(replica_id: u64) -> Admin {

@@ -44,9 +44,7 @@ pub(super) fn table_number(table: Table) -> Option<u8> {
 
 /// Returns the table with a number.
 pub(super) fn table_of(number: u8) -> Option<Table> {
-    TABLES
-        .into_iter()
-        .find(|table| table_number(*table) == Some(number))
+    TABLES.into_iter().find(|table| table_number(*table) == Some(number))
 }
 
 /// Appends a record to a block.
@@ -56,10 +54,7 @@ pub(super) fn push_record(
     value: &[u8],
 ) -> Result<(), SnapshotError> {
     let bytes = key.len().saturating_add(value.len());
-    let oversized = || SnapshotError::Oversized {
-        part: "record",
-        bytes: bytes as u64,
-    };
+    let oversized = || SnapshotError::Oversized { part: "record", bytes: bytes as u64 };
     if bytes > RECORD_BYTES_MAX {
         return Err(oversized());
     }
@@ -86,9 +81,7 @@ pub(super) fn records(mut block: Bytes) -> Result<Vec<KeyValue>, SnapshotError> 
 }
 
 fn length(block: &mut Bytes) -> Result<usize, SnapshotError> {
-    let length = block
-        .try_get_u32_le()
-        .map_err(|_| SnapshotError::Corrupted("record"))?;
+    let length = block.try_get_u32_le().map_err(|_| SnapshotError::Corrupted("record"))?;
     usize::try_from(length).map_err(|_| SnapshotError::Corrupted("record"))
 }
 

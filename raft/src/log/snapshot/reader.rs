@@ -120,10 +120,7 @@ impl<R: Read> SnapshotReader<R> {
             Some(last) if last.table > number => return Err(SnapshotError::Order),
             Some(last) if last.table == number => {}
             Some(_) | None => {
-                self.counts.push(pb::TableCount {
-                    table: number,
-                    rows: 0,
-                });
+                self.counts.push(pb::TableCount { table: number, rows: 0 });
                 self.last_key = None;
             }
         }
@@ -168,14 +165,8 @@ impl<R: Read> SnapshotReader<R> {
 
     fn length(&mut self, part: &'static str, max: usize) -> Result<usize, SnapshotError> {
         let length = u32::from_le_bytes(self.array()?);
-        let oversized = SnapshotError::Oversized {
-            part,
-            bytes: length.into(),
-        };
-        usize::try_from(length)
-            .ok()
-            .filter(|length| *length <= max)
-            .ok_or(oversized)
+        let oversized = SnapshotError::Oversized { part, bytes: length.into() };
+        usize::try_from(length).ok().filter(|length| *length <= max).ok_or(oversized)
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], SnapshotError> {
@@ -194,10 +185,7 @@ impl<R: Read> SnapshotReader<R> {
         let mut bytes = Vec::new();
         let limit = u64::try_from(length).unwrap_or(u64::MAX);
         // The buffer grows with the data read, so a wrong length allocates nothing.
-        (&mut self.input)
-            .take(limit)
-            .read_to_end(&mut bytes)
-            .map_err(read_error)?;
+        (&mut self.input).take(limit).read_to_end(&mut bytes).map_err(read_error)?;
         if bytes.len() != length {
             return Err(SnapshotError::Length);
         }
@@ -210,10 +198,7 @@ fn read_error(error: io::Error) -> SnapshotError {
     if error.kind() == io::ErrorKind::UnexpectedEof {
         return SnapshotError::Length;
     }
-    SnapshotError::Io {
-        step: "read the snapshot",
-        source: error,
-    }
+    SnapshotError::Io { step: "read the snapshot", source: error }
 }
 
 /// Size of the read buffer in bytes.

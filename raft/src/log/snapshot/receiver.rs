@@ -27,12 +27,7 @@ impl SnapshotReceiver {
     pub(super) fn create(store: Arc<SnapshotStore>) -> Result<Self, SnapshotError> {
         let temp = TempFile::new(store.dir(), "recv");
         let out = temp.writer()?;
-        Ok(Self {
-            store,
-            temp,
-            out,
-            bytes: 0,
-        })
+        Ok(Self { store, temp, out, bytes: 0 })
     }
 
     /// Adds the next chunk of the file.
@@ -42,14 +37,9 @@ impl SnapshotReceiver {
     pub(crate) fn write(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
         self.bytes = self.bytes.saturating_add(chunk.len() as u64);
         if self.bytes > RECEIVED_BYTES_MAX {
-            return Err(SnapshotError::Oversized {
-                part: "file",
-                bytes: self.bytes,
-            });
+            return Err(SnapshotError::Oversized { part: "file", bytes: self.bytes });
         }
-        self.out
-            .write_all(chunk)
-            .map_err(SnapshotError::io("write the snapshot"))
+        self.out.write_all(chunk).map_err(SnapshotError::io("write the snapshot"))
     }
 
     /// Returns the number of bytes received so far.
@@ -65,14 +55,8 @@ impl SnapshotReceiver {
     /// The file is damaged, incomplete, of another cluster, or of a feature level that this program
     /// does not support. The file is deleted then.
     pub(crate) fn finish(self) -> Result<SnapshotFile, SnapshotError> {
-        let Self {
-            store,
-            temp,
-            mut out,
-            ..
-        } = self;
-        out.flush()
-            .map_err(SnapshotError::io("write the snapshot"))?;
+        let Self { store, temp, mut out, .. } = self;
+        out.flush().map_err(SnapshotError::io("write the snapshot"))?;
         let header = SnapshotReader::open(temp.path()).and_then(SnapshotReader::verify)?;
         let expected = store.cluster_id()?;
         let found = header.cluster_id.clone();

@@ -113,10 +113,7 @@ impl SnapshotStore {
     ) -> Result<(), EngineError> {
         let mut current = self.current.lock();
         let last = |file: &SnapshotFile| file.meta().last_log_id;
-        let newer = sync
-            || current
-                .as_ref()
-                .is_none_or(|current| last(current) <= last(file));
+        let newer = sync || current.as_ref().is_none_or(|current| last(current) <= last(file));
         if newer {
             batch.put(Table::Meta, meta::SNAPSHOT, file.name());
         }
@@ -149,15 +146,12 @@ impl SnapshotStore {
     /// Returns the id of this replica's cluster; empty if it has none yet.
     pub(crate) fn cluster_id(&self) -> Result<String, EngineError> {
         let id = self.engine.value(Table::Meta, meta::CLUSTER_ID)?;
-        Ok(id
-            .map(|id| String::from_utf8_lossy(&id).into_owned())
-            .unwrap_or_default())
+        Ok(id.map(|id| String::from_utf8_lossy(&id).into_owned()).unwrap_or_default())
     }
 
     /// Returns the path of the file with this name.
     pub(crate) fn path_of(&self, name: &str) -> PathBuf {
-        self.dir
-            .join(Path::new(name).file_name().unwrap_or_default())
+        self.dir.join(Path::new(name).file_name().unwrap_or_default())
     }
 
     /// Returns the database.
@@ -197,10 +191,7 @@ impl SnapshotStore {
         }
         older.sort_unstable();
         let drop = older.len().saturating_sub(KEPT - 1);
-        older
-            .iter()
-            .take(drop)
-            .try_for_each(|name| self.delete(name))
+        older.iter().take(drop).try_for_each(|name| self.delete(name))
     }
 
     fn delete(&self, name: &str) -> Result<(), SnapshotError> {
@@ -220,10 +211,7 @@ impl TempFile {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let path = dir.join(format!("{kind}-{}-{number}", std::process::id()));
-        Self {
-            path,
-            published: false,
-        }
+        Self { path, published: false }
     }
 
     /// Returns the file's path.
@@ -244,11 +232,8 @@ impl TempFile {
         store: &SnapshotStore,
         meta: SnapshotMeta,
     ) -> Result<SnapshotFile, SnapshotError> {
-        out.flush()
-            .map_err(SnapshotError::io("write the snapshot"))?;
-        out.get_ref()
-            .sync_all()
-            .map_err(SnapshotError::io("sync the snapshot"))?;
+        out.flush().map_err(SnapshotError::io("write the snapshot"))?;
+        out.get_ref().sync_all().map_err(SnapshotError::io("sync the snapshot"))?;
         let path = store.dir.join(file_name(meta.last_log_id));
         fs::rename(&self.path, &path).map_err(SnapshotError::io("rename the snapshot"))?;
         self.published = true;
@@ -271,11 +256,7 @@ impl Drop for TempFile {
 /// the log.
 fn file_name(last: Option<LogId>) -> String {
     let (index, term, replica) = last.map_or((0, 0, 0), |id| {
-        (
-            id.index(),
-            id.committed_leader_id().term,
-            id.committed_leader_id().node_id,
-        )
+        (id.index(), id.committed_leader_id().term, id.committed_leader_id().node_id)
     });
     format!("{index:020}-{term}-{replica}{SUFFIX}")
 }

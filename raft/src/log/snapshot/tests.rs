@@ -96,10 +96,7 @@ fn rows_out_of_order_and_oversized_rows_are_refused() {
     let mut writer = SnapshotWriter::new(Vec::new(), &SnapshotHeader::default()).unwrap();
     let value = vec![0; RECORD_BYTES_MAX + 1];
     let refused = writer.row(Table::State, b"", &value);
-    assert!(matches!(
-        refused,
-        Err(SnapshotError::Oversized { part: "record", .. })
-    ));
+    assert!(matches!(refused, Err(SnapshotError::Oversized { part: "record", .. })));
     writer.row(Table::State, b"", &value[1..]).unwrap();
     assert!(read(&writer.finish().unwrap()).is_ok());
 }
@@ -112,10 +109,7 @@ fn another_version_and_wrong_lengths_are_refused() {
     file[8] = 1;
     file[15] = 0xff;
     let oversized = SnapshotReader::new(file.as_slice()).map(drop);
-    assert!(matches!(
-        oversized,
-        Err(SnapshotError::Oversized { part: "header", .. })
-    ));
+    assert!(matches!(oversized, Err(SnapshotError::Oversized { part: "header", .. })));
 }
 
 #[tokio::test]
@@ -124,19 +118,9 @@ async fn a_snapshot_contains_the_state_at_the_start_of_its_build() {
         let dir = TempDir::new().unwrap();
         let mut opened = open(kind.open(dir.path()), dir.path());
         opened.storage.bind_cluster("c1").unwrap();
-        opened
-            .apply(vec![membership(1, &[1, 2]), count(2, "a")])
-            .await
-            .unwrap();
-        let mut builder = opened
-            .machine
-            .try_create_snapshot_builder(true)
-            .await
-            .unwrap();
-        opened
-            .apply(vec![count(3, "a"), membership(4, &[1])])
-            .await
-            .unwrap();
+        opened.apply(vec![membership(1, &[1, 2]), count(2, "a")]).await.unwrap();
+        let mut builder = opened.machine.try_create_snapshot_builder(true).await.unwrap();
+        opened.apply(vec![count(3, "a"), membership(4, &[1])]).await.unwrap();
         let built = builder.build_snapshot().await.unwrap();
         assert_eq!(built.meta.last_log_id, Some(log_id(1, 2)));
         assert_eq!(built.meta.last_membership.log_id(), &Some(log_id(1, 1)));
@@ -159,19 +143,11 @@ async fn two_snapshots_are_kept_and_the_newest_is_current_after_a_restart() {
         opened.apply(vec![count(index, "a")]).await.unwrap();
         build(&mut opened).await;
     }
-    let kept = [
-        "00000000000000000003-1-1.snap",
-        "00000000000000000004-1-1.snap",
-    ];
+    let kept = ["00000000000000000003-1-1.snap", "00000000000000000004-1-1.snap"];
     assert_eq!(files(dir.path()), kept);
     drop(opened);
     let mut opened = open(engine.clone(), dir.path());
-    let current = opened
-        .machine
-        .get_current_snapshot()
-        .await
-        .unwrap()
-        .unwrap();
+    let current = opened.machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(current.meta.last_log_id, Some(log_id(1, 4)));
     assert_eq!(files(dir.path()), kept);
     drop(opened);
@@ -181,14 +157,7 @@ async fn two_snapshots_are_kept_and_the_newest_is_current_after_a_restart() {
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&path, bytes).unwrap();
     let mut opened = open(engine, dir.path());
-    assert!(
-        opened
-            .machine
-            .get_current_snapshot()
-            .await
-            .unwrap()
-            .is_none()
-    );
+    assert!(opened.machine.get_current_snapshot().await.unwrap().is_none());
     assert_eq!(opened.counter.count("a"), 4);
 }
 
@@ -198,20 +167,8 @@ async fn a_build_that_can_wait_is_refused_while_another_runs() {
     let mut opened = open(Arc::new(SimEngine::default()), dir.path());
     let snapshots = opened.storage.snapshots();
     let _running = snapshots.build_turn().unwrap();
-    assert!(
-        opened
-            .machine
-            .try_create_snapshot_builder(false)
-            .await
-            .is_none()
-    );
-    assert!(
-        opened
-            .machine
-            .try_create_snapshot_builder(true)
-            .await
-            .is_some()
-    );
+    assert!(opened.machine.try_create_snapshot_builder(false).await.is_none());
+    assert!(opened.machine.try_create_snapshot_builder(true).await.is_some());
 }
 
 #[tokio::test]
@@ -221,11 +178,7 @@ async fn a_build_that_panics_does_not_prevent_all_later_ones() {
     let mut opened = open(engine.clone(), dir.path());
     opened.apply(vec![count(1, "a")]).await.unwrap();
     engine.panic_in_views();
-    let mut builder = opened
-        .machine
-        .try_create_snapshot_builder(true)
-        .await
-        .unwrap();
+    let mut builder = opened.machine.try_create_snapshot_builder(true).await.unwrap();
     assert!(builder.build_snapshot().await.is_err());
     assert!(opened.storage.snapshots().build_turn().is_some());
 }
@@ -235,10 +188,7 @@ async fn sent_snapshot() -> (SnapshotMeta, Vec<u8>) {
     let dir = TempDir::new().unwrap();
     let mut sender = open(Arc::new(SimEngine::default()), dir.path());
     sender.storage.bind_cluster("c1").unwrap();
-    sender
-        .apply((1..=50).map(|index| count(index, "a")).collect())
-        .await
-        .unwrap();
+    sender.apply((1..=50).map(|index| count(index, "a")).collect()).await.unwrap();
     let sent = build(&mut sender).await;
     (sent.meta().clone(), fs::read(sent.path()).unwrap())
 }
@@ -248,10 +198,7 @@ async fn a_received_file_is_checked_before_it_gets_its_name() {
     let (_, bytes) = sent_snapshot().await;
     let dir = TempDir::new().unwrap();
     let opened = open(Arc::new(SimEngine::default()), dir.path());
-    assert!(matches!(
-        receive(&opened, &bytes[..bytes.len() - 1]),
-        Err(SnapshotError::Length)
-    ));
+    assert!(matches!(receive(&opened, &bytes[..bytes.len() - 1]), Err(SnapshotError::Length)));
     let mut damaged = bytes.clone();
     damaged[40] ^= 1;
     assert!(receive(&opened, &damaged).is_err());
@@ -259,28 +206,19 @@ async fn a_received_file_is_checked_before_it_gets_its_name() {
 
     let old_dir = TempDir::new().unwrap();
     let (engine, mut batch) = (SimEngine::default(), WriteBatch::new());
-    let level = LevelRow {
-        level: 9,
-        raised_at_ms: 0,
-    };
+    let level = LevelRow { level: 9, raised_at_ms: 0 };
     batch.put(Table::Cluster, "level", level.encode_to_vec());
     engine.write(batch).unwrap();
     let old = open_with(Arc::new(engine), old_dir.path(), |config| {
         config.levels = Levels { min: 9, max: 9 };
     });
     let refused = receive(&old, &bytes);
-    assert!(
-        matches!(refused, Err(SnapshotError::Level(_))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(SnapshotError::Level(_))), "{refused:?}");
 
     let other_dir = TempDir::new().unwrap();
     let other = open(Arc::new(SimEngine::default()), other_dir.path());
     other.storage.bind_cluster("c2").unwrap();
-    assert!(matches!(
-        receive(&other, &bytes),
-        Err(SnapshotError::WrongCluster { .. })
-    ));
+    assert!(matches!(receive(&other, &bytes), Err(SnapshotError::WrongCluster { .. })));
     assert_eq!(files(other_dir.path()), [""; 0]);
 }
 
@@ -293,11 +231,7 @@ async fn a_received_snapshot_becomes_current_once_it_is_installed() {
     assert_eq!(received.meta(), &meta);
     let current = opened.machine.get_current_snapshot().await.unwrap();
     assert!(current.is_none());
-    opened
-        .machine
-        .install_snapshot(&meta, received)
-        .await
-        .unwrap();
+    opened.machine.install_snapshot(&meta, received).await.unwrap();
     assert_eq!(opened.counter.count("a"), 50);
     assert_eq!(*opened.storage.applied().borrow(), 50);
     let current = opened.machine.get_current_snapshot().await.unwrap();
@@ -316,11 +250,7 @@ async fn a_dropped_receiver_leaves_no_file() {
 }
 
 async fn build(opened: &mut Opened) -> SnapshotFile {
-    let mut builder = opened
-        .machine
-        .try_create_snapshot_builder(true)
-        .await
-        .unwrap();
+    let mut builder = opened.machine.try_create_snapshot_builder(true).await.unwrap();
     builder.build_snapshot().await.unwrap().snapshot
 }
 
@@ -353,22 +283,15 @@ fn read(file: &[u8]) -> Result<(SnapshotHeader, Content), SnapshotError> {
 
 fn files(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir.join("snap")).unwrap();
-    let mut names: Vec<String> = entries
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect();
+    let mut names: Vec<String> =
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();
     names
 }
 
 fn noise(seed: u32, length: usize) -> Bytes {
     let hash = blake3::hash(&seed.to_le_bytes());
-    hash.as_bytes()
-        .iter()
-        .copied()
-        .cycle()
-        .take(length)
-        .collect::<Vec<u8>>()
-        .into()
+    hash.as_bytes().iter().copied().cycle().take(length).collect::<Vec<u8>>().into()
 }
 
 fn content() -> impl Strategy<Value = Content> {

@@ -51,11 +51,7 @@ impl<W: Write> SnapshotWriter<W> {
         }
         push_record(&mut self.block, key, value)?;
         self.rows = self.rows.saturating_add(1);
-        if self.block.len() >= BLOCK_BYTES {
-            self.end_block()
-        } else {
-            Ok(())
-        }
+        if self.block.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
     }
 
     /// Writes the footer. Returns the output, neither flushed nor synced.
@@ -66,8 +62,7 @@ impl<W: Write> SnapshotWriter<W> {
             digest: self.digest.finalize().as_bytes().to_vec().into(),
         };
         let write = |out: &mut W, bytes: &[u8]| {
-            out.write_all(bytes)
-                .map_err(SnapshotError::io("write the snapshot"))
+            out.write_all(bytes).map_err(SnapshotError::io("write the snapshot"))
         };
         write(&mut self.out, &[TAG_FOOTER])?;
         write(&mut self.out, &message(&footer.encode_to_vec())?)?;
@@ -77,10 +72,7 @@ impl<W: Write> SnapshotWriter<W> {
     fn end_table(&mut self) -> Result<(), SnapshotError> {
         self.end_block()?;
         if let Some(table) = format::table_number(self.table).filter(|_| self.rows > 0) {
-            self.counts.push(pb::TableCount {
-                table: table.into(),
-                rows: self.rows,
-            });
+            self.counts.push(pb::TableCount { table: table.into(), rows: self.rows });
         }
         self.rows = 0;
         Ok(())
@@ -106,9 +98,7 @@ impl<W: Write> SnapshotWriter<W> {
 
     fn put(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         self.digest.update(bytes);
-        self.out
-            .write_all(bytes)
-            .map_err(SnapshotError::io("write the snapshot"))
+        self.out.write_all(bytes).map_err(SnapshotError::io("write the snapshot"))
     }
 }
 
@@ -118,9 +108,6 @@ fn message(protobuf: &[u8]) -> Result<Vec<u8>, SnapshotError> {
 }
 
 fn length(bytes: usize) -> Result<u32, SnapshotError> {
-    let oversized = |_| SnapshotError::Oversized {
-        part: "block",
-        bytes: bytes as u64,
-    };
+    let oversized = |_| SnapshotError::Oversized { part: "block", bytes: bytes as u64 };
     u32::try_from(bytes).map_err(oversized)
 }

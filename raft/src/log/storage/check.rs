@@ -61,10 +61,7 @@ pub(super) fn cluster(engine: &dyn Engine, expected: Option<&str>) -> Result<(),
     match (found, expected) {
         (Some(found), Some(expected)) if found != expected.as_bytes() => {
             let found = String::from_utf8_lossy(&found).into_owned();
-            Err(OpenError::WrongCluster {
-                found,
-                expected: expected.to_owned(),
-            })
+            Err(OpenError::WrongCluster { found, expected: expected.to_owned() })
         }
         (Some(_), Some(_)) | (None, _) | (_, None) => Ok(()),
     }
@@ -91,17 +88,10 @@ pub(super) fn refusal(engine: &dyn Engine) -> Result<(), OpenError> {
 pub(super) fn log(engine: &dyn Engine, snapshot: Option<&SnapshotFile>) -> Result<(), OpenError> {
     let mut purged = meta::log_id(engine, meta::LAST_PURGED)?;
     let mut found = scan(engine, purged)?;
-    if let Found::Gap {
-        expected,
-        found: index,
-    } = found
-    {
+    if let Found::Gap { expected, found: index } = found {
         let end = snapshot.and_then(|file| file.meta().last_log_id);
         let Some(end) = end.filter(|end| index <= end.index().saturating_add(1)) else {
-            return Err(OpenError::LogGap {
-                expected,
-                found: index,
-            });
+            return Err(OpenError::LogGap { expected, found: index });
         };
         purge(engine, end)?;
         purged = Some(end);
@@ -111,11 +101,7 @@ pub(super) fn log(engine: &dyn Engine, snapshot: Option<&SnapshotFile>) -> Resul
         Found::Gap { expected, found } => return Err(OpenError::LogGap { expected, found }),
         Found::Complete { last } => last,
     };
-    check_reach(
-        engine,
-        snapshot,
-        last.max(purged.map_or(0, |id| id.index())),
-    )
+    check_reach(engine, snapshot, last.max(purged.map_or(0, |id| id.index())))
 }
 
 /// Result of a scan of all log rows.
@@ -129,10 +115,7 @@ enum Found {
 fn scan(engine: &dyn Engine, purged: Option<LogId>) -> Result<Found, OpenError> {
     let first = purged.map_or(0, |id| id.index().saturating_add(1));
     delete_before(engine, first)?;
-    let range = KeyRange {
-        lower: first.to_be_bytes().to_vec(),
-        upper: None,
-    };
+    let range = KeyRange { lower: first.to_be_bytes().to_vec(), upper: None };
     let mut expected = purged.map(|_| first);
     let mut last = 0;
     for row in engine.rows(Table::RaftLog, range) {
@@ -153,10 +136,7 @@ fn scan(engine: &dyn Engine, purged: Option<LogId>) -> Result<Found, OpenError> 
 
 fn delete_before(engine: &dyn Engine, first: u64) -> Result<(), OpenError> {
     let upper = first.to_be_bytes().to_vec();
-    let range = KeyRange {
-        lower: Vec::new(),
-        upper: Some(upper.clone()),
-    };
+    let range = KeyRange { lower: Vec::new(), upper: Some(upper.clone()) };
     if engine.last(Table::RaftLog, range)?.is_some() {
         let mut batch = WriteBatch::new();
         batch.delete_range(Table::RaftLog, Bytes::new(), upper);
@@ -167,11 +147,7 @@ fn delete_before(engine: &dyn Engine, first: u64) -> Result<(), OpenError> {
 
 fn purge(engine: &dyn Engine, end: LogId) -> Result<(), OpenError> {
     let mut batch = WriteBatch::new();
-    batch.put(
-        Table::Meta,
-        meta::LAST_PURGED,
-        codec::log_id_to_proto(&end).encode_to_vec(),
-    );
+    batch.put(Table::Meta, meta::LAST_PURGED, codec::log_id_to_proto(&end).encode_to_vec());
     engine.write(batch)?;
     Ok(())
 }

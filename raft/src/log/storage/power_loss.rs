@@ -70,10 +70,7 @@ async fn lose_power(steps: Vec<Step>, cut: f64, garbage: &[u8]) {
     let observer = observe(database.clone(), Arc::clone(&durable));
     let engine = Arc::new(FaultEngine::observed(rocks, observer));
     let mut opened = open(engine, dir.path());
-    let mut history = History {
-        logs: vec![Vec::new()],
-        ..History::default()
-    };
+    let mut history = History { logs: vec![Vec::new()], ..History::default() };
     for step in steps {
         history.take(&mut opened, step).await;
         history.collect();
@@ -98,11 +95,7 @@ impl History {
                 let entries: Vec<Entry> = entries.cloned().collect();
                 self.applied = self.log.len() as u64;
                 let items = entries.into_iter().map(|entry| Ok((entry, None)));
-                opened
-                    .machine
-                    .apply(futures::stream::iter(items))
-                    .await
-                    .unwrap();
+                opened.machine.apply(futures::stream::iter(items)).await.unwrap();
             }
             Step::Settle => {
                 for (write, answer) in std::mem::take(&mut self.open) {
@@ -116,10 +109,7 @@ impl History {
     async fn append(&mut self, opened: &mut Opened, entries: u64) {
         let first = self.log.len() as u64 + 1;
         let entries: Vec<Entry> = (first..first + entries)
-            .map(|index| Entry {
-                log_id: log_id(self.term, index),
-                ..count(index, "k")
-            })
+            .map(|index| Entry { log_id: log_id(self.term, index), ..count(index, "k") })
             .collect();
         self.log.extend(entries.iter().cloned());
         self.logs.push(self.log.clone());
@@ -130,9 +120,7 @@ impl History {
 
     async fn overwrite(&mut self, opened: &mut Opened, entries: u64) {
         self.vote(opened).await;
-        let keep = (self.log.len() as u64)
-            .saturating_sub(entries)
-            .max(self.applied);
+        let keep = (self.log.len() as u64).saturating_sub(entries).max(self.applied);
         self.log.truncate(keep as usize);
         self.logs.push(self.log.clone());
         let last = self.log.last().map(|entry| entry.log_id);
@@ -152,15 +140,14 @@ impl History {
     /// Records which appends have completed.
     fn collect(&mut self) {
         let promised = &mut self.promised;
-        self.open
-            .retain_mut(|(write, answer)| match answer.try_recv() {
-                Ok(answer) => {
-                    answer.unwrap();
-                    *promised = (*promised).max(*write);
-                    false
-                }
-                Err(_) => true,
-            });
+        self.open.retain_mut(|(write, answer)| match answer.try_recv() {
+            Ok(answer) => {
+                answer.unwrap();
+                *promised = (*promised).max(*write);
+                false
+            }
+            Err(_) => true,
+        });
     }
 }
 
@@ -216,10 +203,7 @@ async fn a_log_that_lost_what_was_synced_is_refused_and_stays_so() {
     let dir = TempDir::new().unwrap();
     let database = dir.path().join("db");
     let mut opened = open(Arc::new(RocksEngine::open(&database).unwrap()), dir.path());
-    let mut history = History {
-        logs: vec![Vec::new()],
-        ..History::default()
-    };
+    let mut history = History { logs: vec![Vec::new()], ..History::default() };
     history.append(&mut opened, 5).await;
     history.take(&mut opened, Step::Settle).await;
     let length = fs::metadata(wal(&database)).unwrap().len();
@@ -229,9 +213,8 @@ async fn a_log_that_lost_what_was_synced_is_refused_and_stays_so() {
         copy_folder(&database, &copied);
         damage.apply(&wal(&copied), length - 40);
         for _ in 0..2 {
-            let refused = RocksEngine::open(&copied)
-                .err()
-                .map(|error| hydrascale_runtime::chain(&error));
+            let refused =
+                RocksEngine::open(&copied).err().map(|error| hydrascale_runtime::chain(&error));
             let refused = refused.unwrap();
             assert!(refused.contains("replace this replica"), "{refused}");
         }
@@ -259,15 +242,10 @@ impl Damage {
 
 /// Returns the only write-ahead log: these tests write too little for a second one.
 fn wal(database: &Path) -> PathBuf {
-    let files = fs::read_dir(database)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    let logs: Vec<PathBuf> = files
-        .filter(|path| path.extension().is_some_and(|ext| ext == "log"))
-        .collect();
-    let [log] = logs.as_slice() else {
-        panic!("{logs:?}")
-    };
+    let files = fs::read_dir(database).unwrap().map(|entry| entry.unwrap().path());
+    let logs: Vec<PathBuf> =
+        files.filter(|path| path.extension().is_some_and(|ext| ext == "log")).collect();
+    let [log] = logs.as_slice() else { panic!("{logs:?}") };
     log.clone()
 }
 

@@ -45,10 +45,7 @@ async fn openrafts_suite_passes_in_memory() {
 #[test]
 fn only_errors_that_every_start_repeats_are_damage() {
     let row = || codec::CodecError::ShortRow(1);
-    let gap = OpenError::LogGap {
-        expected: 4,
-        found: 7,
-    };
+    let gap = OpenError::LogGap { expected: 4, found: 7 };
     let position = OpenError::from(LoadError::Position(row()));
     for damage in [OpenError::from(row()), gap, position] {
         assert!(damage.is_damage(), "{damage}");
@@ -68,21 +65,14 @@ async fn all_data_is_present_after_a_clean_close_and_reopen() {
     let (mut log, mut machine) = (storage.log_store(), storage.machine_store().unwrap());
     assert_eq!(storage.incarnation(), 1);
     log.save_vote(&vote(3, true)).await.unwrap();
-    let entries = vec![
-        membership(1, &[1, 2]),
-        count(2, "a"),
-        count(3, "a"),
-        count(4, "b"),
-    ];
+    let entries = vec![membership(1, &[1, 2]), count(2, "a"), count(3, "a"), count(4, "b")];
     let (done, synced) = signal();
     log.append(entries.clone(), done).await.unwrap();
     synced.await.unwrap().unwrap();
     log.save_committed(Some(log_id(1, 4))).await.unwrap();
     let items = entries.clone().into_iter().map(|entry| Ok((entry, None)));
     machine.apply(futures::stream::iter(items)).await.unwrap();
-    storage
-        .put_facts(&[("identity", b"r1"), ("name", b"first")])
-        .unwrap();
+    storage.put_facts(&[("identity", b"r1"), ("name", b"first")]).unwrap();
     storage.bind_cluster("c1").unwrap();
     drop((log, machine));
     storage.close().await.unwrap();
@@ -91,23 +81,14 @@ async fn all_data_is_present_after_a_clean_close_and_reopen() {
     let mut storage = Storage::open(&config, counter.clone()).unwrap();
     let (mut log, mut machine) = (storage.log_store(), storage.machine_store().unwrap());
     assert_eq!(storage.incarnation(), 2);
-    assert_eq!(
-        storage.fact("identity").unwrap().as_deref(),
-        Some(b"r1".as_slice())
-    );
+    assert_eq!(storage.fact("identity").unwrap().as_deref(), Some(b"r1".as_slice()));
     assert_eq!(storage.fact("other").unwrap(), None);
     assert_eq!(storage.snapshots().cluster_id().unwrap(), "c1");
-    assert!(matches!(
-        storage.bind_cluster("c2"),
-        Err(OpenError::WrongCluster { .. })
-    ));
+    assert!(matches!(storage.bind_cluster("c2"), Err(OpenError::WrongCluster { .. })));
     assert_eq!(counter.count("a"), 2);
     assert_eq!(*storage.applied().borrow(), 4);
     assert_eq!(log.read_committed().await.unwrap(), Some(log_id(1, 4)));
-    assert_eq!(
-        log.get_log_state().await.unwrap().last_log_id,
-        Some(log_id(1, 4))
-    );
+    assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(log_id(1, 4)));
     let mut reader = log.get_log_reader().await;
     assert_eq!(reader.read_vote().await.unwrap(), Some(vote(3, true)));
     assert_eq!(reader.try_get_log_entries(..).await.unwrap(), entries);
@@ -127,28 +108,16 @@ fn a_folder_of_another_cluster_or_format_is_refused() {
     let mut config = StorageConfig::new(dir.path());
     config.cluster_id = Some("c2".to_owned());
     let error = try_open(engine.clone(), &config).unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "data folder belongs to cluster c1, not to cluster c2"
-    );
+    assert_eq!(error.to_string(), "data folder belongs to cluster c1, not to cluster c2");
     put(&*engine, meta::FORMAT, 7_u32.to_le_bytes().to_vec());
     config.cluster_id = None;
     let error = try_open(engine.clone(), &config).unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "data folder has format 7, this version reads format 1"
-    );
+    assert_eq!(error.to_string(), "data folder has format 7, this version reads format 1");
     put(&*engine, meta::FORMAT, vec![1]);
-    assert!(matches!(
-        try_open(engine, &config),
-        Err(OpenError::Format { found: 0 })
-    ));
+    assert!(matches!(try_open(engine, &config), Err(OpenError::Format { found: 0 })));
     let unmarked = Arc::new(SimEngine::default());
     put(&*unmarked, meta::VOTE, Vec::new());
-    assert!(matches!(
-        try_open(unmarked, &config),
-        Err(OpenError::Format { found: 0 })
-    ));
+    assert!(matches!(try_open(unmarked, &config), Err(OpenError::Format { found: 0 })));
 }
 
 #[test]
@@ -166,39 +135,16 @@ async fn a_log_with_a_hole_or_a_lost_tail_is_refused() {
     delete_row(&*engine, 5);
     let config = StorageConfig::new(dir.path());
     let error = try_open(engine, &config).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            OpenError::LogGap {
-                expected: 5,
-                found: 6
-            }
-        ),
-        "{error}"
-    );
+    assert!(matches!(error, OpenError::LogGap { expected: 5, found: 6 }), "{error}");
 
     let (engine, dir) = with_log(1..=9).await;
-    put(
-        &*engine,
-        meta::COMMITTED,
-        codec::log_id_to_proto(&log_id(1, 9)).encode_to_vec(),
-    );
+    put(&*engine, meta::COMMITTED, codec::log_id_to_proto(&log_id(1, 9)).encode_to_vec());
     delete_row(&*engine, 9);
     let error = try_open(engine, &StorageConfig::new(dir.path())).unwrap_err();
-    assert!(matches!(
-        error,
-        OpenError::LogShort {
-            last: 8,
-            known: 9,
-            what: "committed"
-        }
-    ));
+    assert!(matches!(error, OpenError::LogShort { last: 8, known: 9, what: "committed" }));
 
     let (engine, dir) = with_log(1..=9).await;
-    let row = engine
-        .value(Table::RaftLog, &codec::log_key(4))
-        .unwrap()
-        .unwrap();
+    let row = engine.value(Table::RaftLog, &codec::log_key(4)).unwrap().unwrap();
     let mut row = row.to_vec();
     row[0] ^= 1;
     let mut batch = WriteBatch::new();
@@ -211,11 +157,7 @@ async fn a_log_with_a_hole_or_a_lost_tail_is_refused() {
 #[tokio::test]
 async fn rows_that_an_interrupted_purge_left_are_cleaned_up() {
     let (engine, dir) = with_log(1..=9).await;
-    put(
-        &*engine,
-        meta::LAST_PURGED,
-        codec::log_id_to_proto(&log_id(1, 6)).encode_to_vec(),
-    );
+    put(&*engine, meta::LAST_PURGED, codec::log_id_to_proto(&log_id(1, 6)).encode_to_vec());
     let mut opened = open(engine.clone(), dir.path());
     let state = opened.log.get_log_state().await.unwrap();
     assert_eq!(state.last_purged_log_id, Some(log_id(1, 6)));
@@ -230,28 +172,14 @@ async fn a_hole_before_an_installed_snapshots_end_is_purged() {
     // covers.
     let source_dir = TempDir::new().unwrap();
     let mut source = open(Arc::new(SimEngine::default()), source_dir.path());
-    source
-        .apply((1..=20).map(|index| count(index, "k")).collect())
-        .await
-        .unwrap();
-    let mut builder = source
-        .machine
-        .try_create_snapshot_builder(true)
-        .await
-        .unwrap();
+    source.apply((1..=20).map(|index| count(index, "k")).collect()).await.unwrap();
+    let mut builder = source.machine.try_create_snapshot_builder(true).await.unwrap();
     let snapshot = builder.build_snapshot().await.unwrap();
 
     let (engine, dir) = with_log(1..=9).await;
     let mut opened = open(engine.clone(), dir.path());
-    opened
-        .machine
-        .install_snapshot(&snapshot.meta, snapshot.snapshot)
-        .await
-        .unwrap();
-    opened
-        .append(vec![blank(1, 21), blank(1, 22)])
-        .await
-        .unwrap();
+    opened.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
+    opened.append(vec![blank(1, 21), blank(1, 22)]).await.unwrap();
     drop(opened);
     let mut opened = open(engine, dir.path());
     let state = opened.log.get_log_state().await.unwrap();
@@ -276,10 +204,7 @@ async fn with_log(indices: std::ops::RangeInclusive<u64>) -> (Arc<SimEngine>, Te
     let dir = TempDir::new().unwrap();
     let engine = Arc::new(SimEngine::default());
     let mut opened = open(engine.clone(), dir.path());
-    opened
-        .append(indices.map(|index| blank(1, index)).collect())
-        .await
-        .unwrap();
+    opened.append(indices.map(|index| blank(1, index)).collect()).await.unwrap();
     (engine, dir)
 }
 
@@ -301,7 +226,5 @@ fn delete_row(engine: &dyn Engine, index: u64) {
 
 fn files(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).unwrap();
-    entries
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect()
+    entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }

@@ -56,10 +56,7 @@ pub(super) fn next_step(own: &pb::UnjoinedReplica, answers: &[GreetingResult]) -
         let why = unclear.join("; ");
         return Step::Wait(format!("{found} of {expected} replicas found; {why}"));
     }
-    let mut names: Vec<&str> = others
-        .iter()
-        .map(|(other, _)| other.name.as_str())
-        .collect();
+    let mut names: Vec<&str> = others.iter().map(|(other, _)| other.name.as_str()).collect();
     names.push(&own.name);
     names.sort_unstable();
     if let Some(name) = names.windows(2).find_map(|two| match two {
@@ -117,9 +114,7 @@ fn others<'a>(
         if let GreetingResult::Waiting(waiting) = answer
             && let Some(who) = &waiting.who
             && who.instance != own.instance
-            && !others
-                .iter()
-                .any(|(known, _)| known.instance == who.instance)
+            && !others.iter().any(|(known, _)| known.instance == who.instance)
         {
             others.push((who, waiting.yields));
         }
@@ -140,10 +135,7 @@ pub(super) struct ClaimState {
 impl ClaimState {
     /// Creates the state without an accepted claim.
     pub(super) fn new(challenge: Bytes) -> Self {
-        Self {
-            challenge,
-            ..Self::default()
-        }
+        Self { challenge, ..Self::default() }
     }
 
     /// Returns the value that a claim must repeat now.
@@ -252,11 +244,7 @@ mod tests {
 
     #[test]
     fn the_lowest_name_of_exactly_the_expected_replicas_creates_the_cluster_once_all_accept() {
-        let all = [
-            waiting("a", false),
-            waiting("b", false),
-            waiting("c", false),
-        ];
+        let all = [waiting("a", false), waiting("b", false), waiting("c", false)];
         assert_eq!(step("a", &all), Step::Claim);
         assert!(reason("b", &all).contains("a creates"));
         let accepted = [waiting("a", false), waiting("b", true), waiting("c", true)];
@@ -300,10 +288,7 @@ mod tests {
     fn a_replica_that_finds_a_cluster_creates_none() {
         let met = [waiting("b", true), waiting("c", true), invited("x")];
         assert!(matches!(step("a", &met), Step::Join(_)));
-        let refused = [
-            waiting("b", true),
-            GreetingResult::Refused("full".to_owned()),
-        ];
+        let refused = [waiting("b", true), GreetingResult::Refused("full".to_owned())];
         assert_eq!(step("a", &refused), Step::Stop("full".to_owned()));
         assert!(reason("a", &[invited("x"), invited("y")]).contains("two clusters"));
     }

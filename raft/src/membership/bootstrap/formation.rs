@@ -40,10 +40,8 @@ pub(crate) async fn bootstrap(
     config: &ReplicaConfig,
     listener: &TcpListener,
 ) -> Result<BootstrapOutcome, BootstrapError> {
-    let invalid = |field: &'static str, reason: &str| InitError::Config {
-        field,
-        reason: reason.to_owned(),
-    };
+    let invalid =
+        |field: &'static str, reason: &str| InitError::Config { field, reason: reason.to_owned() };
     let bootstrap = config.bootstrap.as_ref();
     let bootstrap = bootstrap.ok_or_else(|| invalid("cluster.bootstrap_expect", "not set"))?;
     // Before other replicas learn that this one is ready to be part of a cluster.
@@ -116,10 +114,9 @@ impl<'a> Formation<'a> {
                     let cluster_id = init_cluster(self.config, self.bootstrap.expect)?;
                     return Ok(BootstrapOutcome::Created(cluster_id));
                 }
-                Step::Claim => log_reason(
-                    &mut logged,
-                    "not all replicas accepted the claim".to_owned(),
-                ),
+                Step::Claim => {
+                    log_reason(&mut logged, "not all replicas accepted the claim".to_owned())
+                }
                 Step::Wait(reason) => log_reason(&mut logged, reason),
             }
             sleep(ROUND).await;
@@ -137,14 +134,12 @@ impl<'a> Formation<'a> {
         if !self.claim_state.lock().begin_claim(begin) {
             return Step::Claim;
         }
-        let claims = answers
-            .into_iter()
-            .filter_map(|(addr, answer)| match answer {
-                GreetingResult::Waiting(waiting) => Some((addr, waiting.challenge)),
-                GreetingResult::Unclear(_)
-                | GreetingResult::Invited(_)
-                | GreetingResult::Refused(_) => None,
-            });
+        let claims = answers.into_iter().filter_map(|(addr, answer)| match answer {
+            GreetingResult::Waiting(waiting) => Some((addr, waiting.challenge)),
+            GreetingResult::Unclear(_)
+            | GreetingResult::Invited(_)
+            | GreetingResult::Refused(_) => None,
+        });
         let answers = self.greet_all(&claims.collect()).await;
         let step = next_step(&self.own, &answers.into_values().collect::<Vec<_>>());
         // If the process was suspended meanwhile, the acceptance of the others may have expired.
@@ -192,9 +187,7 @@ impl<'a> Formation<'a> {
             (addr, Some(answer))
         });
         answers.extend(join_all(greetings).await);
-        let known = answers
-            .into_iter()
-            .filter_map(|(addr, answer)| Some((addr, answer?)));
+        let known = answers.into_iter().filter_map(|(addr, answer)| Some((addr, answer?)));
         known.collect()
     }
 
@@ -208,10 +201,7 @@ impl<'a> Formation<'a> {
             match found {
                 Ok(Ok(found)) => Ok(found.map(|addr| addr.to_string()).collect::<BTreeSet<_>>()),
                 Ok(Err(error)) => Err((peer.clone(), Some(unknown(error.to_string())))),
-                Err(_) => Err((
-                    peer.clone(),
-                    Some(unknown("not resolved in time".to_owned())),
-                )),
+                Err(_) => Err((peer.clone(), Some(unknown("not resolved in time".to_owned())))),
             }
         });
         let mut all = BTreeMap::new();
@@ -236,14 +226,12 @@ impl<'a> Formation<'a> {
         let sealed = sealed.map_err(|error| RequestError::Seal(error.into()))?;
         let answer = self.send(addr, sealed).await?;
         let state = open_answer(&self.bootstrap.secret, &greeting, &answer);
-        Ok(
-            match state.map_err(|error| RequestError::Seal(error.into()))? {
-                State::Waiting(waiting) => GreetingResult::Waiting(waiting),
-                State::Invitation(invitation) => GreetingResult::Invited(invitation),
-                State::Refused(reason) => GreetingResult::Refused(reason),
-                State::Unavailable(reason) => GreetingResult::Unclear(format!("{addr}: {reason}")),
-            },
-        )
+        Ok(match state.map_err(|error| RequestError::Seal(error.into()))? {
+            State::Waiting(waiting) => GreetingResult::Waiting(waiting),
+            State::Invitation(invitation) => GreetingResult::Invited(invitation),
+            State::Refused(reason) => GreetingResult::Refused(reason),
+            State::Unavailable(reason) => GreetingResult::Unclear(format!("{addr}: {reason}")),
+        })
     }
 
     async fn send(
@@ -257,9 +245,8 @@ impl<'a> Formation<'a> {
             let (addr, name, settings) = (addr.clone(), name.clone(), Arc::clone(&settings));
             async move { connect(&addr, &name, settings, GREETING_LIMIT).await }
         });
-        let channel = Endpoint::from_static("http://replica")
-            .connect_with_connector(connector)
-            .await?;
+        let channel =
+            Endpoint::from_static("http://replica").connect_with_connector(connector).await?;
         let answered = JoinClient::new(channel).greet(greeting).await;
         Ok(answered?.into_inner())
     }

@@ -35,7 +35,5 @@ fn placed(core: &Core) -> usize {
     let voters: BTreeSet<u64> = stored.voter_ids().collect();
     let records = core.records.load();
     let members = stored.membership().nodes().map(|(id, _)| *id);
-    members
-        .filter(|id| voters.contains(id) || records.is_non_voting(*id))
-        .count()
+    members.filter(|id| voters.contains(id) || records.is_non_voting(*id)).count()
 }

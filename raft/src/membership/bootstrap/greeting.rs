@@ -67,10 +67,7 @@ pub(crate) fn seal_answer(
     greeting: &pb::Greeting,
     state: pb::greeting_answer::State,
 ) -> Result<pb::SealedMessage, GreetingError> {
-    let answer = pb::GreetingAnswer {
-        nonce: greeting.nonce.clone(),
-        state: Some(state),
-    };
+    let answer = pb::GreetingAnswer { nonce: greeting.nonce.clone(), state: Some(state) };
     seal(secret, ANSWER, &answer.encode_to_vec())
 }
 
@@ -99,9 +96,7 @@ fn seal(
 ) -> Result<pb::SealedMessage, GreetingError> {
     let key = secret.current().ok_or(GreetingError::Sealed)?;
     let sealed = secret.seal(Some(key), purpose, text);
-    Ok(pb::SealedMessage {
-        sealed: sealed.map_err(|_| GreetingError::Sealed)?.into(),
-    })
+    Ok(pb::SealedMessage { sealed: sealed.map_err(|_| GreetingError::Sealed)?.into() })
 }
 
 fn open(
@@ -112,9 +107,7 @@ fn open(
     // Unsealing returns unsealed input unchanged.
     sealed_under(&message.sealed).ok_or(GreetingError::Sealed)?;
     let opened = secret.unseal(purpose, &message.sealed);
-    opened
-        .map(|text| text.to_vec())
-        .map_err(|_| GreetingError::Sealed)
+    opened.map(|text| text.to_vec()).map_err(|_| GreetingError::Sealed)
 }
 
 #[cfg(test)]
@@ -129,10 +122,7 @@ mod tests {
     }
 
     fn greeting() -> pb::Greeting {
-        pb::Greeting {
-            nonce: random(),
-            ..pb::Greeting::default()
-        }
+        pb::Greeting { nonce: random(), ..pb::Greeting::default() }
     }
 
     #[test]
@@ -146,10 +136,7 @@ mod tests {
         let state = State::Refused("full".to_owned());
         let message = seal_answer(&secret, &greeting, state.clone()).unwrap();
         assert_eq!(open_answer(&secret, &greeting, &message), Ok(state));
-        assert_eq!(
-            open_answer(&other, &greeting, &message),
-            Err(GreetingError::Sealed)
-        );
+        assert_eq!(open_answer(&other, &greeting, &message), Err(GreetingError::Sealed));
     }
 
     #[test]
@@ -161,10 +148,7 @@ mod tests {
         let opened = open_answer(&secret, &asked, &message);
         assert_eq!(opened, Err(GreetingError::OtherGreeting));
         let back = seal_greeting(&secret, &asked).unwrap();
-        assert_eq!(
-            open_answer(&secret, &asked, &back),
-            Err(GreetingError::Sealed)
-        );
+        assert_eq!(open_answer(&secret, &asked, &back), Err(GreetingError::Sealed));
     }
 
     #[test]

@@ -29,10 +29,7 @@ use crate::SealingKeys;
 use crate::replication::network::JOIN_BYTES_MAX;
 
 /// Limits on connections: each other replica opens one at a time.
-const LIMITS: Limits = Limits {
-    connections: 64,
-    anonymous: 64,
-};
+const LIMITS: Limits = Limits { connections: 64, anonymous: 64 };
 /// Flow-control window of a connection, in bytes: greetings are short.
 const WINDOW: u32 = 64 << 10;
 /// Timeout of handshake, greeting and answer together.
@@ -64,10 +61,7 @@ impl GreetingService {
     fn state(&self, greeting: &pb::Greeting) -> State {
         let now = Instant::now();
         let mut claim_state = self.claim_state.lock();
-        let claimant = greeting
-            .from
-            .as_ref()
-            .filter(|_| !greeting.claim.is_empty());
+        let claimant = greeting.from.as_ref().filter(|_| !greeting.claim.is_empty());
         let yields = claimant.is_some_and(|claimant| {
             claim_state.accept_claim(&self.own, (claimant, &greeting.claim), random(), now)
         });

@@ -30,10 +30,7 @@ pub(crate) struct JoinService {
 impl JoinService {
     /// Creates the service for `core`.
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        Self {
-            core,
-            joins: Semaphore::new(JOINS_MAX),
-        }
+        Self { core, joins: Semaphore::new(JOINS_MAX) }
     }
 
     async fn answer(&self, request: pb::JoinRequest) -> Result<pb::JoinGranted, Denied> {
@@ -127,9 +124,7 @@ impl JoinService {
             }
             Err(Denied::Unavailable(reason)) => pb::join_reply::Result::Unavailable(reason),
         };
-        pb::JoinReply {
-            result: Some(result),
-        }
+        pb::JoinReply { result: Some(result) }
     }
 
     /// Checks that a replica that repeats its join is not a member yet. A member has a store; the
@@ -151,10 +146,7 @@ impl JoinService {
             return Ok(());
         };
         let key_ids = request.sealing_key_ids.iter();
-        if key_ids
-            .filter_map(|id| KeyId::from_bytes(id))
-            .any(|id| id == key)
-        {
+        if key_ids.filter_map(|id| KeyId::from_bytes(id)).any(|id| id == key) {
             return Ok(());
         }
         Err(Denied::Refused(format!(
@@ -173,9 +165,7 @@ impl JoinService {
         // The token may be newer than the entries that this replica has applied.
         let read = self.core.read_index().await;
         read.map_err(|error| Denied::Unavailable(error.to_string()))?;
-        self.refusal(join, addr)
-            .map(Denied::Refused)
-            .map_or(Ok(()), Err)
+        self.refusal(join, addr).map(Denied::Refused).map_or(Ok(()), Err)
     }
 
     /// Returns the reason for which the join would fail, according to the local records.
@@ -229,9 +219,7 @@ impl Join for JoinService {
         request: Request<pb::JoinRequest>,
     ) -> Result<Response<pb::JoinReply>, Status> {
         let _slot = self.slot()?;
-        Ok(Response::new(
-            self.reply(self.answer(request.into_inner()).await),
-        ))
+        Ok(Response::new(self.reply(self.answer(request.into_inner()).await)))
     }
 
     async fn rejoin(
@@ -247,9 +235,7 @@ impl Join for JoinService {
         request: Request<pb::SealedMessage>,
     ) -> Result<Response<pb::SealedMessage>, Status> {
         let _slot = self.slot()?;
-        self.answer_sealed(request.get_ref())
-            .await
-            .map(Response::new)
+        self.answer_sealed(request.get_ref()).await.map(Response::new)
     }
 
     async fn introduce(
@@ -288,10 +274,7 @@ fn denied(denied: AdminDenied) -> Denied {
 }
 
 fn internal(error: AuthorityError) -> Denied {
-    tracing::error!(
-        error = hydrascale_runtime::chain(&error),
-        "cannot sign a certificate"
-    );
+    tracing::error!(error = hydrascale_runtime::chain(&error), "cannot sign a certificate");
     Denied::Unavailable("this replica cannot sign a certificate".to_owned())
 }
 

@@ -35,11 +35,7 @@ impl Activity {
 
     /// Returns the timer of a check that runs at `interval` unless the replica is idle.
     pub(crate) fn checks(&self, interval: Duration) -> Checks<'_> {
-        Checks {
-            activity: self,
-            interval,
-            last: None,
-        }
+        Checks { activity: self, interval, last: None }
     }
 }
 

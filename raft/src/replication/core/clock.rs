@@ -23,10 +23,7 @@ impl Core {
     /// Updates the cluster time from this replica's clock and the last responses to probes.
     pub(crate) fn compare_clocks(&self) {
         let voters: BTreeSet<u64> = self.effective_membership().voter_ids().collect();
-        let mut evidence = Evidence {
-            voters: voters.len(),
-            ..Evidence::default()
-        };
+        let mut evidence = Evidence { voters: voters.len(), ..Evidence::default() };
         if voters.contains(&self.id()) {
             evidence.clocks.push(self.config.clock.now_ms());
         }

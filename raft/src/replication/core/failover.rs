@@ -125,12 +125,7 @@ impl Core {
     /// been replaced.
     pub(crate) async fn misses(&self, suspect: u64) -> bool {
         let mut unresponsive = self.unresponsive.subscribe();
-        let is_silent = async {
-            unresponsive
-                .wait_for(|id| *id == Some(suspect))
-                .await
-                .is_ok()
-        };
+        let is_silent = async { unresponsive.wait_for(|id| *id == Some(suspect)).await.is_ok() };
         self.absence_of(suspect).is_some()
             && tokio::select! {
                 biased;
@@ -172,12 +167,9 @@ impl Core {
         if !self.view().can_lead(self.id()) || !self.misses(leader).await {
             return false;
         }
-        let others = voters
-            .iter()
-            .filter(|id| **id != leader && **id != self.id());
-        let answers: FuturesUnordered<_> = others
-            .map(|id| self.confirms_stopped(*id, leader))
-            .collect();
+        let others = voters.iter().filter(|id| **id != leader && **id != self.id());
+        let answers: FuturesUnordered<_> =
+            others.map(|id| self.confirms_stopped(*id, leader)).collect();
         let missing = voters.len() / 2;
         // Does not wait for a replica that hangs.
         let confirming: Vec<u64> = answers.filter_map(ready).take(missing).collect().await;
@@ -188,10 +180,7 @@ impl Core {
 
     /// Returns the last log index of `voter` if it confirms that `suspect` is not running.
     async fn confirms_stopped(&self, voter: u64, suspect: u64) -> Option<u64> {
-        let request = IdentifyRequest {
-            suspect,
-            ..IdentifyRequest::default()
-        };
+        let request = IdentifyRequest { suspect, ..IdentifyRequest::default() };
         let reply = self.lanes.identify(voter, self.timing.answer(), request);
         let reply = reply.await.ok()?;
         reply.suspect_is_gone.then_some(reply.last_log_index)

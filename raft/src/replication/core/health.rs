@@ -65,10 +65,7 @@ impl Core {
         let reason = view.reports.get(&self.id())?.fault.clone()?;
         let lacks_leader = self.lacks_leader();
         let health = self.health.lock();
-        let responding = view
-            .voters
-            .iter()
-            .filter(|id| view.reports.contains_key(id));
+        let responding = view.voters.iter().filter(|id| view.reports.contains_key(id));
         let scope = if health.outdone_for >= self.timing.answer() || self.is_halted() {
             Scope::Own
         } else if responding.count() >= view.quorum() {
@@ -79,9 +76,7 @@ impl Core {
         let unnoticed = lacks_leader.map(|_| self.timing.leaderless_after());
         Some(Outage {
             reason,
-            duration: health
-                .failing_for
-                .saturating_add(unnoticed.unwrap_or_default()),
+            duration: health.failing_for.saturating_add(unnoticed.unwrap_or_default()),
             scope,
             refuses_requests: scope == Scope::Own || lacks_leader.is_some(),
         })
@@ -123,11 +118,7 @@ impl Core {
             rests: health.rest.lasts(now()),
             sync: health.disk.expected(),
             usual_sync: health.disk.usual(),
-            links: health
-                .links
-                .iter()
-                .map(|(id, it)| (*id, link(it)))
-                .collect(),
+            links: health.links.iter().map(|(id, it)| (*id, link(it))).collect(),
             proven_at: working.map(Step::proven_at).min().flatten(),
             last_log_index: last_log_index.unwrap_or(0),
         }
@@ -144,9 +135,7 @@ impl Core {
         if let Some(reason) = self.divergence.halted() {
             Some(reason.to_owned())
         } else if disk {
-            Some(format!(
-                "the disk of replica {id} completes no sync: check or replace it"
-            ))
+            Some(format!("the disk of replica {id} completes no sync: check or replace it"))
         } else if let Some(fault) = self.leader_fault(view) {
             Some(fault)
         } else if apply {
@@ -167,13 +156,9 @@ impl Core {
     /// Returns the reason why this replica has no leader that takes its writes.
     fn leader_fault(&self, view: &View) -> Option<String> {
         let (id, leader) = (self.id(), self.leader());
-        let lacks_leader = self
-            .lacks_leader()
-            .map(|it| Outage::without_leader(it).reason);
+        let lacks_leader = self.lacks_leader().map(|it| Outage::without_leader(it).reason);
         if leader == Some(id) && self.disk.is_low() {
-            return Some(format!(
-                "the disk of replica {id} is nearly full: free some space"
-            ));
+            return Some(format!("the disk of replica {id} is nearly full: free some space"));
         }
         let needed = match leader.filter(|it| *it != id) {
             Some(leader) => vec![leader],
@@ -193,9 +178,9 @@ impl Core {
         match leader {
             Some(leader) if leader == id => (view.followers(id) < view.quorum())
                 .then(|| "too few voters store entries: check the disks of the others".to_owned()),
-            _ if !self.contact.has_begun() => Some(format!(
-                "replica {id} has not heard a leader since it started"
-            )),
+            _ if !self.contact.has_begun() => {
+                Some(format!("replica {id} has not heard a leader since it started"))
+            }
             leader => {
                 let fault = view.reports.get(&leader?)?.fault.as_ref()?;
                 // The leader may have followed this replica when it wrote its report.
@@ -213,10 +198,7 @@ impl Core {
     pub(super) fn advance_health(&self) -> bool {
         let passed = self.advance_steps();
         let (view, others, now) = (self.view(), self.others(), now());
-        let fault = view
-            .reports
-            .get(&self.id())
-            .and_then(|it| it.fault.as_ref());
+        let fault = view.reports.get(&self.id()).and_then(|it| it.fault.as_ref());
         let has_leader = self.lacks_leader().is_none();
         let health = &mut *self.health.lock();
         // A change of the leader is logged anyway.
@@ -239,11 +221,7 @@ impl Core {
             false => Duration::ZERO,
         };
         health.received.retain(|id, _| others.contains(id));
-        let counted = if fault.is_none() {
-            passed
-        } else {
-            Duration::ZERO
-        };
+        let counted = if fault.is_none() { passed } else { Duration::ZERO };
         let down = others.iter().filter(|id| !view.commits(**id)).map(|id| {
             let before = health.down_for.get(id).copied().unwrap_or_default();
             (*id, before.saturating_add(counted))
@@ -313,10 +291,8 @@ impl Core {
     pub(crate) fn own_report(&self) -> Option<pb::HealthReport> {
         let report = self.view().reports.remove(&self.id())?;
         let age = |at| millis(now().saturating_duration_since(at));
-        let link = |(to, time): (u64, Option<Duration>)| pb::LinkReport {
-            to,
-            ms: time.map(millis),
-        };
+        let link =
+            |(to, time): (u64, Option<Duration>)| pb::LinkReport { to, ms: time.map(millis) };
         Some(pb::HealthReport {
             incarnation: self.incarnation,
             fault: report.fault,
@@ -349,11 +325,7 @@ impl Core {
         if report.fault.is_some() {
             self.activity.note();
         }
-        let received = Received {
-            at: now(),
-            incarnation,
-            report,
-        };
+        let received = Received { at: now(), incarnation, report };
         let health = &mut *self.health.lock();
         let before = health.received.insert(from, received);
         if before.is_none_or(|it| it.incarnation != incarnation) {

@@ -32,10 +32,7 @@ impl Outages {
                 }
                 continue;
             };
-            let outage = self.0.entry(*id).or_insert(Outage {
-                since: now,
-                logged_at: None,
-            });
+            let outage = self.0.entry(*id).or_insert(Outage { since: now, logged_at: None });
             let elapsed_s = now.saturating_duration_since(outage.since).as_secs();
             match outage.logged_at {
                 None if now >= outage.since + LOG_AFTER => {

@@ -69,24 +69,14 @@ impl ProbeAnswer {
         let keys = reply.sealing_key_ids.iter();
         Self {
             at,
-            member: Arc::new(Member {
-                name: reply.name.clone(),
-                addr: reply.addr.clone(),
-            }),
+            member: Arc::new(Member { name: reply.name.clone(), addr: reply.addr.clone() }),
             // The clock was read between request and response; the middle has the smallest error.
-            clock: Reading {
-                ms: reply.clock_ms,
-                at: at.checked_sub(round_trip / 2).unwrap_or(at),
-            },
-            time: reply.time_ms.map(|ms| ReplicatedTime {
-                ms,
-                epoch: reply.time_epoch,
-            }),
+            clock: Reading { ms: reply.clock_ms, at: at.checked_sub(round_trip / 2).unwrap_or(at) },
+            time: reply.time_ms.map(|ms| ReplicatedTime { ms, epoch: reply.time_epoch }),
             round_trips: [round_trip; ROUND_TRIPS_KEPT],
-            disk: reply.disk.map(|disk| FreeSpace {
-                available: disk.free_bytes,
-                total: disk.size_bytes,
-            }),
+            disk: reply
+                .disk
+                .map(|disk| FreeSpace { available: disk.free_bytes, total: disk.size_bytes }),
             halted: reply.halted,
             applied_index: reply.applied_index,
             sealing_keys: keys.filter_map(|id| KeyId::from_bytes(id)).collect(),
@@ -134,9 +124,8 @@ impl Probes {
     /// Returns the last responses of the replicas that responded `within` that time.
     pub(crate) fn recent(&self, within: Duration) -> Vec<(u64, ProbeAnswer)> {
         let answers = self.answers.lock();
-        let recent = answers
-            .iter()
-            .filter(|(_, last)| now().saturating_duration_since(last.at) < within);
+        let recent =
+            answers.iter().filter(|(_, last)| now().saturating_duration_since(last.at) < within);
         recent.map(|(id, last)| (*id, last.clone())).collect()
     }
 
@@ -186,12 +175,7 @@ impl Core {
         let stored = self.effective_membership();
         let mut others: Vec<u64> = stored.membership().nodes().map(|(id, _)| *id).collect();
         if others.is_empty() {
-            others = self
-                .identity
-                .peers
-                .iter()
-                .map(|peer| peer.replica_id)
-                .collect();
+            others = self.identity.peers.iter().map(|peer| peer.replica_id).collect();
         }
         others.retain(|id| *id != self.id());
         others
@@ -264,19 +248,12 @@ fn certificate(reply: &IdentifyReply) -> CertificateState {
     CertificateState {
         expires_ms: reported.expires_ms,
         issuer_sha256: reported.issuer_sha256.to_vec(),
-        trusted_sha256: reported
-            .trusted_sha256
-            .iter()
-            .map(|one| one.to_vec())
-            .collect(),
+        trusted_sha256: reported.trusted_sha256.iter().map(|one| one.to_vec()).collect(),
         renewed_at: reported.renewed_at,
     }
 }
 
 /// Returns the feature levels that a replica reports to support.
 pub(crate) fn levels_of(reply: &IdentifyReply) -> Levels {
-    Levels {
-        min: reply.level_min,
-        max: reply.level_max,
-    }
+    Levels { min: reply.level_min, max: reply.level_max }
 }

@@ -45,13 +45,10 @@ impl Core {
     /// Proposes a change of the cluster's records.
     pub(crate) async fn propose_admin(&self, admin: Admin) -> Result<AdminDone, AdminDenied> {
         let level = level_needed(&admin);
-        let proposed = self
-            .propose(Body::Admin(admin), level, "")
-            .await
-            .map_err(AdminDenied::Propose)?;
-        let outcome = AdminOutcome::decode(proposed.outcome)
-            .ok()
-            .and_then(|outcome| outcome.result);
+        let proposed =
+            self.propose(Body::Admin(admin), level, "").await.map_err(AdminDenied::Propose)?;
+        let outcome =
+            AdminOutcome::decode(proposed.outcome).ok().and_then(|outcome| outcome.result);
         match outcome {
             Some(admin_outcome::Result::Done(done)) => Ok(done),
             Some(admin_outcome::Result::Refused(refusal)) => {
@@ -177,17 +174,14 @@ impl Core {
         };
         match written {
             Ok(written) => match written.data {
-                Response::Outcome(outcome) => Appended::Applied {
-                    index: written.log_id.index(),
-                    outcome,
-                },
+                Response::Outcome(outcome) => {
+                    Appended::Applied { index: written.log_id.index(), outcome }
+                }
                 Response::Stale => Appended::Stale,
                 Response::Empty => Appended::Unknown("the entry returned no result".to_owned()),
             },
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
-                Appended::NotLeader {
-                    leader: forward.leader_id.filter(|id| *id != self.id()),
-                }
+                Appended::NotLeader { leader: forward.leader_id.filter(|id| *id != self.id()) }
             }
             Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
                 Appended::Unknown("the leader changed before the command was committed".to_owned())
@@ -215,13 +209,9 @@ impl Core {
         };
         let reply = self
             .lanes
-            .call(
-                target,
-                Lane::Log,
-                timeout,
-                message,
-                |mut client, request| async move { client.forward(request).await },
-            )
+            .call(target, Lane::Log, timeout, message, |mut client, request| async move {
+                client.forward(request).await
+            })
             .await;
         match reply {
             Ok(reply) => self.read_reply(reply),
@@ -232,15 +222,12 @@ impl Core {
 
     fn read_reply(&self, reply: ForwardReply) -> Appended {
         match reply.result {
-            Some(forward_reply::Result::Applied(applied)) => Appended::Applied {
-                index: applied.index,
-                outcome: applied.outcome,
-            },
+            Some(forward_reply::Result::Applied(applied)) => {
+                Appended::Applied { index: applied.index, outcome: applied.outcome }
+            }
             Some(forward_reply::Result::NotLeader(other)) => {
                 self.lanes.set_address(other.leader, &other.leader_addr);
-                Appended::NotLeader {
-                    leader: Some(other.leader).filter(|id| *id != 0),
-                }
+                Appended::NotLeader { leader: Some(other.leader).filter(|id| *id != 0) }
             }
             Some(forward_reply::Result::Stale(_)) => Appended::Stale,
             Some(forward_reply::Result::Unknown(reason)) => Appended::Unknown(reason),
@@ -404,10 +391,7 @@ fn check_size(body: &Body) -> Result<(), ProposeError> {
         Body::Admin(admin) => admin.encoded_len(),
     };
     if bytes > COMMAND_BYTES_MAX {
-        return Err(ProposeError::TooLarge {
-            bytes,
-            max: COMMAND_BYTES_MAX,
-        });
+        return Err(ProposeError::TooLarge { bytes, max: COMMAND_BYTES_MAX });
     }
     Ok(())
 }
@@ -449,10 +433,7 @@ mod tests {
     fn one_doubtful_attempt_makes_the_end_doubtful() {
         assert!(!Attempts::default().give_up().is_outcome_unknown());
         let doubt = Some("broken".to_owned());
-        let attempts = Attempts {
-            doubt,
-            ..Attempts::default()
-        };
+        let attempts = Attempts { doubt, ..Attempts::default() };
         assert!(attempts.give_up().is_outcome_unknown());
     }
 

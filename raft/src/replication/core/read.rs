@@ -62,22 +62,19 @@ impl Core {
         let (answer, answered) = oneshot::channel();
         let queued = self.reads.try_send(ReadRequest { answer, deadline });
         queued.map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => ReadError::Unavailable {
-                reason: "too many reads are waiting".to_owned(),
-            },
+            mpsc::error::TrySendError::Full(_) => {
+                ReadError::Unavailable { reason: "too many reads are waiting".to_owned() }
+            }
             mpsc::error::TrySendError::Closed(_) => ReadError::Stopped,
         })?;
         let index = match timeout_at(deadline, answered).await {
             Ok(Ok(index)) => index?,
             Ok(Err(_)) => return Err(ReadError::Stopped),
             Err(_) => {
-                return Err(ReadError::Unavailable {
-                    reason: "no response in time".to_owned(),
-                });
+                return Err(ReadError::Unavailable { reason: "no response in time".to_owned() });
             }
         };
-        self.wait_applied(index, deadline.saturating_duration_since(Instant::now()))
-            .await?;
+        self.wait_applied(index, deadline.saturating_duration_since(Instant::now())).await?;
         Ok(index)
     }
 
@@ -125,21 +122,15 @@ impl Core {
         let message = ReadIndexRequest { deadline_ms };
         let reply = self
             .lanes
-            .call(
-                leader,
-                Lane::Control,
-                timeout,
-                message,
-                |mut client, request| async move { client.read_index(request).await },
-            )
+            .call(leader, Lane::Control, timeout, message, |mut client, request| async move {
+                client.read_index(request).await
+            })
             .await;
         match reply.map(|reply| reply.result) {
             Ok(Some(read_index_reply::Result::Index(index))) => ReadIndexResult::Index(index),
             Ok(Some(read_index_reply::Result::NotLeader(other))) => {
                 self.lanes.set_address(other.leader, &other.leader_addr);
-                ReadIndexResult::NotLeader {
-                    leader: Some(other.leader).filter(|id| *id != 0),
-                }
+                ReadIndexResult::NotLeader { leader: Some(other.leader).filter(|id| *id != 0) }
             }
             Ok(Some(read_index_reply::Result::Unavailable(reason))) => {
                 ReadIndexResult::Unavailable(reason)
@@ -186,9 +177,7 @@ pub(crate) async fn serve_reads(core: Arc<Core>, mut requests: mpsc::Receiver<Re
             if request.deadline > now && !request.answer.is_closed() {
                 waiting.push(request);
             } else {
-                let _ = request.answer.send(Err(ReadError::Unavailable {
-                    reason: reason.clone(),
-                }));
+                let _ = request.answer.send(Err(ReadError::Unavailable { reason: reason.clone() }));
             }
         }
         core.await_other_leader(leader, core.timing.retry()).await;

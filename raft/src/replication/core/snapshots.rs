@@ -35,10 +35,7 @@ impl Core {
         let Ok(Err(error)) = blocking::run(move || store.verify_current()).await else {
             return;
         };
-        tracing::warn!(
-            error = chain(&error),
-            "snapshot file damaged, building it again"
-        );
+        tracing::warn!(error = chain(&error), "snapshot file damaged, building it again");
         self.counters.snapshots_damaged.add_one();
         // Fails only if consensus has ended, which `observe` reports.
         let _ = self.raft.trigger().snapshot().await;

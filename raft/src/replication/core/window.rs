@@ -75,13 +75,7 @@ impl Ticket<'_> {
 
     /// Returns the lowest number in flight: no caller waits for results below it.
     pub(crate) fn lowest_unacked(&self) -> u64 {
-        self.window
-            .state
-            .lock()
-            .open
-            .first()
-            .copied()
-            .unwrap_or(self.seq)
+        self.window.state.lock().open.first().copied().unwrap_or(self.seq)
     }
 }
 
@@ -101,10 +95,7 @@ mod tests {
         let window = Window::default();
         let first = window.try_open().unwrap();
         let second = window.try_open().unwrap();
-        assert_eq!(
-            (first.seq(), second.seq(), second.lowest_unacked()),
-            (0, 1, 0)
-        );
+        assert_eq!((first.seq(), second.seq(), second.lowest_unacked()), (0, 1, 0));
         drop(first);
         assert_eq!(second.lowest_unacked(), 1);
     }

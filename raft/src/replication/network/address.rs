@@ -88,9 +88,7 @@ impl AddressBook {
 
     /// Deletes the addresses of removed replicas.
     pub(crate) fn forget(&self, removed: &BTreeSet<u64>) {
-        self.0
-            .write()
-            .retain(|replica, _| !removed.contains(replica));
+        self.0.write().retain(|replica, _| !removed.contains(replica));
     }
 
     fn update(

@@ -53,21 +53,12 @@ impl NetworkFactory {
         counters: Arc<Counters>,
         snapshot_failed: Arc<Notify>,
     ) -> Self {
-        Self {
-            lanes,
-            timing,
-            counters,
-            snapshot_failed,
-        }
+        Self { lanes, timing, counters, snapshot_failed }
     }
 
     fn client(&self, target: u64, member: &Member, pipelined: bool) -> PeerNetwork {
         self.lanes.set_address(target, &member.addr);
-        PeerNetwork {
-            factory: self.clone(),
-            target,
-            pipelined,
-        }
+        PeerNetwork { factory: self.clone(), target, pipelined }
     }
 }
 
@@ -101,20 +92,15 @@ impl RaftNetworkV2<C> for PeerNetwork {
     ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
         let message = append_to_proto(&rpc);
         let reply = self
-            .ask(
-                RPCTypes::AppendEntries,
-                &option,
-                message,
-                |mut client, request| async move { client.heartbeat(request).await },
-            )
+            .ask(RPCTypes::AppendEntries, &option, message, |mut client, request| async move {
+                client.heartbeat(request).await
+            })
             .await?;
-        Ok(
-            match append_reply_from_proto(reply).map_err(|error| malformed(&error))? {
-                Ok(matched) => AppendEntriesResponse::PartialSuccess(matched),
-                Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-                Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-            },
-        )
+        Ok(match append_reply_from_proto(reply).map_err(|error| malformed(&error))? {
+            Ok(matched) => AppendEntriesResponse::PartialSuccess(matched),
+            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
+            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
+        })
     }
 
     fn stream_append<'s, S>(
@@ -139,12 +125,9 @@ impl RaftNetworkV2<C> for PeerNetwork {
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let message = vote_request_to_proto(&rpc);
         let reply = self
-            .ask(
-                RPCTypes::Vote,
-                &option,
-                message,
-                |mut client, request| async move { client.vote(request).await },
-            )
+            .ask(RPCTypes::Vote, &option, message, |mut client, request| async move {
+                client.vote(request).await
+            })
             .await?;
         vote_reply_from_proto(reply).map_err(|error| malformed(&error))
     }
@@ -156,12 +139,9 @@ impl RaftNetworkV2<C> for PeerNetwork {
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let message = vote_request_to_proto(&rpc);
         let reply = self
-            .ask(
-                RPCTypes::Vote,
-                &option,
-                message,
-                |mut client, request| async move { client.pre_vote(request).await },
-            )
+            .ask(RPCTypes::Vote, &option, message, |mut client, request| async move {
+                client.pre_vote(request).await
+            })
             .await?;
         vote_reply_from_proto(reply).map_err(|error| malformed(&error))
     }
@@ -180,10 +160,7 @@ impl RaftNetworkV2<C> for PeerNetwork {
             closed = cancel => return Err(closed.into()),
             sent = sending => sent,
         };
-        if matches!(
-            sent,
-            Err(CallError::Failed { .. } | CallError::Refused { .. })
-        ) {
+        if matches!(sent, Err(CallError::Failed { .. } | CallError::Refused { .. })) {
             self.factory.snapshot_failed.notify_one();
         }
         let reply = sent.map_err(|error| self.rpc_error(&error, RPCTypes::InstallSnapshot))?;
@@ -200,12 +177,9 @@ impl RaftNetworkV2<C> for PeerNetwork {
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
         let message = transfer_to_proto(&req);
         let reply = self
-            .ask(
-                RPCTypes::TransferLeader,
-                &option,
-                message,
-                |mut client, request| async move { client.transfer_leader(request).await },
-            )
+            .ask(RPCTypes::TransferLeader, &option, message, |mut client, request| async move {
+                client.transfer_leader(request).await
+            })
             .await?;
         transfer_reply_from_proto(reply).map_err(|error| malformed(&error))
     }

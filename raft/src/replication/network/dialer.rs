@@ -32,9 +32,7 @@ pub(crate) struct Dialer {
 
 impl fmt::Debug for Dialer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Dialer")
-            .field("own", &self.own)
-            .finish_non_exhaustive()
+        f.debug_struct("Dialer").field("own", &self.own).finish_non_exhaustive()
     }
 }
 
@@ -50,14 +48,7 @@ impl Dialer {
         overrides: DialOverrides,
         timeout: Duration,
     ) -> Self {
-        Self {
-            own,
-            tls,
-            addresses,
-            overrides,
-            timeout,
-            logged_at: Arc::default(),
-        }
+        Self { own, tls, addresses, overrides, timeout, logged_at: Arc::default() }
     }
 
     /// Connects to replica `target`; its certificate proves its identity.
@@ -179,30 +170,21 @@ pub(crate) async fn connect(
     tls: Arc<ClientConfig>,
     timeout: Duration,
 ) -> Result<PeerStream, DialError> {
-    let server_name = ServerName::try_from(name.to_owned()).map_err(|_| DialError::Name {
-        name: name.to_owned(),
-    })?;
+    let server_name = ServerName::try_from(name.to_owned())
+        .map_err(|_| DialError::Name { name: name.to_owned() })?;
     let connecting = async {
         let tcp = TcpStream::connect(addr)
             .await
-            .map_err(|source| DialError::Connect {
-                addr: addr.to_owned(),
-                source,
-            })?;
+            .map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
         // Heartbeats are small and urgent.
-        tcp.set_nodelay(true).map_err(|source| DialError::Connect {
-            addr: addr.to_owned(),
-            source,
-        })?;
+        tcp.set_nodelay(true)
+            .map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
         let stream = TlsConnector::from(tls).connect(server_name, tcp).await;
         stream.map_err(|source| refused_handshake(addr, source))
     };
     match tokio::time::timeout(timeout, connecting).await {
         Ok(connected) => connected.map(TokioIo::new),
-        Err(_) => Err(DialError::TimedOut {
-            addr: addr.to_owned(),
-            timeout,
-        }),
+        Err(_) => Err(DialError::TimedOut { addr: addr.to_owned(), timeout }),
     }
 }
 

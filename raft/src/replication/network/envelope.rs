@@ -81,9 +81,7 @@ fn text<'a>(metadata: &'a MetadataMap, field: &'static str) -> Result<&'a str, R
 }
 
 fn number<T: FromStr>(metadata: &MetadataMap, field: &'static str) -> Result<T, Refusal> {
-    text(metadata, field)?
-        .parse()
-        .map_err(|_| Refusal::Field { field })
+    text(metadata, field)?.parse().map_err(|_| Refusal::Field { field })
 }
 
 /// Reason for which a request is rejected before its message is read.
@@ -141,9 +139,7 @@ impl Refusal {
     /// Returns the gRPC status. The sender recognises refusals that must stop it by [`Self::code`].
     pub(crate) fn into_status(self) -> Status {
         let mut status = Status::new(Code::FailedPrecondition, self.to_string());
-        status
-            .metadata_mut()
-            .insert(CODE, MetadataValue::from_static(self.code()));
+        status.metadata_mut().insert(CODE, MetadataValue::from_static(self.code()));
         status
     }
 
@@ -175,12 +171,7 @@ impl Refusal {
 
 fn code_of(status: &Status) -> Option<&str> {
     let refused = status.code() == Code::FailedPrecondition;
-    status
-        .metadata()
-        .get(CODE)
-        .filter(|_| refused)?
-        .to_str()
-        .ok()
+    status.metadata().get(CODE).filter(|_| refused)?.to_str().ok()
 }
 
 impl fmt::Display for Refusal {
@@ -189,16 +180,10 @@ impl fmt::Display for Refusal {
             Self::NoCertificate => f.write_str("a replica certificate is required"),
             Self::Field { field } => write!(f, "metadata `{field}` is missing or malformed"),
             Self::WrongCluster { ours, theirs } => {
-                write!(
-                    f,
-                    "this is a replica of cluster {ours}, not of cluster {theirs}"
-                )
+                write!(f, "this is a replica of cluster {ours}, not of cluster {theirs}")
             }
             Self::WrongSender { certified, claimed } => {
-                write!(
-                    f,
-                    "the certificate is for replica {certified}, not for replica {claimed}"
-                )
+                write!(f, "the certificate is for replica {certified}, not for replica {claimed}")
             }
             Self::WrongAddressee { ours, meant } => {
                 write!(f, "this is replica {ours}, not replica {meant}")

@@ -25,17 +25,13 @@ impl PeerInfo {
     /// Returns the identity of a certificate for `name`.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn certified(name: PeerName) -> Self {
-        Self {
-            name: Some(Arc::new(name)),
-        }
+        Self { name: Some(Arc::new(name)) }
     }
 
     /// Reads the identity from a certificate, if there is one.
     pub(crate) fn of(certificate: Option<&CertificateDer<'_>>) -> Self {
         Self {
-            name: certificate
-                .and_then(|certificate| PeerName::of(certificate).ok())
-                .map(Arc::new),
+            name: certificate.and_then(|certificate| PeerName::of(certificate).ok()).map(Arc::new),
         }
     }
 
@@ -72,14 +68,7 @@ impl Guard {
         counters: Arc<Counters>,
         levels: Levels,
     ) -> Self {
-        Self {
-            own,
-            removed_replicas,
-            addresses,
-            incarnations,
-            counters,
-            levels,
-        }
+        Self { own, removed_replicas, addresses, incarnations, counters, levels }
     }
 
     /// Accepts or rejects a request.
@@ -87,14 +76,10 @@ impl Guard {
     /// # Errors
     /// FAILED_PRECONDITION with the reason.
     pub(crate) fn admit<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
-        let certified = request
-            .extensions()
-            .get::<PeerInfo>()
-            .and_then(PeerInfo::name);
+        let certified = request.extensions().get::<PeerInfo>().and_then(PeerInfo::name);
         let checked = Envelope::read(request.metadata()).and_then(|envelope| {
             let caller = self.check(certified, &envelope)?;
-            self.addresses
-                .set_reported(caller.replica_id, &envelope.from_addr);
+            self.addresses.set_reported(caller.replica_id, &envelope.from_addr);
             Ok(caller)
         });
         checked.map_err(|refusal| {
@@ -116,39 +101,25 @@ impl Guard {
         for theirs in [&certified.cluster_id, &envelope.cluster_id] {
             if *theirs != self.own.cluster_id {
                 let ours = self.own.cluster_id.clone();
-                return Err(Refusal::WrongCluster {
-                    ours,
-                    theirs: theirs.clone(),
-                });
+                return Err(Refusal::WrongCluster { ours, theirs: theirs.clone() });
             }
         }
         let replica_id = certified.replica_id;
         if replica_id != envelope.from {
-            return Err(Refusal::WrongSender {
-                certified: replica_id,
-                claimed: envelope.from,
-            });
+            return Err(Refusal::WrongSender { certified: replica_id, claimed: envelope.from });
         }
         if envelope.to != self.own.replica_id {
             let ours = self.own.replica_id;
-            return Err(Refusal::WrongAddressee {
-                ours,
-                meant: envelope.to,
-            });
+            return Err(Refusal::WrongAddressee { ours, meant: envelope.to });
         }
         if replica_id == self.own.replica_id {
             return Err(Refusal::OwnCall);
         }
         if !self.levels.includes(envelope.level) {
-            return Err(Refusal::Level {
-                level: envelope.level,
-                supported: self.levels,
-            });
+            return Err(Refusal::Level { level: envelope.level, supported: self.levels });
         }
         if self.removed_replicas.load().contains(&replica_id) {
-            return Err(Refusal::Removed {
-                replica: replica_id,
-            });
+            return Err(Refusal::Removed { replica: replica_id });
         }
         if !self.incarnations.check_own(replica_id, envelope.seen) {
             return Err(Refusal::WentBack);
@@ -171,60 +142,24 @@ mod tests {
     fn only_requests_that_match_their_certificate_and_receiver_are_admitted() {
         let guard = guard(&[]);
         let name = PeerName::new("c", 2);
-        assert_eq!(
-            guard.check(Some(&name), &envelope()),
-            Ok(Caller { replica_id: 2 })
-        );
+        assert_eq!(guard.check(Some(&name), &envelope()), Ok(Caller { replica_id: 2 }));
         let refused =
             |name: Option<&PeerName>, envelope: &Envelope| guard.check(name, envelope).unwrap_err();
         assert_eq!(refused(None, &envelope()), Refusal::NoCertificate);
         let foreign = PeerName::new("d", 2);
-        assert!(matches!(
-            refused(Some(&foreign), &envelope()),
-            Refusal::WrongCluster { .. }
-        ));
-        let other_cluster = Envelope {
-            cluster_id: "d".to_owned(),
-            ..envelope()
-        };
-        assert!(matches!(
-            refused(Some(&name), &other_cluster),
-            Refusal::WrongCluster { .. }
-        ));
-        let pretender = Envelope {
-            from: 3,
-            ..envelope()
-        };
-        let wrong_sender = Refusal::WrongSender {
-            certified: 2,
-            claimed: 3,
-        };
+        assert!(matches!(refused(Some(&foreign), &envelope()), Refusal::WrongCluster { .. }));
+        let other_cluster = Envelope { cluster_id: "d".to_owned(), ..envelope() };
+        assert!(matches!(refused(Some(&name), &other_cluster), Refusal::WrongCluster { .. }));
+        let pretender = Envelope { from: 3, ..envelope() };
+        let wrong_sender = Refusal::WrongSender { certified: 2, claimed: 3 };
         assert_eq!(refused(Some(&name), &pretender), wrong_sender);
-        let misdirected = Envelope {
-            to: 3,
-            ..envelope()
-        };
+        let misdirected = Envelope { to: 3, ..envelope() };
         let wrong_addressee = Refusal::WrongAddressee { ours: 1, meant: 3 };
         assert_eq!(refused(Some(&name), &misdirected), wrong_addressee);
-        let newer = Envelope {
-            level: 3,
-            ..envelope()
-        };
-        assert_eq!(
-            refused(Some(&name), &newer),
-            Refusal::Level {
-                level: 3,
-                supported: LEVELS,
-            }
-        );
-        let own = Envelope {
-            from: 1,
-            ..envelope()
-        };
-        assert_eq!(
-            refused(Some(&PeerName::new("c", 1)), &own),
-            Refusal::OwnCall
-        );
+        let newer = Envelope { level: 3, ..envelope() };
+        assert_eq!(refused(Some(&name), &newer), Refusal::Level { level: 3, supported: LEVELS });
+        let own = Envelope { from: 1, ..envelope() };
+        assert_eq!(refused(Some(&PeerName::new("c", 1)), &own), Refusal::OwnCall);
     }
 
     #[test]
@@ -256,9 +191,8 @@ mod tests {
     }
 
     fn guard(removed_replicas: &[u64]) -> Guard {
-        let removed_replicas = Arc::new(ArcSwap::from_pointee(
-            removed_replicas.iter().copied().collect(),
-        ));
+        let removed_replicas =
+            Arc::new(ArcSwap::from_pointee(removed_replicas.iter().copied().collect()));
         Guard::new(
             PeerName::new("c", 1),
             removed_replicas,

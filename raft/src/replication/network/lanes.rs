@@ -165,9 +165,7 @@ impl Lanes {
     /// Returns a client on one lane; it connects at its first use.
     pub(crate) fn client(&self, target: u64, lane: Lane) -> PeerClient<PeerChannel> {
         let mut channels = self.0.channels.lock();
-        let lanes = channels
-            .entry(target)
-            .or_insert_with(|| self.lanes_to(target));
+        let lanes = channels.entry(target).or_insert_with(|| self.lanes_to(target));
         let channel = match lane {
             Lane::Control => &lanes.control,
             Lane::Log => &lanes.log,
@@ -233,8 +231,7 @@ impl Lanes {
         let method = |mut client: PeerClient<PeerChannel>, request| async move {
             client.identify(request).await
         };
-        self.call(target, Lane::Control, timeout, request, method)
-            .await
+        self.call(target, Lane::Control, timeout, request, method).await
     }
 
     /// Returns the message of a response if the latest start of `target` sent it.
@@ -426,9 +423,7 @@ impl CallError {
 
     fn of(status: &Status) -> Self {
         if let Some(error) = connect_error(status) {
-            return Self::NotConnected {
-                reason: chain(error),
-            };
+            return Self::NotConnected { reason: chain(error) };
         }
         let reason = status.message().to_owned();
         match status.code() {

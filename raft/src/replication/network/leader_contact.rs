@@ -18,11 +18,7 @@ pub(crate) struct LeaderContact {
 impl LeaderContact {
     /// Starts from now, as if a leader had just sent a message.
     pub(crate) fn new() -> Self {
-        Self {
-            start: now(),
-            after_ms: AtomicU64::new(0),
-            renewed: Notify::new(),
-        }
+        Self { start: now(), after_ms: AtomicU64::new(0), renewed: Notify::new() }
     }
 
     /// Records a message from a leader now.

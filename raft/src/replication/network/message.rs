@@ -31,10 +31,7 @@ pub(crate) fn append_from_proto(
     let mut expected = prev_log_id.map_or(0, |id| id.index().saturating_add(1));
     for entry in &entries {
         if entry.log_id.index() != expected {
-            return Err(CodecError::WrongIndex {
-                key: expected,
-                row: entry.log_id.index(),
-            });
+            return Err(CodecError::WrongIndex { key: expected, row: entry.log_id.index() });
         }
         expected = expected.saturating_add(1);
     }
@@ -58,23 +55,17 @@ pub(crate) fn append_reply_to_proto(result: &StreamAppendResult<TypeConfig>) -> 
             pb::append_reply::Result::HigherVote(vote_to_proto(vote))
         }
     };
-    pb::AppendReply {
-        synced: 0,
-        result: Some(result),
-    }
+    pb::AppendReply { synced: 0, result: Some(result) }
 }
 
 pub(crate) fn append_reply_from_proto(
     reply: pb::AppendReply,
 ) -> Result<StreamAppendResult<TypeConfig>, CodecError> {
-    match reply
-        .result
-        .ok_or(CodecError::Missing("append_reply.result"))?
-    {
+    match reply.result.ok_or(CodecError::Missing("append_reply.result"))? {
         pb::append_reply::Result::Matched(matched) => Ok(Ok(matched.log_id.map(log_id_from_proto))),
-        pb::append_reply::Result::Conflict(conflict) => Ok(Err(StreamAppendError::Conflict(
-            log_id_from_proto(conflict),
-        ))),
+        pb::append_reply::Result::Conflict(conflict) => {
+            Ok(Err(StreamAppendError::Conflict(log_id_from_proto(conflict))))
+        }
         pb::append_reply::Result::HigherVote(vote) => {
             Ok(Err(StreamAppendError::HigherVote(vote_from_proto(vote))))
         }
@@ -110,11 +101,7 @@ pub(crate) fn vote_reply_from_proto(
     reply: pb::VoteReply,
 ) -> Result<VoteResponse<TypeConfig>, CodecError> {
     let vote = required_vote(reply.vote, "vote_reply.vote")?;
-    Ok(VoteResponse::new(
-        vote,
-        reply.last_log_id.map(log_id_from_proto),
-        reply.granted,
-    ))
+    Ok(VoteResponse::new(vote, reply.last_log_id.map(log_id_from_proto), reply.granted))
 }
 
 pub(crate) fn transfer_to_proto(
@@ -153,18 +140,13 @@ pub(crate) fn transfer_reply_to_proto(
             })
         }
     };
-    pb::TransferLeaderReply {
-        result: Some(result),
-    }
+    pb::TransferLeaderReply { result: Some(result) }
 }
 
 pub(crate) fn transfer_reply_from_proto(
     reply: pb::TransferLeaderReply,
 ) -> Result<TransferLeaderResponse<TypeConfig>, CodecError> {
-    match reply
-        .result
-        .ok_or(CodecError::Missing("transfer_leader_reply.result"))?
-    {
+    match reply.result.ok_or(CodecError::Missing("transfer_leader_reply.result"))? {
         pb::transfer_leader_reply::Result::Accepted(pb::TransferAccepted {}) => Ok(Ok(())),
         pb::transfer_leader_reply::Result::VoteChanged(changed) => {
             Ok(Err(TransferLeaderError::VoteChanged {
@@ -230,18 +212,10 @@ mod tests {
     #[test]
     fn an_append_with_a_gap_or_without_a_vote_is_refused() {
         let entry = |index| pb::Entry {
-            log_id: Some(pb::LogId {
-                term: 1,
-                replica_id: 1,
-                index,
-            }),
+            log_id: Some(pb::LogId { term: 1, replica_id: 1, index }),
             payload: Some(pb::entry::Payload::Blank(pb::Blank {})),
         };
-        let vote = pb::Vote {
-            term: 1,
-            replica_id: 1,
-            committed: true,
-        };
+        let vote = pb::Vote { term: 1, replica_id: 1, committed: true };
         let append = |vote, indexes: &[u64]| pb::AppendRequest {
             vote,
             prev_log_id: None,
@@ -250,10 +224,7 @@ mod tests {
         };
         assert!(append_from_proto(append(Some(vote), &[0, 1])).is_ok());
         let gap = append_from_proto(append(Some(vote), &[0, 2]));
-        assert!(matches!(
-            gap,
-            Err(CodecError::WrongIndex { key: 1, row: 2 })
-        ));
+        assert!(matches!(gap, Err(CodecError::WrongIndex { key: 1, row: 2 })));
         let voteless = append_from_proto(append(None, &[0]));
         assert!(matches!(voteless, Err(CodecError::Missing("append.vote"))));
     }
@@ -261,16 +232,8 @@ mod tests {
     #[test]
     fn a_snapshot_beyond_its_leaders_vote_is_refused() {
         let offer = |term, committed| pb::SnapshotOffer {
-            vote: Some(pb::Vote {
-                term: 2,
-                replica_id: 1,
-                committed,
-            }),
-            last_log_id: Some(pb::LogId {
-                term,
-                replica_id: 1,
-                index: 9,
-            }),
+            vote: Some(pb::Vote { term: 2, replica_id: 1, committed }),
+            last_log_id: Some(pb::LogId { term, replica_id: 1, index: 9 }),
             size_bytes: 1,
         };
         assert!(offer_from_proto(offer(2, true)).is_ok());

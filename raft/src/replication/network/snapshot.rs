@@ -44,19 +44,14 @@ pub(super) async fn send(
         let size_bytes = file.metadata()?.len();
         Ok((file, size_bytes))
     });
-    let (file, size_bytes) = opened
-        .await
-        .map_err(io::Error::other)
-        .flatten()
-        .map_err(unreadable)?;
+    let (file, size_bytes) =
+        opened.await.map_err(io::Error::other).flatten().map_err(unreadable)?;
     let offer = pb::SnapshotOffer {
         vote: Some(vote_to_proto(&vote)),
         last_log_id: snapshot.meta().last_log_id.as_ref().map(log_id_to_proto),
         size_bytes,
     };
-    let first = pb::SnapshotChunk {
-        part: Some(pb::snapshot_chunk::Part::Offer(offer)),
-    };
+    let first = pb::SnapshotChunk { part: Some(pb::snapshot_chunk::Part::Offer(offer)) };
     let progress = Arc::new(Progress::new(size_bytes, timeout));
     let chunks = stream::iter([first]).chain(chunks(file, Arc::clone(&progress)));
     let request: Request<_> = lanes.request(target, chunks);
@@ -77,11 +72,7 @@ struct Progress {
 
 impl Progress {
     fn new(size_bytes: u64, timeout: Duration) -> Self {
-        Self {
-            size_bytes,
-            timeout,
-            deadline: Mutex::new(Instant::now() + timeout),
-        }
+        Self { size_bytes, timeout, deadline: Mutex::new(Instant::now() + timeout) }
     }
 
     /// Extends the deadline after a chunk was sent.
@@ -114,29 +105,26 @@ impl Progress {
 /// Returns the file in chunks. Ends early after a read error; the receiver knows the size and
 /// rejects the snapshot.
 fn chunks(file: File, progress: Arc<Progress>) -> impl Stream<Item = pb::SnapshotChunk> {
-    stream::unfold(
-        (file, progress),
-        |(mut file, progress): (File, _)| async move {
-            let read = blocking::run(move || {
-                let mut chunk = vec![0; SNAPSHOT_CHUNK_BYTES];
-                let length = file.read(&mut chunk)?;
-                chunk.truncate(length);
-                Ok((chunk, file))
-            });
-            let read = read.await.map_err(io::Error::other).flatten();
-            let read = read.inspect_err(|error| {
-                tracing::warn!(%error, "cannot read the snapshot \
+    stream::unfold((file, progress), |(mut file, progress): (File, _)| async move {
+        let read = blocking::run(move || {
+            let mut chunk = vec![0; SNAPSHOT_CHUNK_BYTES];
+            let length = file.read(&mut chunk)?;
+            chunk.truncate(length);
+            Ok((chunk, file))
+        });
+        let read = read.await.map_err(io::Error::other).flatten();
+        let read = read.inspect_err(|error| {
+            tracing::warn!(%error, "cannot read the snapshot \
                 to send")
-            });
-            let Some((chunk, file)) = read.ok().filter(|(chunk, _)| !chunk.is_empty()) else {
-                progress.sent();
-                return None;
-            };
-            progress.moved();
-            let part = Some(pb::snapshot_chunk::Part::Data(chunk.into()));
-            Some((pb::SnapshotChunk { part }, (file, progress)))
-        },
-    )
+        });
+        let Some((chunk, file)) = read.ok().filter(|(chunk, _)| !chunk.is_empty()) else {
+            progress.sent();
+            return None;
+        };
+        progress.moved();
+        let part = Some(pb::snapshot_chunk::Part::Data(chunk.into()));
+        Some((pb::SnapshotChunk { part }, (file, progress)))
+    })
 }
 
 /// Receives a snapshot into a verified, durable file. `timeout` limits the wait for each chunk.
@@ -150,9 +138,7 @@ pub(crate) async fn receive(
     timeout: Duration,
 ) -> Result<(Vote, SnapshotFile), Status> {
     let Some(pb::snapshot_chunk::Part::Offer(offer)) = next(&mut stream, timeout).await? else {
-        return Err(Status::invalid_argument(
-            "a snapshot stream must start with its offer",
-        ));
+        return Err(Status::invalid_argument("a snapshot stream must start with its offer"));
     };
     let (vote, last_log_id, size) =
         offer_from_proto(offer).map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -171,9 +157,7 @@ pub(crate) async fn receive(
     }
     let file = on_disk(move || receiver.finish()).await?;
     if file.meta().last_log_id != last_log_id {
-        return Err(Status::invalid_argument(
-            "the snapshot differs from the one offered",
-        ));
+        return Err(Status::invalid_argument("the snapshot differs from the one offered"));
     }
     Ok((vote, file))
 }
@@ -184,9 +168,7 @@ async fn next(
 ) -> Result<Option<pb::snapshot_chunk::Part>, Status> {
     match tokio::time::timeout(timeout, stream.message()).await {
         Ok(chunk) => Ok(chunk?.and_then(|chunk| chunk.part)),
-        Err(_) => Err(Status::aborted(
-            "the next chunk of the snapshot did not arrive in time",
-        )),
+        Err(_) => Err(Status::aborted("the next chunk of the snapshot did not arrive in time")),
     }
 }
 
@@ -232,10 +214,7 @@ mod tests {
             sleep(TIMEOUT * 100).await;
         };
         let given_up = progress.watch(stuck).await;
-        assert!(
-            matches!(given_up, Err(CallError::TimedOut { .. })),
-            "{given_up:?}"
-        );
+        assert!(matches!(given_up, Err(CallError::TimedOut { .. })), "{given_up:?}");
         assert_eq!(began.elapsed(), TIMEOUT * 3 / 2);
     }
 }

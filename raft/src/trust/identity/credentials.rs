@@ -37,15 +37,9 @@ pub(super) fn read(path: &Path) -> Result<Option<Credentials>, IdentityError> {
     let Some(text) = read_text(path)?.map(Zeroizing::new) else {
         return Ok(None);
     };
-    let stored: Stored =
-        serde_json::from_str(&text).map_err(|source| IdentityError::Malformed {
-            path: path.to_owned(),
-            source,
-        })?;
-    let damaged = |source: Cause| IdentityError::Damaged {
-        path: path.to_owned(),
-        source,
-    };
+    let stored: Stored = serde_json::from_str(&text)
+        .map_err(|source| IdentityError::Malformed { path: path.to_owned(), source })?;
+    let damaged = |source: Cause| IdentityError::Damaged { path: path.to_owned(), source };
     let certificate = |pem: &String| {
         let read = CertificateDer::from_pem_slice(pem.as_bytes());
         read.map_err(|error| damaged(error.into()))

@@ -93,10 +93,7 @@ impl Folder {
             let created = parts.iter().try_for_each(|it| create_private(it));
             created
                 .and_then(|()| self.sync())
-                .map_err(|source| IdentityError::Io {
-                    path: next.path.clone(),
-                    source,
-                })?;
+                .map_err(|source| IdentityError::Io { path: next.path.clone(), source })?;
             next.joining_key("")
         };
         prepare().or_else(|error| match error.is_damage() {

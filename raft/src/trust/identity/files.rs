@@ -17,23 +17,16 @@ pub(super) fn read_text(path: &Path) -> Result<Option<String>, IdentityError> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(source) => Err(IdentityError::Io {
-            path: path.to_owned(),
-            source,
-        }),
+        Err(source) => Err(IdentityError::Io { path: path.to_owned(), source }),
     }
 }
 
 /// Reads a certificate stored as PEM.
 pub(super) fn read_certificate(path: &Path) -> Result<CertificateDer<'static>, IdentityError> {
-    let missing = || IdentityError::Missing {
-        path: path.to_owned(),
-    };
+    let missing = || IdentityError::Missing { path: path.to_owned() };
     let text = read_text(path)?.ok_or_else(missing)?;
-    CertificateDer::from_pem_slice(text.as_bytes()).map_err(|source| IdentityError::Damaged {
-        path: path.to_owned(),
-        source: source.into(),
-    })
+    CertificateDer::from_pem_slice(text.as_bytes())
+        .map_err(|source| IdentityError::Damaged { path: path.to_owned(), source: source.into() })
 }
 
 /// Encodes DER as PEM (RFC 7468).

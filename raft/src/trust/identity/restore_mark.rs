@@ -29,10 +29,7 @@ impl Folder {
         lock(&mark)?;
         mark.sync_all()?;
         File::open(&self.path)?.sync_all()?;
-        Ok(RestoreMark {
-            path: self.path.clone(),
-            _mark: mark,
-        })
+        Ok(RestoreMark { path: self.path.clone(), _mark: mark })
     }
 
     /// Returns true if a restore into the folder is running or was interrupted.
@@ -56,10 +53,7 @@ impl Folder {
             Err(error) => return Err(error),
         };
         lock(&mark)?;
-        let unfinished = RestoreMark {
-            path: self.path.clone(),
-            _mark: mark,
-        };
+        let unfinished = RestoreMark { path: self.path.clone(), _mark: mark };
         unfinished.discard()
     }
 }

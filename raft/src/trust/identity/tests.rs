@@ -14,13 +14,7 @@ fn a_folder_with_an_identity_cannot_be_claimed_again() {
     let folder = settled(temp.path());
     assert_eq!(folder.identity().unwrap().unwrap().replica_id, 1);
     assert!(folder.credentials().is_ok());
-    assert!(matches!(
-        folder.claim(),
-        Err(InitError::InUse {
-            replica: ReplicaId(1),
-            ..
-        })
-    ));
+    assert!(matches!(folder.claim(), Err(InitError::InUse { replica: ReplicaId(1), .. })));
 }
 
 #[test]
@@ -31,11 +25,7 @@ fn the_authoritys_key_is_there_until_the_cluster_has_it() {
     let bootstrap = folder.bootstrap(&identity).unwrap().unwrap();
     let certificate = CertificateDer::from(bootstrap.ca_certificate.to_vec());
     assert!(
-        Authority::load(
-            certificate,
-            Zeroizing::new(bootstrap.ca_private_key.to_vec())
-        )
-        .is_ok()
+        Authority::load(certificate, Zeroizing::new(bootstrap.ca_private_key.to_vec())).is_ok()
     );
     folder.forget_bootstrap().unwrap();
     assert_eq!(folder.bootstrap(&identity).unwrap(), None);
@@ -82,10 +72,7 @@ fn only_the_first_replica_begins_a_cluster() {
     let temp = tempfile::tempdir().unwrap();
     let folder = settled(temp.path());
     let first = folder.identity().unwrap().unwrap();
-    let joined = Identity {
-        replica_id: 7,
-        ..first.clone()
-    };
+    let joined = Identity { replica_id: 7, ..first.clone() };
     assert!(folder.bootstrap(&first).unwrap().is_some());
     assert_eq!(folder.bootstrap(&joined).unwrap(), None);
 }
@@ -106,9 +93,7 @@ fn settled(path: &Path) -> Folder {
         removed: false,
         expect: 0,
     };
-    folder
-        .settle_first(&identity, &authority, &key, &certificate)
-        .unwrap();
+    folder.settle_first(&identity, &authority, &key, &certificate).unwrap();
     folder
 }
 
@@ -136,11 +121,7 @@ fn renewed_credentials_take_the_place_of_all_parts_of_the_old_ones() {
     assert_eq!(read.key.public_key(), renewed.key.public_key());
     assert_eq!((read.renewed_at, read.as_of), (7, 9));
     assert!(
-        Tls::new(
-            &read,
-            std::sync::Arc::new(rustls::time_provider::DefaultTimeProvider)
-        )
-        .is_ok()
+        Tls::new(&read, std::sync::Arc::new(rustls::time_provider::DefaultTimeProvider)).is_ok()
     );
     // The old files are removed, and only the owner can read the new one.
     assert!(!temp.path().join(KEY).exists() && !temp.path().join(CA_KEY).exists());
@@ -158,9 +139,6 @@ fn a_folder_that_could_not_be_filled_has_no_identity_left() {
     unfinished.discard().unwrap_err();
     assert_eq!(folder.identity().unwrap(), None);
     std::fs::remove_file(temp.path().join("db")).unwrap();
-    assert!(matches!(
-        folder.claim(),
-        Err(InitError::HalfRestored { .. })
-    ));
+    assert!(matches!(folder.claim(), Err(InitError::HalfRestored { .. })));
     folder.claim_for_restore().unwrap();
 }

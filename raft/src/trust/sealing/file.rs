@@ -27,10 +27,7 @@ impl SealingKeys {
     /// # Errors
     /// See [`SealingFileError`].
     pub fn read(path: &Path) -> Result<Self, SealingFileError> {
-        let unreadable = |source| SealingFileError::Read {
-            path: path.to_owned(),
-            source,
-        };
+        let unreadable = |source| SealingFileError::Read { path: path.to_owned(), source };
         let file = fs::File::open(path).map_err(unreadable)?;
         let about = file.metadata().map_err(unreadable)?;
         let own = about.uid() == rustix::process::geteuid().as_raw();
@@ -42,9 +39,7 @@ impl SealingKeys {
         }
         // A text that grows would leave copies in memory.
         let mut text = Zeroizing::new(String::with_capacity(2 * usize::from(FILE_BYTES_MAX)));
-        file.take(FILE_BYTES_MAX.into())
-            .read_to_string(&mut text)
-            .map_err(unreadable)?;
+        file.take(FILE_BYTES_MAX.into()).read_to_string(&mut text).map_err(unreadable)?;
         Self::parse(&text).map_err(|(line, reason)| SealingFileError::Line {
             path: path.to_owned(),
             line,
@@ -72,10 +67,7 @@ impl SealingKeys {
             let text = Zeroizing::new(format!("{}{}", *line, *before));
             write_private(path, text.as_bytes()).map(|()| id)
         });
-        written.map_err(|source| SealingFileError::Write {
-            path: path.to_owned(),
-            source,
-        })
+        written.map_err(|source| SealingFileError::Write { path: path.to_owned(), source })
     }
 
     /// Generates a key. Returns its id and its line for a key file.
@@ -217,10 +209,7 @@ mod tests {
         SealingKeys::add_to_file(&path).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
         let text = SealingKeys::read(&path).unwrap_err().to_string();
-        assert!(
-            text.contains("0640") && text.contains("chmod 600"),
-            "{text}"
-        );
+        assert!(text.contains("0640") && text.contains("chmod 600"), "{text}");
     }
 
     #[test]
@@ -231,9 +220,7 @@ mod tests {
         assert_eq!(bad("# a comment\nhssealkey:12").0, 2);
         assert_eq!(bad(&format!("{}{}", *key, *key)), (2, "repeats a key"));
         assert_eq!(bad("privkey:00"), (1, "is not a sealing key"));
-        let many: String = (0..=KEYS_MAX)
-            .map(|_| SealingKeys::new_line().1.to_string())
-            .collect();
+        let many: String = (0..=KEYS_MAX).map(|_| SealingKeys::new_line().1.to_string()).collect();
         assert_eq!(bad(&many).0, KEYS_MAX + 1);
         let commented = format!("# the key of 2026\n  {}  # in use", key.trim_end());
         assert_eq!(SealingKeys::parse(&commented).unwrap().ids().count(), 1);

@@ -55,11 +55,7 @@ impl Authority {
     ) -> Result<Self, SignError> {
         let key = KeyPair::try_from(&PrivatePkcs8KeyDer::from(key_pkcs8.as_slice()))?;
         let issuer = Issuer::from_ca_cert_der(&certificate, key)?;
-        Ok(Self {
-            certificate,
-            key_pkcs8,
-            issuer,
-        })
+        Ok(Self { certificate, key_pkcs8, issuer })
     }
 
     /// Returns the authority's certificate.
@@ -87,10 +83,8 @@ impl Authority {
         params.distinguished_name = common_name(&format!("replica {}", name.replica_id));
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        ];
+        params.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         set_validity(&mut params, now, CERTIFICATE_LIFETIME);
         Ok(params.signed_by(&public_key, &self.issuer)?.der().clone())
     }

@@ -18,10 +18,7 @@ pub(crate) struct PeerName {
 impl PeerName {
     /// Creates the name of a replica.
     pub(crate) fn new(cluster_id: impl Into<String>, replica_id: u64) -> Self {
-        Self {
-            cluster_id: cluster_id.into(),
-            replica_id,
-        }
+        Self { cluster_id: cluster_id.into(), replica_id }
     }
 
     /// Parses the name in a certificate. Does not verify the certificate chain.
@@ -37,10 +34,7 @@ impl PeerName {
     fn parse(dns: &str) -> Option<Self> {
         let (replica, cluster_id) = dns.strip_prefix("replica-")?.split_once('.')?;
         // Accept one spelling per id: "+7" and "007" parse as numbers too.
-        let replica_id = replica
-            .parse()
-            .ok()
-            .filter(|id: &u64| id.to_string() == replica)?;
+        let replica_id = replica.parse().ok().filter(|id: &u64| id.to_string() == replica)?;
         Some(Self::new(cluster_id, replica_id))
     }
 }
@@ -70,13 +64,7 @@ mod tests {
     fn a_name_has_one_spelling() {
         let name = PeerName::new("c", 7);
         assert_eq!(PeerName::parse(&name.to_string()), Some(name));
-        for other in [
-            "replica-07.c",
-            "replica-+7.c",
-            "replica-7",
-            "node-7.c",
-            "replica-.c",
-        ] {
+        for other in ["replica-07.c", "replica-+7.c", "replica-7", "node-7.c", "replica-.c"] {
             assert_eq!(PeerName::parse(other), None, "{other}");
         }
     }

@@ -173,9 +173,7 @@ pub(crate) fn rejoin_settings(
 ) -> Result<Arc<ClientConfig>, TlsError> {
     let verifier = PinnedAuthority::new(cluster_id, sha256(&credentials.authority), &provider());
     let mut settings = client_settings(credentials)?;
-    Arc::make_mut(&mut settings)
-        .dangerous()
-        .set_certificate_verifier(verifier);
+    Arc::make_mut(&mut settings).dangerous().set_certificate_verifier(verifier);
     Ok(settings)
 }
 

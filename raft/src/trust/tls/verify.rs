@@ -41,34 +41,21 @@ impl PinnedAuthority {
         ca_sha256: [u8; 32],
         provider: &CryptoProvider,
     ) -> Arc<Self> {
-        let pin = Pin {
-            cluster_id: cluster_id.to_owned(),
-            ca_sha256,
-        };
-        Arc::new(Self {
-            pin: Some(pin),
-            algorithms: provider.signature_verification_algorithms,
-        })
+        let pin = Pin { cluster_id: cluster_id.to_owned(), ca_sha256 };
+        Arc::new(Self { pin: Some(pin), algorithms: provider.signature_verification_algorithms })
     }
 
     /// Returns a verifier that accepts any certificate, for the messages that replicas exchange
     /// before the cluster exists: those are encrypted and authenticated by themselves.
     pub(super) fn accept_any(provider: &CryptoProvider) -> Arc<Self> {
-        Arc::new(Self {
-            pin: None,
-            algorithms: provider.signature_verification_algorithms,
-        })
+        Arc::new(Self { pin: None, algorithms: provider.signature_verification_algorithms })
     }
 }
 
 impl Pin {
     fn find<'a>(&self, intermediates: &'a [CertificateDer<'_>]) -> Option<&'a CertificateDer<'a>> {
         intermediates.iter().find(|certificate| {
-            bool::from(
-                sha256(certificate)
-                    .as_slice()
-                    .ct_eq(self.ca_sha256.as_slice()),
-            )
+            bool::from(sha256(certificate).as_slice().ct_eq(self.ca_sha256.as_slice()))
         })
     }
 }

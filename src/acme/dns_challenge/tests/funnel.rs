@@ -25,13 +25,7 @@ fn report(is_on: bool) -> Op {
 fn withdrawals() -> [Op; 5] {
     let expire = op::set_expiry(1, Some(0));
     let delete = op::delete_node(1);
-    [
-        report(false),
-        policy("other"),
-        op::rename_node(1, "shop"),
-        expire,
-        delete,
-    ]
+    [report(false), policy("other"), op::rename_node(1, "shop"), expire, delete]
 }
 
 impl TestDns {
@@ -70,12 +64,7 @@ async fn the_name_server_answers_for_a_name_only_while_it_has_funnel_on() {
         let dns = TestDns::with_funnel().await;
         for (kind, address) in [RecordType::A, RecordType::AAAA].into_iter().zip(ADDRESSES) {
             assert_eq!(dns.answers("wEb.tn.example", kind).await, [address]);
-            for other in [
-                "tn.example",
-                "db.tn.example",
-                "a.web.tn.example",
-                "web.a.tn.example",
-            ] {
+            for other in ["tn.example", "db.tn.example", "a.web.tn.example", "web.a.tn.example"] {
                 assert_eq!(dns.answers(other, kind).await, [""; 0]);
             }
         }
@@ -101,11 +90,7 @@ async fn the_next_leader_deletes_the_records_of_a_withdrawn_name() {
         let dns = TestDns::with_funnel().await;
         dns.leader(&ADDRESSES).sync().await.unwrap();
         assert_eq!(dns.records(), WEB);
-        let left = if withdrawal == op::rename_node(1, "shop") {
-            2
-        } else {
-            0
-        };
+        let left = if withdrawal == op::rename_node(1, "shop") { 2 } else { 0 };
         dns.cluster.ok(withdrawal).await;
         dns.leader(&ADDRESSES).sync().await.unwrap();
         assert!(dns.records().iter().all(|it| it.starts_with("shop.")));
@@ -136,10 +121,7 @@ async fn a_failed_update_is_an_alarm_until_it_is_repeated_and_then_nothing_is_se
     assert!(warnings().contains("Funnel records: on replica 1: down"));
     dns.provider.lock().is_down = false;
     leader.sync().await.unwrap();
-    assert_eq!(
-        (dns.records(), warnings()),
-        (WEB.map(String::from).into(), String::new())
-    );
+    assert_eq!((dns.records(), warnings()), (WEB.map(String::from).into(), String::new()));
     let index = dns.cluster.applied_index();
     dns.provider.lock().is_down = true;
     leader.sync().await.unwrap();

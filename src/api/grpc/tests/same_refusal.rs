@@ -7,42 +7,22 @@ use crate::limits::REQUESTS_MAX;
 
 async fn post_as(routes: &Router, key: &str, path: &str, body: impl Into<Body>) -> Response {
     let request = Request::post(path).header("authorization", format!("Bearer {key}"));
-    routes
-        .clone()
-        .oneshot(request.body(body.into()).unwrap())
-        .await
-        .unwrap()
+    routes.clone().oneshot(request.body(body.into()).unwrap()).await.unwrap()
 }
 
 /// Approves a route on each API, checks that all refuse it alike, and returns the two codes.
 async fn refusal(routes: &Router, key: &str, node: u64, route: &str) -> (u16, Code) {
     let body = json!({"nodeId": node, "routes": [route]}).to_string();
-    let method = descriptor()
-        .methods()
-        .find(|it| it.name() == "SetApprovedRoutes");
+    let method = descriptor().methods().find(|it| it.name() == "SetApprovedRoutes");
     let message = wire::encode(method.unwrap().input(), body.as_bytes()).unwrap();
-    let grpc = post_as(
-        routes,
-        key,
-        &format!("/{SERVICE}/SetApprovedRoutes"),
-        message,
-    )
-    .await;
-    let v1 = post_as(
-        routes,
-        key,
-        &format!("/api/v1/node/{node}/approve_routes"),
-        body.clone(),
-    )
-    .await;
+    let grpc = post_as(routes, key, &format!("/{SERVICE}/SetApprovedRoutes"), message).await;
+    let v1 =
+        post_as(routes, key, &format!("/api/v1/node/{node}/approve_routes"), body.clone()).await;
     let v2 = post_as(routes, key, &format!("/api/v2/device/{node}/routes"), body).await;
     let status = v1.status().as_u16();
     assert_eq!(v2.status(), status);
     for response in [&v1, &v2, &grpc] {
-        assert_eq!(
-            response.headers().contains_key(RETRY_AFTER),
-            matches!(status, 429 | 503)
-        );
+        assert_eq!(response.headers().contains_key(RETRY_AFTER), matches!(status, 429 | 503));
     }
     let (v1, v2) = (json_of(v1).await, json_of(v2).await);
     let grpc = Status::from_header_map(grpc.headers()).unwrap();
@@ -81,12 +61,7 @@ async fn all_apis_refuse_a_request_alike() {
         ("x", 1, valid, (401, Code::Unauthenticated)),
         (reader, 1, valid, (403, Code::PermissionDenied)),
         (key.as_str(), 2, valid, (404, Code::NotFound)),
-        (
-            key.as_str(),
-            1,
-            huge.as_str(),
-            (413, Code::ResourceExhausted),
-        ),
+        (key.as_str(), 1, huge.as_str(), (413, Code::ResourceExhausted)),
     ] {
         assert_eq!(refusal(&routes, key, node, route).await, expected);
     }
@@ -94,14 +69,8 @@ async fn all_apis_refuse_a_request_alike() {
     for _ in 0..REQUESTS_MAX {
         unread.push(post_as(&routes, &key, "/api/v1/node/1/debug/ping", "").await);
     }
-    assert_eq!(
-        refusal(&routes, &key, 1, valid).await,
-        (429, Code::ResourceExhausted)
-    );
+    assert_eq!(refusal(&routes, &key, 1, valid).await, (429, Code::ResourceExhausted));
     drop(unread);
     tailnet.control.set_available(false);
-    assert_eq!(
-        refusal(&routes, &key, 1, valid).await,
-        (503, Code::Unavailable)
-    );
+    assert_eq!(refusal(&routes, &key, 1, valid).await, (503, Code::Unavailable));
 }

@@ -30,9 +30,7 @@ impl OauthCaller {
     async fn new(scopes: &[&str]) -> Self {
         let tailnet = TestTailnet::new().await;
         let policy = r#"{"tagOwners": {"tag:own": [], "tag:owned": ["tag:own"], "tag:other": []}}"#;
-        tailnet
-            .ok("PUT", "/policy", json!({"policy": policy}))
-            .await;
+        tailnet.ok("PUT", "/policy", json!({"policy": policy})).await;
         let made = tailnet.ok("POST", KEYS, client(scopes, "tag:own")).await;
         let mut oauth = Self {
             router: tailnet.router(Access::ApiKey),
@@ -67,15 +65,9 @@ impl OauthCaller {
     async fn expect(&self, status: u16, method: &str, path: &str, body: Value) -> Value {
         let bearer = format!("Bearer {}", self.token);
         let headers = [("authorization", bearer.as_str())];
-        let sent = self
-            .tailnet
-            .send(Access::ApiKey, method, path, &headers, Some(body.clone()));
+        let sent = self.tailnet.send(Access::ApiKey, method, path, &headers, Some(body.clone()));
         let (response, answer) = sent.await;
-        assert_eq!(
-            response.status(),
-            status,
-            "{method} {path} {body}: {answer}"
-        );
+        assert_eq!(response.status(), status, "{method} {path} {body}: {answer}");
         answer
     }
 }
@@ -96,12 +88,9 @@ fn path_of(key: &Value) -> String {
 async fn a_token_uses_only_its_tags_and_those_that_they_own() {
     let mut oauth = OauthCaller::new(&["auth_keys", "oauth_keys", "devices:core"]).await;
     oauth.tailnet.node("ann", "runner", &["tag:own"]).await;
-    for (tag, status) in [
-        ("tag:own", 200),
-        ("tag:owned", 200),
-        ("tag:other", 403),
-        ("tag:unknown", 400),
-    ] {
+    for (tag, status) in
+        [("tag:own", 200), ("tag:owned", 200), ("tag:other", 403), ("tag:unknown", 400)]
+    {
         for (path, body) in [
             (KEYS, auth_key(&["tag:own", tag])),
             (KEYS, client(&["auth_keys"], tag)),
@@ -111,34 +100,19 @@ async fn a_token_uses_only_its_tags_and_those_that_they_own() {
         }
     }
     oauth.expect(403, "POST", KEYS, auth_key(&[])).await;
-    oauth
-        .expect(401, "POST", "/preauthkey", json!({"user": 1}))
-        .await;
+    oauth.expect(401, "POST", "/preauthkey", json!({"user": 1})).await;
 }
 
 #[tokio::test]
 async fn a_token_cannot_gain_rights_through_a_client() {
     let oauth = OauthCaller::new(&["oauth_keys"]).await;
-    for body in [
-        client(&["all"], "tag:own"),
-        client(&["oauth_keys"], "tag:other"),
-    ] {
+    for body in [client(&["all"], "tag:own"), client(&["oauth_keys"], "tag:other")] {
         oauth.expect(403, "POST", KEYS, body.clone()).await;
         oauth.expect(403, "PUT", &oauth.path, body).await;
     }
-    let stronger = oauth
-        .tailnet
-        .ok("POST", KEYS, client(&["dns"], "tag:own"))
-        .await;
+    let stronger = oauth.tailnet.ok("POST", KEYS, client(&["dns"], "tag:own")).await;
     for method in ["PUT", "DELETE"] {
-        oauth
-            .expect(
-                403,
-                method,
-                &path_of(&stronger),
-                client(&["oauth_keys"], "tag:own"),
-            )
-            .await;
+        oauth.expect(403, method, &path_of(&stronger), client(&["oauth_keys"], "tag:own")).await;
     }
 }
 
@@ -154,16 +128,13 @@ async fn a_token_cannot_take_over_or_delete_a_client_with_other_tags() {
 
 #[tokio::test]
 async fn the_scope_of_one_kind_of_key_gives_no_access_to_the_other() {
-    for (scope, other) in [
-        ("auth_keys", client(&["auth_keys"], "tag:own")),
-        ("oauth_keys", auth_key(&["tag:own"])),
-    ] {
+    for (scope, other) in
+        [("auth_keys", client(&["auth_keys"], "tag:own")), ("oauth_keys", auth_key(&["tag:own"]))]
+    {
         let mut oauth = OauthCaller::new(&[scope, "all:read"]).await;
         oauth.expect(403, "POST", KEYS, other.clone()).await;
         let other = oauth.tailnet.ok("POST", KEYS, other).await;
-        oauth
-            .expect(403, "DELETE", &path_of(&other), json!({}))
-            .await;
+        oauth.expect(403, "DELETE", &path_of(&other), json!({})).await;
         oauth.request_token(&format!("scope={scope}")).await;
         oauth.expect(404, "GET", &path_of(&other), json!({})).await;
         let listed = oauth.expect(200, "GET", KEYS, json!({})).await;
@@ -175,14 +146,9 @@ async fn the_scope_of_one_kind_of_key_gives_no_access_to_the_other() {
 #[tokio::test]
 async fn a_token_loses_what_its_client_loses_and_ends_after_an_hour() {
     let mut oauth = OauthCaller::new(&["auth_keys"]).await;
-    for changed in [
-        client(&["auth_keys"], "tag:other"),
-        client(&["auth_keys:read"], "tag:own"),
-    ] {
+    for changed in [client(&["auth_keys"], "tag:other"), client(&["auth_keys:read"], "tag:own")] {
         oauth.tailnet.ok("PUT", &oauth.path, changed).await;
-        oauth
-            .expect(403, "POST", KEYS, auth_key(&["tag:own"]))
-            .await;
+        oauth.expect(403, "POST", KEYS, auth_key(&["tag:own"])).await;
     }
     oauth.tailnet.control.advance(Duration::from_secs(3600));
     oauth.expect(401, "GET", KEYS, json!({})).await;
@@ -220,22 +186,15 @@ async fn token_requests_get_the_errors_of_oauth() {
 #[tokio::test]
 async fn a_revoked_key_stays_readable_without_its_secret() {
     let oauth = OauthCaller::new(&["all"]).await;
-    let mut key = oauth
-        .expect(200, "POST", KEYS, auth_key(&["tag:other"]))
-        .await;
+    let mut key = oauth.expect(200, "POST", KEYS, auth_key(&["tag:other"])).await;
     assert_eq!(key["expirySeconds"], 7_776_000);
     for status in [200, 404] {
-        oauth
-            .expect(status, "DELETE", &path_of(&key), json!({}))
-            .await;
+        oauth.expect(status, "DELETE", &path_of(&key), json!({})).await;
     }
     key.as_object_mut().unwrap().remove("key").unwrap();
     key["invalid"] = json!(true);
     key["revoked"] = key["created"].clone();
-    assert_eq!(
-        oauth.expect(200, "GET", &path_of(&key), json!({})).await,
-        key
-    );
+    assert_eq!(oauth.expect(200, "GET", &path_of(&key), json!({})).await, key);
 }
 
 #[tokio::test]
@@ -250,10 +209,7 @@ async fn invalid_keys_are_refused_with_their_field() {
         (json!({"keyType": "federated"}), 400, "body.issuer"),
     ] {
         let answer = oauth.expect(status, "POST", KEYS, body).await;
-        assert!(
-            answer["message"].as_str().unwrap().contains(text),
-            "{answer}"
-        );
+        assert!(answer["message"].as_str().unwrap().contains(text), "{answer}");
     }
 }
 
@@ -264,11 +220,7 @@ async fn a_list_with_details_shows_creator_and_last_use_of_a_client() {
         let path = format!("{KEYS}{query}");
         let listed = oauth.expect(200, "GET", &path, Value::Null).await;
         for field in ["creator", "lastUsed"] {
-            assert_eq!(
-                listed["keys"][0][field].is_string(),
-                has_details,
-                "{listed}"
-            );
+            assert_eq!(listed["keys"][0][field].is_string(), has_details, "{listed}");
         }
     }
 }

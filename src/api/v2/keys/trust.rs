@@ -26,9 +26,7 @@ pub(super) fn requested(
         issuer,
         audience: audience.unwrap_or_else(|| default_audience(api, id)),
         subject: given(&body.subject).ok_or_else(|| missing("body.subject"))?,
-        claims: rules
-            .map(|(name, pattern)| ClaimRule { name, pattern })
-            .collect(),
+        claims: rules.map(|(name, pattern)| ClaimRule { name, pattern }).collect(),
     })
 }
 

@@ -43,17 +43,9 @@ async fn list(
     let mut ids: BTreeSet<NodeId> = state.services().advertisers(&name).collect();
     ids.extend(service.decisions.keys());
     let nodes = ids.into_iter().filter_map(|id| state.node(id));
-    let hosts = nodes.map(|node| {
-        render(
-            &state,
-            service,
-            node,
-            permissions.host_approval(service, node),
-        )
-    });
-    Ok(Json(HostsResponse {
-        hosts: hosts.collect(),
-    }))
+    let hosts =
+        nodes.map(|node| render(&state, service, node, permissions.host_approval(service, node)));
+    Ok(Json(HostsResponse { hosts: hosts.collect() }))
 }
 
 async fn get(

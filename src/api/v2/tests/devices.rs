@@ -31,11 +31,7 @@ async fn changes_are_read_back() {
         (r#"name {"name":"Other"}"#, "name", json!("other")),
         (r#"name {"name":""}"#, "name", json!("laptop")),
         (r#"tags {"tags":null}"#, "user", json!("alice")),
-        (
-            r#"key {"keyExpiryDisabled":false}"#,
-            "expires",
-            in_days(180),
-        ),
+        (r#"key {"keyExpiryDisabled":false}"#, "expires", in_days(180)),
         ("expire", "expires", in_days(0)),
         (r#"key {"keyExpiryDisabled":false}"#, "expires", in_days(0)),
     ] {
@@ -57,9 +53,7 @@ async fn changes_are_read_back() {
 #[tokio::test]
 async fn setting_an_attribute_returns_all_attributes() {
     let api = Api::new().await;
-    let set = api
-        .ok(r#"POST /device/1/attributes/custom:Tier {"value":"Prod"}"#)
-        .await;
+    let set = api.ok(r#"POST /device/1/attributes/custom:Tier {"value":"Prod"}"#).await;
     assert_eq!(set["attributes"]["custom:Tier"], "Prod");
     assert_eq!(set, api.ok("GET /device/1/attributes").await);
 }

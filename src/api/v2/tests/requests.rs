@@ -27,14 +27,8 @@ impl Api {
     ) -> (u16, HeaderMap, String) {
         let mut parts = line.splitn(3, ' ');
         let [method, path, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
-        let base = if path.starts_with('/') {
-            ""
-        } else {
-            "/tailnet/-/"
-        };
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("/api/v2{base}{path}"));
+        let base = if path.starts_with('/') { "" } else { "/tailnet/-/" };
+        let mut request = Request::builder().method(method).uri(format!("/api/v2{base}{path}"));
         for (name, value) in headers {
             request = request.header(*name, *value);
         }

@@ -17,18 +17,11 @@ async fn a_service_is_created_once_and_keeps_its_addresses() {
         ("PUT services/web {}", 400, "write svc:"),
         (r#"PUT services/svc:web {"name":"svc:a"}"#, 400, "renamed"),
         (r#"PUT services/svc:web {"ports":["443"]}"#, 400, "tcp:443"),
-        (
-            r#"PUT services/svc:web {"tags":["tag:x"]}"#,
-            400,
-            "tagOwners",
-        ),
+        (r#"PUT services/svc:web {"tags":["tag:x"]}"#, 400, "tagOwners"),
         ("DELETE services/svc:other", 404, "services list"),
     ] {
         let (found, _, body) = api.send(line, &[]).await;
-        assert!(
-            found == status && body.contains(text),
-            "{line}: {found} {body}"
-        );
+        assert!(found == status && body.contains(text), "{line}: {found} {body}");
     }
     api.ok("DELETE services/svc:web").await;
     assert_eq!(api.send("GET services/svc:web", &[]).await.0, 404);
@@ -37,18 +30,13 @@ async fn a_service_is_created_once_and_keeps_its_addresses() {
 #[tokio::test]
 async fn the_list_of_hosts_names_the_next_step() {
     let api = Api::new().await;
-    api.ok(r#"PUT services/svc:web {"ports":["tcp:443"]}"#)
-        .await;
+    api.ok(r#"PUT services/svc:web {"ports":["tcp:443"]}"#).await;
     let services = vec![AdvertisedService {
         name: "svc:web".into(),
         ports: vec!["tcp:80".into()],
         active: true,
     }];
-    let report = Op::ReportServices(ReportServices {
-        node_id: 2,
-        hash: "a".into(),
-        services,
-    });
+    let report = Op::ReportServices(ReportServices { node_id: 2, hash: "a".into(), services });
     api.0.cluster.ok(report).await;
     let problem = async || api.ok("GET services/svc:web/devices").await["hosts"][0].to_string();
     assert!(problem().await.contains("services approve"));
@@ -56,12 +44,7 @@ async fn the_list_of_hosts_names_the_next_step() {
         |node| format!(r#"POST services/svc:web/device/{node}/approved {{"approved":true}}"#);
     assert_eq!(api.ok(&approve("server")).await["approved"], true);
     assert!(problem().await.contains("does not serve tcp:443"));
-    assert!(
-        api.send(&approve("1"), &[])
-            .await
-            .2
-            .contains("only tagged nodes")
-    );
+    assert!(api.send(&approve("1"), &[]).await.2.contains("only tagged nodes"));
     let reset = api.ok("DELETE services/svc:web/device/2/approved").await;
     assert_eq!(reset["approved"], false);
 }

@@ -104,11 +104,7 @@ async fn dns_settings_are_read_back_as_written() {
     let servers = ["2001:DB8:0::1", "192.0.2.1", "192.0.2.1"];
     for (method, path, body) in [
         ("POST", "nameservers", json!({ "dns": servers })),
-        (
-            "POST",
-            "searchpaths",
-            json!({"searchPaths": ["Z.test.", "a.test", "a.test"]}),
-        ),
+        ("POST", "searchpaths", json!({"searchPaths": ["Z.test.", "a.test", "a.test"]})),
         ("PUT", "split-dns", json!({ "Corp.Test.": servers })),
         ("PATCH", "split-dns", json!({ ".corp.TEST": servers })),
     ] {
@@ -124,10 +120,7 @@ async fn overrides_are_reported_until_they_are_deleted() {
     let mut api = Api::new().await;
     let mut settings = api.ok("GET settings").await;
     settings["devicesKeyDurationDays"] = json!(1);
-    assert_eq!(
-        api.ok(&format!("PATCH settings {settings}")).await,
-        settings
-    );
+    assert_eq!(api.ok(&format!("PATCH settings {settings}")).await, settings);
     api.0.node("carol", "phone", &[]).await;
     let tomorrow = json!(api.0.after(Duration::from_secs(86_400)));
     assert_eq!(api.ok("GET /device/3").await["expires"], tomorrow);

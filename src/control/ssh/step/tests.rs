@@ -112,10 +112,7 @@ fn an_approval_lets_in_later_logins_until_the_period_is_over() {
     let auth_id = checks.begin(1, "deploy");
     checks.conclude(&auth_id, true);
     let hour = Duration::from_secs(3600);
-    checks.net.now = checks
-        .net
-        .now
-        .saturating_add(hour - Duration::from_millis(1));
+    checks.net.now = checks.net.now.saturating_add(hour - Duration::from_millis(1));
     assert!(is_accepted(&checks.step("deploy", None)));
     checks.net.now = checks.net.now.saturating_add(Duration::from_millis(1));
     assert_eq!(checks.step("deploy", None), Step::Begin);
@@ -199,10 +196,7 @@ fn a_check_of_another_login_cannot_be_used() {
     let third = checks.net.join(3, 103, "alice").unwrap();
     let auth_id = checks.begin(1, "deploy");
     checks.conclude(&auth_id, true);
-    let other = LoginRequest {
-        src: third,
-        ..checks.request("deploy", Some(&auth_id))
-    };
+    let other = LoginRequest { src: third, ..checks.request("deploy", Some(&auth_id)) };
     for request in [other, checks.request("root", Some(&auth_id))] {
         let step = checks.decide(&request, false);
         assert!(is_rejected(&step), "{request:?}: {step:?}");
@@ -214,28 +208,15 @@ fn only_the_destination_asks_and_only_about_nodes_that_are_there() {
     let checks = Checks::new();
     let gone = NodeId(99);
     let request = checks.request("deploy", None);
-    let turned = LoginRequest {
-        src: checks.dst,
-        dst: checks.src,
-        ..request.clone()
-    };
-    let from_nowhere = LoginRequest {
-        src: gone,
-        ..request.clone()
-    };
-    let to_nowhere = LoginRequest {
-        dst: gone,
-        ..request
-    };
+    let turned = LoginRequest { src: checks.dst, dst: checks.src, ..request.clone() };
+    let from_nowhere = LoginRequest { src: gone, ..request.clone() };
+    let to_nowhere = LoginRequest { dst: gone, ..request };
     for request in [&turned, &to_nowhere] {
         assert_eq!(checks.decide(request, false), Step::Refuse);
     }
     assert!(is_rejected(&checks.decide(&from_nowhere, false)));
     for request in [&from_nowhere, &to_nowhere] {
-        assert_eq!(
-            checks.decide_by(false, request, false),
-            Step::NeedsNewerState
-        );
+        assert_eq!(checks.decide_by(false, request, false), Step::NeedsNewerState);
     }
 }
 

@@ -42,17 +42,8 @@ impl LockDevices {
         };
         let (admin, ann, _) = join(1, "ann").await;
         let (member, user, auth_key) = join(2, "bob").await;
-        server
-            .cluster
-            .ok(op::set_role(ann.0, pb::UserRole::Admin))
-            .await;
-        Self {
-            server,
-            admin,
-            member,
-            user,
-            auth_key,
-        }
+        server.cluster.ok(op::set_role(ann.0, pb::UserRole::Admin)).await;
+        Self { server, admin, member, user, auth_key }
     }
 
     pub(super) async fn locked() -> (Self, Update) {
@@ -90,11 +81,7 @@ impl Device {
     pub(super) async fn dial(server: &TestServer, seed: u8) -> Self {
         let client = TestClient::new(seed);
         let session = client.dial(server).await;
-        Self {
-            client,
-            session,
-            seed,
-        }
+        Self { client, session, seed }
     }
 
     pub(super) async fn register(&self, mut edit: Value) -> Value {

@@ -17,9 +17,7 @@ const PEER_AAAA: &str = "magicdns-aaaa";
 /// Returns the stored form of a target that is written as a label, a MagicDNS name or `svc:LABEL`.
 pub fn alias_value(text: &str, base_domain: &str) -> String {
     let text = normal_domain(text);
-    let label = text
-        .strip_suffix(base_domain)
-        .and_then(|it| it.strip_suffix('.'));
+    let label = text.strip_suffix(base_domain).and_then(|it| it.strip_suffix('.'));
     label.unwrap_or(&text).to_owned()
 }
 

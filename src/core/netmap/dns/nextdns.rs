@@ -25,11 +25,7 @@ impl<'a> NextDns<'a> {
     /// Reads the settings from the attributes of a node. The first of several profiles in sort
     /// order is used.
     pub(super) fn of(viewer: &'a Node, attributes: &'a CapMap) -> Self {
-        let own = || {
-            attributes
-                .keys()
-                .filter_map(|name| name.strip_prefix(NEXTDNS))
-        };
+        let own = || attributes.keys().filter_map(|name| name.strip_prefix(NEXTDNS));
         Self {
             viewer,
             profile: own().find(|name| *name != NO_DEVICE_INFO && is_nextdns_profile(name)),
@@ -40,9 +36,7 @@ impl<'a> NextDns<'a> {
     /// Converts configured addresses to resolvers, with the settings of this node applied.
     pub(super) fn resolvers(&self, servers: &[Nameserver]) -> Vec<Resolver> {
         let resolver = |server: &Nameserver| Resolver {
-            addr: self
-                .address(&server.address)
-                .unwrap_or_else(|| server.address.clone()),
+            addr: self.address(&server.address).unwrap_or_else(|| server.address.clone()),
             use_with_exit_node: server.use_with_exit_node,
             ..Resolver::default()
         };
@@ -114,24 +108,15 @@ mod tests {
         let attributes = attributes.iter().map(|name| ((*name).to_owned(), vec![]));
         let attributes: CapMap = attributes.collect();
         let nextdns = NextDns::of(&viewer, &attributes);
-        let server = Nameserver {
-            address: addr.to_owned(),
-            use_with_exit_node: false,
-        };
+        let server = Nameserver { address: addr.to_owned(), use_with_exit_node: false };
         nextdns.resolvers(&[server]).remove(0).addr
     }
 
     #[test]
     fn nextdns_is_told_which_device_asks() {
         let configured = "https://dns.nextdns.io/abc";
-        assert_eq!(
-            client_view(configured, &[]),
-            format!("{configured}?{DEVICE}")
-        );
-        assert_eq!(
-            client_view(configured, &["nextdns:no-device-info"]),
-            configured
-        );
+        assert_eq!(client_view(configured, &[]), format!("{configured}?{DEVICE}"));
+        assert_eq!(client_view(configured, &["nextdns:no-device-info"]), configured);
     }
 
     #[test]
@@ -141,10 +126,7 @@ mod tests {
             let own = format!("https://dns.nextdns.io/own1?{DEVICE}");
             assert_eq!(client_view(configured, &profile), own);
             let alone = ["nextdns:own1", "nextdns:no-device-info"];
-            assert_eq!(
-                client_view(configured, &alone),
-                "https://dns.nextdns.io/own1"
-            );
+            assert_eq!(client_view(configured, &alone), "https://dns.nextdns.io/own1");
         }
     }
 
@@ -160,20 +142,15 @@ mod tests {
         let configured = "https://dns.nextdns.io/abc";
         for name in ["a/b", "a?b", "a@b", "", "a b", "é", &"a".repeat(65)] {
             let attribute = format!("nextdns:{name}");
-            assert_eq!(
-                client_view(configured, &[&attribute]),
-                format!("{configured}?{DEVICE}")
-            );
+            assert_eq!(client_view(configured, &[&attribute]), format!("{configured}?{DEVICE}"));
         }
     }
 
     #[test]
     fn other_resolvers_are_told_nothing() {
-        for other in [
-            "1.1.1.1",
-            "https://dns.nextdns.io.example.com/abc",
-            "https://dns.example.com/nextdns",
-        ] {
+        for other in
+            ["1.1.1.1", "https://dns.nextdns.io.example.com/abc", "https://dns.example.com/nextdns"]
+        {
             assert_eq!(client_view(other, &["nextdns:own"]), other);
         }
     }

@@ -56,16 +56,13 @@ impl DnsSettings {
             self.search_domains.splice(..0, search);
         }
         let mut seen = BTreeSet::new();
-        self.search_domains
-            .retain(|it| seen.insert(normal_domain(it)));
+        self.search_domains.retain(|it| seen.insert(normal_domain(it)));
         self
     }
 }
 
 fn servers(addresses: &[String]) -> Vec<Nameserver> {
-    let server = |address: &String| Nameserver {
-        address: address.clone(),
-        use_with_exit_node: false,
-    };
+    let server =
+        |address: &String| Nameserver { address: address.clone(), use_with_exit_node: false };
     addresses.iter().map(server).collect()
 }

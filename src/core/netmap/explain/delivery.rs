@@ -122,17 +122,10 @@ impl<'a> NodeContext<'a> {
         service: &str,
         connection: Connection,
     ) -> Option<String> {
-        let served = &self
-            .basis
-            .state
-            .services()
-            .advertised(host.id, service)?
-            .ports;
+        let served = &self.basis.state.services().advertised(host.id, service)?.ports;
         let port = connection.port?;
         let protocols = connection.protocol_name();
-        let protocols = protocols
-            .as_deref()
-            .map_or_else(|| vec!["tcp", "udp"], |it| vec![it]);
+        let protocols = protocols.as_deref().map_or_else(|| vec!["tcp", "udp"], |it| vec![it]);
         let ports = Vec::from_iter(protocols.iter().map(|it| format!("{it}:{port}")));
         let is_open = ports.iter().any(|port| is_served(port, served));
         ports.into_iter().next().filter(|_| !is_open)

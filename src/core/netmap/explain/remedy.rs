@@ -167,10 +167,7 @@ impl Remedy {
             }
             Self::ApproveRoute { route } => {
                 let routes = list(node?.approved_routes.iter().chain([route]));
-                format!(
-                    "hydrascale nodes approve-routes -i {} -r {routes}",
-                    node?.id
-                )
+                format!("hydrascale nodes approve-routes -i {} -r {routes}", node?.id)
             }
             Self::SelectExitNode => format!("tailscale set --exit-node={}", node?.given_name),
             Self::AdvertiseService { service } => {

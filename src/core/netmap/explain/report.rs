@@ -42,11 +42,7 @@ impl Explanation {
     pub fn hide_posture_values(&mut self) {
         for step in self.answers.iter_mut().flat_map(|it| &mut it.steps) {
             let remedy = step.problem.as_mut().map(|it| &mut it.remedy);
-            if let Some(Remedy::MeetPosture {
-                posture,
-                conditions,
-            }) = remedy
-            {
+            if let Some(Remedy::MeetPosture { posture, conditions }) = remedy {
                 conditions.clear();
                 step.text = format!(
                     "the source fails {posture}; its values are shown only with the permission \

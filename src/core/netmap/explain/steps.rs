@@ -19,16 +19,10 @@ struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    const NONE: Self = Self {
-        node: None,
-        name: "a node",
-    };
+    const NONE: Self = Self { node: None, name: "a node" };
 
     fn of(node: &'a Node) -> Self {
-        Self {
-            node: Some(node),
-            name: &node.given_name,
-        }
+        Self { node: Some(node), name: &node.given_name }
     }
 }
 
@@ -46,20 +40,13 @@ pub(super) fn steps(way: &Way<'_>, finding: &Finding<'_>, names_ends: bool) -> V
         Carrier::Own(_) if !names_ends => Some(role),
         Carrier::Own(_) | Carrier::Router(..) | Carrier::Host(..) => None,
     };
-    let ends = [
-        (way.sender, "the source"),
-        (way.receiver, "the destination"),
-    ];
+    let ends = [(way.sender, "the source"), (way.receiver, "the destination")];
     let [sender, receiver] = ends.map(|(carrier, role)| {
         let own = carrier.node().map_or(Subject::NONE, Subject::of);
         let name = subject(carrier, role).unwrap_or(own.name);
         Subject { name, ..own }
     });
-    let mut walk = Walk {
-        way,
-        finding,
-        steps: Vec::new(),
-    };
+    let mut walk = Walk { way, finding, steps: Vec::new() };
     walk.carrier(way.sender, sender, false);
     walk.carrier(way.receiver, receiver, true);
     walk.families([(way.sender, sender), (way.receiver, receiver)]);
@@ -116,12 +103,7 @@ impl Walk<'_> {
                 let text = format!("the user of {name} is suspended: {reason}");
                 self.add(stage, subject, text, Some(Remedy::RestoreUser));
             }
-            None => self.add(
-                stage,
-                subject,
-                format!("the user of {name} is active"),
-                None,
-            ),
+            None => self.add(stage, subject, format!("the user of {name} is active"), None),
         }
     }
 
@@ -134,11 +116,7 @@ impl Walk<'_> {
         let is_shielded = receives && node.hostinfo.shields_up;
         let shields = "blocks all incoming connections (shields up)";
         let checks = [
-            (
-                node.awaits_approval,
-                "waits for approval",
-                Remedy::ApproveNode,
-            ),
+            (node.awaits_approval, "waits for approval", Remedy::ApproveNode),
             (is_expired, expiry, Remedy::RenewKey),
             (is_shielded, shields, Remedy::LowerShields),
         ];
@@ -227,18 +205,10 @@ impl Walk<'_> {
             return;
         };
         let (text, remedy) = match lock.locks_out(node) {
-            true => (
-                "is not signed, so its peers ignore it",
-                Some(Remedy::SignNode),
-            ),
+            true => ("is not signed, so its peers ignore it", Some(Remedy::SignNode)),
             false => ("is signed", None),
         };
-        self.add(
-            Stage::Lock,
-            subject,
-            format!("{} {text}", subject.name),
-            remedy,
-        );
+        self.add(Stage::Lock, subject, format!("{} {text}", subject.name), remedy);
     }
 
     fn presence(&mut self, subject: Subject<'_>) {

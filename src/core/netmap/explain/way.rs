@@ -141,11 +141,7 @@ impl<'a> Way<'a> {
                 continue;
             };
             let src = sources.iter().find(|src| src.is_ipv4() == dst.is_ipv4());
-            let packet = src.map(|&src| Packet {
-                src,
-                dst,
-                connection,
-            });
+            let packet = src.map(|&src| Packet { src, dst, connection });
             let arrives = packet.is_some_and(|it| self.context.delivers(sender, hop, it));
             self.reached.extend(arrives.then_some(dst));
             // An exit node gets all packets without a route, also those that are not meant for it.
@@ -216,12 +212,7 @@ impl<'a> Carrier<'a> {
 
 impl<'a> Offer<'a> {
     const fn of(hop: Hop<'a>) -> Self {
-        Self {
-            node: hop.node,
-            route: hop.route,
-            is_advertised: true,
-            is_approved: true,
-        }
+        Self { node: hop.node, route: hop.route, is_advertised: true, is_approved: true }
     }
 
     pub(super) fn is_exit(&self) -> bool {

@@ -19,11 +19,7 @@ pub const USERS: [&str; 2] = ["alice", "bob"];
 /// Name of the service, which needs TCP port 80.
 pub const SERVICE: &str = "svc:web";
 /// Addresses behind routers: a private one, a public one, and the first one by 4via6.
-pub const ADDRESSES: [&str; 3] = [
-    "10.20.1.9",
-    "198.51.100.9",
-    "fd7a:115c:a1e0:b1a:0:7:a14:109",
-];
+pub const ADDRESSES: [&str; 3] = ["10.20.1.9", "198.51.100.9", "fd7a:115c:a1e0:b1a:0:7:a14:109"];
 /// Maximum number of remedies that a case can need.
 const REMEDIES_MAX: usize = 24;
 

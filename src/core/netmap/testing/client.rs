@@ -11,10 +11,7 @@ use hydrascale_types::{NodeId, RegionId, Timestamp, UserId};
 
 /// Netmap of a client, merged from the messages of one map stream (`tailcfg.MapResponse`).
 #[derive(Clone, Debug, Default, PartialEq)]
-#[expect(
-    missing_docs,
-    reason = "each field has the name and meaning of its field in MapResponse"
-)]
+#[expect(missing_docs, reason = "each field has the name and meaning of its field in MapResponse")]
 pub struct Client {
     pub node: Option<Node>,
     pub peers: BTreeMap<NodeId, Node>,
@@ -56,18 +53,11 @@ impl Client {
         );
         self.take_peers(&message);
         replace(&mut self.node, message.node);
-        self.profiles.extend(
-            message
-                .user_profiles
-                .into_iter()
-                .map(|user| (user.id, user)),
-        );
+        self.profiles.extend(message.user_profiles.into_iter().map(|user| (user.id, user)));
         replace(&mut self.derp_map, message.derp_map);
         replace(&mut self.dns, message.dns_config);
         replace(&mut self.ssh, message.ssh_policy);
-        self.health = message
-            .health
-            .unwrap_or_else(|| std::mem::take(&mut self.health));
+        self.health = message.health.unwrap_or_else(|| std::mem::take(&mut self.health));
         if !message.domain.is_empty() {
             self.domain = message.domain;
         }
@@ -98,11 +88,7 @@ impl Client {
 
     fn take_peers(&mut self, message: &MapResponse) {
         if !message.peers.is_empty() {
-            self.peers = message
-                .peers
-                .iter()
-                .map(|peer| (peer.id, peer.clone()))
-                .collect();
+            self.peers = message.peers.iter().map(|peer| (peer.id, peer.clone())).collect();
             return;
         }
         let mut patches = message.peers_changed_patch.clone();
@@ -122,8 +108,7 @@ impl Client {
         for id in &message.peers_removed {
             self.peers.remove(id);
         }
-        self.peers
-            .extend(full.into_iter().map(|peer| (peer.id, peer)));
+        self.peers.extend(full.into_iter().map(|peer| (peer.id, peer)));
         for patch in patches {
             if let Some(peer) = self.peers.get_mut(&patch.node_id) {
                 apply(peer, patch);
@@ -136,10 +121,7 @@ impl Client {
     /// connection layer.
     fn check_patch(&self, patch: &PeerChange) {
         let id = patch.node_id;
-        assert!(
-            self.peers.contains_key(&id),
-            "patch for node {id}, which is not a peer"
-        );
+        assert!(self.peers.contains_key(&id), "patch for node {id}, which is not a peer");
         let both = patch.derp_region != RegionId(0) && patch.endpoints.is_some();
         assert!(!both, "home region and endpoints of node {id} in one patch");
     }
@@ -147,10 +129,7 @@ impl Client {
     /// Returns true if the client ignores the patch: clients can learn disco keys from peers and
     /// reject older ones from the control plane.
     fn is_old_disco(&self, patch: &PeerChange) -> bool {
-        let known = self
-            .peers
-            .get(&patch.node_id)
-            .and_then(|peer| peer.last_seen);
+        let known = self.peers.get(&patch.node_id).and_then(|peer| peer.last_seen);
         match (patch.disco_key, patch.online, patch.last_seen, known) {
             (Some(_), Some(false), Some(seen), Some(known)) => seen <= known,
             _ => false,
@@ -193,9 +172,7 @@ fn apply(peer: &mut Node, patch: PeerChange) {
     if let Some(expiry) = patch.key_expiry {
         peer.key_expiry = Some(expiry).filter(|at| !at.is_go_zero());
     }
-    peer.cap_map = patch
-        .cap_map
-        .unwrap_or_else(|| std::mem::take(&mut peer.cap_map));
+    peer.cap_map = patch.cap_map.unwrap_or_else(|| std::mem::take(&mut peer.cap_map));
 }
 
 /// Returns the patch into which the client converts a full node that differs only in fields of a
@@ -224,27 +201,13 @@ fn diff(was: &Node, new: &Node) -> Option<PeerChange> {
         node_id: new.id,
         key: (was.key != new.key).then_some(new.key),
         key_expiry: expiry_differs.then(|| new.key_expiry.unwrap_or(Timestamp::GO_ZERO)),
-        disco_key: if was.disco_key == new.disco_key {
-            None
-        } else {
-            new.disco_key
-        },
-        endpoints: if was.endpoints == new.endpoints {
-            None
-        } else {
-            new.endpoints.clone()
-        },
-        derp_region: if was.home_derp == new.home_derp {
-            RegionId(0)
-        } else {
-            new.home_derp
-        },
+        disco_key: if was.disco_key == new.disco_key { None } else { new.disco_key },
+        endpoints: if was.endpoints == new.endpoints { None } else { new.endpoints.clone() },
+        derp_region: if was.home_derp == new.home_derp { RegionId(0) } else { new.home_derp },
         cap: if was.cap == new.cap { 0 } else { new.cap },
         cap_map: (was.cap_map != new.cap_map).then(|| new.cap_map.clone()),
         online: new.online.filter(|_| online_differs),
-        last_seen: new
-            .last_seen
-            .filter(|_| differs(&was.last_seen, &new.last_seen)),
+        last_seen: new.last_seen.filter(|_| differs(&was.last_seen, &new.last_seen)),
         ..PeerChange::default()
     })
 }

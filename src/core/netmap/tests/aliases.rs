@@ -29,10 +29,7 @@ fn addresses(net: &mut Netmaps, viewer: NodeId) -> Vec<String> {
     net.take_delta();
     let map = full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw);
     let records = map.dns_config.unwrap().extra_records.into_iter();
-    records
-        .filter(|it| it.name == NAME)
-        .map(|it| it.value)
-        .collect()
+    records.filter(|it| it.name == NAME).map(|it| it.value).collect()
 }
 
 #[test]
@@ -43,16 +40,11 @@ fn an_alias_follows_the_address_and_a_viewer_without_the_target_learns_nothing()
         assert_eq!(addresses(&mut net, viewer), ["100.64.0.1"]);
     }
     assert_eq!(addresses(&mut net, STRANGER), [""; 0]);
-    net.ok(pb::SetNodeIpv4 {
-        node_id: TARGET.0,
-        address: u32::from_be_bytes([100, 64, 0, 77]),
-    });
+    net.ok(pb::SetNodeIpv4 { node_id: TARGET.0, address: u32::from_be_bytes([100, 64, 0, 77]) });
     let delta = net.take_delta();
     let dns = |id| {
         let viewer = net.state.node(id).unwrap();
-        delta
-            .message(&net.config, viewer, &delta.outline(id))?
-            .dns_config
+        delta.message(&net.config, viewer, &delta.outline(id))?.dns_config
     };
     assert_eq!(dns(PEER).unwrap().extra_records[0].value, "100.64.0.77");
     assert_eq!(dns(STRANGER), None);
@@ -60,10 +52,9 @@ fn an_alias_follows_the_address_and_a_viewer_without_the_target_learns_nothing()
 
 #[test]
 fn an_alias_has_the_address_families_that_the_name_of_its_node_has() {
-    for (attribute, expected) in [
-        ("disable-ipv4", &[true][..]),
-        ("magicdns-aaaa", &[true, false][..]),
-    ] {
+    for (attribute, expected) in
+        [("disable-ipv4", &[true][..]), ("magicdns-aaaa", &[true, false][..])]
+    {
         let mut net = tailnet(attribute);
         net.add_alias(NAME, "app");
         let found = addresses(&mut net, PEER);

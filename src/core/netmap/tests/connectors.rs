@@ -28,18 +28,13 @@ fn only_permitted_nodes_send_queries_and_only_to_connectors_that_the_policy_name
     let map = |id| full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw);
     let change = |id| {
         let viewer = net.state.node(id).unwrap();
-        delta
-            .message(&net.config, viewer, &delta.outline(id))
-            .unwrap()
+        delta.message(&net.config, viewer, &delta.outline(id)).unwrap()
     };
 
     let routes = |id| map(id).dns_config.unwrap().routes.unwrap();
     let mut of_alice = routes(alice);
     let resolvers = of_alice.remove("app.example");
-    assert_eq!(
-        json!(resolvers),
-        json!([{"Addr": "http://100.64.0.3:1/dns-query"}])
-    );
+    assert_eq!(json!(resolvers), json!([{"Addr": "http://100.64.0.3:1/dns-query"}]));
     assert_eq!(routes(bob), of_alice);
     assert_eq!(routes(connector), of_alice);
     assert_eq!(change(alice).dns_config, map(alice).dns_config);

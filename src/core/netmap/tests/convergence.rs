@@ -155,21 +155,14 @@ struct Viewers {
 
 impl Viewers {
     fn new() -> Self {
-        let mut viewers = Self {
-            net: Netmaps::new(),
-            devices: BTreeMap::new(),
-            streams: BTreeMap::new(),
-        };
+        let mut viewers =
+            Self { net: Netmaps::new(), devices: BTreeMap::new(), streams: BTreeMap::new() };
         viewers.net.config.dns.certificates = true;
         viewers.net.start_replica(1);
         // Two nodes that offer the same subnet, because random events rarely produce this case.
         for device in [1, 2] {
             let events = [
-                Event::Register {
-                    device,
-                    node_key: 0,
-                    by_bob: false,
-                },
+                Event::Register { device, node_key: 0, by_bob: false },
                 Event::Hostinfo { device, variant: 1 },
                 Event::Approve { device, variant: 5 },
                 Event::Open { device, replica: 1 },
@@ -183,11 +176,7 @@ impl Viewers {
 
     fn handle(&mut self, event: &Event) {
         match *event {
-            Event::Register {
-                device,
-                node_key,
-                by_bob,
-            } => {
+            Event::Register { device, node_key, by_bob } => {
                 let user = if by_bob { "bob" } else { "alice" };
                 let node = self.net.join(device, device * 10 + node_key, user);
                 self.devices.extend(node.map(|id| (device, id)));
@@ -286,9 +275,7 @@ impl Viewers {
         let mut outlines = BTreeMap::new();
         for id in self.streams.keys().copied() {
             let outline = delta.outline(id);
-            let of_group = outlines
-                .entry(delta.group(id))
-                .or_insert_with(|| outline.clone());
+            let of_group = outlines.entry(delta.group(id)).or_insert_with(|| outline.clone());
             assert_eq!(*of_group, outline, "outline of node {id}");
             if delta.is_shared_with(id) {
                 let shared = delta.frame(&self.net.config, &outline, Encoding::Raw);
@@ -358,11 +345,7 @@ fn change_service(net: &mut Netmaps, id: NodeId, variant: u8) {
 const DNS_VARIANTS: u8 = 10;
 
 fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
-    let label = net
-        .state
-        .node(id)
-        .map_or("name0", |it| &it.given_name)
-        .to_owned();
+    let label = net.state.node(id).map_or("name0", |it| &it.given_name).to_owned();
     let name = "git.example.org".to_owned();
     match variant {
         0 => net.add_alias(&name, &label),
@@ -383,10 +366,7 @@ fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
         }
         _ => {
             let address = u32::from_be_bytes([100, 64, 0, 77]);
-            net.apply(pb::SetNodeIpv4 {
-                node_id: id.0,
-                address,
-            });
+            net.apply(pb::SetNodeIpv4 { node_id: id.0, address });
         }
     }
 }
@@ -397,10 +377,7 @@ fn assert_same(viewer: NodeId, followed: &Client, fresh: &Client) {
         let (followed, fresh) = (followed.peers.get(id), fresh.peers.get(id));
         assert_eq!(followed, fresh, "node {id} in the netmap of node {viewer}");
     }
-    assert_eq!(
-        followed.node, fresh.node,
-        "own node in the netmap of node {viewer}"
-    );
+    assert_eq!(followed.node, fresh.node, "own node in the netmap of node {viewer}");
     assert_eq!(followed, fresh, "netmap of node {viewer}");
 }
 
@@ -456,13 +433,8 @@ const POLICIES: [&str; 13] = [
 ];
 
 /// The last three contain addresses of nodes and services.
-const ROUTES: [&str; 5] = [
-    "10.1.0.0/16",
-    "0.0.0.0/0",
-    "100.64.0.0/29",
-    "100.64.0.4/30",
-    "100.0.0.0/8",
-];
+const ROUTES: [&str; 5] =
+    ["10.1.0.0/16", "0.0.0.0/0", "100.64.0.0/29", "100.64.0.4/30", "100.0.0.0/8"];
 
 fn hostinfo(variant: u8) -> String {
     match variant {
@@ -480,11 +452,7 @@ fn hostinfo(variant: u8) -> String {
 /// node itself, the values that it reported.
 fn comparable(client: &Client) -> Client {
     let mut client = client.clone();
-    for peer in client
-        .peers
-        .values_mut()
-        .filter(|peer| peer.online == Some(true))
-    {
+    for peer in client.peers.values_mut().filter(|peer| peer.online == Some(true)) {
         peer.last_seen = None;
     }
     client.node = client.node.map(|node| Node {

@@ -14,15 +14,12 @@ pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": []},
 
 /// Returns a profile with the name server `192.0.2.PRIORITY`, for all names and for two domains.
 pub(super) fn profile(target: &str, priority: u32) -> pb::PutDnsProfile {
-    let servers = vec![pb::Nameserver {
-        address: format!("192.0.2.{priority}"),
-        use_with_exit_node: false,
-    }];
+    let servers =
+        vec![pb::Nameserver { address: format!("192.0.2.{priority}"), use_with_exit_node: false }];
     let search = vec![format!("p{priority}.test"), "Corp.Test.".to_owned()];
-    let split = search.iter().map(|domain| pb::SplitDomain {
-        domain: domain.clone(),
-        servers: servers.clone(),
-    });
+    let split = search
+        .iter()
+        .map(|domain| pb::SplitDomain { domain: domain.clone(), servers: servers.clone() });
     let profile = Some(pb::DnsProfile {
         target: target.to_owned(),
         priority,
@@ -52,9 +49,7 @@ fn sent(net: &mut Netmaps) -> [Option<DnsConfig>; 2] {
     let delta = net.take_delta();
     [1, 2].map(NodeId).map(|id| {
         let viewer = net.state.node(id).unwrap();
-        delta
-            .message(&net.config, viewer, &delta.outline(id))?
-            .dns_config
+        delta.message(&net.config, viewer, &delta.outline(id))?.dns_config
     })
 }
 
@@ -70,10 +65,7 @@ fn the_first_profile_decides_each_setting_and_the_others_add_domains() {
     let [alice, bob] = sent(&mut net).map(Option::unwrap);
     assert_eq!(addresses(&alice.resolvers), "192.0.2.1");
     assert_eq!(addresses(&bob.resolvers), "192.0.2.2");
-    assert_eq!(
-        alice.domains.join(" "),
-        "net.example.com p1.test corp.test p2.test file.test"
-    );
+    assert_eq!(alice.domains.join(" "), "net.example.com p1.test corp.test p2.test file.test");
     let routes = alice.routes.unwrap();
     let domains = ["corp.test", "p1.test", "p2.test", "file.test"];
     assert_eq!(
@@ -109,10 +101,7 @@ fn a_group_of_an_identity_provider_has_a_profile_without_a_policy_that_names_it(
         ..Default::default()
     };
     net.ok(sync(&[]));
-    net.ok(pb::MoveNode {
-        node_id: 2,
-        user_id: 3,
-    });
+    net.ok(pb::MoveNode { node_id: 2, user_id: 3 });
     assert_eq!(sent(&mut net), [None, None]);
     net.ok(sync(&["ops@idp"]));
     let [alice, carol] = sent(&mut net);

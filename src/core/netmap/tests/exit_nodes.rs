@@ -21,13 +21,7 @@ fn start() -> (Netmaps, Client) {
     }
     net.take_delta();
     let (mut client, basis) = (Client::default(), net.basis());
-    client.take(full_map(
-        &basis,
-        &net.config,
-        VIEWER,
-        net.now,
-        Encoding::Raw,
-    ));
+    client.take(full_map(&basis, &net.config, VIEWER, net.now, Encoding::Raw));
     (net, client)
 }
 
@@ -67,19 +61,11 @@ fn a_policy_can_choose_the_suggested_exit_nodes_or_turn_suggestions_off() {
     for (policy, peers, is_shown) in [
         (attr("bob@", "disable-suggest-exit-node"), vec![3], true),
         (attr("bob@", "suggest-exit-node"), vec![2], true),
-        (
-            attr("alice@", "disable-suggest-exit-node-ui"),
-            vec![2, 3],
-            false,
-        ),
+        (attr("alice@", "disable-suggest-exit-node-ui"), vec![2, 3], false),
         (no_internet, vec![], true),
         (json!({}), vec![2, 3], true),
     ] {
         net.set_policy(&policy.to_string());
-        assert_eq!(
-            suggestions(&mut net, &mut client),
-            (peers, is_shown),
-            "{policy}"
-        );
+        assert_eq!(suggestions(&mut net, &mut client), (peers, is_shown), "{policy}");
     }
 }

@@ -53,10 +53,7 @@ fn a_failed_posture_comes_before_the_ports_of_another_rule() {
         json!({"src": ["alice@"], "dst": ["bob@"], "ip": ["5432"], "srcPosture": ["posture:managed"]}),
     ];
     let answer = answer(&case.build(), "laptop", "desk:5432");
-    assert_eq!(
-        (answer.verdict, answer.close[0].index),
-        (Verdict::Denied, 1)
-    );
+    assert_eq!((answer.verdict, answer.close[0].index), (Verdict::Denied, 1));
     assert_eq!(
         obstacle(&answer),
         "laptop fails posture:managed: it requires custom:managed == true, and custom:managed is \
@@ -98,14 +95,8 @@ fn the_rules_of_a_node_without_access_are_still_found() {
         let answer = answer(&case.build(), src, "desk");
         let problems = answer.steps.iter().filter_map(|it| it.problem.as_ref());
         let commands = Vec::from_iter(problems.filter_map(|it| it.command.as_deref()));
-        let expected = [
-            "hydrascale users restore -i 1",
-            "hydrascale nodes approve -i 2",
-        ];
-        assert_eq!(
-            (answer.verdict, commands),
-            (Verdict::Blocked, expected.into())
-        );
+        let expected = ["hydrascale users restore -i 1", "hydrascale nodes approve -i 2"];
+        assert_eq!((answer.verdict, commands), (Verdict::Blocked, expected.into()));
     }
 }
 
@@ -167,10 +158,7 @@ fn pairs_that_differ_only_in_their_nodes_share_an_answer() {
     case.devices[2].offline = true;
     case.devices[3].offline = true;
     let all = ask(&case.build(), "laptop", "*").unwrap();
-    assert_eq!(
-        (all.verdict, all.pairs, all.allowed_pairs),
-        (Verdict::Mixed, 3, 1)
-    );
+    assert_eq!((all.verdict, all.pairs, all.allowed_pairs), (Verdict::Mixed, 3, 1));
     let [offline, allowed] = all.answers.as_slice() else {
         panic!("{all:?}");
     };
@@ -201,10 +189,7 @@ fn pairs_and_lists_are_limited() {
 /// Returns a tailnet in which alice may reach these destinations.
 fn allowing(dst: &[&str]) -> Case {
     let grant: Value = json!({"src": ["alice@"], "dst": dst, "ip": ["*"]});
-    Case {
-        grants: vec![grant],
-        ..Case::plain()
-    }
+    Case { grants: vec![grant], ..Case::plain() }
 }
 
 fn routes(texts: &[&str]) -> std::collections::BTreeSet<IpNet> {
@@ -234,12 +219,7 @@ fn obstacle(answer: &Answer) -> &str {
 fn lines(answer: &Answer) -> Vec<String> {
     let lines = answer.steps.iter().map(|step| {
         let advice = step.problem.as_ref().map(|it| format!(" => {}", it.advice));
-        format!(
-            "{:?}: {}{}",
-            step.stage,
-            step.text,
-            advice.unwrap_or_default()
-        )
+        format!("{:?}: {}{}", step.stage, step.text, advice.unwrap_or_default())
     });
     lines.collect()
 }

@@ -64,11 +64,7 @@ fn peers_get_a_creation_time_that_a_reset_of_the_time_has_moved() {
 #[test]
 fn a_report_without_a_home_region_leaves_all_peers_with_the_same_one() {
     let mut net = tailnet();
-    let report = |home| pb::UpdateNode {
-        node_id: 2,
-        home_derp: Some(home),
-        ..Default::default()
-    };
+    let report = |home| pb::UpdateNode { node_id: 2, home_derp: Some(home), ..Default::default() };
     net.update(NodeId(2), report(900));
     let (followed, fresh) = followed_and_fresh(&mut net, Op::UpdateNode(report(0)));
     assert_eq!(followed.peers, fresh.peers);

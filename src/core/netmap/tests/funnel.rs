@@ -78,19 +78,12 @@ fn a_funnel_node_gives_the_ingress_its_capability_and_nothing_else() {
     let net = tailnet(POLICY);
     let map = map(&net, PUBLISHED);
     let own = map.node.unwrap().cap_map;
-    assert!(
-        ["funnel", "https", PORTS]
-            .iter()
-            .all(|it| own.contains_key(*it))
-    );
+    assert!(["funnel", "https", PORTS].iter().all(|it| own.contains_key(*it)));
 
     let ingress = map.peers.last().unwrap();
     assert!(ingress.is_jailed && ingress.hostinfo.as_ref().unwrap().sharee_node);
     assert_eq!(ingress.allowed_ips.as_ref(), Some(&ingress.addresses));
-    assert_ne!(
-        ingress.user,
-        hydrascale_types::TailnetId::FIRST.tagged_devices()
-    );
+    assert_ne!(ingress.user, hydrascale_types::TailnetId::FIRST.tagged_devices());
     assert!(map.user_profiles.iter().any(|it| it.id == ingress.user));
 
     let filter = map.packet_filters["base"].as_ref().unwrap();
@@ -106,14 +99,8 @@ fn a_funnel_node_gives_the_ingress_its_capability_and_nothing_else() {
     assert_eq!(others.len(), 2);
     for rule in others {
         let has = |entry: &str| rule.src_ips.iter().any(|it| it == entry);
-        assert!(
-            has("100.64.0.0/30") && has("100.64.0.5-100.115.91.255"),
-            "{rule:?}"
-        );
-        assert!(
-            has("fd7a:115c:a1e0::/126") && !has("fd7a:115c:a1e0::/48"),
-            "{rule:?}"
-        );
+        assert!(has("100.64.0.0/30") && has("100.64.0.5-100.115.91.255"), "{rule:?}");
+        assert!(has("fd7a:115c:a1e0::/126") && !has("fd7a:115c:a1e0::/48"), "{rule:?}");
     }
 }
 

@@ -78,12 +78,7 @@ fn of_many_nodes_that_move_each_is_told_of_all_but_itself() {
     assert_eq!(client.peers.len(), 69);
     for peer in client.peers.values() {
         let at = peer.endpoints.as_deref().unwrap_or_default();
-        assert_eq!(
-            (peer.home_derp, at.len()),
-            (RegionId(901), 1),
-            "{}",
-            peer.id
-        );
+        assert_eq!((peer.home_derp, at.len()), (RegionId(901), 1), "{}", peer.id);
     }
 }
 
@@ -95,13 +90,7 @@ fn a_disco_key_that_comes_with_going_offline_is_not_lost() {
     // This map already contains the time at which the node went offline.
     let mut client = Client::default();
     client.take(full(&net, FIRST));
-    net.update(
-        SECOND,
-        pb::UpdateNode {
-            disco_key: key(7),
-            ..Default::default()
-        },
-    );
+    net.update(SECOND, pb::UpdateNode { disco_key: key(7), ..Default::default() });
     let delta = net.take_delta();
     client.take_frames(&frame(&net, &delta, FIRST, Encoding::Raw));
     assert!(client.peers[&SECOND].disco_key.is_some());
@@ -217,42 +206,26 @@ fn a_dial_plan_lists_the_replicas_that_are_up_once_there_are_two() {
     net.config.lists_replicas = true;
     net.start_replica(2);
     let delta = net.take_delta();
-    let plan = message_for(&net, &delta, FIRST)
-        .unwrap()
-        .control_dial_plan
-        .unwrap();
+    let plan = message_for(&net, &delta, FIRST).unwrap().control_dial_plan.unwrap();
     assert_eq!(plan, full(&net, FIRST).control_dial_plan.unwrap());
-    let addresses: Vec<_> = plan
-        .candidates
-        .iter()
-        .map(|candidate| candidate.ip.unwrap().to_string())
-        .collect();
+    let addresses: Vec<_> =
+        plan.candidates.iter().map(|candidate| candidate.ip.unwrap().to_string()).collect();
     assert_eq!(addresses, ["192.0.2.1", "192.0.2.2"]);
-    assert!(
-        plan.candidates
-            .iter()
-            .all(|candidate| candidate.dial_timeout_sec > 0.0)
-    );
+    assert!(plan.candidates.iter().all(|candidate| candidate.dial_timeout_sec > 0.0));
 }
 
 #[test]
 fn profiles_fall_back_from_display_name_to_name() {
     let net = tailnet(1);
     let alice = user_profile(&net.state, UserId(1)).unwrap();
-    assert_eq!(
-        (&*alice.login_name, &*alice.display_name),
-        ("alice", "alice")
-    );
+    assert_eq!((&*alice.login_name, &*alice.display_name), ("alice", "alice"));
     assert_eq!(user_profile(&net.state, UserId(99)), None);
 }
 
 #[test]
 fn a_change_without_news_for_clients_has_no_message() {
     let mut net = tailnet(1);
-    net.report(
-        FIRST,
-        r#"{"OS":"linux","Hostname":"host1","NetInfo":{"WorkingUDP":true}}"#,
-    );
+    net.report(FIRST, r#"{"OS":"linux","Hostname":"host1","NetInfo":{"WorkingUDP":true}}"#);
     let delta = net.take_delta();
     assert_eq!(message_for(&net, &delta, FIRST), None);
 }
@@ -266,9 +239,6 @@ fn an_announced_expiry_is_told_by_a_replica_whose_clock_is_behind() {
     net.now = net.now.saturating_sub(Duration::from_millis(50));
     let delta = net.take_delta();
     let message = message_for(&net, &delta, FIRST).unwrap();
-    assert!(
-        message.peers_changed.iter().any(|peer| peer.expired),
-        "{message:?}"
-    );
+    assert!(message.peers_changed.iter().any(|peer| peer.expired), "{message:?}");
     assert!(full(&net, FIRST).peers[0].expired);
 }

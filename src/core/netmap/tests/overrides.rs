@@ -14,10 +14,8 @@ fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
     let id = net.join(1, 11, "alice").unwrap();
     net.take_delta();
     let domains = vec!["API.test.".to_owned()];
-    let set = pb::DnsOverrides {
-        search: Some(pb::SearchDomains { domains }),
-        ..Default::default()
-    };
+    let set =
+        pb::DnsOverrides { search: Some(pb::SearchDomains { domains }), ..Default::default() };
     for (set, expected) in [(Some(set), "api.test"), (None, "file.test")] {
         net.ok(pb::OverrideDns { set });
         let delta = net.take_delta();
@@ -35,20 +33,11 @@ fn all_spellings_of_a_split_domain_are_one_route() {
     let mut net = Netmaps::new();
     let id = net.join(1, 11, "alice").unwrap();
     for (domain, address) in [("a.test", "192.0.2.1"), ("A.Test.", "192.0.2.2")] {
-        let server = pb::Nameserver {
-            address: address.to_owned(),
-            use_with_exit_node: false,
-        };
-        let updates = vec![pb::SplitDomain {
-            domain: domain.to_owned(),
-            servers: vec![server],
-        }];
+        let server = pb::Nameserver { address: address.to_owned(), use_with_exit_node: false };
+        let updates = vec![pb::SplitDomain { domain: domain.to_owned(), servers: vec![server] }];
         let configured = Vec::new();
         net.take_delta();
-        net.ok(pb::PatchSplitDns {
-            updates,
-            configured,
-        });
+        net.ok(pb::PatchSplitDns { updates, configured });
         let delta = net.take_delta();
         let viewer = net.state.node(id).unwrap();
         let message = delta.message(&net.config, viewer, &delta.outline(id));
@@ -81,9 +70,6 @@ fn nextdns_gets_the_new_system_name_and_address_of_a_device() {
         net.report(id, hostinfo);
         assert_sent(&mut net, parameter);
     }
-    net.ok(pb::SetNodeIpv4 {
-        node_id: id.0,
-        address: u32::from_be_bytes([100, 64, 0, 14]),
-    });
+    net.ok(pb::SetNodeIpv4 { node_id: id.0, address: u32::from_be_bytes([100, 64, 0, 14]) });
     assert_sent(&mut net, "device_ip=100.64.0.14");
 }

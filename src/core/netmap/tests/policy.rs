@@ -56,10 +56,7 @@ fn a_new_rule_tells_nothing_to_those_whom_it_does_not_concern() {
     assert_eq!(frames_for(&net, &delta, ALICE), DeltaFrames::Empty);
     let told = messages(frames_for(&net, &delta, BOB));
     assert!(told.iter().any(|message| message.peers_changed.len() == 1));
-    assert!(
-        told.iter()
-            .any(|message| !message.packet_filters.is_empty())
-    );
+    assert!(told.iter().any(|message| !message.packet_filters.is_empty()));
 }
 
 #[test]
@@ -68,14 +65,9 @@ fn a_rule_that_is_gone_hides_peers_and_closes_ports() {
     net.set_policy(ALICE_ONLY);
     let delta = net.take_delta();
     let told = messages(frames_for(&net, &delta, BOB));
-    let removed: Vec<_> = told
-        .iter()
-        .flat_map(|message| &message.peers_removed)
-        .collect();
+    let removed: Vec<_> = told.iter().flat_map(|message| &message.peers_removed).collect();
     assert!(removed.contains(&&NodeId(4)), "{removed:?}");
-    let mut filters = told
-        .iter()
-        .filter_map(|message| message.packet_filters.get("base"));
+    let mut filters = told.iter().filter_map(|message| message.packet_filters.get("base"));
     assert_eq!(filters.next(), Some(&Some(vec![])));
     assert_eq!(frames_for(&net, &delta, ALICES_OTHER), DeltaFrames::Empty);
 }
@@ -150,10 +142,7 @@ fn a_device_that_ceases_to_conform_ceases_to_be_let_in() {
     let delta = report(&mut net, "1.50.0-t1-g2");
     assert_eq!(delta.basis().engine.filter(ALICE), []);
     let told = messages(frames_for(&net, &delta, ALICE));
-    assert!(
-        told.iter()
-            .any(|message| !message.packet_filters.is_empty())
-    );
+    assert!(told.iter().any(|message| !message.packet_filters.is_empty()));
 }
 
 #[test]
@@ -166,21 +155,12 @@ fn the_policys_relays_join_the_map_of_relays() {
         let delta = net.take_delta();
         let told = messages(frames_for(net, &delta, ALICE));
         let map = told.into_iter().find_map(|message| message.derp_map);
-        map.unwrap()
-            .regions
-            .unwrap()
-            .keys()
-            .map(|id| id.0)
-            .collect()
+        map.unwrap().regions.unwrap().keys().map(|id| id.0).collect()
     };
     let own = r#"{"derpMap": {"Regions": {"7": {"Nodes": [{"Name": "a", "HostName": "b"}]}}},"#;
     let with = ALICE_ONLY.replacen('{', own, 1);
     assert_eq!(regions(&mut net, &with), [7, 900]);
-    let alone = with.replacen(
-        "\"Regions\"",
-        "\"OmitDefaultRegions\": true, \"Regions\"",
-        1,
-    );
+    let alone = with.replacen("\"Regions\"", "\"OmitDefaultRegions\": true, \"Regions\"", 1);
     assert_eq!(regions(&mut net, &alone), [7]);
     assert_eq!(regions(&mut net, ALICE_ONLY), [900]);
 }
@@ -207,9 +187,8 @@ fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
     let viewer = delta.basis().state.node(ALICE).unwrap();
     let outline = delta.outline(ALICE);
     let shared = delta.frame(&net.config, &outline, Encoding::Raw).unwrap();
-    let (told, _) = delta.frames_for(&net.config, viewer, &outline, Encoding::Raw, |_| {
-        Some(shared.clone())
-    });
+    let (told, _) =
+        delta.frames_for(&net.config, viewer, &outline, Encoding::Raw, |_| Some(shared.clone()));
     let DeltaFrames::Pieces(pieces) = told else {
         panic!("expected pieces, got {told:?}");
     };
@@ -239,11 +218,7 @@ fn many_peers_that_become_visible_at_once_are_sent_as_a_full_map() {
     };
     let first = messages(DeltaFrames::Frames(first));
     assert!(first.iter().all(|message| message.peers_changed.is_empty()));
-    assert!(
-        first
-            .iter()
-            .any(|message| !message.packet_filters.is_empty())
-    );
+    assert!(first.iter().any(|message| !message.packet_filters.is_empty()));
 }
 
 /// Returns true if the client stores its netmap, and uses it at its next start.
@@ -308,10 +283,7 @@ fn hiding_the_addresses_of_many_nodes_causes_a_full_map() {
     net.take_delta();
     net.set_policy(r#"{"disableIPv4": true}"#);
     let delta = net.take_delta();
-    assert!(matches!(
-        frames_for(&net, &delta, ALICE),
-        DeltaFrames::FullMap(_)
-    ));
+    assert!(matches!(frames_for(&net, &delta, ALICE), DeltaFrames::FullMap(_)));
 }
 
 #[test]

@@ -24,10 +24,7 @@ fn a_join_restart_upgrade_or_new_key_of_a_peer_causes_no_rebuild() {
         net.update(PEER, restart(start));
         assert!(!rebuilds(&mut net), "restart");
     }
-    let upgrade = pb::UpdateNode {
-        capver: Some(150),
-        ..Default::default()
-    };
+    let upgrade = pb::UpdateNode { capver: Some(150), ..Default::default() };
     net.update(PEER, upgrade);
     assert!(!rebuilds(&mut net), "upgrade");
     assert_eq!(net.join(2, 99, "alice"), Some(PEER));
@@ -99,22 +96,13 @@ fn tailnet(nodes: u8) -> Netmaps {
 }
 
 fn restart(disco_key: u8) -> pb::UpdateNode {
-    pb::UpdateNode {
-        disco_key: key(disco_key),
-        ..Default::default()
-    }
+    pb::UpdateNode { disco_key: key(disco_key), ..Default::default() }
 }
 
 /// Returns a client with the netmap of the last delta.
 fn client(net: &Netmaps, viewer: NodeId) -> Client {
     let (mut client, basis) = (Client::default(), net.basis());
-    client.take(full_map(
-        &basis,
-        &net.config,
-        viewer,
-        net.now,
-        Encoding::Raw,
-    ));
+    client.take(full_map(&basis, &net.config, viewer, net.now, Encoding::Raw));
     client
 }
 

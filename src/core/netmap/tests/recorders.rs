@@ -26,13 +26,7 @@ fn the_one_online_recorder_comes_before_three_offline_ones_and_the_order_follows
     net.take_delta();
     let mut client = Client::default();
     let basis = net.basis();
-    client.take(full_map(
-        &basis,
-        &net.config,
-        server,
-        net.now,
-        Encoding::Raw,
-    ));
+    client.take(full_map(&basis, &net.config, server, net.now, Encoding::Raw));
     let mut first = |net: &mut Netmaps| {
         let delta = net.take_delta();
         if let DeltaFrames::Frames(frames) = frames_for(net, &delta, server, Encoding::Raw) {

@@ -48,26 +48,14 @@ fn route_moves_once(set_working: fn(&mut Netmaps, NodeId, bool)) {
         let [viewer, first, second] = [1, 2, 3].map(|n| net.join(n, n + 10, "alice").unwrap());
         for id in [first, second] {
             let hostinfo_json = format!(r#"{{"RoutableIPs":["{SUBNET}"]}}"#).into();
-            net.update(
-                id,
-                pb::UpdateNode {
-                    hostinfo_json,
-                    ..Default::default()
-                },
-            );
+            net.update(id, pb::UpdateNode { hostinfo_json, ..Default::default() });
             net.connect(id, 1);
             net.tag(id, &["tag:router"]);
             net.set_routes(id, &[SUBNET]);
         }
         net.take_delta();
         let mut client = Client::default();
-        client.take(full_map(
-            &net.basis(),
-            &net.config,
-            viewer,
-            net.now,
-            Encoding::Raw,
-        ));
+        client.take(full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw));
         for works in [false, true] {
             net.tick_after(1000);
             set_working(&mut net, first, works);
@@ -130,43 +118,25 @@ fn a_router_gets_no_address_of_a_hidden_node_or_of_a_service_without_a_host() {
         ));
         let [viewer, router] = [1, 2].map(|n| net.join(n, n + 10, "alice").unwrap());
         net.tag(router, &["tag:router"]);
-        net.report(
-            router,
-            &serde_json::json!({ "RoutableIPs": routes }).to_string(),
-        );
+        net.report(router, &serde_json::json!({ "RoutableIPs": routes }).to_string());
         net.set_routes(router, &routes);
         net.take_delta();
         let mut client = Client::default();
-        client.take(full_map(
-            &net.basis(),
-            &net.config,
-            viewer,
-            net.now,
-            Encoding::Raw,
-        ));
+        client.take(full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw));
         let mut carried = |net: &mut Netmaps| {
             let delta = net.take_delta();
             if let DeltaFrames::Frames(frames) = frames_for(net, &delta, viewer, Encoding::Raw) {
                 client.take_frames(&frames);
             }
             let allowed = client.peers[&router].allowed_ips.clone().unwrap();
-            [
-                "100.64.0.3",
-                "fd7a:115c:a1e0::3",
-                "100.64.0.4",
-                "100.64.0.5",
-            ]
-            .map(|text| {
+            ["100.64.0.3", "fd7a:115c:a1e0::3", "100.64.0.4", "100.64.0.5"].map(|text| {
                 let address: IpAddr = text.parse().unwrap();
                 allowed.iter().any(|route| route.contains(&address))
             })
         };
         assert_eq!(carried(&mut net), [true; 4], "{via}");
         let victim = net.join(3, 13, "bob").unwrap();
-        net.ok(pb::SetNodeIpv4 {
-            node_id: victim.0,
-            address: u32::from_be_bytes([100, 64, 0, 3]),
-        });
+        net.ok(pb::SetNodeIpv4 { node_id: victim.0, address: u32::from_be_bytes([100, 64, 0, 3]) });
         net.suspend(2, true);
         assert_eq!(carried(&mut net), [false, false, true, true], "{via}");
         net.ok(pb::PutService {

@@ -50,9 +50,7 @@ fn check(net: &mut Netmaps, stopped: &mut Vec<NodeId>) {
         let builder = FullMapBuilder::new(net.basis(), net.now);
         let expired = builder.expired_message(&net.config, node);
         let logout = logout_message(&net.config, &basis.state, node, net.now);
-        let mut frames = [expired, logout]
-            .map(|it| encode(&it, Encoding::Raw))
-            .to_vec();
+        let mut frames = [expired, logout].map(|it| encode(&it, Encoding::Raw)).to_vec();
         if delta.before().state.node(id).is_some() && !stopped.contains(&id) {
             match frames_for(net, &delta, id, Encoding::Raw) {
                 DeltaFrames::Empty => {}
@@ -223,18 +221,10 @@ fn handle(net: &mut Tailnet, event: Event) {
         }
         Event::Replica(name) => start_replica(net, name),
         Event::Resolver(address) => {
-            let server = pb::Nameserver {
-                address,
-                use_with_exit_node: true,
-            };
-            let updates = vec![pb::SplitDomain {
-                domain: "corp.test".to_owned(),
-                servers: vec![server],
-            }];
-            net.apply(pb::PatchSplitDns {
-                updates,
-                ..Default::default()
-            });
+            let server = pb::Nameserver { address, use_with_exit_node: true };
+            let updates =
+                vec![pb::SplitDomain { domain: "corp.test".to_owned(), servers: vec![server] }];
+            net.apply(pb::PatchSplitDns { updates, ..Default::default() });
         }
         Event::Profile(address) => {
             let mut op = super::dns_profiles::profile("tag:web", 1);
@@ -328,12 +318,7 @@ fn tailnet(has_ipv6: bool, profile: [String; 3]) -> Netmaps {
     };
     let [display_name, email, picture_url] = profile.map(valid);
     let builder = Tailnet::builder().user("alice");
-    let mut net = if has_ipv6 {
-        builder
-    } else {
-        builder.ipv4_only()
-    }
-    .build();
+    let mut net = if has_ipv6 { builder } else { builder.ipv4_only() }.build();
     net.ok(pb::CreateUser {
         name: "bob".to_owned(),
         display_name,
@@ -399,12 +384,7 @@ fn disable_ipv4_stops_only_the_rust_clients_that_are_or_see_the_node() {
 
 #[test]
 fn a_picture_with_an_invalid_url_is_left_out_and_a_valid_one_is_encoded() {
-    for invalid in [
-        "https://a.test:port/",
-        "https://1.2.3.4.5/",
-        "a.png",
-        "file:///a",
-    ] {
+    for invalid in ["https://a.test:port/", "https://1.2.3.4.5/", "a.png", "file:///a"] {
         assert_eq!(picture_url(invalid), None, "{invalid}");
     }
     let sent = picture_url(r#"https://a.test/Zoë "K".png?a=\"#);
@@ -413,10 +393,7 @@ fn a_picture_with_an_invalid_url_is_left_out_and_a_valid_one_is_encoded() {
 
 #[test]
 fn the_rust_client_decodes_the_logout_of_an_unknown_node() {
-    let keys = (
-        MachineKey::from_bytes([1; 32]),
-        NodeKey::from_bytes([2; 32]),
-    );
+    let keys = (MachineKey::from_bytes([1; 32]), NodeKey::from_bytes([2; 32]));
     let frame = encode(&unknown_node_message(keys.0, keys.1), Encoding::Raw);
     assert_eq!(decode(&frame, NodeId(1)), Ok(()));
 }

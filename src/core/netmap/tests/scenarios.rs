@@ -69,14 +69,9 @@ impl Scenario {
     }
 
     fn register(&mut self, args: &[&str]) {
-        let [device, user, node_key] = args else {
-            panic!("register DEVICE USER KEY")
-        };
+        let [device, user, node_key] = args else { panic!("register DEVICE USER KEY") };
         let device = device.parse().unwrap();
-        let id = self
-            .net
-            .join(device, node_key.parse().unwrap(), user)
-            .unwrap();
+        let id = self.net.join(device, node_key.parse().unwrap(), user).unwrap();
         self.devices.insert(device, id);
     }
 
@@ -138,11 +133,8 @@ fn report(args: &[&str]) -> pb::UpdateNode {
 }
 
 fn replay(script: &str) -> String {
-    let mut scenario = Scenario {
-        net: Netmaps::new(),
-        devices: BTreeMap::new(),
-        printed: String::new(),
-    };
+    let mut scenario =
+        Scenario { net: Netmaps::new(), devices: BTreeMap::new(), printed: String::new() };
     for line in script.lines().filter(|line| line.starts_with(['>', '#'])) {
         writeln!(scenario.printed, "{line}").unwrap();
         if let Some(command) = line.strip_prefix('>') {
@@ -167,12 +159,7 @@ fn check_file(path: &Path) {
     for (number, (expected, got)) in golden.lines().zip(replayed.lines()).enumerate() {
         assert_eq!(got, expected, "{} line {}", path.display(), number + 1);
     }
-    assert_eq!(
-        golden.lines().count(),
-        replayed.lines().count(),
-        "{}",
-        path.display()
-    );
+    assert_eq!(golden.lines().count(), replayed.lines().count(), "{}", path.display());
 }
 
 #[test]

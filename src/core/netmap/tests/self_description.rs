@@ -23,9 +23,7 @@ fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
         let [viewer, node] = [1, 2].map(|n| net.join(n, n + 10, "alice").unwrap());
         let endpoints = pb::Endpoints {
             addresses: (1..=256).map(|port| format!("192.0.2.1:{port}")).collect(),
-            types: (1..=256)
-                .map(|port| if port < 256 { 1 } else { 2 })
-                .collect(),
+            types: (1..=256).map(|port| if port < 256 { 1 } else { 2 }).collect(),
         };
         let update = pb::UpdateNode {
             hostinfo_json: hostinfo.to_string().into(),
@@ -38,10 +36,7 @@ fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
         let map = full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw);
         let sent = serde_json::to_string(&map.peers[0]).unwrap();
         assert!(sent.len() < 2_000 && !sent.contains("ShareeNode"), "{sent}");
-        assert!(
-            sent.contains("192.0.2.1:256"),
-            "the public endpoint is missing: {sent}"
-        );
+        assert!(sent.contains("192.0.2.1:256"), "the public endpoint is missing: {sent}");
         let advertised = &map.peers[0].hostinfo.as_ref().unwrap().routable_ips;
         let has_approved = advertised.contains(&"10.11.0.0/24".parse().unwrap());
         assert_eq!(has_approved, hostinfo.get("RoutableIPs").is_some());

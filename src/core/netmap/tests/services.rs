@@ -59,10 +59,7 @@ fn loads(net: &mut Netmaps) -> [usize; 2] {
 }
 
 fn set_home(net: &mut Netmaps, node: NodeId, region: u32) {
-    let update = pb::UpdateNode {
-        home_derp: Some(region),
-        ..Default::default()
-    };
+    let update = pb::UpdateNode { home_derp: Some(region), ..Default::default() };
     net.update(node, update);
 }
 
@@ -112,11 +109,7 @@ fn viewers_are_spread_over_the_hosts_that_are_ready_healthy_and_approved() {
     }
     net.probe(one, false);
     net.advertise(two, "tcp:80", false);
-    assert_eq!(
-        loads(&mut net),
-        [8, 0],
-        "a failing host is better than none"
-    );
+    assert_eq!(loads(&mut net), [8, 0], "a failing host is better than none");
 }
 
 #[test]
@@ -158,10 +151,7 @@ fn tests_explanations_and_reviews_know_services() {
             json!({"src": "alice@", "accept": ["svc:web:80", by_address], "deny": ["svc:web:81"]}),
             true,
         ),
-        (
-            json!({"src": "bob@", "deny": ["svc:web:80", by_address]}),
-            true,
-        ),
+        (json!({"src": "bob@", "deny": ["svc:web:80", by_address]}), true),
         (json!({"src": "bob@", "accept": ["svc:web:80"]}), false),
         (json!({"src": "bob@", "deny": ["svc:typo:80"]}), false),
     ] {
@@ -180,11 +170,7 @@ fn tests_explanations_and_reviews_know_services() {
     ] {
         let question = Question::parse(src, dst, None).unwrap();
         let explanation = explain(&net.basis(), &net.config, &question, net.now);
-        assert_eq!(
-            explanation.unwrap().allowed_pairs,
-            allowed,
-            "{src} to {dst}"
-        );
+        assert_eq!(explanation.unwrap().allowed_pairs, allowed, "{src} to {dst}");
     }
     let changes = access_changes(&POLICY.replace("alice@", "bob@"), &net.state).unwrap();
     assert!(json!(changes.gained).to_string().contains(ADDRESS));
@@ -224,10 +210,7 @@ fn an_ingress_of_funnel_neither_hosts_nor_uses_a_service() {
 fn a_host_cannot_send_from_the_address_of_its_service() {
     let mut net = tailnet();
     let policy = |source| json!({"grants": [{"src": [source], "dst": ["*"], "ip": ["22"]}]});
-    for (source, expected) in [
-        (ADDRESS, json!(null)),
-        ("100.64.0.12/31", json!(["100.64.0.13"])),
-    ] {
+    for (source, expected) in [(ADDRESS, json!(null)), ("100.64.0.12/31", json!(["100.64.0.13"]))] {
         net.set_policy(&policy(source).to_string());
         let filter = json!(map(&mut net, VIEWER).packet_filters["base"]);
         assert_eq!(filter[0]["SrcIPs"], expected, "{source}");

@@ -35,18 +35,8 @@ impl Site {
         net.take_delta();
         let mut client = Client::default();
         let basis = net.basis();
-        client.take(full_map(
-            &basis,
-            &net.config,
-            VIEWER,
-            net.now,
-            Encoding::Raw,
-        ));
-        Self {
-            net,
-            client,
-            hostinfo,
-        }
+        client.take(full_map(&basis, &net.config, VIEWER, net.now, Encoding::Raw));
+        Self { net, client, hostinfo }
     }
 
     /// Sets the shields of both nodes, and sends the viewer its delta.

@@ -45,10 +45,7 @@ fn a_filter_that_allows_less_is_stored_and_a_wider_one_causes_no_rebuild() {
         (json!([ssh()]), json!([grant("autogroup:member", &["22"])])),
         (json!([ssh()]), json!([grant("alice@", &["22"]), ssh()])),
         (json!([ssh()]), json!([ssh(), grant("bob@", &["sctp:22"])])),
-        (
-            json!([app(json!({"a": 1}))]),
-            json!([app(json!({"a": 2})), app(json!({"a": 1}))]),
-        ),
+        (json!([app(json!({"a": 1}))]), json!([app(json!({"a": 2})), app(json!({"a": 1}))])),
     ] {
         let [narrow, wide] = [narrow, wide].map(|grants| json!({"grants": grants}));
         let mut net = tailnet(&narrow);
@@ -100,10 +97,7 @@ fn a_source_stays_in_the_filter_when_it_takes_the_address_of_a_deleted_one() {
     let sources = |net: &Netmaps| net.basis().filter(SERVER)[0].src_ips.join(" ");
     assert!(sources(&net).starts_with("100.64.0.1 100.64.0.2 100.64.0.3 "));
     net.delete(NodeId(3));
-    net.ok(SetNodeIpv4 {
-        node_id: 2,
-        address: u32::from_be_bytes([100, 64, 0, 3]),
-    });
+    net.ok(SetNodeIpv4 { node_id: 2, address: u32::from_be_bytes([100, 64, 0, 3]) });
     net.take_delta();
     assert!(sources(&net).starts_with("100.64.0.1 100.64.0.3 fd7a"));
 }

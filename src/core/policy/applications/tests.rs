@@ -65,11 +65,7 @@ fn settle(net: &mut Tailnet) -> Vec<String> {
         if let Some(op) = permissions.learned_routes_update(&net.state, &node) {
             net.ok(op);
         } else if open.is_empty() {
-            return node
-                .approved_routes
-                .iter()
-                .map(ToString::to_string)
-                .collect();
+            return node.approved_routes.iter().map(ToString::to_string).collect();
         } else {
             net.ok(ApproveRoutes {
                 node_id: ID.0,

@@ -50,10 +50,7 @@ pub fn check_offline(text: &str) -> Result<OfflineCheck, PolicyErrors> {
         PolicyError { at, message }
     });
     not_checked.extend(Warnings(undecided.collect()).lines());
-    Ok(OfflineCheck {
-        warnings,
-        not_checked,
-    })
+    Ok(OfflineCheck { warnings, not_checked })
 }
 
 /// Returns an error for each name without `@` that the policy does not define. A server accepts it

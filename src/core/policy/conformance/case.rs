@@ -94,21 +94,15 @@ impl Case {
         let approved = |captured: &CapturedNode| {
             let mut node = captured.node.clone();
             for route in approve(node.id, &captured.advertised) {
-                let routes = if route.prefix_len() == 0 {
-                    &mut node.exits
-                } else {
-                    &mut node.subnets
-                };
+                let routes =
+                    if route.prefix_len() == 0 { &mut node.exits } else { &mut node.subnets };
                 if !routes.contains(&route) {
                     routes.push(route);
                 }
             }
             node
         };
-        NodeTable::new(
-            self.nodes.iter().map(approved).collect(),
-            self.users.clone(),
-        )
+        NodeTable::new(self.nodes.iter().map(approved).collect(), self.users.clone())
     }
 }
 
@@ -118,11 +112,7 @@ fn users(whole: &Value) -> PolicyUsers {
     let users = users.iter().map(|user| {
         let email = user["email"].as_str().unwrap();
         // The tailnet is named after its owner; the other users are administrators.
-        let role = if email == tailnet {
-            UserRole::Owner
-        } else {
-            UserRole::Admin
-        };
+        let role = if email == tailnet { UserRole::Owner } else { UserRole::Admin };
         Arc::new(User {
             id: UserId(user["id"].as_u64().unwrap()),
             name: user["name"].as_str().unwrap().to_owned(),
@@ -136,10 +126,7 @@ fn users(whole: &Value) -> PolicyUsers {
             ..User::default()
         })
     });
-    PolicyUsers {
-        all: users.collect(),
-        domains: Domains::Only(email_domain(tailnet)),
-    }
+    PolicyUsers { all: users.collect(), domains: Domains::Only(email_domain(tailnet)) }
 }
 
 /// Assigns ids in the order of creation, where it was captured: the oldest router becomes the
@@ -169,9 +156,7 @@ fn nodes(
 fn node(id: NodeId, captured: &Value, users: &PolicyUsers) -> PolicyNode {
     let texts = |value: &Value| -> Vec<String> {
         let items = value.as_array().into_iter().flatten();
-        items
-            .map(|item| item.as_str().unwrap().to_owned())
-            .collect()
+        items.map(|item| item.as_str().unwrap().to_owned()).collect()
     };
     let advertised = prefixes(&captured["routable_ips"]);
     let approved = prefixes(&captured["approved_routes"]);
@@ -199,7 +184,5 @@ fn node(id: NodeId, captured: &Value, users: &PolicyUsers) -> PolicyNode {
 
 pub(super) fn prefixes(value: &Value) -> Vec<IpNet> {
     let items = value.as_array().into_iter().flatten();
-    items
-        .map(|item| item.as_str().unwrap().parse().unwrap())
-        .collect()
+    items.map(|item| item.as_str().unwrap().parse().unwrap()).collect()
 }

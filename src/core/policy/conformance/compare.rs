@@ -83,10 +83,7 @@ fn captured(case: &Case) -> Vec<(&str, NodeId, &Value)> {
 
 fn cut(value: &impl ToString) -> String {
     let text = value.to_string();
-    let end = text
-        .char_indices()
-        .nth(TEXT_MAX)
-        .map_or(text.len(), |(end, _)| end);
+    let end = text.char_indices().nth(TEXT_MAX).map_or(text.len(), |(end, _)| end);
     text[..end].to_owned()
 }
 
@@ -96,10 +93,7 @@ fn compare(found: &mut Vec<String>, what: &str, ours: &Value, theirs: &Value) {
     }
     if let (Value::Array(ours), Value::Array(theirs)) = (ours, theirs)
         && ours.len() == theirs.len()
-        && let Some(index) = ours
-            .iter()
-            .zip(theirs)
-            .position(|(one, other)| one != other)
+        && let Some(index) = ours.iter().zip(theirs).position(|(one, other)| one != other)
     {
         found.push(format!(
             "{what}[{index}]\n    ours   {}\n    theirs {}",
@@ -108,11 +102,7 @@ fn compare(found: &mut Vec<String>, what: &str, ours: &Value, theirs: &Value) {
         ));
         return;
     }
-    found.push(format!(
-        "{what}\n    ours   {}\n    theirs {}",
-        cut(ours),
-        cut(theirs)
-    ));
+    found.push(format!("{what}\n    ours   {}\n    theirs {}", cut(ours), cut(theirs)));
 }
 
 fn filters(case: &Case, engine: &Engine, found: &mut Vec<String>) {
@@ -161,9 +151,7 @@ fn normal_caps(caps: &Value) -> Value {
 /// a policy, node by node, so a netmap can be from before or after the approval.
 fn peers(case: &Case, engine: &Engine, found: &mut Vec<String>) {
     let before = ApprovedTailnet::new(case, engine, |_, _| Vec::new());
-    let after = ApprovedTailnet::new(case, engine, |id, routes| {
-        engine.approved_routes(id, routes)
-    });
+    let after = ApprovedTailnet::new(case, engine, |id, routes| engine.approved_routes(id, routes));
     for (name, id, capture) in captured(case) {
         let netmap = &capture["netmap"];
         if netmap.is_object() && !before.differences(name, id, netmap).is_empty() {
@@ -201,12 +189,7 @@ impl<'a> ApprovedTailnet<'a> {
         let seen = others.filter(|(_, peer)| self.engine.sees(id, **peer));
         let ours: BTreeSet<&str> = seen.map(|(name, _)| *name).collect();
         let wanted: BTreeSet<&str> = theirs.keys().map(String::as_str).collect();
-        compare(
-            &mut found,
-            &format!("{name} peers"),
-            &json!(ours),
-            &json!(wanted),
-        );
+        compare(&mut found, &format!("{name} peers"), &json!(ours), &json!(wanted));
         for peer in ours.intersection(&wanted) {
             let captured = theirs[*peer];
             let peer_id = self.names[peer];
@@ -277,10 +260,7 @@ fn attributes(case: &Case, engine: &Engine, found: &mut Vec<String>) {
         let of_all = ATTRIBUTES_OF_ALL.map(|name| (name.to_owned(), json!([])));
         let mut ours = serde_json::Map::from_iter(of_all);
         // Attributes that the configuration adds if Taildrop is enabled.
-        ours.insert(
-            "https://tailscale.com/cap/file-sharing".to_owned(),
-            json!([]),
-        );
+        ours.insert("https://tailscale.com/cap/file-sharing".to_owned(), json!([]));
         ours.insert("default-auto-update".to_owned(), json!([case.auto_updates]));
         for (name, values) in engine.attributes(id) {
             ours.insert(name, json!(values));
@@ -295,12 +275,7 @@ fn attributes(case: &Case, engine: &Engine, found: &mut Vec<String>) {
             let peer_id = names[short(peer).as_str()];
             let ours = json!(engine.peer_attributes(peer_id));
             let what = format!("{name} attributes of {}", short(peer));
-            compare(
-                found,
-                &what,
-                &normal_caps(&ours),
-                &normal_caps(&peer["CapMap"]),
-            );
+            compare(found, &what, &normal_caps(&ours), &normal_caps(&peer["CapMap"]));
         }
     }
 }

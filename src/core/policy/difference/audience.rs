@@ -27,11 +27,7 @@ impl EngineComparison<'_> {
             nodes.add(&viewers);
         }
         nodes.add(&self.relinked_nodes());
-        for own in [
-            &difference.filters,
-            &difference.ssh_policies,
-            &difference.attributes,
-        ] {
+        for own in [&difference.filters, &difference.ssh_policies, &difference.attributes] {
             match own {
                 AffectedNodes::All => return None,
                 AffectedNodes::Indexes(indexes) => nodes.add(indexes),
@@ -84,9 +80,7 @@ impl EngineComparison<'_> {
 
     /// Returns true if other routes lead to a term of both plans.
     fn changes_routes(&self, term: TermNo) -> bool {
-        let later = self
-            .later(term)
-            .and_then(|it| self.after.terms.resolved(it));
+        let later = self.later(term).and_then(|it| self.after.terms.resolved(it));
         let both = self.before.terms.resolved(term).zip(later);
         both.is_none_or(|(old, new)| {
             old.routes != new.routes || old.scope.is_internet != new.scope.is_internet

@@ -57,9 +57,7 @@ impl<'a> EngineComparison<'a> {
         let later = self.later(term);
         let later = later.and_then(|later| self.after.terms.resolved(later));
         let earlier = self.before.terms.resolved(term);
-        earlier
-            .zip(later)
-            .is_some_and(|(one, other)| Arc::ptr_eq(one, other))
+        earlier.zip(later).is_some_and(|(one, other)| Arc::ptr_eq(one, other))
     }
 
     pub(super) fn are_same(&self, terms: &[TermNo]) -> bool {
@@ -193,9 +191,7 @@ impl<'a> EngineComparison<'a> {
             terms.flatten().for_each(|term| self.renumber(term));
             *old == new
         };
-        let edit = Edit::of(old, new, |old, new| {
-            self.has_same_plan() || are_alike(old, new)
-        });
+        let edit = Edit::of(old, new, |old, new| self.has_same_plan() || are_alike(old, new));
         let mut affected = self.changed_nodes.clone();
         for (engine, rules) in self.engines().into_iter().zip(edit.changed) {
             for rule in rules {
@@ -256,20 +252,13 @@ impl<'a> EngineComparison<'a> {
 
     pub(super) fn attributes(&self) -> AffectedNodes {
         let has_same_admins = self.before.table.has_admin == self.after.table.has_admin;
-        let (old, new) = (
-            &self.before.plan.attribute_grants,
-            &self.after.plan.attribute_grants,
-        );
+        let (old, new) = (&self.before.plan.attribute_grants, &self.after.plan.attribute_grants);
         let are_alike = |old: &AttributeGrant, new: &AttributeGrant| {
             let later = |term: &TermNo| self.later(*term);
-            let old_targets: Option<Vec<Option<TermNo>>> = old
-                .targets
-                .as_ref()
-                .map(|targets| targets.iter().map(later).collect());
-            let new_targets: Option<Vec<Option<TermNo>>> = new
-                .targets
-                .as_ref()
-                .map(|targets| targets.iter().copied().map(Some).collect());
+            let old_targets: Option<Vec<Option<TermNo>>> =
+                old.targets.as_ref().map(|targets| targets.iter().map(later).collect());
+            let new_targets: Option<Vec<Option<TermNo>>> =
+                new.targets.as_ref().map(|targets| targets.iter().copied().map(Some).collect());
             old.attributes == new.attributes && old_targets == new_targets
         };
         let edit = Edit::of(old, new, are_alike);
@@ -296,10 +285,7 @@ impl<'a> EngineComparison<'a> {
         if !plan.services.is_empty() {
             affected.add(&self.relinked_nodes());
         }
-        let sources = plan
-            .services
-            .iter()
-            .filter_map(|it| plan.links.get(it.term));
+        let sources = plan.services.iter().filter_map(|it| plan.links.get(it.term));
         let sources = NodeSet::of(sources.flatten().copied());
         affected.add(&self.changed_matches(&Vec::from_iter(sources.iter())));
         AffectedNodes::Indexes(affected)

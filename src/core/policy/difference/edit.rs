@@ -23,9 +23,6 @@ impl<'a, T> Edit<'a, T> {
                 (old, new) = (old_rest, new_rest);
             }
         }
-        Self {
-            kept,
-            changed: [old, new],
-        }
+        Self { kept, changed: [old, new] }
     }
 }

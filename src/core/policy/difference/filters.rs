@@ -52,23 +52,12 @@ impl<'a> FilterComparison<'a> {
             for service in &engine.plan.services {
                 nodes.add(&engine.terms.concerned_nodes(&[service.term]));
             }
-            nodes.add(&users_of_changed_recorders(
-                engine,
-                &comparison.changed_nodes,
-            ));
+            nodes.add(&users_of_changed_recorders(engine, &comparison.changed_nodes));
         }
-        if comparison
-            .engines()
-            .iter()
-            .any(|engine| !engine.plan.self_sources.is_empty())
-        {
+        if comparison.engines().iter().any(|engine| !engine.plan.self_sources.is_empty()) {
             nodes.add(&comparison.owned_with(&comparison.changed_nodes));
         }
-        Self {
-            comparison,
-            nodes,
-            merged: Default::default(),
-        }
+        Self { comparison, nodes, merged: Default::default() }
     }
 
     /// Adds the nodes of a rule that only one of the engines has, or has with these sources.
@@ -91,9 +80,7 @@ impl<'a> FilterComparison<'a> {
         let comparison = self.comparison;
         let plan = &comparison.before.plan;
         let source = plan.sources.get(rule.source());
-        let source = source
-            .map(|source| source.terms.as_slice())
-            .unwrap_or_default();
+        let source = source.map(|source| source.terms.as_slice()).unwrap_or_default();
         let terms = rule.terms();
         // If `*` is among the sources, each route is a separate entry.
         let shows_same = comparison.has_same_routes || !comparison.lists_routes(rule);
@@ -132,10 +119,7 @@ impl<'a> FilterComparison<'a> {
                     }
                 }
             }
-            for (source, _) in merged
-                .iter()
-                .filter(|_| !engine.plan.self_sources.is_empty())
-            {
+            for (source, _) in merged.iter().filter(|_| !engine.plan.self_sources.is_empty()) {
                 self.nodes.add(&self_rule_nodes(engine, *source));
             }
         }
@@ -179,8 +163,5 @@ fn self_rule_nodes(engine: &Engine, source: SourceNo) -> NodeSet {
 
 /// Returns true if the rule exists because of `autogroup:self`.
 const fn is_self_rule(rule: &Rule) -> bool {
-    matches!(
-        rule,
-        Rule::SelfPorts { .. } | Rule::SelfCaps { .. } | Rule::SelfCompanion { .. }
-    )
+    matches!(rule, Rule::SelfPorts { .. } | Rule::SelfCaps { .. } | Rule::SelfCompanion { .. })
 }

@@ -55,10 +55,7 @@ impl Decoder<'_> {
         let texts = self.each(value, Self::text);
         let approvers = self.selectors(texts, SelectorContext::Owner);
         for LocatedSelector { at, text, selector } in &approvers {
-            if !matches!(
-                selector,
-                Selector::Tag(_) | Selector::Auto(Autogroup::Tagged)
-            ) {
+            if !matches!(selector, Selector::Tag(_) | Selector::Auto(Autogroup::Tagged)) {
                 let message = format!("{text:?} approves no host: only tagged nodes host services");
                 self.warn(*at, message);
             }
@@ -88,10 +85,8 @@ impl Decoder<'_> {
             self.warn(value.at, "the entry has no effect: it needs a \"target\"");
         }
         let with_values = fields.get("app").into_iter().flat_map(|it| it.members());
-        let with_values = with_values.map(|Member { at, key, .. }| Text {
-            at: *at,
-            text: key.clone(),
-        });
+        let with_values =
+            with_values.map(|Member { at, key, .. }| Text { at: *at, text: key.clone() });
         Some(NodeAttr {
             target: self.selectors(target, SelectorContext::Target),
             attr: attr.iter().map(|name| name.text.clone()).collect(),
@@ -120,10 +115,7 @@ impl Decoder<'_> {
             self.error(text.at, message);
             return None;
         }
-        if !CGNAT
-            .parse::<Ipv4Net>()
-            .is_ok_and(|cgnat| cgnat.contains(&prefix))
-        {
+        if !CGNAT.parse::<Ipv4Net>().is_ok_and(|cgnat| cgnat.contains(&prefix)) {
             let message = format!("nodeAttrs ipPool must be within {CGNAT}: {pool:?}");
             self.error(text.at, message);
             return None;

@@ -58,10 +58,7 @@ impl Decoder<'_> {
         for item in lists.flat_map(|list| list.value.items()) {
             let name = self.scalar(item).unwrap_or_default();
             if !self.names.tag_owners.contains_key(&name) {
-                self.warn(
-                    item.at,
-                    format!("recorder {name:?} is not a tag of tagOwners"),
-                );
+                self.warn(item.at, format!("recorder {name:?} is not a tag of tagOwners"));
             }
         }
     }
@@ -71,10 +68,7 @@ impl Decoder<'_> {
             return self.error(at, "capability name must have the form {domain}/{path}");
         }
         if name.contains(needs_escape) {
-            self.warn(
-                at,
-                format!("{name:?} is not sent to clients: {ESCAPED_NAME}"),
-            );
+            self.warn(at, format!("{name:?} is not sent to clients: {ESCAPED_NAME}"));
         }
         let Some(path) = name.strip_prefix("tailscale.com/") else {
             return;
@@ -82,10 +76,7 @@ impl Decoder<'_> {
         let product = path.strip_prefix("cap/");
         let product = product.and_then(|rest| rest.split('/').next());
         match product.filter(|product| !RESERVED_CAPS.contains(product)) {
-            None => self.error(
-                at,
-                "capability name must not be in the tailscale.com domain",
-            ),
+            None => self.error(at, "capability name must not be in the tailscale.com domain"),
             Some(product) if DOCUMENTED_CAPS.contains(&product) => {}
             Some(product) => {
                 let advice = closest(product, DOCUMENTED_CAPS).map_or_else(

@@ -86,10 +86,7 @@ impl<'a> Decoder<'a> {
 
     /// Creates a decoder for a YAML file.
     pub(super) fn legacy(users: &'a PolicyUsers) -> Self {
-        Self {
-            is_legacy: true,
-            ..Self::new(users)
-        }
+        Self { is_legacy: true, ..Self::new(users) }
     }
 
     pub(super) fn document(mut self, value: &Value) -> Result<Document, PolicyErrors> {
@@ -152,10 +149,7 @@ impl<'a> Decoder<'a> {
         let is_rules = |key: &str| matches!(&*key.to_ascii_lowercase(), "acls" | "grants");
         let (at, cause) = match document.members().iter().find(|it| is_rules(&it.key)) {
             Some(Member { at, key, .. }) => (*at, format!("{key:?} has no value")),
-            None => (
-                document.at,
-                r#"there is neither "grants" nor "acls""#.to_owned(),
-            ),
+            None => (document.at, r#"there is neither "grants" nor "acls""#.to_owned()),
         };
         let message = format!(
             "{cause}, so the policy allows everything; write rules, or \"grants\": [] to allow \
@@ -191,11 +185,7 @@ impl<'a> Decoder<'a> {
 
     /// Reports a value of the wrong type.
     pub(super) fn mismatch(&mut self, value: &Value, wanted: &str) {
-        let subject = if self.is_derp_source {
-            "DERP map"
-        } else {
-            "policy from bytes"
-        };
+        let subject = if self.is_derp_source { "DERP map" } else { "policy from bytes" };
         let message = format!("parsing {subject}: expected {wanted}, got {}", value.noun());
         self.error(value.at, message);
     }
@@ -216,9 +206,7 @@ impl<'a> Decoder<'a> {
     pub(super) fn fields<'v>(&mut self, value: &'v Value, known: &[&'static str]) -> Fields<'v> {
         let mut fields = Fields::new();
         for member in self.members(value) {
-            let name = known
-                .iter()
-                .find(|name| name.eq_ignore_ascii_case(&member.key));
+            let name = known.iter().find(|name| name.eq_ignore_ascii_case(&member.key));
             let Some(name) = name else {
                 if !self.is_derp_source {
                     self.error(member.at, unknown_field(&member.key, known));

@@ -40,11 +40,7 @@ const NODE: [&str; 12] = [
 impl Decoder<'_> {
     pub(super) fn derp_map(&mut self, value: &Value) -> DerpRegions {
         let fields = self.fields(value, &["OmitDefaultRegions", "Regions", "HomeParams"]);
-        self.ignore(
-            &fields,
-            "HomeParams",
-            "clients choose a region by its latency",
-        );
+        self.ignore(&fields, "HomeParams", "clients choose a region by its latency");
         let mut map = DerpRegions {
             omit_default: self.flag(&fields, "OmitDefaultRegions"),
             regions: BTreeMap::new(),
@@ -213,16 +209,11 @@ mod tests {
         let text = format!(r#"{{"derpMap": {{{regions}}}}}"#);
         crate::check(&text, &State::default()).map_err(|errors| errors.to_string())?;
         let document = Document::parse(&text, &PolicyUsers::default());
-        document
-            .map(|document| document.derp_map.unwrap())
-            .map_err(|errors| errors.to_string())
+        document.map(|document| document.derp_map.unwrap()).map_err(|errors| errors.to_string())
     }
 
     fn replicas() -> DerpMap {
-        let region = |id| DerpRegion {
-            region_id: RegionId(id),
-            ..DerpRegion::default()
-        };
+        let region = |id| DerpRegion { region_id: RegionId(id), ..DerpRegion::default() };
         let ids = [900, 901];
         DerpMap {
             home_params: Some(DerpHomeParams {
@@ -269,10 +260,7 @@ mod tests {
         );
         let mut map = replicas();
         policy.unwrap().merge_into(&mut map);
-        assert_eq!(
-            map.regions.unwrap().into_keys().collect::<Vec<_>>(),
-            [RegionId(5)]
-        );
+        assert_eq!(map.regions.unwrap().into_keys().collect::<Vec<_>>(), [RegionId(5)]);
     }
 
     #[test]
@@ -331,10 +319,6 @@ mod tests {
         assert!(node(r#""STUNPort": -2"#).contains("STUNPort must be a number from -1"));
         assert!(node(r#""RegionID": 6"#).contains("RegionID 6 does not match region 5"));
         assert!(node(r#""Shoe": 6"#).contains("unknown field: \"Shoe\""));
-        assert!(
-            read(r#""Regions": {"0": null}"#)
-                .unwrap_err()
-                .contains("from 1 to 65535")
-        );
+        assert!(read(r#""Regions": {"0": null}"#).unwrap_err().contains("from 1 to 65535"));
     }
 }

@@ -26,11 +26,7 @@ impl DerpRegions {
         if self.omit_default {
             regions.clear();
         }
-        let relays = self
-            .regions
-            .values()
-            .flatten()
-            .flat_map(|region| &region.nodes);
+        let relays = self.regions.values().flatten().flat_map(|region| &region.nodes);
         let mut names = relays.map(|relay| relay.name.clone()).collect();
         for region in regions.values_mut() {
             region.make_names_unique(&mut names);

@@ -15,16 +15,9 @@ use crate::policy_users::PolicyUsers;
 /// of a server, is an error and not an empty map.
 pub fn parse_derp_source(text: &str) -> Result<(SourceRegions, PolicyErrors), PolicyErrors> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let value = if yaml::begins(text) {
-        yaml::parse(text)?
-    } else {
-        hujson::parse(text)?
-    };
+    let value = if yaml::begins(text) { yaml::parse(text)? } else { hujson::parse(text)? };
     let users = PolicyUsers::default();
-    let mut decoder = Decoder {
-        is_derp_source: true,
-        ..Decoder::legacy(&users)
-    };
+    let mut decoder = Decoder { is_derp_source: true, ..Decoder::legacy(&users) };
     let value = value.filter(|value| !decoder.fields(value, &["Regions"]).is_empty());
     let value = value.ok_or_else(|| PolicyError {
         at: Position::default(),
@@ -77,15 +70,7 @@ regions:
     #[test]
     fn other_texts_are_not_an_empty_map() {
         let keep = serde_json::to_string(&DerpMap::default()).unwrap();
-        for text in [
-            "",
-            "regions:",
-            "<html>",
-            "[]",
-            "{",
-            r#"{"error": "busy"}"#,
-            &keep,
-        ] {
+        for text in ["", "regions:", "<html>", "[]", "{", r#"{"error": "busy"}"#, &keep] {
             assert!(parse_derp_source(text).is_err(), "{text}");
         }
     }

@@ -49,10 +49,7 @@ impl Decoder<'_> {
         for member in self.members(value) {
             let name = &member.key;
             if !name.starts_with("group:") {
-                self.error(
-                    member.at,
-                    format!("group must start with 'group:', got: {name:?}"),
-                );
+                self.error(member.at, format!("group must start with 'group:', got: {name:?}"));
             }
             let users = self.group_members(member);
             self.names.groups.insert(name.clone(), users);
@@ -84,10 +81,7 @@ impl Decoder<'_> {
                     if !user.contains('@') {
                         self.bare_users.insert(user.clone());
                     }
-                    users.push(Text {
-                        at: item.at,
-                        text: user,
-                    });
+                    users.push(Text { at: item.at, text: user });
                 }
                 Err(error) => self.error(item.at, error.to_string()),
             }
@@ -146,10 +140,8 @@ impl Decoder<'_> {
         }
         for member in members {
             let texts = self.each(&member.value, Self::text);
-            let owners = texts
-                .into_iter()
-                .filter_map(|text| self.tag_owner(&member.key, text))
-                .collect();
+            let owners =
+                texts.into_iter().filter_map(|text| self.tag_owner(&member.key, text)).collect();
             if let Some(entry) = self.names.tag_owners.get_mut(&member.key) {
                 *entry = owners;
             }
@@ -341,16 +333,11 @@ pub(crate) fn tag_warning(tag: &str) -> Option<String> {
 
 fn group_member(group: &str, user: &str) -> Result<(), NameError> {
     if user.starts_with("group:") && !user.contains('@') {
-        return Err(NameError::NestedGroup {
-            group: group.to_owned(),
-            user: user.to_owned(),
-        });
+        return Err(NameError::NestedGroup { group: group.to_owned(), user: user.to_owned() });
     }
     // Old policies name users without `@`.
     if !user.contains('@') && (user.is_empty() || user.contains(':')) {
-        return Err(NameError::UserWithoutAt {
-            user: user.to_owned(),
-        });
+        return Err(NameError::UserWithoutAt { user: user.to_owned() });
     }
     Ok(())
 }

@@ -26,18 +26,12 @@ impl Document {
         } else {
             Self::default()
         };
-        Ok(Self {
-            text_bytes: text.len(),
-            ..document
-        })
+        Ok(Self { text_bytes: text.len(), ..document })
     }
 
     /// Returns a document that allows nothing.
     pub(crate) fn closed() -> Self {
-        Self {
-            acls: Some(Vec::new()),
-            ..Self::default()
-        }
+        Self { acls: Some(Vec::new()), ..Self::default() }
     }
 
     /// Returns the number of pairs of sources, destinations and ports in all rules, which

@@ -24,9 +24,7 @@ const SECONDS_MAX: f64 = 9_223_372_036.0;
 
 /// Parses a duration such as `1h30m`, `-5s` or `0`.
 pub(super) fn parse_period(text: &str) -> Result<Period, PeriodError> {
-    let invalid = || PeriodError::Invalid {
-        text: text.to_owned(),
-    };
+    let invalid = || PeriodError::Invalid { text: text.to_owned() };
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let is_negative = text.starts_with('-');
     let mut seconds = 0.0;
@@ -39,21 +37,14 @@ pub(super) fn parse_period(text: &str) -> Result<Period, PeriodError> {
     while !rest.is_empty() {
         let digits = rest
             .find(|c: char| !c.is_ascii_digit() && c != '.')
-            .ok_or_else(|| PeriodError::MissingUnit {
-                text: text.to_owned(),
-            })?;
+            .ok_or_else(|| PeriodError::MissingUnit { text: text.to_owned() })?;
         let (number, tail) = rest.split_at(digits);
         let number: f64 = number.parse().map_err(|_| invalid())?;
-        let end = tail
-            .find(|c: char| c.is_ascii_digit() || c == '.')
-            .unwrap_or(tail.len());
+        let end = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(end);
         let known = UNITS.iter().find(|(name, _)| *name == unit);
         let Some((_, scale)) = known else {
-            return Err(PeriodError::UnknownUnit {
-                unit: unit.to_owned(),
-                text: text.to_owned(),
-            });
+            return Err(PeriodError::UnknownUnit { unit: unit.to_owned(), text: text.to_owned() });
         };
         seconds += number * scale;
         rest = tail;
@@ -109,17 +100,9 @@ mod tests {
         assert_eq!(shown("0s").unwrap(), "0s");
         assert_eq!(shown("0").unwrap(), "0s");
         assert_eq!(shown("1.5h").unwrap(), "1h30m0s");
-        assert_eq!(
-            shown("abc").unwrap_err().to_string(),
-            "time: invalid duration \"abc\""
-        );
+        assert_eq!(shown("abc").unwrap_err().to_string(), "time: invalid duration \"abc\"");
         assert!(shown("5").unwrap_err().to_string().contains("missing unit"));
-        assert!(
-            shown("5d")
-                .unwrap_err()
-                .to_string()
-                .contains("unknown unit")
-        );
+        assert!(shown("5d").unwrap_err().to_string().contains("unknown unit"));
         assert!(shown("").is_err());
         assert!(shown("99999999999h").is_err());
     }

@@ -56,11 +56,7 @@ impl Decoder<'_> {
     /// that name none get the tailnet's default.
     pub(super) fn src_posture(&mut self, fields: &Fields<'_>) -> Arc<[String]> {
         let own = self.posture_names(fields, "srcPosture");
-        if own.is_empty() {
-            Arc::clone(&self.default_posture)
-        } else {
-            own
-        }
+        if own.is_empty() { Arc::clone(&self.default_posture) } else { own }
     }
 
     fn posture_names(&mut self, fields: &Fields<'_>, field: &str) -> Arc<[String]> {

@@ -12,15 +12,7 @@ use crate::ports::{
 };
 use crate::selector::{Autogroup, LocatedSelector, Selector};
 
-const ACL_FIELDS: [&str; 7] = [
-    "action",
-    "proto",
-    "src",
-    "srcPosture",
-    "dst",
-    "users",
-    "ports",
-];
+const ACL_FIELDS: [&str; 7] = ["action", "proto", "src", "srcPosture", "dst", "users", "ports"];
 const SELF_NEEDS_IDENTITY: &str =
     "autogroup:self can only be used with users, groups, or supported autogroups";
 
@@ -46,19 +38,10 @@ impl Decoder<'_> {
         let mut dst = self.texts(&fields, "dst");
         dst.extend(self.texts(&fields, "ports"));
         let src = self.selectors(src, SelectorContext::Src);
-        let dst: Vec<_> = dst
-            .into_iter()
-            .filter_map(|text| self.acl_dst(text, protocol))
-            .collect();
+        let dst: Vec<_> = dst.into_iter().filter_map(|text| self.acl_dst(text, protocol)).collect();
         let selectors: Vec<&LocatedSelector> = dst.iter().map(|(located, _)| located).collect();
         self.check_self(&src, &selectors, true);
-        Some(Acl {
-            at: value.at,
-            protocol,
-            src,
-            src_posture: self.src_posture(&fields),
-            dst,
-        })
+        Some(Acl { at: value.at, protocol, src, src_posture: self.src_posture(&fields), dst })
     }
 
     fn acl_action(&mut self, at: Position, fields: &Fields<'_>) {
@@ -149,23 +132,12 @@ impl Decoder<'_> {
         }
         let selectors: Vec<&LocatedSelector> = dst.iter().collect();
         self.check_self(&src, &selectors, false);
-        Some(Grant {
-            at: value.at,
-            src,
-            src_posture: self.src_posture(&fields),
-            dst,
-            ip,
-            app,
-            via,
-        })
+        Some(Grant { at: value.at, src, src_posture: self.src_posture(&fields), dst, ip, app, via })
     }
 
     fn ip_entry(&mut self, value: &Value) -> Option<IpEntry> {
         let Text { at, text } = if let Kind::Number(number) = &value.kind {
-            Text {
-                at: value.at,
-                text: number.clone(),
-            }
+            Text { at: value.at, text: number.clone() }
         } else {
             self.text(value)?
         };

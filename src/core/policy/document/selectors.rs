@@ -33,10 +33,7 @@ impl Decoder<'_> {
         texts: Vec<Text>,
         context: SelectorContext,
     ) -> Vec<LocatedSelector> {
-        texts
-            .into_iter()
-            .filter_map(|text| self.selector(text, context))
-            .collect()
+        texts.into_iter().filter_map(|text| self.selector(text, context)).collect()
     }
 
     /// Decides whether a bare name is a user or a host. It is a user if the file or the tailnet's
@@ -50,11 +47,7 @@ impl Decoder<'_> {
             || self.bare_users.contains(&name)
             || !self.users.is_known()
             || !self.users.named(&name).is_empty();
-        if is_user {
-            Selector::User(name)
-        } else {
-            Selector::Host(name)
-        }
+        if is_user { Selector::User(name) } else { Selector::Host(name) }
     }
 
     /// Parses a selector; reports an error and returns `None` if it is not allowed here.
@@ -93,47 +86,37 @@ impl Decoder<'_> {
 
 fn not_a_selector(error: &SelectorError, text: &str, context: SelectorContext) -> NameError {
     match (error, context) {
-        (SelectorError::Format, SelectorContext::Target) => NameError::Address {
-            text: text.to_owned(),
-        },
-        (SelectorError::Format, SelectorContext::Owner) => NameError::Owner {
-            text: text.to_owned(),
-        },
-        (SelectorError::Format, _) => NameError::Format {
-            text: text.to_owned(),
-        },
-        (SelectorError::Autogroup, SelectorContext::Src) => NameError::SourceAutogroup {
-            text: text.to_owned(),
-        },
-        (SelectorError::Autogroup, SelectorContext::SshSrc) => NameError::SshSourceAutogroup {
-            text: text.to_owned(),
-        },
-        (SelectorError::Autogroup, SelectorContext::Target) => NameError::TargetAutogroup {
-            text: text.to_owned(),
-        },
-        (SelectorError::Autogroup, _) => NameError::UnknownAutogroup {
-            text: text.to_owned(),
-        },
+        (SelectorError::Format, SelectorContext::Target) => {
+            NameError::Address { text: text.to_owned() }
+        }
+        (SelectorError::Format, SelectorContext::Owner) => {
+            NameError::Owner { text: text.to_owned() }
+        }
+        (SelectorError::Format, _) => NameError::Format { text: text.to_owned() },
+        (SelectorError::Autogroup, SelectorContext::Src) => {
+            NameError::SourceAutogroup { text: text.to_owned() }
+        }
+        (SelectorError::Autogroup, SelectorContext::SshSrc) => {
+            NameError::SshSourceAutogroup { text: text.to_owned() }
+        }
+        (SelectorError::Autogroup, SelectorContext::Target) => {
+            NameError::TargetAutogroup { text: text.to_owned() }
+        }
+        (SelectorError::Autogroup, _) => NameError::UnknownAutogroup { text: text.to_owned() },
     }
 }
 
 /// Returns an error if a selector of this kind is not allowed in this context.
 fn allowed(selector: &Selector, text: &str, context: SelectorContext) -> Result<(), NameError> {
     if context == SelectorContext::Recorder && !matches!(selector, Selector::Tag(_)) {
-        return Err(NameError::Recorder {
-            text: text.to_owned(),
-        });
+        return Err(NameError::Recorder { text: text.to_owned() });
     }
     match selector {
         Selector::Auto(autogroup) => autogroup_allowed(*autogroup, text, context),
         Selector::Any => match context {
             SelectorContext::SshDst => Err(NameError::SshWildcard),
-            SelectorContext::SshSrc => Err(NameError::SshSource {
-                text: text.to_owned(),
-            }),
-            SelectorContext::Owner => Err(NameError::Owner {
-                text: text.to_owned(),
-            }),
+            SelectorContext::SshSrc => Err(NameError::SshSource { text: text.to_owned() }),
+            SelectorContext::Owner => Err(NameError::Owner { text: text.to_owned() }),
             SelectorContext::Src
             | SelectorContext::AclDst
             | SelectorContext::GrantDst
@@ -150,19 +133,15 @@ fn allowed(selector: &Selector, text: &str, context: SelectorContext) -> Result<
             | SelectorContext::SshDst
             | SelectorContext::Target
             | SelectorContext::Owner
-            | SelectorContext::Recorder => Err(NameError::Service {
-                text: text.to_owned(),
-            }),
+            | SelectorContext::Recorder => Err(NameError::Service { text: text.to_owned() }),
         },
-        Selector::Group(_) if context == SelectorContext::SshDst => Err(NameError::SshGroup {
-            text: text.to_owned(),
-        }),
+        Selector::Group(_) if context == SelectorContext::SshDst => {
+            Err(NameError::SshGroup { text: text.to_owned() })
+        }
         Selector::Domain(_)
             if matches!(context, SelectorContext::SshDst | SelectorContext::Owner) =>
         {
-            Err(NameError::Destination {
-                text: text.to_owned(),
-            })
+            Err(NameError::Destination { text: text.to_owned() })
         }
         Selector::User(_) | Selector::Domain(_) | Selector::Group(_) | Selector::Tag(_) => Ok(()),
     }
@@ -174,22 +153,14 @@ fn address_allowed(
     context: SelectorContext,
 ) -> Result<(), NameError> {
     match (context, selector) {
-        (SelectorContext::SshDst, Selector::Host(_)) => Err(NameError::Destination {
-            text: text.to_owned(),
-        }),
-        (SelectorContext::SshDst, _) => Err(NameError::SshDestination {
-            text: text.to_owned(),
-        }),
-        (SelectorContext::SshSrc, _) => Err(NameError::SshSource {
-            text: text.to_owned(),
-        }),
-        (SelectorContext::Owner, _) => Err(NameError::Owner {
-            text: text.to_owned(),
-        }),
+        (SelectorContext::SshDst, Selector::Host(_)) => {
+            Err(NameError::Destination { text: text.to_owned() })
+        }
+        (SelectorContext::SshDst, _) => Err(NameError::SshDestination { text: text.to_owned() }),
+        (SelectorContext::SshSrc, _) => Err(NameError::SshSource { text: text.to_owned() }),
+        (SelectorContext::Owner, _) => Err(NameError::Owner { text: text.to_owned() }),
         (SelectorContext::GrantDst, Selector::Prefix(prefix)) if prefix.prefix_len() == 0 => {
-            Err(NameError::AllAddresses {
-                text: text.to_owned(),
-            })
+            Err(NameError::AllAddresses { text: text.to_owned() })
         }
         _ => Ok(()),
     }
@@ -203,9 +174,7 @@ fn autogroup_allowed(
     use Autogroup::{DangerAll, Internet, Member, Nonroot, Role, SelfNodes, Shared, Tagged};
     let wrong = || not_a_selector(&SelectorError::Autogroup, text, context);
     match (context, autogroup) {
-        (SelectorContext::Src, SelfNodes) => Err(NameError::SelfAsSource {
-            text: text.to_owned(),
-        }),
+        (SelectorContext::Src, SelfNodes) => Err(NameError::SelfAsSource { text: text.to_owned() }),
         (SelectorContext::Src | SelectorContext::SshSrc | SelectorContext::SshDst, Internet) => {
             Err(NameError::InternetOutsideAcl)
         }
@@ -295,10 +264,7 @@ pub(super) fn unambiguous(token: &str, users: &PolicyUsers) -> Result<(), NameEr
         return Ok(());
     }
     let ids: Vec<String> = users.iter().map(|user| user.id.to_string()).collect();
-    Err(NameError::AmbiguousUser {
-        token: token.to_owned(),
-        ids: ids.join(", "),
-    })
+    Err(NameError::AmbiguousUser { token: token.to_owned(), ids: ids.join(", ") })
 }
 
 /// Error in a selector or in a member of a group.

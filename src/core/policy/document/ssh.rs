@@ -178,10 +178,7 @@ impl Decoder<'_> {
 }
 
 fn is_tagged(selector: &Selector) -> bool {
-    matches!(
-        selector,
-        Selector::Tag(_) | Selector::Auto(Autogroup::Tagged)
-    )
+    matches!(selector, Selector::Tag(_) | Selector::Auto(Autogroup::Tagged))
 }
 
 fn is_only(src: &[LocatedSelector], user: &str) -> bool {

@@ -7,15 +7,8 @@ use super::selectors::SelectorContext;
 use super::{SshTest, Test};
 
 /// `user` and `allow` are the names of `src` and `accept` in the oldest policies.
-const TEST_FIELDS: [&str; 7] = [
-    "src",
-    "user",
-    "srcPostureAttrs",
-    "proto",
-    "accept",
-    "allow",
-    "deny",
-];
+const TEST_FIELDS: [&str; 7] =
+    ["src", "user", "srcPostureAttrs", "proto", "accept", "allow", "deny"];
 const SSH_TEST_FIELDS: [&str; 6] = ["src", "srcPostureAttrs", "dst", "accept", "deny", "check"];
 
 impl Decoder<'_> {
@@ -69,10 +62,7 @@ impl Decoder<'_> {
     fn check_expectations(&mut self, test: &Value, fields: &Fields<'_>, lists: &[&str]) {
         let mut lists = lists.iter().filter_map(|list| fields.get(list));
         if lists.all(|list| list.is_empty()) {
-            self.warn(
-                test.at,
-                "the test checks nothing: add \"accept\" or \"deny\"",
-            );
+            self.warn(test.at, "the test checks nothing: add \"accept\" or \"deny\"");
         }
     }
 }

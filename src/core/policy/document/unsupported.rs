@@ -10,10 +10,7 @@ const NO_SHARING: &str = "nodes cannot be shared between tailnets";
 
 /// Sections of the top level, with the reason why they have no effect.
 const SECTIONS: [(&str, &str); 3] = [
-    (
-        "attrConfig",
-        "only administrators set custom: attributes, and peers do not receive them",
-    ),
+    ("attrConfig", "only administrators set custom: attributes, and peers do not receive them"),
     ("externalTailnets", NO_SHARING),
     ("extraDNSRecords", "add the records with `dns add`"),
 ];

@@ -49,15 +49,11 @@ impl Engine {
     /// client checks its filter for TCP to `0.0.0.0:53`.
     pub fn query_rule(&self, connector: NodeId) -> Option<FilterRule> {
         let sources = self.dns_sources(connector);
-        let sources: BTreeSet<String> = sources
-            .flat_map(|source| texts(source, &self.terms, &self.table))
-            .collect();
+        let sources: BTreeSet<String> =
+            sources.flat_map(|source| texts(source, &self.terms, &self.table)).collect();
         let port = NetPortRange {
             ip: "0.0.0.0".to_owned(),
-            ports: PortRange {
-                first: DNS_PORT,
-                last: DNS_PORT,
-            },
+            ports: PortRange { first: DNS_PORT, last: DNS_PORT },
         };
         (!sources.is_empty()).then(|| FilterRule {
             ip_proto: vec![TCP.into()],
@@ -68,15 +64,7 @@ impl Engine {
     fn dns_sources(&self, connector: NodeId) -> impl Iterator<Item = &Source> {
         let index = self.table.index(connector);
         self.plan.rules.iter().filter_map(move |rule| {
-            let (
-                Rule::Ports {
-                    source,
-                    connections,
-                    targets,
-                },
-                Some(index),
-            ) = (rule, index)
-            else {
+            let (Rule::Ports { source, connections, targets }, Some(index)) = (rule, index) else {
                 return None;
             };
             let is_dns = |ports: &PortRange| (ports.first..=ports.last).contains(&DNS_PORT);

@@ -46,10 +46,7 @@ impl Engine {
             false => (Arc::clone(&self.document), self.parse_errors.clone()),
         };
         if change.policy && !self.has_table_for(&document) {
-            return Arc::new(Self {
-                parse_errors,
-                ..Self::new(document, state)
-            });
+            return Arc::new(Self { parse_errors, ..Self::new(document, state) });
         }
         let next = match changed_nodes.is_empty() && change.users.is_empty() {
             true => Arc::clone(self),
@@ -62,10 +59,7 @@ impl Engine {
         let Some(services) = services else {
             return next;
         };
-        Arc::new(Self {
-            parse_errors,
-            ..next.with_rules(document, services)
-        })
+        Arc::new(Self { parse_errors, ..next.with_rules(document, services) })
     }
 
     /// Returns true if another document needs the same data of the same nodes.
@@ -111,24 +105,15 @@ impl Engine {
         let same = (plan == *self.plan).then(|| Arc::clone(&self.plan));
         let plan = same.unwrap_or_else(|| Arc::new(plan));
         let earlier = plan.numbers_in(&self.plan);
-        let mut terms = self
-            .terms
-            .for_plan(&plan.terms, &document.names, &self.table, &earlier);
+        let mut terms = self.terms.for_plan(&plan.terms, &document.names, &self.table, &earlier);
         terms.share(|number| self.terms.resolved((*earlier.get(number)?)?));
-        Self {
-            document,
-            ..self.successor(plan, self.table.clone(), terms)
-        }
+        Self { document, ..self.successor(plan, self.table.clone(), terms) }
     }
 
     /// Returns the engine with these parts. The others are shared with this engine where they are
     /// equal, so that a pointer comparison finds them equal.
     fn successor(&self, plan: Arc<Plan>, table: NodeTable, terms: ResolvedTerms) -> Self {
-        let input = ClassInput {
-            plan: &plan,
-            terms: &terms,
-            table: &table,
-        };
+        let input = ClassInput { plan: &plan, terms: &terms, table: &table };
         let classes = self.classes.follow(self.class_input(), input);
         Self {
             classes: classes.unwrap_or_else(|| Classes::of(input)),

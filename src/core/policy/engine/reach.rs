@@ -26,9 +26,7 @@ impl Engine {
         let (peers, mut found) = (self.peers_at(index), NodeSet::default());
         for rule in &self.plan.rules {
             match rule {
-                Rule::Ports {
-                    source, targets, ..
-                } if is_source(source) => {
+                Rule::Ports { source, targets, .. } if is_source(source) => {
                     for target in targets {
                         match target {
                             Target::Any => found.add(&peers),

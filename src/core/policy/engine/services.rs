@@ -52,16 +52,11 @@ impl Engine {
     pub fn has_same_services(&self, other: &Self, viewer: NodeId) -> bool {
         let [one, two] = [self, other].map(|it| it.classes.class(it.table.index(viewer)?));
         Arc::ptr_eq(&self.plan, &other.plan)
-            && one
-                .zip(two)
-                .is_some_and(|(one, two)| one.has_same_terms(two))
+            && one.zip(two).is_some_and(|(one, two)| one.has_same_terms(two))
     }
 
     fn may_use(&self, viewer: NodeId, service: &PlannedService) -> bool {
-        let class = self
-            .table
-            .index(viewer)
-            .and_then(|it| self.classes.class(it));
+        let class = self.table.index(viewer).and_then(|it| self.classes.class(it));
         class.is_some_and(|class| class.is_linked_with(service.term))
     }
 
@@ -69,9 +64,7 @@ impl Engine {
     pub(super) fn service_filter(&self, node: NodeId) -> impl Iterator<Item = FilterRule> {
         let planned = self.plan.services.iter();
         let hosted = planned.filter(move |it| it.hosted.has_host(node));
-        hosted
-            .flat_map(|it| &it.rules)
-            .flat_map(|rule| self.filter_rules(rule))
+        hosted.flat_map(|it| &it.rules).flat_map(|rule| self.filter_rules(rule))
     }
 
     /// Removes the addresses of services from the sources of a filter. A client accepts packets from
@@ -113,9 +106,8 @@ impl Engine {
             attributes.insert(name, vec![details(service)]);
         }
         let hosted = self.services_hosted_by(node);
-        let hosted: Map<String, Value> = hosted
-            .map(|service| (service.name.clone(), json!(service.addresses)))
-            .collect();
+        let hosted: Map<String, Value> =
+            hosted.map(|service| (service.name.clone(), json!(service.addresses))).collect();
         // With more than one value, client 1.102 serves none of the services.
         if !hosted.is_empty() {
             attributes.insert(SERVICE_HOST.to_owned(), vec![hosted.into()]);

@@ -41,10 +41,7 @@ pub fn access(state: &State) -> AccessList {
 /// The text is not a valid policy.
 pub fn access_changes(text: &str, state: &State) -> Result<AccessChanges, PolicyErrors> {
     let document = Document::parse(text, &PolicyUsers::of(state))?;
-    Ok(compare(
-        &Engine::of(state),
-        &Engine::new(Arc::new(document), state),
-    ))
+    Ok(compare(&Engine::of(state), &Engine::new(Arc::new(document), state)))
 }
 
 /// Compares two new engines of one state, whose nodes therefore have the same indexes.

@@ -107,10 +107,8 @@ impl EndpointResolver<'_> {
     ) -> Result<Vec<Endpoint>, ExplainErrorReason> {
         let scope: Arc<AddressScope> = self.resolver.resolve(selector);
         let nodes = scope.matched_nodes(self.table);
-        let endpoints: Vec<Endpoint> = nodes
-            .iter()
-            .map(|index| Endpoint::of_node(self.table, index))
-            .collect();
+        let endpoints: Vec<Endpoint> =
+            nodes.iter().map(|index| Endpoint::of_node(self.table, index)).collect();
         if !endpoints.is_empty() {
             return Ok(endpoints);
         }
@@ -147,10 +145,7 @@ impl EndpointResolver<'_> {
             [_] => self.nodes(token, &Selector::User(token.to_owned())),
             many => {
                 let ids: Vec<String> = many.iter().map(|user| user.id.to_string()).collect();
-                Err(ExplainErrorReason::ManyUsers {
-                    name: token.to_owned(),
-                    ids: ids.join(", "),
-                })
+                Err(ExplainErrorReason::ManyUsers { name: token.to_owned(), ids: ids.join(", ") })
             }
         }
     }
@@ -192,9 +187,7 @@ impl EndpointResolver<'_> {
         let host = host.filter(|host| !is_own(host));
         let is_user = !self.table.users.named(name).is_empty();
         let remedies = [
-            node.as_ref()
-                .and_then(|it| it.node)
-                .map(|id| format!("{id} (the node)")),
+            node.as_ref().and_then(|it| it.node).map(|id| format!("{id} (the node)")),
             host.map(|_| format!("host:{name}")),
             is_user.then(|| format!("{name}@ (the user)")),
         ];

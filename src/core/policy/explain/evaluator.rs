@@ -56,13 +56,8 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    const UNRELATED: Self = Self {
-        result: RuleMatch::Unrelated,
-        distance: u16::MAX,
-        src: 0,
-        dst: 0,
-        families: 0,
-    };
+    const UNRELATED: Self =
+        Self { result: RuleMatch::Unrelated, distance: u16::MAX, src: 0, dst: 0, families: 0 };
 
     /// Returns a key that is smaller for a nearer rule.
     pub(super) const fn rank(self) -> (RuleMatch, u16) {
@@ -101,10 +96,7 @@ impl<'a> RuleEvaluator<'a> {
         dst: &'a Endpoint,
         connection: Connection,
     ) -> Self {
-        let end = |end: &'a Endpoint| End {
-            index: end.index(table),
-            addresses: &end.addresses,
-        };
+        let end = |end: &'a Endpoint| End { index: end.index(table), addresses: &end.addresses };
         Self {
             table,
             src: end(src),

@@ -49,12 +49,7 @@ impl<'a> Rulebook<'a> {
             engine,
             rules: rules::rules(document, &mut resolver),
             logins: rules::logins(document, &mut resolver),
-            endpoints: EndpointResolver {
-                state,
-                document,
-                table: engine.table(),
-                resolver,
-            },
+            endpoints: EndpointResolver { state, document, table: engine.table(), resolver },
         }
     }
 
@@ -91,11 +86,7 @@ impl<'a> Rulebook<'a> {
         let allowing = allows.iter().map(|(rule, outcome)| {
             let mut addresses = dst.addresses.clone();
             addresses.retain(|ip| has_family(outcome.families, *ip));
-            AllowingRule {
-                postures: rule.postures,
-                via: rule.via,
-                addresses,
-            }
+            AllowingRule { postures: rule.postures, via: rule.via, addresses }
         });
         let nearest = others.first().filter(|_| allows.is_empty());
         Finding {
@@ -114,9 +105,7 @@ impl<'a> Rulebook<'a> {
         let state = self.endpoints.state;
         let user = state.user(state.node(src.node?)?.user_id?)?;
         let policy = (&**self.engine.document(), &self.engine.table().users);
-        let rules = rules
-            .iter()
-            .filter(|(_, it)| it.result == RuleMatch::OtherSource);
+        let rules = rules.iter().filter(|(_, it)| it.result == RuleMatch::OtherSource);
         let mut sources = rules.flat_map(|(rule, _)| &rule.src).map(|it| it.text);
         sources.find(|name| {
             let group = state.requestable_group(name);

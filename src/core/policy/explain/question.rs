@@ -185,26 +185,19 @@ impl Question {
         let (dst, port) = split_port(dst.trim()).map_err(at(Part::Dst))?;
         let protocol = proto.map(str::trim).filter(|proto| !proto.is_empty());
         let protocol = protocol.map(|proto| parse_protocol(&proto.to_lowercase()));
-        let protocol = protocol
-            .transpose()
-            .map_err(|error| ExplainErrorReason::Protocol(error.to_string()));
+        let protocol =
+            protocol.transpose().map_err(|error| ExplainErrorReason::Protocol(error.to_string()));
         let protocol = protocol.map_err(at(Part::Proto))?;
         let portless = protocol.filter(|protocol| ![TCP, UDP, SCTP].contains(protocol));
         if let Some(protocol) = portless.filter(|_| port.is_some()) {
-            return Err(at(Part::Dst)(ExplainErrorReason::NoPorts(protocol_name(
-                protocol,
-            ))));
+            return Err(at(Part::Dst)(ExplainErrorReason::NoPorts(protocol_name(protocol))));
         }
         for (part, text) in [(Part::Src, src.trim()), (Part::Dst, dst.as_str())] {
             if text.is_empty() {
                 return Err(at(part)(ExplainErrorReason::Empty));
             }
         }
-        Ok(Self {
-            src: src.trim().to_owned(),
-            dst,
-            connection: Connection { port, protocol },
-        })
+        Ok(Self { src: src.trim().to_owned(), dst, connection: Connection { port, protocol } })
     }
 }
 
@@ -275,20 +268,9 @@ mod tests {
         for (text, dst, port) in cases {
             let protocol = None;
             let connection = Connection { port, protocol };
-            assert_eq!(
-                parsed(text, None),
-                Ok((dst.to_owned(), connection)),
-                "{text}"
-            );
+            assert_eq!(parsed(text, None), Ok((dst.to_owned(), connection)), "{text}");
         }
-        for text in [
-            "web:0",
-            "web:65536",
-            "web:80,443",
-            "web:ssh",
-            "web:",
-            "[fd7a::1]x",
-        ] {
+        for text in ["web:0", "web:65536", "web:80,443", "web:ssh", "web:", "[fd7a::1]x"] {
             parsed(text, None).unwrap_err();
         }
     }
@@ -301,9 +283,6 @@ mod tests {
         assert_eq!(error, "protocol icmp has no ports: omit the port");
         assert!(parsed("web", Some("tpc")).is_err());
         let error = Question::parse(" ", "web", None).unwrap_err();
-        assert_eq!(
-            (error.part, error.reason),
-            (Part::Src, ExplainErrorReason::Empty)
-        );
+        assert_eq!((error.part, error.reason), (Part::Src, ExplainErrorReason::Empty));
     }
 }

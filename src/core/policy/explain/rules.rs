@@ -17,10 +17,7 @@ use crate::selector::{Autogroup, LocatedSelector, Selector};
 
 static ANY: Selector = Selector::Any;
 static ANY_PORT: [PortRange; 1] = [PortRange::ANY];
-static RECORDER_PORTS: [PortRange; 1] = [PortRange {
-    first: RECORDER_PORT,
-    last: RECORDER_PORT,
-}];
+static RECORDER_PORTS: [PortRange; 1] = [PortRange { first: RECORDER_PORT, last: RECORDER_PORT }];
 
 /// A rule of `acls` or `grants`, the default rule if there are none, or the access to recorders
 /// that a rule of `ssh` implies.
@@ -90,9 +87,7 @@ pub(super) fn rules<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> 
         return rules;
     }
     let acls = document.acls.iter().flatten().enumerate();
-    let mut rules: Vec<Rule<'a>> = acls
-        .map(|(index, acl)| of_acl(index, acl, resolver))
-        .collect();
+    let mut rules: Vec<Rule<'a>> = acls.map(|(index, acl)| of_acl(index, acl, resolver)).collect();
     let grants = document.grants.iter().flatten().enumerate();
     rules.extend(grants.map(|(index, grant)| of_grant(index, grant, resolver)));
     rules.extend(recorders(document, resolver));
@@ -103,9 +98,7 @@ pub(super) fn rules<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> 
 fn recorders<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> Vec<Rule<'a>> {
     let rules = document.ssh.iter().flatten().enumerate();
     let recorded = rules.filter(|(_, rule)| !rule.recorder.is_empty());
-    recorded
-        .map(|(index, rule)| of_recorder(index, rule, resolver))
-        .collect()
+    recorded.map(|(index, rule)| of_recorder(index, rule, resolver)).collect()
 }
 
 /// Returns the rules of `ssh` in file order.
@@ -139,11 +132,7 @@ fn is_self(located: &LocatedSelector) -> bool {
 fn matched_nodes(selectors: &[LocatedSelector], resolver: &mut Resolver<'_>) -> NodeSet {
     let mut nodes = NodeSet::default();
     for located in selectors {
-        nodes.add(
-            &resolver
-                .resolve(&located.selector)
-                .matched_nodes(resolver.table()),
-        );
+        nodes.add(&resolver.resolve(&located.selector).matched_nodes(resolver.table()));
     }
     nodes
 }
@@ -159,10 +148,7 @@ impl<'a> RuleSelector<'a> {
     }
 
     fn destination(located: &'a LocatedSelector, resolver: &mut Resolver<'_>) -> Self {
-        Self {
-            scope: resolver.destination(&located.selector),
-            ..Self::of(located, &[], resolver)
-        }
+        Self { scope: resolver.destination(&located.selector), ..Self::of(located, &[], resolver) }
     }
 
     fn any(postures: &[String], resolver: &mut Resolver<'_>) -> Self {
@@ -177,20 +163,14 @@ impl<'a> RuleSelector<'a> {
 
 fn allow_all<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> Rule<'a> {
     let postures = &document.default_src_posture;
-    let open = OpenPorts {
-        protocol: None,
-        ports: &ANY_PORT,
-    };
+    let open = OpenPorts { protocol: None, ports: &ANY_PORT };
     Rule {
         kind: RuleKind::Default,
         index: 0,
         at: Position::default(),
         src: vec![RuleSelector::any(postures, resolver)],
         postures,
-        dst: vec![Destination {
-            named: RuleSelector::any(&[], resolver),
-            open_ports: vec![open],
-        }],
+        dst: vec![Destination { named: RuleSelector::any(&[], resolver), open_ports: vec![open] }],
         via: &[],
         app: None,
         ssh: None,
@@ -204,10 +184,7 @@ fn of_acl<'a>(index: usize, acl: &'a Acl, resolver: &mut Resolver<'_>) -> Rule<'
     let src = src.collect();
     let dst = acl.dst.iter().map(|(located, ports)| Destination {
         named: RuleSelector::destination(located, resolver),
-        open_ports: vec![OpenPorts {
-            protocol: acl.protocol,
-            ports,
-        }],
+        open_ports: vec![OpenPorts { protocol: acl.protocol, ports }],
     });
     Rule {
         kind: RuleKind::Acl,
@@ -232,10 +209,7 @@ fn of_grant<'a>(index: usize, grant: &'a Grant, resolver: &mut Resolver<'_>) -> 
         open_ports: grant
             .ip
             .iter()
-            .map(|entry| OpenPorts {
-                protocol: entry.protocol,
-                ports: &entry.ports,
-            })
+            .map(|entry| OpenPorts { protocol: entry.protocol, ports: &entry.ports })
             .collect(),
     });
     Rule {
@@ -255,15 +229,10 @@ fn of_recorder<'a>(index: usize, rule: &'a SshRule, resolver: &mut Resolver<'_>)
     let is_own = rule.dst.iter().any(is_self);
     let servers = rule.dst.iter().chain(rule.src.iter().filter(|_| is_own));
     let servers = servers.filter(|located| !is_self(located));
-    let servers = servers
-        .map(|located| RuleSelector::of(located, &[], resolver))
-        .collect();
+    let servers = servers.map(|located| RuleSelector::of(located, &[], resolver)).collect();
     let recorders = rule.recorder.iter().map(|located| Destination {
         named: RuleSelector::destination(located, resolver),
-        open_ports: vec![OpenPorts {
-            protocol: Some(TCP),
-            ports: &RECORDER_PORTS,
-        }],
+        open_ports: vec![OpenPorts { protocol: Some(TCP), ports: &RECORDER_PORTS }],
     });
     Rule {
         kind: RuleKind::Ssh,

@@ -88,11 +88,7 @@ fn summary(finding: &Finding<'_>) -> String {
         true => "Denied\n".to_owned(),
         false => "Allowed\n".to_owned(),
     };
-    let lists = [
-        ("+", &finding.rules),
-        ("~", &finding.close),
-        ("ssh", &finding.logins),
-    ];
+    let lists = [("+", &finding.rules), ("~", &finding.close), ("ssh", &finding.logins)];
     for (mark, rules) in lists {
         for rule in &rules.shown {
             let (kind, index, reason) = (rule.kind, rule.index, &rule.reason);
@@ -135,11 +131,7 @@ fn claim(policy: &str, cases: &[((&str, &str, &str), &str)]) {
     for (question, wanted) in cases {
         let found = answer(&net, policy, *question);
         let wanted: Vec<&str> = wanted.lines().map(str::trim).collect();
-        assert_eq!(
-            found.trim().lines().collect::<Vec<_>>(),
-            wanted,
-            "{question:?}"
-        );
+        assert_eq!(found.trim().lines().collect::<Vec<_>>(), wanted, "{question:?}");
     }
 }
 

@@ -60,15 +60,9 @@ fn check(period: Duration) -> String {
         return " with a check at every login".to_owned();
     }
     let seconds = period.as_secs();
-    let parts = [
-        (seconds / 3600, "h"),
-        (seconds / 60 % 60, "m"),
-        (seconds % 60, "s"),
-    ];
+    let parts = [(seconds / 3600, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
     let parts = parts.iter().filter(|(number, _)| *number > 0);
-    let text: String = parts
-        .map(|(number, unit)| format!("{number}{unit}"))
-        .collect();
+    let text: String = parts.map(|(number, unit)| format!("{number}{unit}")).collect();
     match text.as_str() {
         "" => format!(" with a check every {period:?}"),
         text => format!(" with a check every {text}"),
@@ -144,19 +138,12 @@ fn allowed(rule: &Rule<'_>, src: usize, dst: &Destination<'_>, connection: Conne
         format!(", through a router with {via}")
     };
     let dst = dst.named.text;
-    let prefix = if rule.ssh.is_some() {
-        "session recording: "
-    } else {
-        ""
-    };
+    let prefix = if rule.ssh.is_some() { "session recording: " } else { "" };
     format!("{prefix}source is in {src}, destination is in {dst}{via}, {ports}")
 }
 
 fn other_port(dst: &Destination<'_>, connection: Connection) -> String {
-    let matching = dst
-        .open_ports
-        .iter()
-        .filter(|open| connection.has_protocol(open.protocol));
+    let matching = dst.open_ports.iter().filter(|open| connection.has_protocol(open.protocol));
     let open_ports = items(matching.map(port_text));
     let Some(port) = connection.port else {
         return format!(
@@ -175,9 +162,7 @@ fn matching(end: &str, connection: Connection) -> String {
 }
 
 fn protocol_text(connection: Connection) -> String {
-    connection
-        .protocol
-        .map_or_else(|| "TCP or UDP".to_owned(), protocol_name)
+    connection.protocol.map_or_else(|| "TCP or UDP".to_owned(), protocol_name)
 }
 
 /// Formats selectors, and explains those that match nothing.
@@ -296,10 +281,7 @@ fn acl_text(rule: &Rule<'_>) -> String {
     };
     let first = rule.dst.first().and_then(|dst| dst.open_ports.first());
     let protocol = first.and_then(|open| open.protocol);
-    let dst = rule
-        .dst
-        .iter()
-        .map(|dst| format!("{}:{}", dst.named.text, open_ports(dst)));
+    let dst = rule.dst.iter().map(|dst| format!("{}:{}", dst.named.text, open_ports(dst)));
     let mut fields = vec![field("action", "\"accept\"")];
     fields.extend(protocol.map(|number| field("proto", &format!("{:?}", protocol_name(number)))));
     fields.extend(src_fields(rule));
@@ -337,10 +319,7 @@ fn login_text(rule: &SshRule) -> String {
     fields.extend(period.map(|period| field("checkPeriod", &period)));
     fields.push(field("src", &texts(&rule.src)));
     if !rule.src_posture.is_empty() {
-        fields.push(field(
-            "srcPosture",
-            &quoted(rule.src_posture.iter().cloned()),
-        ));
+        fields.push(field("srcPosture", &quoted(rule.src_posture.iter().cloned())));
     }
     fields.push(field("dst", &texts(&rule.dst)));
     fields.push(field("users", &quoted(rule.users.iter().cloned())));

@@ -65,86 +65,32 @@ const NAMES: &str = r#"
 /// Rules that are added, removed and moved one by one: acls, then grants, then SSH rules, then
 /// attributes.
 const RULES: [(&str, &str); 27] = [
-    (
-        "acls",
-        r#"{"action":"accept","src":["u1@"],"dst":["tag:x:22"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["group:one"],"dst":["autogroup:self:*"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["group:a"],"dst":["autogroup:self:80"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["autogroup:member"],"dst":["tag:y:1"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["u1@"],"dst":["u2@:7"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["u2@"],"dst":["tag:y:8"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["group:b","group:g0@idp"],"dst":["u1@:9","h:9"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["ipset:two"],"dst":["tag:x:10"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["ipset:few"],"dst":["ipset:more:11"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["100.64.0.2"],"dst":["*:12"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["autogroup:admin"],"dst":["tag:x:13"]}"#,
-    ),
+    ("acls", r#"{"action":"accept","src":["u1@"],"dst":["tag:x:22"]}"#),
+    ("acls", r#"{"action":"accept","src":["group:one"],"dst":["autogroup:self:*"]}"#),
+    ("acls", r#"{"action":"accept","src":["group:a"],"dst":["autogroup:self:80"]}"#),
+    ("acls", r#"{"action":"accept","src":["autogroup:member"],"dst":["tag:y:1"]}"#),
+    ("acls", r#"{"action":"accept","src":["u1@"],"dst":["u2@:7"]}"#),
+    ("acls", r#"{"action":"accept","src":["u2@"],"dst":["tag:y:8"]}"#),
+    ("acls", r#"{"action":"accept","src":["group:b","group:g0@idp"],"dst":["u1@:9","h:9"]}"#),
+    ("acls", r#"{"action":"accept","src":["ipset:two"],"dst":["tag:x:10"]}"#),
+    ("acls", r#"{"action":"accept","src":["ipset:few"],"dst":["ipset:more:11"]}"#),
+    ("acls", r#"{"action":"accept","src":["100.64.0.2"],"dst":["*:12"]}"#),
+    ("acls", r#"{"action":"accept","src":["autogroup:admin"],"dst":["tag:x:13"]}"#),
     (
         "acls",
         r#"{"action":"accept","src":["autogroup:owner"],"dst":["autogroup:self:14","ipset:routed:14"]}"#,
     ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["user:*@one.example"],"dst":["tag:y:15"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["*"],"dst":["net:16"]}"#,
-    ),
-    (
-        "acls",
-        r#"{"action":"accept","src":["fd7a:115c:a1e0::3"],"proto":"udp","dst":["u1@:17"]}"#,
-    ),
-    (
-        "grants",
-        r#"{"src":["u1@"],"dst":["tag:x"],"ip":["tcp:18"]}"#,
-    ),
-    (
-        "grants",
-        r#"{"src":["group:a"],"dst":["tag:x","u1@"],"ip":["19"],"via":["tag:y"]}"#,
-    ),
+    ("acls", r#"{"action":"accept","src":["user:*@one.example"],"dst":["tag:y:15"]}"#),
+    ("acls", r#"{"action":"accept","src":["*"],"dst":["net:16"]}"#),
+    ("acls", r#"{"action":"accept","src":["fd7a:115c:a1e0::3"],"proto":"udp","dst":["u1@:17"]}"#),
+    ("grants", r#"{"src":["u1@"],"dst":["tag:x"],"ip":["tcp:18"]}"#),
+    ("grants", r#"{"src":["group:a"],"dst":["tag:x","u1@"],"ip":["19"],"via":["tag:y"]}"#),
     (
         "grants",
         r#"{"src":["autogroup:admin"],"dst":["autogroup:self"],"app":{"tailscale.com/cap/drive":[{}]}}"#,
     ),
-    (
-        "grants",
-        r#"{"src":["ipset:few"],"dst":["autogroup:internet"],"ip":["*"]}"#,
-    ),
-    (
-        "ssh",
-        r#"{"action":"accept","src":["group:a"],"dst":["autogroup:self"],"users":["root"]}"#,
-    ),
+    ("grants", r#"{"src":["ipset:few"],"dst":["autogroup:internet"],"ip":["*"]}"#),
+    ("ssh", r#"{"action":"accept","src":["group:a"],"dst":["autogroup:self"],"users":["root"]}"#),
     (
         "ssh",
         r#"{"action":"accept","src":["autogroup:member"],"dst":["tag:x"],"users":["localpart:*@one.example"]}"#,
@@ -157,22 +103,10 @@ const RULES: [(&str, &str); 27] = [
         "grants",
         r#"{"src":["u1@"],"dst":["tag:x","u2@"],"app":{"tailscale.com/cap/kubernetes":[{"recorder":["tag:y"]}]}}"#,
     ),
-    (
-        "nodeAttrs",
-        r#"{"target":["autogroup:admin"],"attr":["funnel"]}"#,
-    ),
-    (
-        "nodeAttrs",
-        r#"{"target":["ipset:two","u2@"],"attr":["suggest-exit-node"]}"#,
-    ),
-    (
-        "nodeAttrs",
-        r#"{"target":["group:b","group:g1@idp"],"attr":["disable-ipv4"]}"#,
-    ),
-    (
-        "nodeAttrs",
-        r#"{"target":["user:*@one.example"],"attr":["magicdns-aaaa"]}"#,
-    ),
+    ("nodeAttrs", r#"{"target":["autogroup:admin"],"attr":["funnel"]}"#),
+    ("nodeAttrs", r#"{"target":["ipset:two","u2@"],"attr":["suggest-exit-node"]}"#),
+    ("nodeAttrs", r#"{"target":["group:b","group:g1@idp"],"attr":["disable-ipv4"]}"#),
+    ("nodeAttrs", r#"{"target":["user:*@one.example"],"attr":["magicdns-aaaa"]}"#),
 ];
 
 /// An edited policy that has some of the rules.

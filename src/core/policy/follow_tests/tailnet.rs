@@ -14,14 +14,8 @@ use super::policies::{EditedPolicy, POLICIES};
 const NODES_MAX: usize = 24;
 const USERS_MAX: usize = 6;
 
-pub(super) const ROUTES: [&str; 6] = [
-    "10.1.0.0/16",
-    "10.2.0.0/16",
-    "100.64.0.0/30",
-    "192.168.0.0/24",
-    "0.0.0.0/0",
-    "::/0",
-];
+pub(super) const ROUTES: [&str; 6] =
+    ["10.1.0.0/16", "10.2.0.0/16", "100.64.0.0/30", "192.168.0.0/24", "0.0.0.0/0", "::/0"];
 
 /// A change of the tailnet. Numbers are taken modulo the number of existing items.
 #[derive(Clone, Debug)]
@@ -129,18 +123,12 @@ impl RandomTailnet {
 
     fn node(&self, number: usize) -> Option<u64> {
         let count = self.state().node_count().max(1);
-        self.state()
-            .nodes()
-            .nth(number % count)
-            .map(|node| node.id.0)
+        self.state().nodes().nth(number % count).map(|node| node.id.0)
     }
 
     fn user(&self, number: usize) -> Option<u64> {
         let count = self.state().users().count().max(1);
-        self.state()
-            .users()
-            .nth(number % count)
-            .map(|user| user.id.0)
+        self.state().users().nth(number % count).map(|user| user.id.0)
     }
 
     /// Applies a step and returns the change.
@@ -159,11 +147,7 @@ impl RandomTailnet {
         let node = |number| self.node(number);
         let user = |number| self.user(number);
         let op = match *step {
-            Step::AddNode {
-                owner,
-                tags,
-                routes,
-            } => return self.registration(owner, tags, routes),
+            Step::AddNode { owner, tags, routes } => return self.registration(owner, tags, routes),
             Step::Readdress(families) => return readdressing(families),
             Step::SetText(ref text) => Some(op::set_policy(text)),
             Step::SetPolicy(number) => Some(op::set_policy(POLICIES[number])),
@@ -213,20 +197,13 @@ impl RandomTailnet {
             "" => String::new(),
             domain => format!("{name}{domain}"),
         };
-        let user = v1::CreateUser {
-            name,
-            email,
-            ..Default::default()
-        };
+        let user = v1::CreateUser { name, email, ..Default::default() };
         (self.state().users().count() < USERS_MAX).then_some(Op::CreateUser(user))
     }
 
     fn close(&self, node_id: u64) -> Option<Op> {
         let stream = self.state().map_stream(NodeId(node_id))?;
-        Some(Op::CloseMapStream(v1::CloseMapStream {
-            node_id,
-            stream_no: Some(stream.no.into()),
-        }))
+        Some(Op::CloseMapStream(v1::CloseMapStream { node_id, stream_no: Some(stream.no.into()) }))
     }
 
     /// Registers a node: a user's node if `mask` is 4 or more and a user exists, otherwise a tagged
@@ -276,9 +253,7 @@ fn set_group(subject: u8, group: u8) -> Op {
 fn readdressing(families: u8) -> Vec<Op> {
     let settings = settings(families != 1, families != 2);
     vec![
-        Op::UpdateSettings(v1::UpdateSettings {
-            settings: Some(settings),
-        }),
+        Op::UpdateSettings(v1::UpdateSettings { settings: Some(settings) }),
         Op::BackfillAddresses(v1::BackfillAddresses::default()),
     ]
 }

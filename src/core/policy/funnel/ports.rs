@@ -18,9 +18,7 @@ impl FunnelPorts {
     /// Returns the ports that these attributes list together; `None` if none of them is a list of
     /// ports. A malformed list allows no port.
     pub fn of<'a>(attributes: impl IntoIterator<Item = &'a String>) -> Option<Self> {
-        let lists = attributes
-            .into_iter()
-            .filter(|name| Self::is_attribute(name));
+        let lists = attributes.into_iter().filter(|name| Self::is_attribute(name));
         let lists = lists.map(|name| Self::parse(name).unwrap_or_default());
         lists.reduce(|all, list| Self(&all.0 | &list.0))
     }
@@ -74,10 +72,7 @@ mod tests {
     #[test]
     fn lists_are_joined_and_a_malformed_one_allows_nothing() {
         let ports = |queries: &[&str]| {
-            let names: Vec<_> = queries
-                .iter()
-                .map(|it| format!("{ATTRIBUTE}{it}"))
-                .collect();
+            let names: Vec<_> = queries.iter().map(|it| format!("{ATTRIBUTE}{it}")).collect();
             FunnelPorts::of(&names).map(|ports| ports.attribute().replace(ATTRIBUTE, ""))
         };
         assert_eq!(ports(&[]), None);

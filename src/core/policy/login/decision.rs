@@ -97,9 +97,6 @@ impl LoginRule {
         if action.reject {
             return LoginDecision::Refused(action.message);
         }
-        LoginDecision::Allowed {
-            action,
-            check_period: self.check_period,
-        }
+        LoginDecision::Allowed { action, check_period: self.check_period }
     }
 }

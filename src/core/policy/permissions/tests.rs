@@ -57,32 +57,22 @@ fn a_tag_is_owned_by_name_by_group_by_role_and_through_tags() {
     let dave = user(4, "dave", UserRole::Auditor);
     let users = vec![alice.clone(), bob.clone(), carol.clone(), dave.clone()];
     let permissions = permissions(OWNERS, users);
-    let all = texts(&[
-        "tag:web", "tag:db", "tag:all", "tag:prod", "tag:loop", "tag:none", "tag:lost",
-    ]);
+    let all =
+        texts(&["tag:web", "tag:db", "tag:all", "tag:prod", "tag:loop", "tag:none", "tag:lost"]);
     let (web, ops) = (texts(&["tag:web"]), texts(&["tag:other"]));
     for (owner, owned) in [
-        (
-            Owner::User(&alice),
-            &["tag:web", "tag:all", "tag:prod", "tag:loop"][..],
-        ),
+        (Owner::User(&alice), &["tag:web", "tag:all", "tag:prod", "tag:loop"][..]),
         (Owner::User(&bob), &["tag:db", "tag:all"]),
         (
             Owner::User(&carol),
-            &[
-                "tag:web", "tag:db", "tag:all", "tag:prod", "tag:loop", "tag:none",
-            ],
+            &["tag:web", "tag:db", "tag:all", "tag:prod", "tag:loop", "tag:none"],
         ),
         (Owner::User(&dave), &["tag:all"]),
         (Owner::Tags(&web), &["tag:web", "tag:prod", "tag:loop"]),
         (Owner::Tags(&ops), &[]),
     ] {
         let grant = permissions.grant(owner, &all);
-        assert_eq!(
-            (grant.tags, grant.policy_version),
-            (texts(owned), 1),
-            "{owner:?}"
-        );
+        assert_eq!((grant.tags, grant.policy_version), (texts(owned), 1), "{owner:?}");
     }
     assert!(permissions.defines("tag:none") && !permissions.defines("tag:lost"));
 }
@@ -90,10 +80,7 @@ fn a_tag_is_owned_by_name_by_group_by_role_and_through_tags() {
 #[test]
 fn an_ambiguous_user_name_owns_no_tag() {
     let alice = user(1, "alice", UserRole::Member);
-    let twin = Arc::new(User {
-        id: UserId(2),
-        ..(*alice).clone()
-    });
+    let twin = Arc::new(User { id: UserId(2), ..(*alice).clone() });
     let permissions = permissions(OWNERS, vec![alice.clone(), twin]);
     let grant = permissions.grant(Owner::User(&alice), &texts(&["tag:web"]));
     assert!(grant.tags.is_empty());
@@ -139,19 +126,10 @@ fn routes_inside_a_key_are_approved_and_exit_routes_only_by_their_own_list() {
     for (owner, approved) in [
         (
             Owner::User(&alice),
-            &[
-                "0.0.0.0/0",
-                "10.0.0.0/8",
-                "10.1.0.0/16",
-                "::/0",
-                "fd00:1::/32",
-            ][..],
+            &["0.0.0.0/0", "10.0.0.0/8", "10.1.0.0/16", "::/0", "fd00:1::/32"][..],
         ),
         (Owner::User(&bob), &["fd00:1::/32"]),
-        (
-            Owner::Tags(&router),
-            &["0.0.0.0/1", "10.0.0.0/8", "10.1.0.0/16", "192.168.0.0/24"],
-        ),
+        (Owner::Tags(&router), &["0.0.0.0/1", "10.0.0.0/8", "10.1.0.0/16", "192.168.0.0/24"]),
     ] {
         let (document, users) = (&permissions.document, &permissions.users);
         let found = approved_routes(&State::default(), document, users, owner, &wanted);
@@ -170,10 +148,7 @@ fn open_routes_exclude_approved_ones_and_those_set_by_an_administrator() {
     });
     let state = State::default();
     node.approved_routes = routes(&["10.3.0.0/16"]);
-    assert_eq!(
-        permissions.open_routes(&state, &node),
-        routes(&["10.2.0.0/16"])
-    );
+    assert_eq!(permissions.open_routes(&state, &node), routes(&["10.2.0.0/16"]));
     node.routes_set_under = 1;
     assert!(permissions.open_routes(&state, &node).is_empty());
 }
@@ -184,9 +159,7 @@ fn a_route_inside_the_tailnet_needs_an_entry_inside_it() {
         "0.0.0.0/0": ["alice@"], "100.0.0.0/8": ["alice@"], "::/0": ["alice@"],
         "100.64.0.0/24": ["alice@"]}}}"#;
     let permissions = permissions(policy, vec![user(1, "alice", UserRole::Member)]);
-    let mut net = hydrascale_state::testing::Tailnet::builder()
-        .user("alice")
-        .build();
+    let mut net = hydrascale_state::testing::Tailnet::builder().user("alice").build();
     let id = net.join(1, 1, "alice").unwrap();
     for (route, is_approved) in [
         ("100.99.0.5/32", false),
@@ -223,10 +196,7 @@ impl Engine {
 
 #[test]
 fn the_first_entry_with_a_pool_that_targets_the_owner_gives_its_ranges() {
-    let (alice, bob) = (
-        user(1, "alice", UserRole::Member),
-        user(2, "bob", UserRole::Member),
-    );
+    let (alice, bob) = (user(1, "alice", UserRole::Member), user(2, "bob", UserRole::Member));
     let text = r#"{
         "groups": {"group:ops": ["bob@"]},
         "tagOwners": {"tag:web": [], "tag:db": []},
@@ -240,10 +210,7 @@ fn the_first_entry_with_a_pool_that_targets_the_owner_gives_its_ranges() {
     let users = vec![alice.clone(), bob.clone()];
     let some = permissions(&text.replace("LAST", ""), users.clone());
     let own = |policy: &Permissions, owner: Owner<'_>| policy.address_pools(owner).unwrap().own;
-    assert_eq!(
-        own(&some, Owner::User(&bob)),
-        ["100.82.0.0/16", "100.81.0.0/16"]
-    );
+    assert_eq!(own(&some, Owner::User(&bob)), ["100.82.0.0/16", "100.81.0.0/16"]);
     let tags = texts(&["tag:db", "tag:web"]);
     assert_eq!(own(&some, Owner::of(Some(&bob), &tags)), ["100.83.0.0/24"]);
     let without = some.address_pools(Owner::User(&alice)).unwrap();
@@ -251,10 +218,7 @@ fn the_first_entry_with_a_pool_that_targets_the_owner_gives_its_ranges() {
     let last = r#"{"target": ["*"], "ipPool": ["100.84.0.0/16"]}"#;
     let all = permissions(&text.replace("LAST", last), users.clone());
     assert_eq!(own(&all, Owner::User(&alice)), ["100.84.0.0/16"]);
-    assert_eq!(
-        permissions(OWNERS, users).address_pools(Owner::User(&bob)),
-        None
-    );
+    assert_eq!(permissions(OWNERS, users).address_pools(Owner::User(&bob)), None);
 }
 
 #[test]

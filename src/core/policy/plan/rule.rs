@@ -49,9 +49,15 @@ pub(crate) enum Rule {
         connections: Connections,
     },
     /// Capabilities granted by `autogroup:self`.
-    SelfCaps { source: SourceNo, caps: Arc<Caps> },
+    SelfCaps {
+        source: SourceNo,
+        caps: Arc<Caps>,
+    },
     /// Reverse grant of [`Self::SelfCaps`]: all nodes of an owner get capabilities on each source.
-    SelfCompanion { source: SourceNo, caps: Arc<Caps> },
+    SelfCompanion {
+        source: SourceNo,
+        caps: Arc<Caps>,
+    },
     /// Ports opened by a grant with `via`, on routers with these tags.
     Via {
         source: SourceNo,

@@ -27,13 +27,7 @@ impl Device {
 
     fn users(&self) -> (&str, &str, &str, bool, Option<bool>) {
         let info = &*self.0;
-        (
-            &info.os,
-            &info.os_version,
-            &info.ipn_version,
-            info.allows_update,
-            info.state_encrypted,
-        )
+        (&info.os, &info.os_version, &info.ipn_version, info.allows_update, info.state_encrypted)
     }
 
     /// Returns the value of an attribute; `None` if it is not set.
@@ -119,10 +113,7 @@ mod tests {
     #[test]
     fn devices_are_equal_if_no_posture_can_distinguish_them() {
         let one = Device::default();
-        let mut info = HostinfoSummary {
-            hostname: "laptop".into(),
-            ..HostinfoSummary::default()
-        };
+        let mut info = HostinfoSummary { hostname: "laptop".into(), ..HostinfoSummary::default() };
         assert_eq!(one, Device::of(&Arc::new(info.clone())));
         info.allows_update = true;
         assert_ne!(one, Device::of(&Arc::new(info)));

@@ -5,26 +5,15 @@ use super::{Comparison, Condition, Kind, Literal, Position, is_name_char, kind};
 impl Condition {
     /// Parses a condition; a condition that can never be evaluated is an error.
     pub(crate) fn parse(text: &str, at: Position) -> Result<Self, ConditionError> {
-        let said = |problem| ConditionError {
-            text: text.to_owned(),
-            problem,
-        };
-        let mut cursor = Cursor {
-            rest: text.trim(),
-            is_bool: false,
-        };
+        let said = |problem| ConditionError { text: text.to_owned(), problem };
+        let mut cursor = Cursor { rest: text.trim(), is_bool: false };
         let attribute = cursor.attribute().map_err(said)?;
         cursor.is_bool = kind(&attribute) == Some(Kind::Bool);
         let comparison = cursor.comparison().map_err(said)?;
         if !cursor.rest.is_empty() {
             return Err(said(Problem::Unexpected(cursor.rest.to_owned())));
         }
-        let condition = Self {
-            at,
-            text: text.trim().to_owned(),
-            attribute,
-            comparison,
-        };
+        let condition = Self { at, text: text.trim().to_owned(), attribute, comparison };
         condition.check().map_err(said)?;
         Ok(condition)
     }
@@ -32,9 +21,7 @@ impl Condition {
     fn check(&self) -> Result<(), Problem> {
         let attribute = &self.attribute;
         let Some(kind) = kind(attribute) else {
-            return Err(Problem::UnknownAttribute {
-                attribute: attribute.clone(),
-            });
+            return Err(Problem::UnknownAttribute { attribute: attribute.clone() });
         };
         let (literals, needs_order) = self.comparison.literals();
         for literal in literals {
@@ -47,9 +34,7 @@ impl Condition {
                 _ => false,
             };
             if !fits {
-                return Err(Problem::Incomparable {
-                    attribute: attribute.clone(),
-                });
+                return Err(Problem::Incomparable { attribute: attribute.clone() });
             }
         }
         Ok(())
@@ -161,9 +146,7 @@ impl<'a> Cursor<'a> {
             // Only words with digits are numbers: Rust would also parse `inf` and `nan`.
             _ if word.contains(|c: char| c.is_ascii_digit()) => match word.parse::<f64>() {
                 Ok(number) if number.is_finite() => Ok(Literal::Number(number)),
-                _ => Err(Problem::NotANumber {
-                    word: word.to_owned(),
-                }),
+                _ => Err(Problem::NotANumber { word: word.to_owned() }),
             },
             _ => Err(Problem::NoLiteral),
         }
@@ -225,14 +208,8 @@ mod tests {
         assert_eq!(read("node:os=='linux'"), Ok(Is(text("linux"))));
         assert_eq!(read("  node:os != \"js\" "), Ok(IsNot(text("js"))));
         assert_eq!(read("node:tsVersion >= '1.40'"), Ok(AtLeast(text("1.40"))));
-        assert_eq!(
-            read("custom:score < -2.5"),
-            Ok(Below(Literal::Number(-2.5)))
-        );
-        assert_eq!(
-            read("ip:country in ['CA', 'US',]"),
-            Ok(In(vec![text("CA"), text("US")]))
-        );
+        assert_eq!(read("custom:score < -2.5"), Ok(Below(Literal::Number(-2.5))));
+        assert_eq!(read("ip:country in ['CA', 'US',]"), Ok(In(vec![text("CA"), text("US")])));
         assert_eq!(read("node:os NOT IN []"), Ok(NotIn(vec![])));
         assert_eq!(read("custom:tier is  set"), Ok(IsSet));
         assert_eq!(read("node:tsStateEncrypted NOT SET"), Ok(NotSet));

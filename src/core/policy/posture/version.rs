@@ -6,18 +6,11 @@ use std::cmp::Ordering;
 /// version is an empty run, and an empty run of digits is 0: `12` comes before `12.0`.
 pub(super) fn compare(mut one: &str, mut other: &str) -> Ordering {
     while !one.is_empty() || !other.is_empty() {
-        let words = (
-            take(&mut one, |c| !c.is_ascii_digit()),
-            take(&mut other, |c| !c.is_ascii_digit()),
-        );
-        let digits = (
-            take(&mut one, |c| c.is_ascii_digit()),
-            take(&mut other, |c| c.is_ascii_digit()),
-        );
-        let order = words
-            .0
-            .cmp(words.1)
-            .then_with(|| numeric(digits.0, digits.1));
+        let words =
+            (take(&mut one, |c| !c.is_ascii_digit()), take(&mut other, |c| !c.is_ascii_digit()));
+        let digits =
+            (take(&mut one, |c| c.is_ascii_digit()), take(&mut other, |c| c.is_ascii_digit()));
+        let order = words.0.cmp(words.1).then_with(|| numeric(digits.0, digits.1));
         if order.is_ne() {
             return order;
         }
@@ -46,17 +39,8 @@ mod tests {
 
     #[test]
     fn versions_are_ordered_as_in_cmpver() {
-        let ordered = [
-            "1.2",
-            "1.2.0",
-            "1.2.3-a",
-            "1.02.10",
-            "1.10",
-            "1.10.0-rc1",
-            "12",
-            "12.0",
-            "x1",
-        ];
+        let ordered =
+            ["1.2", "1.2.0", "1.2.3-a", "1.02.10", "1.10", "1.10.0-rc1", "12", "12.0", "x1"];
         for (position, one) in ordered.iter().enumerate() {
             for (other_position, other) in ordered.iter().enumerate() {
                 let wanted = position.cmp(&other_position);
@@ -64,10 +48,7 @@ mod tests {
             }
         }
         assert_eq!(compare("1.08", "1.8"), Ordering::Equal);
-        assert_eq!(
-            compare("99999999999999999999998", "99999999999999999999999"),
-            Ordering::Less
-        );
+        assert_eq!(compare("99999999999999999999998", "99999999999999999999999"), Ordering::Less);
     }
 
     proptest! {

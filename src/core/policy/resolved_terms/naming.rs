@@ -18,9 +18,8 @@ pub(super) fn named_nodes(selector: &Selector, names: &Names, table: &NodeTable)
         return NodeSet::of(table.tagged(tag).iter().copied());
     }
     if let Selector::Any | Selector::Auto(Autogroup::Member | Autogroup::Tagged) = selector {
-        let named = table
-            .iter()
-            .filter(|(_, node)| names_node(selector, node, names, &table.users));
+        let named =
+            table.iter().filter(|(_, node)| names_node(selector, node, names, &table.users));
         return NodeSet::of(named.map(|(index, _)| index));
     }
     let users = named_users(selector, names, &table.users).into_iter();

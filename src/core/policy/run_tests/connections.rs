@@ -32,11 +32,7 @@ impl Protocols {
     /// Returns true if a client lets a packet of this protocol pass by a rule. Every rule allows
     /// ICMP between its addresses.
     fn pass(self, rule: &Connections, port: u16) -> bool {
-        let has_port = || {
-            rule.ports
-                .iter()
-                .any(|it| (it.first..=it.last).contains(&port))
-        };
+        let has_port = || rule.ports.iter().any(|it| (it.first..=it.last).contains(&port));
         match (self.0, rule.protocol) {
             (Some(ICMP | ICMP_V6), _) => true,
             (None, None | Some(TCP | UDP)) | (Some(TCP | UDP), None) => has_port(),
@@ -75,11 +71,9 @@ impl TestRunner<'_> {
         let lists = self.open_lists(protocols, dst)?;
         let mut open = self.terms.union(&self.terms_of(&lists.for_all)?);
         if !lists.for_owners.is_empty() {
-            self.effort
-                .spend(matched_nodes(&dst.resolved).len(), RANGE_STEPS)?;
+            self.effort.spend(matched_nodes(&dst.resolved).len(), RANGE_STEPS)?;
             let sources = self.terms.matched_nodes(&self.terms_of(&lists.for_owners)?);
-            open.nodes
-                .add_intersection(&sources, &self.owned_with(&dst.resolved));
+            open.nodes.add_intersection(&sources, &self.owned_with(&dst.resolved));
         }
         let unnamed = source.scope.nodes.without(&open.nodes);
         self.effort.spend(unnamed.len(), 1)?;
@@ -100,10 +94,8 @@ impl TestRunner<'_> {
         });
         let named = source.scope.nodes.intersects(&open.nodes).then_some(true);
         let ranges = self.prefixes(source)?;
-        let results: BTreeSet<bool> = nodes
-            .chain(named)
-            .chain(ranges.iter().map(is_open))
-            .collect();
+        let results: BTreeSet<bool> =
+            nodes.chain(named).chain(ranges.iter().map(is_open)).collect();
         Some(match (results.contains(&true), results.contains(&false)) {
             (_, false) => Allowed::All,
             (true, true) => Allowed::Some,
@@ -127,8 +119,7 @@ impl TestRunner<'_> {
         let passes = |connections: &Connections, targets: usize| {
             self.effort.spend(connections.ports.len(), 1)?;
             let passes = protocols.pass(connections, dst.port);
-            self.effort
-                .spend(targets * usize::from(passes), 1 + prefixes.len())?;
+            self.effort.spend(targets * usize::from(passes), 1 + prefixes.len())?;
             Some(passes)
         };
         let mut lists = OpenLists::default();
@@ -145,19 +136,11 @@ impl TestRunner<'_> {
         }
         for rule in &self.plan.rules {
             let (is_open, found) = match rule {
-                Rule::Ports {
-                    connections,
-                    targets,
-                    ..
-                } => (
+                Rule::Ports { connections, targets, .. } => (
                     passes(connections, targets.len())? && targets.iter().any(reaches),
                     &mut lists.for_all,
                 ),
-                Rule::Via {
-                    connections,
-                    targets,
-                    ..
-                } => (
+                Rule::Via { connections, targets, .. } => (
                     passes(connections, targets.len())? && targets.iter().any(routes_to),
                     &mut lists.for_all,
                 ),
@@ -198,8 +181,6 @@ impl TestRunner<'_> {
     fn overlaps(&self, one: &ResolvedTerm, other: &ResolvedTerm, prefixes: &[IpNet]) -> bool {
         let mut matched = one.matched_nodes();
         matched.any(|nodes| nodes.intersects(&other.scope.nodes))
-            || prefixes
-                .iter()
-                .any(|prefix| one.scope.overlaps(self.table, prefix))
+            || prefixes.iter().any(|prefix| one.scope.overlaps(self.table, prefix))
     }
 }

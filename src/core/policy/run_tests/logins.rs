@@ -84,9 +84,7 @@ impl TestRunner<'_> {
     }
 
     fn ssh_nodes(&self, source: &ResolvedTerm, text: &str) -> Result<NodeSet, TestError> {
-        let disallowed = || TestError::SshDisallowed {
-            text: text.to_owned(),
-        };
+        let disallowed = || TestError::SshDisallowed { text: text.to_owned() };
         match self.document.names.parse_selector(text) {
             Ok(Selector::Auto(Autogroup::Internet) | Selector::Any) => return Err(disallowed()),
             Ok(Selector::Auto(Autogroup::SelfNodes)) => return Ok(self.owned_with(source)),
@@ -95,9 +93,7 @@ impl TestRunner<'_> {
             }
             // Captured behaviour: Tailscale fails the test, although it accepts the IPv4 address.
             Ok(Selector::Prefix(ipnet::IpNet::V6(_))) => {
-                return Err(TestError::SshIpv6 {
-                    text: text.to_owned(),
-                });
+                return Err(TestError::SshIpv6 { text: text.to_owned() });
             }
             Ok(Selector::Host(name)) if !self.is_single(&name) => return Err(disallowed()),
             Ok(Selector::Tag(tag)) if !self.document.names.tag_owners.contains_key(&tag) => {
@@ -107,9 +103,7 @@ impl TestRunner<'_> {
         }
         let nodes = matched_nodes(&*self.resolve(text)?);
         if nodes.is_empty() {
-            return Err(TestError::NoNode {
-                text: text.to_owned(),
-            });
+            return Err(TestError::NoNode { text: text.to_owned() });
         }
         Ok(nodes)
     }
@@ -117,11 +111,7 @@ impl TestRunner<'_> {
     /// Returns all nodes of the owners of the nodes that a term matches.
     pub(super) fn owned_with(&self, term: &ResolvedTerm) -> NodeSet {
         let matched = matched_nodes(term);
-        let owners: BTreeSet<_> = self
-            .table
-            .nodes_at(&matched)
-            .filter_map(|it| it.owner)
-            .collect();
+        let owners: BTreeSet<_> = self.table.nodes_at(&matched).filter_map(|it| it.owner).collect();
         let owned = owners.into_iter().flat_map(|owner| self.table.owned(owner));
         NodeSet::of(owned.copied())
     }

@@ -30,10 +30,7 @@ pub(crate) fn run_offline(document: &Document, term_entries: usize, table: &Node
     };
     let warnings = least.warnings.clone();
     let (least, most) = (failed(least), failed(most));
-    let error = |(at, message): &(_, String)| PolicyError {
-        at: *at,
-        message: message.clone(),
-    };
+    let error = |(at, message): &(_, String)| PolicyError { at: *at, message: message.clone() };
     Outcome {
         failures: least.intersection(&most).map(error).collect(),
         undecided: least.symmetric_difference(&most).map(error).collect(),

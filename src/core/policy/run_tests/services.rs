@@ -31,17 +31,11 @@ pub(super) fn services(document: &Document, table: &NodeTable) -> Vec<HostedServ
         if let Selector::Service(name) = selector
             && all.len() < 2 * SERVICES_MAX
         {
-            all.entry(name).or_insert_with(|| {
-                Arc::new(Service {
-                    name: name.clone(),
-                    ..Service::default()
-                })
-            });
+            all.entry(name)
+                .or_insert_with(|| Arc::new(Service { name: name.clone(), ..Service::default() }));
         }
     }
-    all.into_values()
-        .map(HostedService::without_hosts)
-        .collect()
+    all.into_values().map(HostedService::without_hosts).collect()
 }
 
 impl TestRunner<'_> {
@@ -55,10 +49,7 @@ impl TestRunner<'_> {
         let address = host.map(|host| host.addr()).or_else(|| text.parse().ok())?;
         let mut services = self.plan.services.iter().map(|it| &it.hosted.service);
         let service = services.find(|it| it.addresses.contains(&address))?;
-        Some(ServiceDestination {
-            name: service.name.clone(),
-            address: Some(address),
-        })
+        Some(ServiceDestination { name: service.name.clone(), address: Some(address) })
     }
 
     /// Returns the rules that open a service.

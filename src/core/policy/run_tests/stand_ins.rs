@@ -107,20 +107,15 @@ impl StandIns<'_> {
             }
             Selector::Group(group) => {
                 let provided = self.names.provider_group(group).map(str::to_owned);
-                self.invent(User {
-                    groups: provided.into_iter().collect(),
-                    ..User::default()
-                });
+                self.invent(User { groups: provided.into_iter().collect(), ..User::default() });
             }
-            Selector::Domain(domain) => self.invent(User {
-                email: format!("*@{domain}"),
-                ..User::default()
-            }),
+            Selector::Domain(domain) => {
+                self.invent(User { email: format!("*@{domain}"), ..User::default() })
+            }
             Selector::Auto(Autogroup::Member) => self.invent(User::default()),
-            Selector::Auto(Autogroup::Role(role)) => self.invent(User {
-                role: role.user_role(),
-                ..User::default()
-            }),
+            Selector::Auto(Autogroup::Role(role)) => {
+                self.invent(User { role: role.user_role(), ..User::default() })
+            }
             Selector::Any
             | Selector::User(_)
             | Selector::Auto(_)
@@ -137,10 +132,7 @@ impl StandIns<'_> {
             return;
         };
         if members.is_empty() {
-            members.push(Text {
-                at: Position::default(),
-                text: format!("member of {group}"),
-            });
+            members.push(Text { at: Position::default(), text: format!("member of {group}") });
         }
         for member in members.clone() {
             self.invent_named(&member.text);

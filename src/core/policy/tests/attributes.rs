@@ -12,14 +12,8 @@ use crate::{Document, Engine, PolicyUsers};
 fn an_attribute_that_stops_clients_is_refused_with_the_reason() {
     for (entry, reason) in [
         (json!({"target": ["*"], "attr": [AUDIT_LOGS]}), "stays off"),
-        (
-            json!({"target": ["*"], "app": {AUDIT_LOGS: []}}),
-            "stays off",
-        ),
-        (
-            json!({"target": ["*"], "attr": ["a\"b"]}),
-            "closes its map stream",
-        ),
+        (json!({"target": ["*"], "app": {AUDIT_LOGS: []}}), "stays off"),
+        (json!({"target": ["*"], "attr": ["a\"b"]}), "closes its map stream"),
     ] {
         let policy = json!({"nodeAttrs": [entry]}).to_string();
         let refused = TestNodes::of(&["u1"]).try_engine(&policy).map(drop);

@@ -20,9 +20,8 @@ fn a_rule_of_very_many_pairs_is_refused_before_it_is_compiled() {
 
 #[test]
 fn many_ipsets_that_name_a_large_one_are_refused() {
-    let lines: Vec<String> = (0..2_000_u32)
-        .map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250))
-        .collect();
+    let lines: Vec<String> =
+        (0..2_000_u32).map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250)).collect();
     let mut sets = vec![format!(r#""ipset:large":[{}]"#, lines.join(","))];
     sets.extend((0..130).map(|n| format!(r#""ipset:{n}":["ipset:large"]"#)));
     let why = refused(&format!(r#"{{"ipsets":{{{}}}}}"#, sets.join(",")));
@@ -76,9 +75,8 @@ fn an_ipset_with_many_lines_is_resolved_in_one_pass() {
 
 #[test]
 fn many_lines_that_name_a_large_ipset_are_refused() {
-    let large: Vec<String> = (0..2_000_u32)
-        .map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250))
-        .collect();
+    let large: Vec<String> =
+        (0..2_000_u32).map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250)).collect();
     let again = vec!["\"ipset:large\""; 1_000].join(",");
     let why = refused(&format!(
         r#"{{"ipsets":{{"ipset:large":[{}],"ipset:z":[{again}]}}}}"#,
@@ -97,10 +95,7 @@ fn the_last_line_of_an_ipset_that_names_an_address_decides() {
     let lines = r#""add 10.0.0.0/30","remove 10.0.0.0/31","add 10.0.0.0","remove 10.0.0.3""#;
     assert_eq!(set(lines), "10.0.0.0 10.0.0.2");
     assert_eq!(set(r#""remove 10.0.0.0/8","add 10.0.0.1""#), "10.0.0.1");
-    assert_eq!(
-        set(r#""add 10.0.0.1","add 10.0.0.3","remove 10.0.0.0/8""#),
-        ""
-    );
+    assert_eq!(set(r#""add 10.0.0.1","add 10.0.0.3","remove 10.0.0.0/8""#), "");
 }
 
 #[test]
@@ -111,20 +106,14 @@ fn a_policy_with_too_many_tests_is_refused() {
     let tests = vec![test; 100].join(",");
     let why = tailnet.try_engine(&format!(r#"{{"tests":[{tests}]}}"#));
     let why = why.map(drop).unwrap_err();
-    assert!(
-        why.contains("more than 100000 connections and logins"),
-        "{why}"
-    );
+    assert!(why.contains("more than 100000 connections and logins"), "{why}");
     assert_eq!(why.lines().count(), 1);
 }
 
 #[test]
 fn warnings_beyond_the_limit_are_counted() {
     let users: Vec<String> = (0..103).map(|n| format!("\"gone{n}@\"")).collect();
-    let text = format!(
-        r#"{{"acls":[],"groups":{{"group:a":[{}]}}}}"#,
-        users.join(",")
-    );
+    let text = format!(r#"{{"acls":[],"groups":{{"group:a":[{}]}}}}"#, users.join(","));
     let warnings = TestNodes::of(&["u1"]).warnings(&text);
     assert_eq!(warnings.lines().count(), 101);
     assert!(warnings.ends_with("\nand 3 more warnings"), "{warnings}");
@@ -153,12 +142,8 @@ fn many_rules_over_a_large_ipset_are_refused_before_they_are_compiled() {
     let acl = |src: Value, dst: String| json!({"action": "accept", "src": src, "dst": [dst]});
     let ports = Vec::from_iter((1..700).map(|port| port.to_string()));
     for policy in [
-        over_large_ipset("acls", 700, |n| {
-            acl(json!(["*"]), format!("ipset:large:{n}"))
-        }),
-        over_large_ipset("acls", 700, |n| {
-            acl(json!(["ipset:large", address(n)]), "*:1".into())
-        }),
+        over_large_ipset("acls", 700, |n| acl(json!(["*"]), format!("ipset:large:{n}"))),
+        over_large_ipset("acls", 700, |n| acl(json!(["ipset:large", address(n)]), "*:1".into())),
         over_large_ipset("acls", 1, |_| {
             acl(json!(["*"]), format!("ipset:large:{}", ports.join(",")))
         }),

@@ -35,10 +35,7 @@ fn engine(rules: &str) -> Engine {
 fn result(engine: &Engine, (src, dst): (u64, u64), user: &str) -> String {
     match engine.decide_login(NodeId(src), NodeId(dst), user) {
         LoginDecision::Refused(_) => "refused".to_owned(),
-        LoginDecision::Allowed {
-            action,
-            check_period,
-        } => {
+        LoginDecision::Allowed { action, check_period } => {
             assert!(action.accept && action.hold_and_delegate.is_empty());
             let seconds = |period: Duration| period.as_secs().to_string();
             check_period.map_or_else(|| "open".to_owned(), seconds)
@@ -94,11 +91,7 @@ fn a_login_that_another_rule_opens_needs_no_check() {
     claim(
         r#"{"action": "check", "src": ["ada@"], "dst": ["tag:web"], "users": ["root"]},
            {"action": "accept", "src": ["ada@"], "dst": ["tag:web"], "users": ["autogroup:nonroot"]}"#,
-        &[
-            ((1, 4), "root", "43200"),
-            ((1, 4), "deploy", "open"),
-            ((3, 4), "deploy", "refused"),
-        ],
+        &[((1, 4), "root", "43200"), ((1, 4), "deploy", "open"), ((3, 4), "deploy", "refused")],
     );
 }
 

@@ -57,9 +57,7 @@ fn accepted_keys(policy: &Value, pointer: &str) -> Option<Vec<String>> {
     add_unknown_key(&mut probe, pointer);
     let found = findings(&probe).unwrap_or_else(|errors| errors);
     found.iter().find_map(|it| {
-        let list = it
-            .message
-            .strip_prefix("unknown field: \"probe\"; use one of: ")?;
+        let list = it.message.strip_prefix("unknown field: \"probe\"; use one of: ")?;
         Some(list.split(", ").map(str::to_owned).collect())
     })
 }
@@ -80,12 +78,7 @@ fn walk(policy: &Value, pointer: &str, path: &str, keys: &mut BTreeMap<String, b
     for key in members.keys() {
         let is_fixed = accepted.is_some() || key == APP_CONNECTORS;
         let path = format!("{path}{}.", if is_fixed { key.as_str() } else { "*" });
-        walk(
-            policy,
-            &format!("{pointer}/{}", key.replace('/', "~1")),
-            &path,
-            keys,
-        );
+        walk(policy, &format!("{pointer}/{}", key.replace('/', "~1")), &path, keys);
     }
 }
 
@@ -105,11 +98,7 @@ fn keys() -> Messages {
 
 fn attributes() -> Messages {
     let names = known().chain([AUDIT_LOGS]).map(|name| {
-        let target = if name == DISABLE_HYBRID_HANDSHAKES {
-            "*"
-        } else {
-            "tag:a"
-        };
+        let target = if name == DISABLE_HYBRID_HANDSHAKES { "*" } else { "tag:a" };
         let entry = match WITH_VALUES.contains(&name) {
             true => json!({"target": [target], "app": {name: [{}]}}),
             false => json!({"target": [target], "attr": [name]}),
@@ -146,18 +135,12 @@ fn placed(kind: &str, finding: &PolicyError) -> String {
 /// Returns the heading and the effect of each name.
 fn rows(text: &str) -> BTreeMap<&str, (&str, &str)> {
     let (mut rows, mut heading) = (BTreeMap::new(), "");
-    for line in text
-        .lines()
-        .filter(|it| !it.is_empty() && !it.starts_with('#'))
-    {
+    for line in text.lines().filter(|it| !it.is_empty() && !it.starts_with('#')) {
         if let Some(rest) = line.strip_prefix('[') {
             heading = rest;
         } else {
             let (name, effect) = line.split_once(" | ").unwrap_or((line, "none"));
-            assert!(
-                rows.insert(name, (heading, effect)).is_none(),
-                "{name} has two rows"
-            );
+            assert!(rows.insert(name, (heading, effect)).is_none(), "{name} has two rows");
         }
     }
     rows
@@ -182,10 +165,7 @@ fn evidence(name: &str, heading: &str, message: Option<&str>) -> String {
         ),
         _ => panic!("{name} has the unknown heading {kind}"),
     };
-    assert!(
-        list.contains(&declaration),
-        "{name}: there is no test {test:?}"
-    );
+    assert!(list.contains(&declaration), "{name}: there is no test {test:?}");
     let word = name.trim_end_matches("PROFILE").trim_end_matches("443");
     let word = word.rsplit('.').next().unwrap();
     assert!(file.contains(word), "{test:?} does not use {name}");
@@ -205,18 +185,11 @@ fn each_key_and_attribute_has_a_scenario_or_a_warning() {
     let names: BTreeSet<&str> = names.map(String::as_str).collect();
     let listed: BTreeSet<&str> = rows.keys().copied().collect();
     let differing: Vec<_> = names.symmetric_difference(&listed).collect();
-    assert!(
-        differing.is_empty(),
-        "add or remove {differing:?} in effects.txt"
-    );
+    assert!(differing.is_empty(), "add or remove {differing:?} in effects.txt");
 
     let mut page = HEAD.to_owned();
     for (title, names) in &sections {
-        writeln!(
-            page,
-            "\n## {title}\n\n| Name | Effect | Evidence |\n|---|---|---|"
-        )
-        .unwrap();
+        writeln!(page, "\n## {title}\n\n| Name | Effect | Evidence |\n|---|---|---|").unwrap();
         for (name, message) in names {
             let (heading, effect) = rows[name.as_str()];
             let evidence = evidence(name, heading, message.as_deref());

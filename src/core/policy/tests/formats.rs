@@ -10,34 +10,13 @@ const HUJSON: &str = "{\n  // rules: none\n  \"acls\": [],\n}\n";
 #[test]
 fn a_stray_line_before_hujson_is_reported_at_that_line() {
     for (before, expected) in [
-        (
-            "# policy\n",
-            "line 1, column 1: parsing HuJSON: '#' does not begin a comment",
-        ),
-        (
-            "\u{feff}# a: b\r\n#\r\n",
-            "line 1, column 1: parsing HuJSON: '#'",
-        ),
-        (
-            "// policy\n  # old\n",
-            "line 2, column 3: parsing HuJSON: '#'",
-        ),
-        (
-            "```json\n",
-            "line 1, column 1: parsing HuJSON: unexpected character",
-        ),
-        (
-            "; policy\n",
-            "line 1, column 1: parsing HuJSON: unexpected character",
-        ),
-        (
-            "<<<<<<< HEAD\n",
-            "line 1, column 1: parsing HuJSON: unexpected character",
-        ),
-        (
-            "\u{a0}",
-            "line 1, column 1: parsing HuJSON: unexpected character",
-        ),
+        ("# policy\n", "line 1, column 1: parsing HuJSON: '#' does not begin a comment"),
+        ("\u{feff}# a: b\r\n#\r\n", "line 1, column 1: parsing HuJSON: '#'"),
+        ("// policy\n  # old\n", "line 2, column 3: parsing HuJSON: '#'"),
+        ("```json\n", "line 1, column 1: parsing HuJSON: unexpected character"),
+        ("; policy\n", "line 1, column 1: parsing HuJSON: unexpected character"),
+        ("<<<<<<< HEAD\n", "line 1, column 1: parsing HuJSON: unexpected character"),
+        ("\u{a0}", "line 1, column 1: parsing HuJSON: unexpected character"),
         ("acl = ", "line 1, column "),
     ] {
         let text = format!("{before}{HUJSON}");
@@ -51,22 +30,10 @@ fn a_stray_line_before_hujson_is_reported_at_that_line() {
 #[test]
 fn broken_hujson_is_not_read_as_yaml() {
     for (text, expected) in [
-        (
-            "# plain JSON\n{\"acls\": []}",
-            "line 1, column 1: parsing HuJSON: '#'",
-        ),
-        (
-            "# only a comment\n",
-            "line 1, column 1: parsing HuJSON: '#'",
-        ),
-        (
-            "{\n\"acls\": [], # none\n}",
-            "line 2, column 13: parsing HuJSON: '#'",
-        ),
-        (
-            "\"acls\": [\n],\n\"ssh\": [],",
-            "enclose the policy in { and }",
-        ),
+        ("# plain JSON\n{\"acls\": []}", "line 1, column 1: parsing HuJSON: '#'"),
+        ("# only a comment\n", "line 1, column 1: parsing HuJSON: '#'"),
+        ("{\n\"acls\": [], # none\n}", "line 2, column 13: parsing HuJSON: '#'"),
+        ("\"acls\": [\n],\n\"ssh\": [],", "enclose the policy in { and }"),
         ("[\n// a: b: c\n{}]", "expected object, got array"),
     ] {
         let error = TestNodes::default().try_engine(text).err().unwrap();

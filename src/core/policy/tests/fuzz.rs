@@ -90,13 +90,7 @@ fn tailnet() -> TestNodes {
             std::sync::Arc::make_mut(user).role = hydrascale_state::UserRole::Owner;
         }
     }
-    for (id, owner) in [
-        (1, "ada"),
-        (2, "anna"),
-        (3, "default"),
-        (4, "guest"),
-        (5, ""),
-    ] {
+    for (id, owner) in [(1, "ada"), (2, "anna"), (3, "default"), (4, "guest"), (5, "")] {
         tailnet.node(id, owner).device = device("macOS", "1.84.0-t1-g2");
     }
     tailnet.tag(5, &["tag:web", "tag:router"]);
@@ -157,11 +151,8 @@ fn answers_of(engine: &Engine, tailnet: &TestNodes) -> String {
 
 /// Parses a text and returns its canonical form.
 fn reprinted(text: &str) -> Option<String> {
-    let value = if yaml::begins(text) {
-        yaml::parse(text).ok()?
-    } else {
-        hujson::parse(text).ok()?
-    };
+    let value =
+        if yaml::begins(text) { yaml::parse(text).ok()? } else { hujson::parse(text).ok()? };
     value.as_ref().map(print::canonical)
 }
 

@@ -32,12 +32,7 @@ fn bare_names_are_users_in_every_field() {
     let engine = tailnet.engine(policy);
     assert!(tailnet.reaches(&engine, 1, 2, 22) && tailnet.reaches(&engine, 1, 2, 80));
     assert!(!tailnet.reaches(&engine, 2, 1, 22));
-    assert_eq!(
-        engine
-            .approved_routes(NodeId(1), &["0.0.0.0/0".parse().unwrap()])
-            .len(),
-        1
-    );
+    assert_eq!(engine.approved_routes(NodeId(1), &["0.0.0.0/0".parse().unwrap()]).len(), 1);
     assert!(engine.attributes(NodeId(2)).contains_key("drive:share"));
     assert_eq!(engine.ssh_policy(NodeId(2)).rules.len(), 1);
 }
@@ -61,11 +56,7 @@ fn an_unknown_bare_name_is_a_missing_host() {
     assert!(Document::parse(policy, &PolicyUsers::default()).is_ok());
     let named = r#"{"groups": {"group:a": ["carol"]},
         "acls": [{"action": "accept", "src": ["carol"], "dst": ["*:*"]}]}"#;
-    assert!(
-        tailnet
-            .warnings(named)
-            .contains("user \"carol\" does not exist")
-    );
+    assert!(tailnet.warnings(named).contains("user \"carol\" does not exist"));
 }
 
 #[test]
@@ -87,14 +78,8 @@ fn errors_in_yaml_have_positions() {
     let tailnet = tailnet();
     let refused = |text: &str| tailnet.try_engine(text).err().unwrap();
     let errors = refused("acls:\n  - action: deny\n    src: ['*']\n    dst: ['group:b:*']\n");
-    assert!(
-        errors.contains("line 2, column 13: action=\"deny\" is not supported"),
-        "{errors}"
-    );
-    assert!(
-        errors.contains("group not defined in policy: \"group:b\""),
-        "{errors}"
-    );
+    assert!(errors.contains("line 2, column 13: action=\"deny\" is not supported"), "{errors}");
+    assert!(errors.contains("group not defined in policy: \"group:b\""), "{errors}");
     assert!(refused("not a policy").contains("parsing HuJSON:"));
     assert!(refused("acls: [").contains("parsing YAML:"));
 }

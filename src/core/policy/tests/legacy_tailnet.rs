@@ -14,10 +14,7 @@ const GUEST_2: u64 = 11;
 fn tailnet() -> TestNodes {
     let mut tailnet = TestNodes::of(&["default", "guest"]);
     let nodes = DEFAULT.map(|id| (id, "default"));
-    for (id, owner) in nodes
-        .into_iter()
-        .chain([(GUEST_1, "guest"), (GUEST_2, "guest")])
-    {
+    for (id, owner) in nodes.into_iter().chain([(GUEST_1, "guest"), (GUEST_2, "guest")]) {
         let last = u8::try_from(id).unwrap();
         tailnet.node(id, owner).addresses = vec![[10, 1, 0, last].into()];
     }
@@ -109,25 +106,15 @@ fn guests_see_all_nodes_and_reach_only_guests() {
 fn a_tagged_node_of_a_guest_is_reached_only_if_the_tag_is_listed() {
     let mut tailnet = tailnet();
     tailnet.tag(GUEST_2, &["tag:test"]);
-    assert_eq!(
-        pairs(&tailnet, GUESTS_AMONG_THEMSELVES),
-        everything_from_default(&tailnet)
-    );
+    assert_eq!(pairs(&tailnet, GUESTS_AMONG_THEMSELVES), everything_from_default(&tailnet));
     let mut wanted = everything_from_default(&tailnet);
     wanted.push("10>11".to_owned());
     assert_eq!(pairs(&tailnet, WITH_TAGGED_ONES), wanted);
-    assert!(
-        tailnet
-            .warnings(WITH_TAGGED_ONES)
-            .contains("\"tag:test\" has no owners")
-    );
+    assert!(tailnet.warnings(WITH_TAGGED_ONES).contains("\"tag:test\" has no owners"));
 }
 
 fn defines(state: &State, tag: &str) -> bool {
-    ParsedPolicy::of(state, None)
-        .permissions()
-        .unwrap()
-        .defines(tag)
+    ParsedPolicy::of(state, None).permissions().unwrap().defines(tag)
 }
 
 #[test]
@@ -142,9 +129,7 @@ fn an_administrator_may_set_any_tag() {
 #[test]
 fn the_filter_of_a_guest_has_the_expected_json() {
     let tailnet = tailnet();
-    let filter = tailnet
-        .engine(GUESTS_AMONG_THEMSELVES)
-        .filter(NodeId(GUEST_1));
+    let filter = tailnet.engine(GUESTS_AMONG_THEMSELVES).filter(NodeId(GUEST_1));
     assert_eq!(
         serde_json::to_string(&filter).unwrap(),
         concat!(

@@ -16,11 +16,7 @@ fn tailnet_and_policy(grants: &Value, test: &Value) -> (TestNodes, String) {
     tailnet.node(1, "ada");
     tailnet.node(2, "");
     tailnet.tag(2, &["tag:web"]);
-    let section = if test["dst"].is_array() {
-        "sshTests"
-    } else {
-        "tests"
-    };
+    let section = if test["dst"].is_array() { "sshTests" } else { "tests" };
     let policy = json!({
         "tagOwners": {"tag:ci": [], "tag:db": [], "tag:web": []},
         "groups": {"group:idle": ["bob@"], "group:new": ["carol@example.com"], "group:none": [],
@@ -43,11 +39,7 @@ fn assert_judged(grants: &Value, test: &Value, dst: &str, is_allowed: bool) {
         let mut test = test.clone();
         test[list] = json!([dst]);
         let failure = failure(grants, &test);
-        let is_right = if passes {
-            failure.is_empty()
-        } else {
-            failure.contains(": expected ")
-        };
+        let is_right = if passes { failure.is_empty() } else { failure.contains(": expected ") };
         assert!(is_right, "{grants} {test}: {failure}");
     }
 }
@@ -84,22 +76,14 @@ fn a_test_of_a_group_includes_the_members_without_nodes() {
     let members = ["ada@", "bob@", "carol@example.com"];
     let accept = json!({"src": "group:all", "accept": ["tag:db:22"]});
     let deny = json!({"src": "group:all", "deny": ["tag:db:22"]});
-    assert_judged(
-        &allow(&members),
-        &json!({"src": "group:all"}),
-        "tag:db:22",
-        true,
-    );
+    assert_judged(&allow(&members), &json!({"src": "group:all"}), "tag:db:22", true);
     for member in members {
         let others: Vec<_> = members.into_iter().filter(|it| *it != member).collect();
         let failed = failure(&allow(&others), &accept);
         assert!(failed.contains("expected ALLOWED"), "{member}: {failed}");
         let (tailnet, policy) = tailnet_and_policy(&allow(&[member]), &deny);
         let warnings = tailnet.warnings(&policy);
-        assert!(
-            warnings.contains("a part of the source is allowed"),
-            "{member}: {warnings}"
-        );
+        assert!(warnings.contains("a part of the source is allowed"), "{member}: {warnings}");
     }
     let (tailnet, policy) = tailnet_and_policy(&json!([]), &deny);
     assert!(!tailnet.warnings(&policy).contains("a part of the source"));
@@ -245,19 +229,9 @@ fn tests_judge_protocols_as_clients_do() {
         ("sctp:9", "sctp", 9, true),
     ] {
         let (grants, dst) = (grant("ada@", "tag:web", ip), format!("tag:web:{port}"));
-        assert_judged(
-            &grants,
-            &json!({"src": "ada@", "proto": proto}),
-            &dst,
-            is_allowed,
-        );
+        assert_judged(&grants, &json!({"src": "ada@", "proto": proto}), &dst, is_allowed);
     }
-    assert_judged(
-        &json!([]),
-        &json!({"src": "ada@", "proto": "icmp"}),
-        "tag:web:0",
-        false,
-    );
+    assert_judged(&json!([]), &json!({"src": "ada@", "proto": "icmp"}), "tag:web:0", false);
 }
 
 #[test]

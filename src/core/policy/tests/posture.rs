@@ -31,13 +31,7 @@ fn policy(rest: &str) -> String {
 #[test]
 fn only_devices_that_meet_a_posture_are_sources() {
     let tailnet = tailnet();
-    for src in [
-        "ada@",
-        "*",
-        "autogroup:member",
-        "autogroup:danger-all",
-        "100.64.0.0/24",
-    ] {
+    for src in ["ada@", "*", "autogroup:member", "autogroup:danger-all", "100.64.0.0/24"] {
         let text = policy(&format!(
             r#""acls": [{{"action": "accept", "src": ["{src}"], "dst": ["tag:web:22"],
                 "srcPosture": ["posture:mac", "posture:stable"]}}]"#
@@ -146,11 +140,7 @@ fn invalid_postures_are_refused_with_positions() {
 #[test]
 fn a_condition_that_no_node_can_meet_causes_a_warning() {
     let text = r#"{"postures": {"posture:x": ["ip:country == 'CA'"]}}"#;
-    assert!(
-        tailnet()
-            .warnings(text)
-            .contains("\"ip:country\" is not set on any node")
-    );
+    assert!(tailnet().warnings(text).contains("\"ip:country\" is not set on any node"));
 }
 
 #[test]

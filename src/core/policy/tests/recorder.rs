@@ -36,16 +36,9 @@ fn action(tailnet: &TestNodes, policy: &str) -> SshAction {
 #[test]
 fn sessions_go_to_the_recorders_lowest_address_first() {
     let tailnet = tailnet(2);
-    let wanted = [
-        "100.64.0.8:80",
-        "100.64.0.9:80",
-        "[fd7a:115c:a1e0::8]:80",
-        "[fd7a:115c:a1e0::9]:80",
-    ];
-    let open = action(
-        &tailnet,
-        &policy("accept", "tag:web", r#""recorder": ["tag:rec"]"#),
-    );
+    let wanted =
+        ["100.64.0.8:80", "100.64.0.9:80", "[fd7a:115c:a1e0::8]:80", "[fd7a:115c:a1e0::9]:80"];
+    let open = action(&tailnet, &policy("accept", "tag:web", r#""recorder": ["tag:rec"]"#));
     assert_eq!(open.recorders, wanted);
     let failure = open.on_recording_failure.unwrap();
     assert!(open.accept && failure.notify_url.starts_with("https://"));
@@ -70,10 +63,7 @@ fn without_a_recorder_a_session_that_must_be_recorded_is_refused() {
     let tests = r#""sshTests": [{"src": "ada@", "dst": ["tag:web"], "accept": ["root"]}]}"#;
     let tested = text.trim_end().strip_suffix('}').unwrap().to_owned() + tests;
     assert!(tailnet.try_engine(&tested).is_err());
-    let free = action(
-        &tailnet,
-        &policy("accept", "tag:web", r#""recorder": ["tag:rec"]"#),
-    );
+    let free = action(&tailnet, &policy("accept", "tag:web", r#""recorder": ["tag:rec"]"#));
     assert!(free.accept && free.recorders.is_empty());
 }
 
@@ -84,11 +74,7 @@ fn servers_reach_their_recorders_and_nothing_else() {
     assert!(tailnet.reaches(&engine, 2, 8, 80) && !tailnet.reaches(&engine, 2, 8, 443));
     assert!(!tailnet.reaches(&engine, 1, 8, 80));
     assert!(engine.sees(NodeId(2), NodeId(8)) && !engine.sees(NodeId(1), NodeId(8)));
-    let own = tailnet.engine(&policy(
-        "check",
-        "autogroup:self",
-        r#""recorder": ["tag:rec"]"#,
-    ));
+    let own = tailnet.engine(&policy("check", "autogroup:self", r#""recorder": ["tag:rec"]"#));
     assert!(tailnet.reaches(&own, 1, 8, 80) && !tailnet.reaches(&own, 2, 8, 80));
 }
 

@@ -56,14 +56,7 @@ fn autogroup_members_is_autogroup_member_in_every_field() {
 
 #[test]
 fn capabilities_of_tailscales_applications_reach_the_destination() {
-    for name in [
-        "golink",
-        "tailsql",
-        "aperture",
-        "pam",
-        "conn25/wiki",
-        "next-product",
-    ] {
+    for name in ["golink", "tailsql", "aperture", "pam", "conn25/wiki", "next-product"] {
         let name = format!("tailscale.com/cap/{name}");
         let text = policy(&capability(&name));
         let filter = tailnet().engine(&text).filter(NodeId(2));
@@ -81,66 +74,30 @@ fn parts_without_effect_are_warnings_and_allow_nothing() {
             json!({"nodeAttrs": [{"target": ["svc:web"], "attr": ["a"]}]}),
             "services have no attributes",
         ),
-        (
-            json!({"autoApprovers": {"services": {"svc:web": ["ada@"]}}}),
-            "approves no host",
-        ),
-        (
-            json!({"tests": [{"src": "ada@", "accept": []}]}),
-            "checks nothing",
-        ),
+        (json!({"autoApprovers": {"services": {"svc:web": ["ada@"]}}}), "approves no host"),
+        (json!({"tests": [{"src": "ada@", "accept": []}]}), "checks nothing"),
         (grant("group://partner/ops", "*"), "cannot be shared"),
         (grant("tag://partner/ci", "*"), "cannot be shared"),
         (grant("autogroup:shared", "*"), "cannot be shared"),
         (json!({"ssh": [ssh]}), "cannot be shared"),
-        (
-            json!({"externalTailnets": {"partner": {"externalID": "1"}}}),
-            "cannot be shared",
-        ),
-        (
-            grant("user:*@example.org", "*"),
-            "no user has an email address",
-        ),
-        (
-            json!({"attrConfig": {"custom:a": {"allowSetByNode": true}}}),
-            "only administrators",
-        ),
-        (
-            json!({"extraDNSRecords": [{"Name": "a", "Value": "192.0.2.1"}]}),
-            "dns add",
-        ),
-        (
-            json!({"derpMap": {"HomeParams": {"RegionScore": {"1": 2}}}}),
-            "by its latency",
-        ),
-        (
-            json!({"nodeAttrs": [{"target": ["*"], "attr": ["funnel"]}]}),
-            "no tag has the attribute",
-        ),
-        (
-            json!({"nodeAttrs": [{"target": ["*"], "attr": ["funnel-ingress"]}]}),
-            "must be a tag",
-        ),
+        (json!({"externalTailnets": {"partner": {"externalID": "1"}}}), "cannot be shared"),
+        (grant("user:*@example.org", "*"), "no user has an email address"),
+        (json!({"attrConfig": {"custom:a": {"allowSetByNode": true}}}), "only administrators"),
+        (json!({"extraDNSRecords": [{"Name": "a", "Value": "192.0.2.1"}]}), "dns add"),
+        (json!({"derpMap": {"HomeParams": {"RegionScore": {"1": 2}}}}), "by its latency"),
+        (json!({"nodeAttrs": [{"target": ["*"], "attr": ["funnel"]}]}), "no tag has the attribute"),
+        (json!({"nodeAttrs": [{"target": ["*"], "attr": ["funnel-ingress"]}]}), "must be a tag"),
         (
             json!({"nodeAttrs": [{"target": ["*"], "attr": ["https://tailscale.com/cap/funnel-ports"]}]}),
             "allows no port",
         ),
-        (
-            posture(&json!(["falcon:score NOT SET"])),
-            "no node can match",
-        ),
+        (posture(&json!(["falcon:score NOT SET"])), "no node can match"),
         (posture(&json!(["ip:country NOT SET"])), "no node can match"),
-        (
-            posture(&json!(["ip:publicAddress IN ['192.0.2.0/24']"])),
-            "no node can match",
-        ),
+        (posture(&json!(["ip:publicAddress IN ['192.0.2.0/24']"])), "no node can match"),
     ] {
         let (tailnet, text) = (tailnet(), policy(&sections));
         let warnings = tailnet.warnings(&text);
-        assert!(
-            warnings.starts_with("line 1, column "),
-            "{text}: {warnings}"
-        );
+        assert!(warnings.starts_with("line 1, column "), "{text}: {warnings}");
         assert!(warnings.contains(expected), "{text}: {warnings}");
         let engine = tailnet.engine(&text);
         assert!(!engine.sees(NodeId(1), NodeId(2)), "{text}");
@@ -164,10 +121,7 @@ fn what_tailscale_refuses_or_could_widen_access_stays_refused() {
         ipset("10.0.0.9-10.0.0.1"),
         ipset("10.0.0.1-fd00::1"),
     ] {
-        assert!(
-            tailnet().try_engine(&policy(&sections)).is_err(),
-            "{sections}"
-        );
+        assert!(tailnet().try_engine(&policy(&sections)).is_err(), "{sections}");
     }
 }
 
@@ -175,10 +129,7 @@ fn what_tailscale_refuses_or_could_widen_access_stays_refused() {
 fn postures_can_be_objects_and_have_all_documented_conditions() {
     let alerts = json!({"showAlerts": ["warn-in-client"]});
     for (conditions, is_met) in [
-        (
-            json!({"assertions": ["node:os == 'macos'"], "onFailure": alerts}),
-            true,
-        ),
+        (json!({"assertions": ["node:os == 'macos'"], "onFailure": alerts}), true),
         (json!({"assertions": ["node:os == 'linux'"]}), false),
         (json!(["node:tsAutoUpdate == 'false'"]), true),
         (json!(["node:tsAutoUpdate == 'true'"]), false),
@@ -192,11 +143,7 @@ fn postures_can_be_objects_and_have_all_documented_conditions() {
 
 #[test]
 fn an_ipset_can_add_and_remove_ranges() {
-    let lines = [
-        "add 10.0.0.5-10.0.0.20",
-        "remove 10.0.0.7-10.0.0.19",
-        "add fd00::5-fd00::9",
-    ];
+    let lines = ["add 10.0.0.5-10.0.0.20", "remove 10.0.0.7-10.0.0.19", "add fd00::5-fd00::9"];
     let text = json!({"ipsets": {"ipset:a": lines}}).to_string();
     let document = Document::parse(&text, &PolicyUsers::default()).unwrap();
     let texts = document.names.ipsets["ipset:a"].texts();
@@ -209,21 +156,9 @@ fn autogroup_tagged_can_own_tags_and_approve_routes() {
     let sections = json!({"tagOwners": {"tag:db": tagged}, "autoApprovers": {"exitNode": tagged}});
     let tailnet = tailnet();
     let engine = tailnet.engine(&policy(&sections));
-    let approved = |id| {
-        engine
-            .approved_routes(NodeId(id), &["::/0".parse().unwrap()])
-            .len()
-    };
+    let approved = |id| engine.approved_routes(NodeId(id), &["::/0".parse().unwrap()]).len();
     assert_eq!([1, 2].map(approved), [0, 1]);
     let permissions = Permissions::new(1, engine.document().clone(), Default::default());
-    assert!(
-        permissions
-            .owned_tags(Owner::Tags(&["tag:web".into()]))
-            .contains("tag:db")
-    );
-    assert!(
-        permissions
-            .owned_tags(Owner::User(&tailnet.users[0]))
-            .is_empty()
-    );
+    assert!(permissions.owned_tags(Owner::Tags(&["tag:web".into()])).contains("tag:db"));
+    assert!(permissions.owned_tags(Owner::User(&tailnet.users[0])).is_empty());
 }

@@ -39,10 +39,7 @@ impl TestNodes {
                 ..User::default()
             })
         });
-        Self {
-            users: users.collect(),
-            nodes: Vec::new(),
-        }
+        Self { users: users.collect(), nodes: Vec::new() }
     }
 
     /// Adds a node of a user, or without an owner if no user has the name.
@@ -76,10 +73,8 @@ impl TestNodes {
     }
 
     pub(super) fn table(&self) -> NodeTable {
-        let users = PolicyUsers {
-            all: self.users.iter().cloned().collect(),
-            domains: Domains::OfUsers,
-        };
+        let users =
+            PolicyUsers { all: self.users.iter().cloned().collect(), domains: Domains::OfUsers };
         NodeTable::new(self.nodes.clone(), users)
     }
 
@@ -90,9 +85,7 @@ impl TestNodes {
 
     pub(super) fn try_engine(&self, policy: &str) -> Result<Engine, String> {
         let checked = check_for(policy, self.table());
-        checked
-            .map(|(engine, _)| engine)
-            .map_err(|errors| errors.to_string())
+        checked.map(|(engine, _)| engine).map_err(|errors| errors.to_string())
     }
 
     /// Returns the warnings about the sections that a policy has: most tests write only one.

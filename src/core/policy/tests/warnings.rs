@@ -57,42 +57,22 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
         (ssh, "LANG=C", "no variable can have"),
         (attrs, "disable-ipv4", "Rust client stops"),
         (attrs, "Drive:Share", "write \"drive:share\""),
-        (
-            attrs,
-            "randomizeClientPort",
-            "write \"randomize-client-port\"",
-        ),
+        (attrs, "randomizeClientPort", "write \"randomize-client-port\""),
         (attrs, "drive:acess", "write \"drive:access\""),
         (attrs, "funel", "write \"funnel\""),
         (attrs, "only-tpc-443", "write \"only-tcp-443\""),
         (attrs, "file-sharing", "write \"https://tailscale.com/cap/"),
         (attrs, "tailscle.com/app-connectors", "write \"tailscale."),
-        (
-            attrs,
-            "tailscale.com/app-connectors",
-            "needs a list of values",
-        ),
+        (attrs, "tailscale.com/app-connectors", "needs a list of values"),
         (attrs, "nextdns:a/b", "a profile has only"),
         (attrs, "turbo", "is not a known attribute"),
         (attrs, "funnel", "no tag has the attribute"),
-        (
-            products,
-            "tailscale.com/cap/kubernets",
-            "write \"tailscale.com/cap/kubernetes",
-        ),
+        (products, "tailscale.com/cap/kubernets", "write \"tailscale.com/cap/kubernetes"),
         (apps, "tag:typo", "is not a tag of tagOwners"),
         (ranges, "192.0.2.1", "makes connectors ignore"),
         (recorders, "tag:typo", "is not a tag of tagOwners"),
-        (
-            postures,
-            "node:os IN ['linux', 'macOS']",
-            "is never \"macOS\"",
-        ),
-        (
-            postures,
-            "node:tsReleaseTrack != 'beta'",
-            "is never \"beta\"",
-        ),
+        (postures, "node:os IN ['linux', 'macOS']", "is never \"macOS\""),
+        (postures, "node:tsReleaseTrack != 'beta'", "is never \"beta\""),
     ] {
         let place = format!("line 1, column {}: ", policy.find('@').unwrap() + 1);
         let warnings = TestNodes::default().warnings(&policy.replace('@', &format!("{name:?}")));
@@ -116,10 +96,7 @@ fn the_attribute_of_another_domain_causes_no_warning_but_an_entry_without_a_targ
 fn a_policy_without_rules_causes_a_warning_that_it_allows_everything() {
     let warnings = |policy| check(policy, &State::default()).unwrap().to_string();
     let null = [r#"{"acls": null}"#, r#"{"Grants": null}"#, "acls:\n"];
-    for policy in null
-        .into_iter()
-        .chain(["{}", r#"{"ssh": []}"#, "hosts: {}"])
-    {
+    for policy in null.into_iter().chain(["{}", r#"{"ssh": []}"#, "hosts: {}"]) {
         assert!(warnings(policy).contains("allows everything"), "{policy}");
     }
     for policy in [r#"{"grants": []}"#, r#"{"acls": [], "grants": null}"#] {

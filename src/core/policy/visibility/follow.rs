@@ -57,12 +57,10 @@ impl<'a> Step<'a> {
             }
             if let Some(later) = *kept {
                 added.remove(later);
-                step.rerouted
-                    .set(later, old.map(|it| &it.routes) != new.map(|it| &it.routes));
+                step.rerouted.set(later, old.map(|it| &it.routes) != new.map(|it| &it.routes));
             }
         }
-        step.moved
-            .add(&input.terms.concerned_nodes(&Vec::from_iter(added.iter())));
+        step.moved.add(&input.terms.concerned_nodes(&Vec::from_iter(added.iter())));
         step
     }
 
@@ -92,9 +90,7 @@ impl Classes {
         }
         let moved = Vec::from_iter(step.moved.iter().map(|it| (it, next.signature(it, input))));
         let classes = self.classes.iter();
-        next.classes = classes
-            .map(|it| next.updated(it.as_ref()?, &step, &moved))
-            .collect();
+        next.classes = classes.map(|it| next.updated(it.as_ref()?, &step, &moved)).collect();
         next.class_of.resize(input.table.size(), NONE);
         for (index, signature) in moved {
             let class = match input.table.node(index) {
@@ -108,23 +104,12 @@ impl Classes {
 
     /// Returns the signature of the node at an index.
     fn signature(&self, index: usize, input: ClassInput<'_>) -> NodeSet {
-        let is_in = |term: &TermNo| {
-            input
-                .terms
-                .resolved(*term)
-                .is_some_and(|it| it.concerns(index))
-        };
+        let is_in =
+            |term: &TermNo| input.terms.resolved(*term).is_some_and(|it| it.concerns(index));
         let routed = self.routers.iter().zip(input.plan.terms.len()..);
         let routed =
             routed.filter_map(|(routers, number)| routers.contains(index).then_some(number));
-        NodeSet::of(
-            input
-                .plan
-                .signature_terms
-                .iter()
-                .filter(is_in)
-                .chain(routed),
-        )
+        NodeSet::of(input.plan.signature_terms.iter().filter(is_in).chain(routed))
     }
 
     /// Returns an earlier class after a step; `None` if all of its nodes have moved.
@@ -170,9 +155,6 @@ impl Classes {
             return ClassNo::try_from(found).unwrap_or(NONE);
         }
         let free = self.classes.iter().position(Option::is_none);
-        self.put(
-            free.unwrap_or(self.classes.len()),
-            self.compute(signature, input),
-        )
+        self.put(free.unwrap_or(self.classes.len()), self.compute(signature, input))
     }
 }

@@ -85,12 +85,7 @@ impl Txn<'_> {
         op: &DecideAccess,
         matched: &MatchedSelectors,
     ) -> Result<(User, AccessRequest, RequestableGroup), Refusal> {
-        let missing = || {
-            refuse(
-                RefusalCode::NotFound,
-                reason::access_request_not_found(op.id),
-            )
-        };
+        let missing = || refuse(RefusalCode::NotFound, reason::access_request_not_found(op.id));
         let (user, request) = self.state.access_request(op.id).ok_or_else(missing)?;
         let group = self.state.requestable_group(&request.group);
         let group = group.cloned().unwrap_or_default();
@@ -158,9 +153,7 @@ impl Txn<'_> {
         }
         self.check_not_suspended(Some(user.id))?;
         let now = self.now();
-        user.end_access(now, |it| {
-            it.group == group.name && it.state() == AccessState::Active
-        });
+        user.end_access(now, |it| it.group == group.name && it.state() == AccessState::Active);
         for request in user.access.iter_mut().filter(|it| it.id == id) {
             // The longest time may have been lowered while the request waited.
             request.duration_ms = request.duration_ms.min(group.max_duration_ms);
@@ -176,12 +169,7 @@ impl Txn<'_> {
     fn decider(&self) -> String {
         let person = self.authority().person().and_then(|id| self.state.user(id));
         let actor = || self.caller.as_ref().map(|it| it.actor.clone());
-        storable_text(
-            &person
-                .map(|it| it.login_name())
-                .or_else(actor)
-                .unwrap_or_default(),
-        )
+        storable_text(&person.map(|it| it.login_name()).or_else(actor).unwrap_or_default())
     }
 
     /// Ends and deletes the requests of a user whose time has passed.

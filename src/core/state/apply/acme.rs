@@ -26,10 +26,7 @@ impl Txn<'_> {
     pub(super) fn configure_acme(&mut self, op: &ConfigureAcme) -> OpResult {
         let mut replicas: Vec<_> = self.state.acme_replicas().cloned().collect();
         replicas.retain(|old| old.replica_id != op.replica_id || old.settings == op.settings);
-        match replicas
-            .iter_mut()
-            .find(|old| old.replica_id == op.replica_id)
-        {
+        match replicas.iter_mut().find(|old| old.replica_id == op.replica_id) {
             Some(old) => old.clone_from(op),
             None => replicas.extend(op.settings.is_some().then(|| op.clone())),
         }
@@ -45,10 +42,7 @@ impl Txn<'_> {
 
     pub(super) fn set_acme_progress(&mut self, op: &SetAcmeProgress) -> OpResult {
         if op.replaces != self.state.acme.progress_version {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::acme_order_outdated(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::acme_order_outdated()));
         }
         self.change_acme(|row| {
             row.progress_version += 1;
@@ -84,10 +78,7 @@ mod tests {
     use crate::testing::{Tailnet, init, refusal};
 
     fn enable(only_before_tailnet: bool) -> SetAcmeMode {
-        SetAcmeMode {
-            mode: AcmeMode::TlsOnly.into(),
-            only_before_tailnet,
-        }
+        SetAcmeMode { mode: AcmeMode::TlsOnly.into(), only_before_tailnet }
     }
 
     fn configure(replica_id: u64, hostname: Option<&str>) -> ConfigureAcme {

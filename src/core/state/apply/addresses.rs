@@ -80,10 +80,7 @@ impl Txn<'_> {
         }
         let holder = self.state.node_by_ip(ip.into()).map(|holder| holder.id);
         if let Some(id) = holder.filter(|id| *id != node.id) {
-            return Err(refuse(
-                RefusalCode::AlreadyExists,
-                reason::address_in_use(ip, id),
-            ));
+            return Err(refuse(RefusalCode::AlreadyExists, reason::address_in_use(ip, id)));
         }
         self.refuse_service_address(ip.into())?;
         if node.ipv4 != Some(ip) {
@@ -140,8 +137,5 @@ impl Txn<'_> {
 }
 
 fn exhausted(prefix: &str) -> Refusal {
-    refuse(
-        RefusalCode::AddressesExhausted,
-        reason::addresses_exhausted(prefix),
-    )
+    refuse(RefusalCode::AddressesExhausted, reason::addresses_exhausted(prefix))
 }

@@ -101,11 +101,9 @@ impl Txn<'_> {
         let node = node.filter(|_| !matches!(outcome, Outcome::Add(_)));
         self.check_node_key(registration, node.as_deref())?;
         match (outcome, node) {
-            (Outcome::Unchanged, Some(node)) => self.restart_node(
-                &node,
-                registration,
-                credential.key.filter(|_| validity.is_ok()),
-            ),
+            (Outcome::Unchanged, Some(node)) => {
+                self.restart_node(&node, registration, credential.key.filter(|_| validity.is_ok()))
+            }
             (Outcome::Add(owner) | Outcome::Renew(owner), node) => {
                 let mut tags = permitted?;
                 // The repeat of a login only replaces the node key.
@@ -155,10 +153,7 @@ impl Txn<'_> {
         let node = if credential.tags().is_empty() {
             nodes().find(is_own).or(of_user).or(tagged)
         } else if tagged.is_none() && nodes().count() > 1 {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::machine_key_ambiguous(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::machine_key_ambiguous()));
         } else {
             tagged.or(of_user)
         };
@@ -180,9 +175,7 @@ impl Txn<'_> {
         };
         let has_owner = has_owner(node, key, wanted);
         let gains_approval = node.awaits_approval && credential.approves(node);
-        let previous = node
-            .pre_auth_key_id
-            .and_then(|id| self.state.pre_auth_key(id));
+        let previous = node.pre_auth_key_id.and_then(|id| self.state.pre_auth_key(id));
         let previous = previous.filter(|_| node.register_method == RegisterMethod::AuthKey);
         let is_successor = previous.is_some_and(|old| {
             let has_same_user = key.is_tagged() || old.user_id == key.user_id;
@@ -203,21 +196,18 @@ impl Txn<'_> {
             })
         };
         match credential.key {
-            Some(key) if key.revoked => Err(refuse(
-                RefusalCode::AuthKeyRevoked,
-                reason::auth_key_revoked(),
-            )),
-            Some(key) if key.is_expired(self.now()) => Err(refuse(
-                RefusalCode::AuthKeyExpired,
-                reason::auth_key_expired(),
-            )),
+            Some(key) if key.revoked => {
+                Err(refuse(RefusalCode::AuthKeyRevoked, reason::auth_key_revoked()))
+            }
+            Some(key) if key.is_expired(self.now()) => {
+                Err(refuse(RefusalCode::AuthKeyExpired, reason::auth_key_expired()))
+            }
             Some(key) if key.used && !key.reusable && !is_repeated(key) => {
                 Err(refuse(RefusalCode::AuthKeyUsed, reason::auth_key_used()))
             }
-            Some(key) if self.state.is_key_stopped(key) => Err(refuse(
-                RefusalCode::Precondition,
-                self.state.reason_of_stop(key),
-            )),
+            Some(key) if self.state.is_key_stopped(key) => {
+                Err(refuse(RefusalCode::Precondition, self.state.reason_of_stop(key)))
+            }
             Some(_) => Ok(()),
             None => self.check_not_suspended(credential.user),
         }
@@ -235,10 +225,9 @@ impl Txn<'_> {
             Some(holder) if holder.machine_key != registration.machine_key => {
                 Err(machine_mismatch())
             }
-            Some(holder) if Some(holder.id) != existing.map(|node| node.id) => Err(refuse(
-                RefusalCode::NodeExpired,
-                reason::node_key_of_other_owner(holder.id),
-            )),
+            Some(holder) if Some(holder.id) != existing.map(|node| node.id) => {
+                Err(refuse(RefusalCode::NodeExpired, reason::node_key_of_other_owner(holder.id)))
+            }
             Some(_) | None => Ok(()),
         }
     }

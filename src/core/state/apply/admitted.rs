@@ -52,9 +52,7 @@ impl Txn<'_> {
     /// Records the key, the caller or the user that has admitted a node.
     fn record_admission(&mut self, id: NodeId, credential: &Credential<'_>) {
         let key = credential.key.map(|key| Entity::AuthKey(key.id));
-        let user = credential
-            .user
-            .filter(|_| credential.key.is_none_or(|it| !it.is_tagged()));
+        let user = credential.user.filter(|_| credential.key.is_none_or(|it| !it.is_tagged()));
         let person = user.or_else(|| self.state.person_of(key.as_ref()?));
         let signed_in = user.filter(|_| self.caller.is_none()).map(Entity::User);
         let creator = key.or_else(|| self.caller_entity().cloned()).or(signed_in);
@@ -183,20 +181,12 @@ impl Txn<'_> {
         reported: ParsedHostinfo,
     ) -> Result<NodeId, Refusal> {
         let (registration, credential) = (admission.registration, admission.credential);
-        let sibling = self
-            .state
-            .nodes_by_machine(registration.machine_key)
-            .next()
-            .cloned();
+        let sibling = self.state.nodes_by_machine(registration.machine_key).next().cloned();
         let parsed = match &sibling {
             Some(sibling) => hostinfo::parse_replacement(registration.hostinfo_json, sibling)?,
             None => reported,
         };
-        let home_derp = parsed
-            .decoded
-            .net_info
-            .as_ref()
-            .and_then(|net| net.home_derp());
+        let home_derp = parsed.decoded.net_info.as_ref().and_then(|net| net.home_derp());
         let hostname = names::stored_hostname(&parsed.decoded.hostname);
         let mut node = Node {
             id: self.next_node_id()?,
@@ -263,14 +253,8 @@ impl Txn<'_> {
             return Some(at);
         }
         let now = self.now();
-        let latest = self
-            .state
-            .node_expiry()
-            .map(|life| now.saturating_add(life));
-        let wanted = admission
-            .registration
-            .requested_expiry
-            .filter(|at| *at > now);
+        let latest = self.state.node_expiry().map(|life| now.saturating_add(life));
+        let wanted = admission.registration.requested_expiry.filter(|at| *at > now);
         match (wanted, latest) {
             (Some(wanted), Some(latest)) => Some(wanted.min(latest)),
             (wanted, latest) => wanted.or(latest),
@@ -283,10 +267,7 @@ impl Txn<'_> {
             NodeId(tailnet.last_node_id)
         })?;
         if id > NodeId::MAX {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::node_ids_exhausted(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::node_ids_exhausted()));
         }
         Ok(id)
     }

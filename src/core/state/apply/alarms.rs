@@ -20,10 +20,7 @@ impl Txn<'_> {
         }
         let is_full = current.is_none() && self.state.alarms.len() >= ALARMS_MAX;
         if is_full || subject.len() + text.len() > ALARM_BYTES_MAX {
-            return Err(invalid(reason::too_many_alarms(
-                ALARMS_MAX,
-                ALARM_BYTES_MAX,
-            )));
+            return Err(invalid(reason::too_many_alarms(ALARMS_MAX, ALARM_BYTES_MAX)));
         }
         if text.is_empty() {
             self.delete(Table::Alarms.name_key(subject));
@@ -43,10 +40,7 @@ mod tests {
     use crate::testing::{Tailnet, refusal};
 
     fn alarm(subject: usize, text: &str) -> SetAlarm {
-        SetAlarm {
-            subject: subject.to_string(),
-            text: text.to_owned(),
-        }
+        SetAlarm { subject: subject.to_string(), text: text.to_owned() }
     }
 
     #[test]
@@ -57,10 +51,7 @@ mod tests {
         }
         assert!(net.ok(alarm(0, "no answer")).writes.is_empty());
         let refused = net.apply(alarm(ALARMS_MAX, "no answer"));
-        assert_eq!(
-            refusal(&refused).1,
-            "there can be at most 64 alarms of 4096 bytes"
-        );
+        assert_eq!(refusal(&refused).1, "there can be at most 64 alarms of 4096 bytes");
         net.ok(alarm(0, ""));
         net.ok(alarm(ALARMS_MAX, "no answer"));
     }

@@ -53,12 +53,7 @@ impl Txn<'_> {
         if is_planted(Bug::AuditRecordLost) && changes.is_empty() {
             return Ok(result);
         }
-        let record = AuditRow {
-            changes,
-            has_more_changes,
-            is_of_joins,
-            ..AuditRow::default()
-        };
+        let record = AuditRow { changes, has_more_changes, is_of_joins, ..AuditRow::default() };
         self.append_record(entry, record)?;
         Ok(result)
     }
@@ -127,10 +122,7 @@ impl Txn<'_> {
             before: before.to_string(),
             after: after.to_string(),
         });
-        let record = AuditRow {
-            changes: changes.collect(),
-            ..AuditRow::default()
-        };
+        let record = AuditRow { changes: changes.collect(), ..AuditRow::default() };
         self.append_record(entry, record)?;
         Ok(done(0))
     }

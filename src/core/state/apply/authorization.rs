@@ -59,14 +59,9 @@ impl Txn<'_> {
 
     pub(super) fn approve_node(&mut self, op: &ApproveNode) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
-        let (approval, is_new) = (
-            Entity::Approval(node.id, Approval::Device),
-            node.awaits_approval,
-        );
-        self.put_node(Node {
-            awaits_approval: false,
-            ..node
-        });
+        let (approval, is_new) =
+            (Entity::Approval(node.id, Approval::Device), node.awaits_approval);
+        self.put_node(Node { awaits_approval: false, ..node });
         if is_new {
             self.record_creation(&approval, None);
         }
@@ -82,11 +77,7 @@ mod tests {
     use crate::testing::{Tailnet, done_id, refusal, registration};
 
     fn suspension(by: SuspendedBy, suspended: bool) -> SetUserSuspended {
-        SetUserSuspended {
-            user_id: 1,
-            by: by.into(),
-            suspended,
-        }
+        SetUserSuspended { user_id: 1, by: by.into(), suspended }
     }
 
     fn is_authorized(net: &Tailnet, id: NodeId) -> bool {

@@ -44,9 +44,7 @@ impl Txn<'_> {
             let op = command.op.as_ref().filter(|op| is_of_client(op))?;
             let done = self.dispatch_in_bounds(op, position).ok()?;
             self.process_deadlines();
-            outcomes.push(Outcome {
-                result: Some(outcome::Result::Done(done)),
-            });
+            outcomes.push(Outcome { result: Some(outcome::Result::Done(done)) });
         }
         let mut changed = self.change.nodes.keys().filter_map(|id| before.node(*id));
         let has_router = changed.any(|node| {
@@ -90,16 +88,9 @@ mod tests {
         net.replica_up(1, 1);
         let opens = [1, 2].map(|device| {
             let node_id = net.add_node(device).0;
-            net.ok(op::report_hostinfo(
-                node_id,
-                r#"{"RoutableIPs":["10.0.0.0/8"]}"#,
-            ));
+            net.ok(op::report_hostinfo(node_id, r#"{"RoutableIPs":["10.0.0.0/8"]}"#));
             let routes = vec!["10.0.0.0/8".to_owned()];
-            net.ok(SetApprovedRoutes {
-                node_id,
-                routes,
-                keep: None,
-            });
+            net.ok(SetApprovedRoutes { node_id, routes, keep: None });
             let op = op::open_stream(node_id, 1, 1);
             Command { op: Some(op) }
         });

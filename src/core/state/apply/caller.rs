@@ -203,15 +203,10 @@ impl Caller {
             None => lack_of_rights(&self.authority, Rights::write(Area::Devices)),
             Some(new) => {
                 let kept = old.filter(|old| old.node_key == new.node_key);
-                let user = new
-                    .user_id
-                    .filter(|_| kept.is_none_or(|it| it.user_id != new.user_id));
-                let tags = new
-                    .tags
-                    .iter()
-                    .filter(|tag| kept.is_none_or(|it| !it.tags.contains(tag)));
-                self.authority
-                    .lack(&Authority::of_owner(user, tags.cloned()), states.1)
+                let user = new.user_id.filter(|_| kept.is_none_or(|it| it.user_id != new.user_id));
+                let tags =
+                    new.tags.iter().filter(|tag| kept.is_none_or(|it| !it.tags.contains(tag)));
+                self.authority.lack(&Authority::of_owner(user, tags.cloned()), states.1)
             }
         };
         gained.or_else(|| decisions::undone_for_node(&self.authority, id, states))

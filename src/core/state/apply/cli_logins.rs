@@ -36,16 +36,10 @@ impl Txn<'_> {
         let logins = || self.state.cli_logins.values();
         let is_same_code = |code: &str| !code.is_empty() && code == op.user_code;
         if logins().any(|old| old.id == op.id || is_same_code(&old.user_code)) {
-            return Err(refuse(
-                RefusalCode::AlreadyExists,
-                reason::cli_login_code_in_use(),
-            ));
+            return Err(refuse(RefusalCode::AlreadyExists, reason::cli_login_code_in_use()));
         }
         if logins().filter(|old| old.user_id == op.user_id).count() >= LOGINS_MAX {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::too_many_cli_logins(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::too_many_cli_logins()));
         }
         self.put_cli_login(CliLoginRow {
             id: op.id.clone(),
@@ -100,9 +94,7 @@ impl Txn<'_> {
 
     fn put_cli_login(&mut self, login: CliLoginRow) {
         self.put(rows::cli_login(&login));
-        self.state
-            .cli_logins
-            .insert(login.id.clone(), Arc::new(login));
+        self.state.cli_logins.insert(login.id.clone(), Arc::new(login));
     }
 
     pub(super) fn delete_cli_login(&mut self, id: &str) {
@@ -133,12 +125,8 @@ mod tests {
             })
         };
         let mut net = Tailnet::new();
-        let commands = (0..LOGINS_MAX).map(|id| Command {
-            op: Some(start(id, None)),
-        });
-        net.apply(Batch {
-            commands: commands.collect(),
-        });
+        let commands = (0..LOGINS_MAX).map(|id| Command { op: Some(start(id, None)) });
+        net.apply(Batch { commands: commands.collect() });
         let refused = net.apply(start(LOGINS_MAX, None));
         assert_eq!(refusal(&refused).0, RefusalCode::Precondition);
         net.ok(start(LOGINS_MAX, Some(1)));

@@ -171,18 +171,13 @@ impl Txn<'_> {
         let parsed = Entity::JoinToken(op.id.clone()).to_string().parse();
         let token: Entity = parsed.map_err(|_| invalid(reason::entity_invalid()))?;
         crate::names::check_text(&op.id)?;
-        let tokens = self
-            .state
-            .creations()
-            .filter(|it| it.expires_at_ms.is_some());
+        let tokens = self.state.creations().filter(|it| it.expires_at_ms.is_some());
         for token in Vec::from_iter(tokens.filter_map(|row| row.entity.parse().ok())) {
             self.forget(token);
         }
         if self.state.creation(&token).is_none() {
             self.record_creation(&token, None);
-            let expires_at = self
-                .now()
-                .saturating_add(Duration::from_millis(op.lifetime_ms));
+            let expires_at = self.now().saturating_add(Duration::from_millis(op.lifetime_ms));
             self.edit_creation(&token, |row| row.expires_at_ms = Some(expires_at.unix_ms()));
         }
         Ok(done(0))
@@ -204,11 +199,7 @@ impl Txn<'_> {
         let person = person.filter(|id| self.state.user(*id).is_some());
         let creator = creator.filter(|it| self.state.name_of(it).is_some());
         let creator = creator.filter(|it| !self.state.descends_from(it, entity));
-        self.record_creator(
-            entity,
-            creator.or_else(|| person.map(Entity::User)).as_ref(),
-            person,
-        );
+        self.record_creator(entity, creator.or_else(|| person.map(Entity::User)).as_ref(), person);
     }
 
     fn stated_creator(&self, entity: &Entity) -> Option<(Option<Entity>, Option<UserId>)> {
@@ -234,10 +225,7 @@ impl Txn<'_> {
             Entity::Node(id) => {
                 let node: &Node = state.node(*id)?;
                 let has_key = node.register_method == RegisterMethod::AuthKey;
-                let key = node
-                    .pre_auth_key_id
-                    .filter(|_| has_key)
-                    .map(Entity::AuthKey);
+                let key = node.pre_auth_key_id.filter(|_| has_key).map(Entity::AuthKey);
                 let person = node.user_id.or_else(|| state.person_of(key.as_ref()?));
                 (key, person)
             }
@@ -253,9 +241,7 @@ impl Txn<'_> {
 fn parse_caller(state: &State, name: &str) -> (Option<Entity>, Option<UserId>) {
     match Vec::from_iter(name.split(' ')).as_slice() {
         ["API", "key", prefix, rest @ ..] => (
-            state
-                .api_key_by_prefix(prefix)
-                .map(|it| Entity::ApiKey(it.id)),
+            state.api_key_by_prefix(prefix).map(|it| Entity::ApiKey(it.id)),
             rest.get(2).and_then(|id| id.parse().ok()).map(UserId),
         ),
         ["OAuth", "client", id] | ["federated", "identity", id] => {
@@ -268,11 +254,7 @@ fn parse_caller(state: &State, name: &str) -> (Option<Entity>, Option<UserId>) {
 impl State {
     /// Returns the writes that add the creators and the reservations that an older backup lacks.
     pub fn adopt_older_rows(&self) -> Vec<RowWrite> {
-        let ctx = ApplyContext {
-            index: 0,
-            now: Timestamp::default(),
-            level: 0,
-        };
+        let ctx = ApplyContext { index: 0, now: Timestamp::default(), level: 0 };
         let mut txn = Txn::new(self.clone(), &ctx);
         // Creators come before what they can have created.
         let mut clients = Vec::from_iter(self.oauth_clients());

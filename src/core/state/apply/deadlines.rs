@@ -40,16 +40,11 @@ impl Txn<'_> {
 
     fn go_offline(&mut self, id: NodeId) {
         let stream = self.state.map_stream(id).copied();
-        let ended = stream
-            .and_then(|stream| self.state.map_stream_end(&stream))
-            .map(|end| end.at);
+        let ended = stream.and_then(|stream| self.state.map_stream_end(&stream)).map(|end| end.at);
         self.delete_map_stream(id);
         if let Some(node) = self.state.node(id).cloned() {
             let last_seen = node.last_seen.max(ended);
-            self.put_node(Node {
-                last_seen,
-                ..(*node).clone()
-            });
+            self.put_node(Node { last_seen, ..(*node).clone() });
         }
     }
 
@@ -141,10 +136,8 @@ mod tests {
         net.replica_up(1, 1);
         let user = net.create_user("alice");
         let key = net.auth_key(user);
-        let ephemeral = |device| RegisterNode {
-            ephemeral: true,
-            ..registration(device, device, &key)
-        };
+        let ephemeral =
+            |device| RegisterNode { ephemeral: true, ..registration(device, device, &key) };
         let never_seen = NodeId(done_id(&net.ok(ephemeral(1))));
         let seen = NodeId(done_id(&net.ok(ephemeral(2))));
         let no = net.open(seen, 1, 1);
@@ -164,9 +157,7 @@ mod tests {
         let mut shorter = settings();
         shorter.login_ttl_ms = 1_000;
         net.pass(2_000);
-        net.ok(UpdateSettings {
-            settings: Some(shorter),
-        });
+        net.ok(UpdateSettings { settings: Some(shorter) });
         assert_eq!(net.state.pending_logins().count(), 0);
     }
 
@@ -186,19 +177,15 @@ mod tests {
             let mut machine = [1; 32];
             machine[..8].copy_from_slice(&number.to_be_bytes());
             hydrascale_proto::state::v1::Command {
-                op: Some(hydrascale_proto::state::v1::command::Op::RegisterNode(
-                    RegisterNode {
-                        machine_key: machine.to_vec().into(),
-                        node_key: machine.to_vec().into(),
-                        ephemeral: true,
-                        ..registration(1, 1, &key)
-                    },
-                )),
+                op: Some(hydrascale_proto::state::v1::command::Op::RegisterNode(RegisterNode {
+                    machine_key: machine.to_vec().into(),
+                    node_key: machine.to_vec().into(),
+                    ephemeral: true,
+                    ..registration(1, 1, &key)
+                })),
             }
         });
-        net.ok(hydrascale_proto::state::v1::Batch {
-            commands: commands.collect(),
-        });
+        net.ok(hydrascale_proto::state::v1::Batch { commands: commands.collect() });
         assert_eq!(net.state.node_count(), users);
         net.pass(120_000);
         let applied = net.ok(Tick {});

@@ -60,10 +60,7 @@ pub(super) fn check_services(
     names.extend(named.map(str::to_owned));
     for name in &names {
         let (old, new) = (before.get(name), after.get(name));
-        let is_outside = old
-            .into_iter()
-            .chain(new)
-            .any(|it| !caller.includes(None, &it.tags));
+        let is_outside = old.into_iter().chain(new).any(|it| !caller.includes(None, &it.tags));
         if is_outside && named == Some(name.as_str()) {
             return Err(reason::limit_excludes_service(name, caller.limit_text()));
         }
@@ -84,10 +81,7 @@ pub(super) fn check_services(
     Ok(())
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "few commands name a service"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "few commands name a service")]
 fn named_service(op: &Op) -> Option<&str> {
     match op {
         Op::PutService(op) => Some(&op.definition.as_ref()?.name),

@@ -12,10 +12,7 @@ use crate::rows::{self, Table};
 
 impl Txn<'_> {
     pub(super) fn set_derp_sources(&mut self, op: &SetDerpSources) -> OpResult {
-        let row = DerpSourcesRow {
-            sources: op.sources.clone(),
-            removed_regions: Vec::new(),
-        };
+        let row = DerpSourcesRow { sources: op.sources.clone(), removed_regions: Vec::new() };
         if row == self.state.derp_sources.row {
             return Ok(done(0));
         }
@@ -66,11 +63,7 @@ mod tests {
     fn a_region_with_the_id_of_a_replica_gets_another_id_and_keeps_it() {
         let mut net = Tailnet::new();
         net.replica_up(1, 1);
-        net.ok(sources(&[
-            &relay(900, "900a"),
-            &relay(901, "b"),
-            &relay(10_900, "b"),
-        ]));
+        net.ok(sources(&[&relay(900, "900a"), &relay(901, "b"), &relay(10_900, "b")]));
         let expected = ["900 900a", "901 b", "10900 10900-1", "10901 10901-1"];
         assert_eq!(relays(&net), expected);
         assert_eq!(done_id(&net.replica_up(2, 1)), 902);
@@ -90,11 +83,7 @@ mod tests {
     #[test]
     fn invalid_and_oversized_sources_are_refused() {
         let long = relay(1, &"a".repeat(DERP_SOURCE_BYTES_MAX));
-        for op in [
-            sources(&["1"]),
-            sources(&[&long]),
-            sources(&[""; DERP_SOURCES_MAX + 1]),
-        ] {
+        for op in [sources(&["1"]), sources(&[&long]), sources(&[""; DERP_SOURCES_MAX + 1])] {
             assert_eq!(refusal(&Tailnet::new().apply(op)).0, RefusalCode::Invalid);
         }
     }
@@ -108,16 +97,12 @@ mod tests {
             name: "derp.yaml".into(),
             regions_json: format!("{{{members}}}"),
         };
-        SetDerpSources {
-            sources: members.iter().map(source).collect(),
-        }
+        SetDerpSources { sources: members.iter().map(source).collect() }
     }
 
     fn relays(net: &Tailnet) -> Vec<String> {
         let regions = net.state.derp_map().regions.unwrap().into_values();
         let relays = regions.flat_map(|region| region.nodes);
-        relays
-            .map(|relay| format!("{} {}", relay.region_id, relay.name))
-            .collect()
+        relays.map(|relay| format!("{} {}", relay.region_id, relay.name)).collect()
     }
 }

@@ -22,10 +22,7 @@ impl Txn<'_> {
         let mut challenges = current.to_vec();
         challenges.retain(|other| other.name != op.name || other.value != op.value);
         if challenges.len() == current.len() && !self.state.has_room_for_dns_challenge(id) {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::too_many_dns_challenges(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::too_many_dns_challenges()));
         }
         challenges.push(DnsChallenge {
             name: op.name.clone(),

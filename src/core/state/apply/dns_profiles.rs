@@ -47,10 +47,7 @@ impl Txn<'_> {
 
     fn store_dns_profiles(&mut self, dns_profiles: Vec<DnsProfile>) {
         if dns_profiles != self.state.dns_profiles() {
-            self.put_overrides(OverridesRow {
-                dns_profiles,
-                ..(*self.state.overrides).clone()
-            });
+            self.put_overrides(OverridesRow { dns_profiles, ..(*self.state.overrides).clone() });
             self.change.dns_overrides = true;
             self.state.refresh_references();
         }
@@ -66,10 +63,7 @@ mod tests {
 
     fn put(target: &str, priority: u32) -> PutDnsProfile {
         let servers = |address: &str| {
-            vec![Nameserver {
-                address: address.to_owned(),
-                use_with_exit_node: false,
-            }]
+            vec![Nameserver { address: address.to_owned(), use_with_exit_node: false }]
         };
         let profile = Some(DnsProfile {
             target: target.to_owned(),
@@ -91,10 +85,7 @@ mod tests {
             assert!(net.ok(put(target, priority)).change.dns_overrides);
         }
         net.ok(OverrideDns { set: None });
-        net.ok(OverrideSettings {
-            reset: true,
-            ..Default::default()
-        });
+        net.ok(OverrideSettings { reset: true, ..Default::default() });
         let targets = net.state.dns_profiles().iter().map(|it| &it.target);
         assert!(targets.eq(["tag:c", "tag:a", "tag:b"]));
     }

@@ -78,27 +78,18 @@ impl Txn<'_> {
     pub(super) fn move_webhooks_back(&mut self, to: Timestamp) {
         let webhooks = self.state.webhooks.clone();
         for webhook in webhooks.iter().filter(|it| it.created_at_ms > to.unix_ms()) {
-            self.put_webhook(WebhookRow {
-                created_at_ms: to.unix_ms(),
-                ..webhook.clone()
-            });
+            self.put_webhook(WebhookRow { created_at_ms: to.unix_ms(), ..webhook.clone() });
         }
         let last_warned_ms = to.saturating_add(EXPIRY_WARNING).unix_ms();
         for marks in webhooks.marks.values() {
             if marks.warned_expiry_ms > Some(last_warned_ms) {
-                self.put_marks(NodeMarksRow {
-                    warned_expiry_ms: None,
-                    ..*marks
-                });
+                self.put_marks(NodeMarksRow { warned_expiry_ms: None, ..*marks });
             }
         }
     }
 
     pub(super) fn set_ip_forwarding_off(&mut self, id: NodeId, ip_forwarding_off: bool) {
-        self.put_marks(NodeMarksRow {
-            ip_forwarding_off,
-            ..self.state.webhooks.marks_of(id)
-        });
+        self.put_marks(NodeMarksRow { ip_forwarding_off, ..self.state.webhooks.marks_of(id) });
     }
 
     pub(super) fn delete_marks(&mut self, id: NodeId) {
@@ -111,10 +102,7 @@ impl Txn<'_> {
         let id = NodeId(marks.node_id);
         self.put(rows::webhooks::marks(&marks));
         self.state.webhooks.marks.insert(id, marks);
-        let change = NodeChange {
-            marks: true,
-            ..NodeChange::default()
-        };
+        let change = NodeChange { marks: true, ..NodeChange::default() };
         self.change.node(id, change);
     }
 }
@@ -163,10 +151,7 @@ fn node_events(before: &State, after: &State, id: NodeId, now: Timestamp) -> Vec
     let is_warned = new.warned_expiry_ms.is_some() && new.warned_expiry_ms != old.warned_expiry_ms;
     let kinds = occurred([
         (NodeCreated, !old.exists),
-        (
-            NodeNeedsApproval,
-            !old.awaits_approval && new.awaits_approval,
-        ),
+        (NodeNeedsApproval, !old.awaits_approval && new.awaits_approval),
         (NodeApproved, old.awaits_approval && is_approved),
         (NodeNeedsSignature, !old.is_locked_out && new.is_locked_out),
         (NodeSigned, old.is_locked_out && new.is_signed),
@@ -227,9 +212,5 @@ fn occurred<const N: usize>(kinds: [(EventKind, bool); N]) -> impl Iterator<Item
 }
 
 fn event(kind: EventKind, object_id: u64) -> EventRow {
-    EventRow {
-        kind: kind.into(),
-        object_id,
-        ..EventRow::default()
-    }
+    EventRow { kind: kind.into(), object_id, ..EventRow::default() }
 }

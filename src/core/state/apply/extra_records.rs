@@ -20,10 +20,7 @@ impl Txn<'_> {
         let current = self.state.extra_records();
         let version = current.map_or(0, |extra| extra.version);
         if op.replaces != version {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::dns_records_changed(version),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::dns_records_changed(version)));
         }
         let records = op.records.iter().cloned().map(decode::extra_record);
         let records: Vec<_> = records.collect();
@@ -39,11 +36,8 @@ impl Txn<'_> {
     }
 
     pub(super) fn add_dns_record(&mut self, op: &AddDnsRecord) -> OpResult {
-        let record = DnsRecord {
-            name: op.name.clone(),
-            r#type: op.kind.clone(),
-            value: op.value.clone(),
-        };
+        let record =
+            DnsRecord { name: op.name.clone(), r#type: op.kind.clone(), value: op.value.clone() };
         let mut row = self.extra_records_row();
         if !row.added.contains(&record) {
             row.added.push(record);
@@ -59,10 +53,7 @@ impl Txn<'_> {
             record.name != op.name || op.value.as_ref().is_some_and(|it| *it != record.value)
         });
         if row.added.len() == self.state.added_dns_records().len() {
-            return Err(refuse(
-                RefusalCode::NotFound,
-                reason::dns_record_not_found(),
-            ));
+            return Err(refuse(RefusalCode::NotFound, reason::dns_record_not_found()));
         }
         self.put_extra_records(row);
         Ok(done(0))
@@ -102,20 +93,13 @@ impl Txn<'_> {
     }
 
     fn extra_records_row(&self) -> ExtraRecords {
-        self.state
-            .extra_records
-            .as_deref()
-            .cloned()
-            .unwrap_or_default()
+        self.state.extra_records.as_deref().cloned().unwrap_or_default()
     }
 }
 
 fn check_count(count: usize) -> Result<(), Refusal> {
     if count > EXTRA_RECORDS_MAX {
-        return Err(invalid(reason::too_many_dns_records(
-            count,
-            EXTRA_RECORDS_MAX,
-        )));
+        return Err(invalid(reason::too_many_dns_records(count, EXTRA_RECORDS_MAX)));
     }
     Ok(())
 }
@@ -134,10 +118,7 @@ mod tests {
             kind: "A".to_owned(),
             value: (*value).to_owned(),
         };
-        SetExtraRecords {
-            records: values.iter().map(record).collect(),
-            replaces,
-        }
+        SetExtraRecords { records: values.iter().map(record).collect(), replaces }
     }
 
     #[test]
@@ -146,10 +127,7 @@ mod tests {
         let first = net.ok(set(&["100.64.0.9"], 0));
         assert!(first.change.extra_records);
         assert_eq!(done_id(&first), 1);
-        assert_eq!(
-            refusal(&net.apply(set(&[], 0))).0,
-            RefusalCode::Precondition
-        );
+        assert_eq!(refusal(&net.apply(set(&[], 0))).0, RefusalCode::Precondition);
         let same = net.ok(set(&["100.64.0.9"], 1));
         assert!(same.change.is_empty() && same.writes.is_empty());
         assert_eq!(done_id(&net.ok(set(&["100.64.0.10"], 1))), 2);
@@ -176,18 +154,11 @@ mod tests {
         };
         let name = "wiki.tn.example.org";
         for value in ["100.64.0.1", "100.64.0.2"] {
-            net.ok(AddDnsRecord {
-                name: name.into(),
-                kind: "A".into(),
-                value: value.into(),
-            });
+            net.ok(AddDnsRecord { name: name.into(), kind: "A".into(), value: value.into() });
         }
         net.ok(set(&["100.64.0.2", "100.64.0.3"], 0));
         assert_eq!(counts(&net.state), (2, 2));
-        let delete = DeleteDnsRecords {
-            name: name.into(),
-            value: None,
-        };
+        let delete = DeleteDnsRecords { name: name.into(), value: None };
         net.ok(delete.clone());
         assert_eq!(counts(&net.state), (0, 2));
         let text = "no such DNS record was added; `dns list` shows the source of each record";

@@ -51,18 +51,13 @@ impl Txn<'_> {
             self.delete_api_keys(|key| key.is_session && key.user_id.is_some());
         }
         if let Some(time) = set_time {
-            self.reset_time(&ResetTime {
-                time_ms: time.unix_ms(),
-            })?;
+            self.reset_time(&ResetTime { time_ms: time.unix_ms() })?;
         }
         Ok(done(0))
     }
 
     fn init_further_tailnet(&mut self, entry: &TailnetEntry, first: &State) -> OpResult {
-        let (id, of_first) = (
-            self.state.id(),
-            first.secret_pepper().copied().unwrap_or_default(),
-        );
+        let (id, of_first) = (self.state.id(), first.secret_pepper().copied().unwrap_or_default());
         let material = [&of_first[..], &id.0.to_be_bytes()].concat();
         let pepper = blake3::derive_key("hydrascale pepper of a further tailnet", &material);
         let mut tailnet = Tailnet::new(id, settings_of(entry)?, pepper);

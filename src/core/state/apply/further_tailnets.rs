@@ -39,10 +39,7 @@ impl Txn<'_> {
             it.last_tailnet_id
         })?;
         if self.state.further_tailnets.rows.len() >= TAILNETS_MAX || id > TailnetId::MAX.0 {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::tailnets_too_many(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::tailnets_too_many()));
         }
         let or =
             |text: &str, default: &str| if text.is_empty() { default } else { text }.to_owned();
@@ -78,14 +75,8 @@ impl Txn<'_> {
             put_provider(&mut entry, provider)?;
         }
         if let Some(funnel) = &op.funnel {
-            if let Some(text) = funnel
-                .addresses
-                .iter()
-                .find(|it| it.parse::<IpAddr>().is_err())
-            {
-                return Err(invalid(reason::funnel_address_invalid(format_args!(
-                    "{text:.64}"
-                ))));
+            if let Some(text) = funnel.addresses.iter().find(|it| it.parse::<IpAddr>().is_err()) {
+                return Err(invalid(reason::funnel_address_invalid(format_args!("{text:.64}"))));
             }
             entry.funnel_addresses.clone_from(&funnel.addresses);
         }
@@ -98,9 +89,7 @@ impl Txn<'_> {
             self.remove_tailnet_entry(TailnetId(op.id));
             return Ok(done(op.id));
         }
-        entry
-            .deleted_at_ms
-            .get_or_insert_with(|| self.now().unix_ms());
+        entry.deleted_at_ms.get_or_insert_with(|| self.now().unix_ms());
         self.put_tailnet_entry(entry)
     }
 
@@ -124,9 +113,7 @@ impl Txn<'_> {
 
     fn existing_entry(&self, id: u64) -> Result<TailnetEntry, Refusal> {
         let entry = self.state.further_tailnets.get(TailnetId(id));
-        entry
-            .map(|it| (**it).clone())
-            .ok_or_else(|| tailnet_not_found(TailnetId(id)))
+        entry.map(|it| (**it).clone()).ok_or_else(|| tailnet_not_found(TailnetId(id)))
     }
 
     /// A name starts with a letter, so that it differs from every ID.
@@ -137,10 +124,7 @@ impl Txn<'_> {
             name.ok_or_else(|| invalid(reason::tailnet_name_invalid(format_args!("{text:.64}"))))?;
         let holder = self.state.further_tailnets.find(&name);
         if name == FIRST_TAILNET_NAME || holder.is_some_and(|it| it.id != own_id) {
-            return Err(refuse(
-                RefusalCode::AlreadyExists,
-                reason::tailnet_name_taken(name),
-            ));
+            return Err(refuse(RefusalCode::AlreadyExists, reason::tailnet_name_taken(name)));
         }
         Ok(name)
     }
@@ -149,9 +133,7 @@ impl Txn<'_> {
     /// certificate for the inner one.
     fn free_domain(&self, text: &str) -> Result<String, Refusal> {
         let domain = names::normal_domain(text);
-        let has_labels = domain
-            .split('.')
-            .all(|label| names::chosen_label(label).is_ok());
+        let has_labels = domain.split('.').all(|label| names::chosen_label(label).is_ok());
         if !has_labels || !domain.contains('.') || domain.len() > DOMAIN_BYTES_MAX {
             return Err(invalid(reason::tailnet_domain_invalid(
                 format_args!("{text:.64}"),
@@ -172,9 +154,7 @@ impl Txn<'_> {
 }
 
 fn rename(entry: &mut TailnetEntry, name: String) -> Result<(), Refusal> {
-    entry
-        .former_names
-        .push(std::mem::replace(&mut entry.name, name));
+    entry.former_names.push(std::mem::replace(&mut entry.name, name));
     entry.former_names.retain(|it| *it != entry.name);
     if entry.former_names.len() > FORMER_NAMES_MAX {
         return Err(refuse(
@@ -188,19 +168,12 @@ fn rename(entry: &mut TailnetEntry, name: String) -> Result<(), Refusal> {
 fn set_quotas(entry: &mut TailnetEntry, values: &[QuotaValue]) -> Result<(), Refusal> {
     for value in values {
         let quota = value.quota();
-        let min = if quota == Quota::AuditBytes {
-            AUDIT_BYTES_MIN
-        } else {
-            1
-        };
+        let min = if quota == Quota::AuditBytes { AUDIT_BYTES_MIN } else { 1 };
         if value.max < min {
             return Err(invalid(reason::quota_too_low(quota_name(quota), min)));
         }
         entry.quotas.retain(|it| it.quota() != quota);
-        entry.quotas.push(QuotaValue {
-            quota: quota.into(),
-            max: value.max,
-        });
+        entry.quotas.push(QuotaValue { quota: quota.into(), max: value.max });
     }
     entry.quotas.sort_by_key(|it| it.quota);
     Ok(())
@@ -208,25 +181,15 @@ fn set_quotas(entry: &mut TailnetEntry, values: &[QuotaValue]) -> Result<(), Ref
 
 /// Empty lists would admit every account of the provider.
 fn put_provider(entry: &mut TailnetEntry, provider: &TailnetProvider) -> Result<(), Refusal> {
-    let lists = [
-        &provider.allowed_domains,
-        &provider.allowed_users,
-        &provider.allowed_groups,
-    ];
+    let lists = [&provider.allowed_domains, &provider.allowed_users, &provider.allowed_groups];
     if lists.iter().all(|list| list.is_empty()) {
         return Err(invalid(reason::tailnet_provider_admits_all()));
     }
     let groups = provider.roles.iter().flat_map(|role| &role.groups);
-    let mut texts = lists
-        .into_iter()
-        .flatten()
-        .chain(groups)
-        .chain([&provider.name]);
+    let mut texts = lists.into_iter().flatten().chain(groups).chain([&provider.name]);
     texts.try_for_each(|text| names::check_text(text))?;
     entry.providers.retain(|it| it.name != provider.name);
     entry.providers.push(provider.clone());
-    entry
-        .providers
-        .sort_by(|one, other| one.name.cmp(&other.name));
+    entry.providers.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(())
 }

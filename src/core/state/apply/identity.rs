@@ -103,10 +103,7 @@ mod tests {
     fn the_first_token_key_stays_until_it_is_retired() {
         let mut net = Tailnet::new();
         let init = |jwk: &str| InitTokenKey {
-            key: Some(TokenKey {
-                public_jwk: jwk.into(),
-                ..TokenKey::default()
-            }),
+            key: Some(TokenKey { public_jwk: jwk.into(), ..TokenKey::default() }),
         };
         net.ok(init("first"));
         assert!(net.ok(init("late")).writes.is_empty());
@@ -122,12 +119,7 @@ mod tests {
         let (kind, name, json) = (kind.into(), name.into(), json.into());
         SetNodeAttributes {
             node_id: 1,
-            updates: vec![Attribute {
-                kind,
-                name,
-                json,
-                expires_at_ms: None,
-            }],
+            updates: vec![Attribute { kind, name, json, expires_at_ms: None }],
         }
     }
 }

@@ -42,9 +42,7 @@ impl Txn<'_> {
         if let Some(origin) = &step.origin {
             names::check_text(&origin.name)?;
             self.put(rows::origin(origin));
-            self.state
-                .origins
-                .insert(origin.name.clone(), origin.clone());
+            self.state.origins.insert(origin.name.clone(), origin.clone());
         }
         Ok(())
     }
@@ -84,12 +82,7 @@ impl Txn<'_> {
     }
 
     fn import_user(&mut self, user: User) -> OpResult {
-        check_texts([
-            &user.name,
-            &user.display_name,
-            &user.email,
-            &user.picture_url,
-        ])?;
+        check_texts([&user.name, &user.display_name, &user.email, &user.picture_url])?;
         let rival = match (user.provider.as_str(), user.provider_id.len()) {
             ("", 0) if !user.name.is_empty() => {
                 let mut named = self.state.users_by_name(&user.name);
@@ -126,12 +119,8 @@ impl Txn<'_> {
             // Gaps may be addresses of deleted nodes, which the policy still names.
             self.with_tailnet(|it| {
                 let (v4, v6) = (it.settings.ipv4_prefix, it.settings.ipv6_prefix);
-                let ipv4 = node
-                    .ipv4
-                    .filter(|ip| v4.is_some_and(|net| net.contains(ip)));
-                let ipv6 = node
-                    .ipv6
-                    .filter(|ip| v6.is_some_and(|net| net.contains(ip)));
+                let ipv4 = node.ipv4.filter(|ip| v4.is_some_and(|net| net.contains(ip)));
+                let ipv6 = node.ipv6.filter(|ip| v6.is_some_and(|net| net.contains(ip)));
                 (it.last_ipv4, it.last_ipv6) = (it.last_ipv4.max(ipv4), it.last_ipv6.max(ipv6));
             })?;
         }
@@ -175,12 +164,7 @@ impl Txn<'_> {
     }
 
     fn import_pre_auth_key(&mut self, mut key: PreAuthKey) -> OpResult {
-        check_texts([
-            &key.prefix,
-            &key.imported_hash,
-            &key.description,
-            &key.creator,
-        ])?;
+        check_texts([&key.prefix, &key.imported_hash, &key.description, &key.creator])?;
         check_tags(&key.tags)?;
         let user = key.user_id.map(|id| self.existing_user(id)).transpose()?;
         if user.is_none() && !key.is_tagged() {
@@ -204,12 +188,7 @@ impl Txn<'_> {
     }
 
     fn import_api_key(&mut self, mut key: ApiKey) -> OpResult {
-        check_texts([
-            &key.prefix,
-            &key.imported_hash,
-            &key.description,
-            &key.creator,
-        ])?;
+        check_texts([&key.prefix, &key.imported_hash, &key.description, &key.creator])?;
         match self.state.api_key_by_prefix(&key.prefix) {
             None => self.claim_id(key.id, |it| &mut it.last_api_key_id)?,
             Some(old) if old.id == key.id => key.expired_on_request |= old.expired_on_request,
@@ -249,27 +228,18 @@ impl Txn<'_> {
 
     fn import_noise_key(&mut self, noise_private_key: Bytes) -> OpResult {
         if self.state.noise_key_dependent().is_some() || !self.state.is_first() {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::import_noise_key_in_use(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::import_noise_key_in_use()));
         }
         let stored = self.state.noise_private_key().unwrap_or_default();
         let replaces_digest = blake3::hash(stored).as_bytes().to_vec().into();
-        self.reseal_noise_key(&v1::ResealNoiseKey {
-            noise_private_key,
-            replaces_digest,
-        })
+        self.reseal_noise_key(&v1::ResealNoiseKey { noise_private_key, replaces_digest })
     }
 
     /// Advances a counter to the ID of a new row.
     fn claim_id(&mut self, id: u64, counter: fn(&mut Tailnet) -> &mut u64) -> Result<(), Refusal> {
         let last = self.with_tailnet(|tailnet| std::mem::replace(counter(tailnet), id))?;
         if id <= last || id > IMPORTED_ID_MAX {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::import_id_not_allowed(id),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::import_id_not_allowed(id)));
         }
         Ok(())
     }

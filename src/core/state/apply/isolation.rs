@@ -12,11 +12,8 @@ impl Txn<'_> {
     /// Runs an operation. It is refused if it has taken the key of a node of another tailnet or an
     /// ID outside the tailnet's range, or has raised a usage above its quota.
     pub(super) fn dispatch_in_bounds(&mut self, op: &Op, position: u32) -> OpResult {
-        let is_alone = self.state.is_first()
-            && self
-                .state
-                .tailnet()
-                .is_none_or(|it| it.last_tailnet_id == 0);
+        let is_alone =
+            self.state.is_first() && self.state.tailnet().is_none_or(|it| it.last_tailnet_id == 0);
         if is_alone && !matches!(inner(op), Op::CreateTailnet(_)) {
             return self.dispatch(op, position);
         }
@@ -29,10 +26,7 @@ impl Txn<'_> {
         }
         let (last, ids) = (self.state.last_ids(), self.state.id().object_ids());
         if last.node.max(last.user) >= ids.end {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::object_ids_exhausted(ids.end),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::object_ids_exhausted(ids.end)));
         }
         // An owner must be able to sign in and delete keys. Sessions have a limit for each user.
         if matches!(inner(op), Op::RedeemCliLogin(_)) {
@@ -40,15 +34,9 @@ impl Txn<'_> {
         }
         for ((quota, name, _), before) in QUOTAS.into_iter().zip(before) {
             let usage = self.state.usage(quota);
-            if let Some(max) = self
-                .state
-                .quota(quota)
-                .filter(|max| usage > before.max(Some(*max)))
+            if let Some(max) = self.state.quota(quota).filter(|max| usage > before.max(Some(*max)))
             {
-                return Err(refuse(
-                    RefusalCode::Precondition,
-                    reason::quota_exceeded(name, max),
-                ));
+                return Err(refuse(RefusalCode::Precondition, reason::quota_exceeded(name, max)));
             }
         }
         Ok(done)
@@ -60,11 +48,7 @@ fn inner(op: &Op) -> &Op {
     let Op::Audited(audited) = op else {
         return op;
     };
-    audited
-        .command
-        .as_ref()
-        .and_then(|it| it.op.as_ref())
-        .map_or(op, inner)
+    audited.command.as_ref().and_then(|it| it.op.as_ref()).map_or(op, inner)
 }
 
 /// Refuses the operations that a further tailnet cannot have: those of the cluster, and logins while

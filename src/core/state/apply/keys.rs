@@ -41,10 +41,9 @@ impl Txn<'_> {
             return Err(forbidden(reason::limit_keeps_approval()));
         }
         let (expires_at, tolerance) = match op.lifetime_ms {
-            Some(ms) => (
-                Some(self.now().saturating_add(Duration::from_millis(ms))),
-                Duration::ZERO,
-            ),
+            Some(ms) => {
+                (Some(self.now().saturating_add(Duration::from_millis(ms))), Duration::ZERO)
+            }
             None => (timestamp(op.expires_at_ms), CLOCK_TOLERANCE),
         };
         if let Some(at) = expires_at {
@@ -87,11 +86,7 @@ impl Txn<'_> {
         self.touch(|| Entity::AuthKey(key.id));
         let now = self.now();
         if op.revoke && !key.revoked {
-            self.put_pre_auth_key(PreAuthKey {
-                revoked: true,
-                revoked_at: Some(now),
-                ..key
-            });
+            self.put_pre_auth_key(PreAuthKey { revoked: true, revoked_at: Some(now), ..key });
         } else if !op.revoke && !key.expired_on_request {
             self.put_pre_auth_key(PreAuthKey {
                 expires_at: key.expires_at.map(|at| at.min(now)),
@@ -111,10 +106,7 @@ impl Txn<'_> {
                 && !Authority::creator_covers(&self.state, &key)
             {
                 // It fails only for a key that does not exist.
-                let _ = self.expire_pre_auth_key(&ExpirePreAuthKey {
-                    key_id,
-                    revoke: true,
-                });
+                let _ = self.expire_pre_auth_key(&ExpirePreAuthKey { key_id, revoke: true });
             }
         }
         self.caller = caller;
@@ -144,15 +136,9 @@ impl Txn<'_> {
         let max = self.settings()?.max_lifetimes;
         let interface = self.caller.as_ref().map(|it| it.interface);
         let session = self.caller_key().filter(|key| key.is_session);
-        let interfaces = interface
-            .into_iter()
-            .chain(session.map(|_| Interface::Console));
-        let limits = interfaces
-            .filter_map(|it| max.of_interface(it))
-            .chain(max.of_kind(kind));
-        limits
-            .min()
-            .map_or(Ok(()), |limit| self.check_limit(limit, expires_at))
+        let interfaces = interface.into_iter().chain(session.map(|_| Interface::Console));
+        let limits = interfaces.filter_map(|it| max.of_interface(it)).chain(max.of_kind(kind));
+        limits.min().map_or(Ok(()), |limit| self.check_limit(limit, expires_at))
     }
 
     fn check_limit(
@@ -163,10 +149,7 @@ impl Txn<'_> {
         if expires_at.is_none_or(|at| at > self.now().saturating_add(max))
             && !is_planted(Bug::LifetimeNotLimited)
         {
-            return Err(invalid(reason::lifetime_too_long(
-                lifetime_text(max),
-                source,
-            )));
+            return Err(invalid(reason::lifetime_too_long(lifetime_text(max), source)));
         }
         Ok(())
     }
@@ -259,41 +242,26 @@ impl Txn<'_> {
     pub(super) fn record_api_key_uses(&mut self, op: &RecordApiKeyUses) -> OpResult {
         for id in &op.key_ids {
             if let Ok(key) = self.existing_api_key(*id) {
-                self.put_api_key(ApiKey {
-                    last_used_at: Some(self.now()),
-                    ..key
-                });
+                self.put_api_key(ApiKey { last_used_at: Some(self.now()), ..key });
             }
         }
         Ok(done(0))
     }
 
     pub(super) fn delete_api_keys(&mut self, is_due: impl Fn(&ApiKey) -> bool) {
-        for key in self
-            .state
-            .api_keys
-            .clone()
-            .values()
-            .filter(|key| is_due(key))
-        {
+        for key in self.state.api_keys.clone().values().filter(|key| is_due(key)) {
             self.delete_api_key_row(key.id);
         }
     }
 
     fn existing_pre_auth_key(&self, id: u64) -> Result<PreAuthKey, Refusal> {
         let missing = || refuse(RefusalCode::NotFound, reason::auth_key_not_found(id));
-        self.state
-            .pre_auth_key(id)
-            .map(|key| (**key).clone())
-            .ok_or_else(missing)
+        self.state.pre_auth_key(id).map(|key| (**key).clone()).ok_or_else(missing)
     }
 
     fn existing_api_key(&self, id: u64) -> Result<ApiKey, Refusal> {
         let missing = || refuse(RefusalCode::NotFound, reason::api_key_not_found(id));
-        self.state
-            .api_key(id)
-            .map(|key| (**key).clone())
-            .ok_or_else(missing)
+        self.state.api_key(id).map(|key| (**key).clone()).ok_or_else(missing)
     }
 }
 
@@ -301,8 +269,7 @@ pub(super) fn checked_secret(prefix: &str, hash: &[u8]) -> Result<[u8; 32], Refu
     if !is_hex(prefix, PREFIX_DIGITS) {
         return Err(invalid(reason::key_prefix_invalid()));
     }
-    hash.try_into()
-        .map_err(|_| invalid(reason::key_hash_invalid(prefix, hash.len())))
+    hash.try_into().map_err(|_| invalid(reason::key_hash_invalid(prefix, hash.len())))
 }
 
 pub(super) fn prefix_taken(prefix: &str) -> Refusal {
@@ -326,56 +293,31 @@ mod tests {
     #[test]
     fn bad_pre_auth_keys_are_refused_and_named() {
         let mut net = Tailnet::new();
-        net.ok(CreatePreAuthKey {
-            prefix: "ffffffffffff".into(),
-            ..command()
-        });
+        net.ok(CreatePreAuthKey { prefix: "ffffffffffff".into(), ..command() });
         let cases = [
+            (CreatePreAuthKey { user_id: Some(9), ..command() }, RefusalCode::NotFound, "no id 9"),
             (
-                CreatePreAuthKey {
-                    user_id: Some(9),
-                    ..command()
-                },
-                RefusalCode::NotFound,
-                "no id 9",
-            ),
-            (
-                CreatePreAuthKey {
-                    tags: vec![],
-                    ..command()
-                },
+                CreatePreAuthKey { tags: vec![], ..command() },
                 RefusalCode::Invalid,
                 "tagged or owned",
             ),
             (
-                CreatePreAuthKey {
-                    tags: vec!["web".into()],
-                    ..command()
-                },
+                CreatePreAuthKey { tags: vec!["web".into()], ..command() },
                 RefusalCode::Invalid,
                 "must start with the string 'tag:'",
             ),
             (
-                CreatePreAuthKey {
-                    prefix: "xyz".into(),
-                    ..command()
-                },
+                CreatePreAuthKey { prefix: "xyz".into(), ..command() },
                 RefusalCode::Invalid,
                 "12 hex",
             ),
             (
-                CreatePreAuthKey {
-                    secret_hash: vec![1; 31].into(),
-                    ..command()
-                },
+                CreatePreAuthKey { secret_hash: vec![1; 31].into(), ..command() },
                 RefusalCode::Invalid,
                 "31 bytes",
             ),
             (
-                CreatePreAuthKey {
-                    prefix: "ffffffffffff".into(),
-                    ..command()
-                },
+                CreatePreAuthKey { prefix: "ffffffffffff".into(), ..command() },
                 RefusalCode::AlreadyExists,
                 "ffffffffffff",
             ),
@@ -390,25 +332,12 @@ mod tests {
     #[test]
     fn expiring_twice_keeps_the_first_time_and_writes_nothing() {
         let mut net = Tailnet::new();
-        net.ok(CreatePreAuthKey {
-            expires_at_ms: Some(i64::MAX),
-            ..command()
-        });
-        net.ok(ExpirePreAuthKey {
-            key_id: 1,
-            revoke: false,
-        });
+        net.ok(CreatePreAuthKey { expires_at_ms: Some(i64::MAX), ..command() });
+        net.ok(ExpirePreAuthKey { key_id: 1, revoke: false });
         let ended = net.state.pre_auth_key(1).unwrap().expires_at;
         assert_eq!(ended, Some(net.now));
         net.pass(1_000);
-        assert!(
-            net.ok(ExpirePreAuthKey {
-                key_id: 1,
-                revoke: false
-            })
-            .writes
-            .is_empty()
-        );
+        assert!(net.ok(ExpirePreAuthKey { key_id: 1, revoke: false }).writes.is_empty());
         assert_eq!(net.state.pre_auth_key(1).unwrap().expires_at, ended);
     }
 
@@ -416,10 +345,7 @@ mod tests {
     fn a_revoked_key_is_marked_and_a_deleted_one_is_gone_for_good() {
         let mut net = Tailnet::new();
         net.ok(command());
-        net.ok(ExpirePreAuthKey {
-            key_id: 1,
-            revoke: true,
-        });
+        net.ok(ExpirePreAuthKey { key_id: 1, revoke: true });
         assert!(net.state.pre_auth_key(1).unwrap().revoked);
         net.ok(DeletePreAuthKey { key_id: 1 });
         assert!(net.state.pre_auth_key_by_prefix("0123456789ab").is_none());
@@ -438,19 +364,11 @@ mod tests {
             ..Default::default()
         };
         net.ok(create.clone());
-        assert!(
-            !net.state
-                .api_key_by_prefix("0123456789ab")
-                .unwrap()
-                .is_expired(net.now)
-        );
+        assert!(!net.state.api_key_by_prefix("0123456789ab").unwrap().is_expired(net.now));
         assert_eq!(refusal(&net.apply(create)).0, RefusalCode::AlreadyExists);
         net.ok(ExpireApiKey { key_id: 1 });
         assert!(net.state.api_key(1).unwrap().is_expired(net.now));
         net.ok(DeleteApiKey { key_id: 1 });
-        assert_eq!(
-            refusal(&net.apply(ExpireApiKey { key_id: 1 })).0,
-            RefusalCode::NotFound
-        );
+        assert_eq!(refusal(&net.apply(ExpireApiKey { key_id: 1 })).0, RefusalCode::NotFound);
     }
 }

@@ -26,8 +26,7 @@ impl Txn<'_> {
         let first_free = |base: &str| {
             let free = self.state.index.label_numbers.lowest_free(base);
             let own = own.and_then(names::split_number);
-            own.filter(|(own, _)| *own == base)
-                .map_or(free, |(_, number)| free.min(number))
+            own.filter(|(own, _)| *own == base).map_or(free, |(_, number)| free.min(number))
         };
         let base = names::label_of(names::label_source(hostname, device_model));
         names::free_label(&base, first_free, is_taken)
@@ -36,11 +35,7 @@ impl Txn<'_> {
     /// Replaces the host name of a node unless the new one is empty, and the label if it was
     /// derived: a label that an administrator chose stays.
     pub(super) fn replace_hostname(&self, node: &mut Node, hostname: String, device_model: &str) {
-        let hostname = if hostname.is_empty() {
-            node.hostname.clone()
-        } else {
-            hostname
-        };
+        let hostname = if hostname.is_empty() { node.hostname.clone() } else { hostname };
         let old = names::label_source(&node.hostname, &node.hostinfo.device_model);
         // The label of an imported node was derived from the host name.
         let is_derived = [old, node.hostname.as_str()]
@@ -143,10 +138,7 @@ mod tests {
     fn a_device_cannot_take_the_name_of_a_published_record() {
         let (mut net, key) = tailnet();
         let labels = vec!["wiki".to_owned()];
-        net.ok(ReserveNames {
-            labels,
-            ..Default::default()
-        });
+        net.ok(ReserveNames { labels, ..Default::default() });
         let label = register(&mut net, &key, 1, 1, r#"{"Hostname":"wiki"}"#);
         assert_eq!(label, "wiki-1");
     }
@@ -157,10 +149,7 @@ mod tests {
         let node_id = net.add_node(1).0;
         let rename = |name: &str| op::rename_node(node_id, name);
         let labels = vec!["wiki".to_owned()];
-        net.ok(ReserveNames {
-            labels,
-            ..Default::default()
-        });
+        net.ok(ReserveNames { labels, ..Default::default() });
         for name in ["localhost", "WPAD", "10", "wiki"] {
             let (code, message) = refusal(&net.apply(rename(name)));
             assert_eq!(code, RefusalCode::Invalid);
@@ -172,17 +161,10 @@ mod tests {
     fn a_phone_that_was_imported_as_localhost_is_renamed_by_its_first_report() {
         let (mut net, key) = tailnet();
         register(&mut net, &key, 1, 1, PHONE);
-        let ctx = ApplyContext {
-            index: 0,
-            now: net.now,
-            level: 0,
-        };
+        let ctx = ApplyContext { index: 0, now: net.now, level: 0 };
         let mut txn = Txn::new(net.state.clone(), &ctx);
         let node = txn.existing_node(NodeId(1)).unwrap();
-        txn.put_node(Node {
-            given_name: "localhost".to_owned(),
-            ..node
-        });
+        txn.put_node(Node { given_name: "localhost".to_owned(), ..node });
         net.state = txn.finish().0;
         net.ok(op::report_hostinfo(1, &PHONE.replace("android", "Android")));
         assert_eq!(label(&net, 1), "fairphone-5");

@@ -25,8 +25,7 @@ impl Txn<'_> {
         let advertised = BTreeSet::from_iter(node.hostinfo.routable_ips.iter().copied());
         let old = node.learned.take().unwrap_or_default();
         let has_ended = |route: &IpNet| withdrawn.contains(route) || !advertised.contains(route);
-        node.approved_routes
-            .retain(|route| !(old.routes.contains(route) && has_ended(route)));
+        node.approved_routes.retain(|route| !(old.routes.contains(route) && has_ended(route)));
         let domains = BTreeSet::from_iter(op.domains.iter().take(LEARNED_DOMAINS_MAX).cloned());
         let has_lost_domain = !old.domains.is_subset(&domains);
         let removed_at = has_lost_domain.then(|| self.now());

@@ -43,11 +43,7 @@ impl Txn<'_> {
 
     pub(super) fn confirm_secret(&mut self, op: &ConfirmSecret) -> OpResult {
         let entity = self.known_credential(&op.credential)?;
-        if !self
-            .state
-            .exposed_secrets(self.now())
-            .any(|it| it.0 == entity)
-        {
+        if !self.state.exposed_secrets(self.now()).any(|it| it.0 == entity) {
             let reason = reason::secret_not_exposed(&entity);
             return Err(refuse(RefusalCode::Precondition, reason));
         }
@@ -64,10 +60,7 @@ impl Txn<'_> {
         let entity = entity.ok_or_else(|| invalid(reason::entity_invalid()))?;
         match self.state.creation(&entity) {
             Some(_) => Ok(entity),
-            None => Err(refuse(
-                RefusalCode::NotFound,
-                reason::credential_not_found(entity.kind()),
-            )),
+            None => Err(refuse(RefusalCode::NotFound, reason::credential_not_found(entity.kind()))),
         }
     }
 
@@ -84,9 +77,7 @@ impl Txn<'_> {
         let mut ended = Vec::new();
         for leftover in leftovers {
             let entity = leftover.entity;
-            let is_covered = leftover
-                .through
-                .is_some_and(|client| kept.contains(&client));
+            let is_covered = leftover.through.is_some_and(|client| kept.contains(&client));
             let has_choice = !leftover.is_personal && self.state.is_active(&entity, self.now());
             let is_named = op.end.contains(&entity.to_string());
             match is_kept(op, &entity, self.state.kind_of_leftover(&entity)) {
@@ -122,9 +113,7 @@ impl Txn<'_> {
                 && !Entity::KINDS.contains(&text.as_str())
                 && !known.contains_key(text)
             {
-                return Err(invalid(reason::leftover_unknown(format_args!(
-                    "{text:.24}"
-                ))));
+                return Err(invalid(reason::leftover_unknown(format_args!("{text:.24}"))));
             }
         }
         let is_wrong = |text: &&String| ended.contains(text) || known.get(*text) == Some(&true);
@@ -136,18 +125,13 @@ impl Txn<'_> {
 
     fn hand_over(&mut self, entity: &Entity, successor: Option<u64>) {
         self.touch(|| entity.clone());
-        self.edit_creation(entity, |row| {
-            (row.person_id, row.handed_over) = (successor, true)
-        });
+        self.edit_creation(entity, |row| (row.person_id, row.handed_over) = (successor, true));
         // The user of a tagged key is its creator, with whom it would stop.
         if let Entity::AuthKey(id) = entity
             && let Some(key) = self.state.pre_auth_key(*id).filter(|it| it.is_tagged())
         {
             let key = PreAuthKey::clone(key);
-            self.put_pre_auth_key(PreAuthKey {
-                user_id: None,
-                ..key
-            });
+            self.put_pre_auth_key(PreAuthKey { user_id: None, ..key });
         }
     }
 
@@ -159,10 +143,9 @@ impl Txn<'_> {
         self.touch(|| entity.clone());
         let ended = match entity.clone() {
             Entity::ApiKey(key_id) => self.expire_api_key(&ExpireApiKey { key_id }),
-            Entity::AuthKey(key_id) => self.expire_pre_auth_key(&ExpirePreAuthKey {
-                key_id,
-                revoke: true,
-            }),
+            Entity::AuthKey(key_id) => {
+                self.expire_pre_auth_key(&ExpirePreAuthKey { key_id, revoke: true })
+            }
             Entity::Client(id) => self.delete_oauth_client(&DeleteOauthClient { id }),
             Entity::Webhook(id) => self.delete_webhook(&DeleteWebhook { id }),
             Entity::JoinToken(_) => {
@@ -197,11 +180,9 @@ impl Txn<'_> {
                 routes: Vec::new(),
                 keep: None,
             }),
-            Approval::Host(name) => self.decide_service_host(&DecideServiceHost {
-                name,
-                node_id,
-                approved: None,
-            }),
+            Approval::Host(name) => {
+                self.decide_service_host(&DecideServiceHost { name, node_id, approved: None })
+            }
         }
     }
 }

@@ -131,9 +131,7 @@ impl Txn<'_> {
     fn absorb(&mut self, user: &mut User, holder: &User) -> Result<(), Refusal> {
         for node in Vec::from_iter(self.state.nodes_by_user(holder.id).cloned()) {
             // The client now uses the keys of the later login.
-            let former = self
-                .state
-                .node_by_machine_and_user(node.machine_key, Some(user.id));
+            let former = self.state.node_by_machine_and_user(node.machine_key, Some(user.id));
             if let Some(node_id) = former.map(|it| it.id.0) {
                 self.delete_node(&DeleteNode { node_id })?;
             }
@@ -149,10 +147,7 @@ impl Txn<'_> {
             user.email.clone_from(&holder.email);
         }
         // Without its account, the deletion leaves the account's SCIM login.
-        self.put_user_row(User {
-            provider_id: String::new(),
-            ..holder.clone()
-        });
+        self.put_user_row(User { provider_id: String::new(), ..holder.clone() });
         let user_id = holder.id.0;
         self.destroy_user(&DestroyUser { user_id }).map(drop)
     }
@@ -180,11 +175,7 @@ mod tests {
 
     fn link(user_id: u64, provider_id: &str, issuer: &str) -> LinkUsers {
         let (provider_id, issuer) = (provider_id.to_owned(), issuer.to_owned());
-        let links = vec![UserLink {
-            user_id,
-            provider_id,
-            issuer,
-        }];
+        let links = vec![UserLink { user_id, provider_id, issuer }];
         LinkUsers { links }
     }
 
@@ -193,10 +184,7 @@ mod tests {
         let mut net = Tailnet::builder().build();
         let ann = login(&mut net, OLD, "ann", "ann@example.com");
         net.ok(link(ann, "", NEW));
-        assert_ne!(
-            login(&mut net, "https://other.example", "a", "ann@example.com"),
-            ann
-        );
+        assert_ne!(login(&mut net, "https://other.example", "a", "ann@example.com"), ann);
         assert_ne!(login(&mut net, NEW, "ann", ""), ann);
         assert_eq!(login(&mut net, NEW, "a.smith", "Ann@example.com"), ann);
         assert_ne!(login(&mut net, NEW, "second", "ann@example.com"), ann);
@@ -207,13 +195,8 @@ mod tests {
     fn a_user_made_beforehand_gets_the_nodes_of_the_nameless_one() {
         let mut net = Tailnet::builder().user("ann").user("bob").nodes(1).build();
         let nameless = login(&mut net, NEW, "ann", "ann@example.com");
-        net.ok(MoveNode {
-            node_id: 1,
-            user_id: nameless,
-        });
-        let namesake = net
-            .state
-            .namesake(net.state.user(UserId(nameless)).unwrap());
+        net.ok(MoveNode { node_id: 1, user_id: nameless });
+        let namesake = net.state.namesake(net.state.user(UserId(nameless)).unwrap());
         assert_eq!(namesake.unwrap().name, "ann");
         net.ok(link(1, &format!("{NEW}/ann"), ""));
         assert!(net.state.user(UserId(nameless)).is_none());
@@ -226,20 +209,13 @@ mod tests {
     fn a_link_ends_no_suspension() {
         let mut net = Tailnet::builder().user("bob").build();
         let ann = login(&mut net, OLD, "ann", "ann@example.com");
-        net.ok(SetUserSuspended {
-            user_id: ann,
-            by: SuspendedBy::Scim.into(),
-            suspended: true,
-        });
+        net.ok(SetUserSuspended { user_id: ann, by: SuspendedBy::Scim.into(), suspended: true });
         net.ok(link(ann, "", NEW));
         let user = net.state.user(UserId(ann)).unwrap();
         assert!(user.suspended_by.contains(&SuspendedBy::Admin));
         let eve = login(&mut net, NEW, "eve", "");
         net.ok(op::suspend(eve, true));
-        let (bob, link) = (
-            net.state.user(UserId(1)).unwrap(),
-            link(1, &format!("{NEW}/eve"), ""),
-        );
+        let (bob, link) = (net.state.user(UserId(1)).unwrap(), link(1, &format!("{NEW}/eve"), ""));
         assert!(net.state.check_link(bob, &link.links[0]).is_err());
     }
 
@@ -250,10 +226,7 @@ mod tests {
             let ann = login(&mut net, OLD, "ann", "ann@example.com");
             net.ok(op::api_key(1, Some(ann), &[]));
             net.ok(auth_key("personal", ann));
-            net.ok(CreatePreAuthKey {
-                tags: op::owned(&["tag:ci"]),
-                ..auth_key("tagged", ann)
-            });
+            net.ok(CreatePreAuthKey { tags: op::owned(&["tag:ci"]), ..auth_key("tagged", ann) });
             assert_eq!(net.state.keys_acting_as(UserId(ann), net.now).len(), 2);
             net.ok(link(ann, &account, issuer));
             assert_eq!(login(&mut net, NEW, "ann", "ann@example.com"), ann);

@@ -158,10 +158,7 @@ impl Txn<'_> {
     fn put_signature(&mut self, id: NodeId, signature: Option<KeySignature>) {
         let differs = self.alter_node_lock(id, |values| values.signature = signature.map(Arc::new));
         if differs && self.state.lock.enabled().is_some() {
-            let change = NodeChange {
-                full: true,
-                ..NodeChange::default()
-            };
+            let change = NodeChange { full: true, ..NodeChange::default() };
             self.change.node(id, change);
         }
     }

@@ -20,10 +20,7 @@ const MAX_LOGINS_PER_MACHINE: usize = 4;
 
 impl Txn<'_> {
     pub(super) fn start_login(&mut self, op: &StartLogin) -> OpResult {
-        let auth_id: AuthId = op
-            .auth_id
-            .parse()
-            .map_err(|_| invalid(reason::auth_id_invalid()))?;
+        let auth_id: AuthId = op.auth_id.parse().map_err(|_| invalid(reason::auth_id_invalid()))?;
         let (machine_key, node_key, capver) = read_keys(&op.machine_key, &op.node_key, op.capver)?;
         let holder = self.state.node_by_node_key(&node_key);
         if holder.is_some_and(|node| node.machine_key != machine_key) {
@@ -53,10 +50,7 @@ impl Txn<'_> {
     pub(super) fn check_auth_id_is_free(&self, auth_id: &str) -> Result<(), Refusal> {
         let state = &self.state;
         if state.pending_login(auth_id).is_some() || state.ssh_check(auth_id).is_some() {
-            return Err(refuse(
-                RefusalCode::AlreadyExists,
-                reason::login_exists(auth_id),
-            ));
+            return Err(refuse(RefusalCode::AlreadyExists, reason::login_exists(auth_id)));
         }
         Ok(())
     }
@@ -80,10 +74,7 @@ impl Txn<'_> {
         let login = self.existing_login(&op.auth_id)?;
         let user = self.existing_user(UserId(op.user_id))?;
         if login.rejected {
-            return Err(refuse(
-                RefusalCode::LoginRejected,
-                reason::login_rejected(&op.auth_id),
-            ));
+            return Err(refuse(RefusalCode::LoginRejected, reason::login_rejected(&op.auth_id)));
         }
         if let Some(node) = login.approved_node {
             return Err(refuse(
@@ -95,10 +86,7 @@ impl Txn<'_> {
             return Err(invalid(reason::login_expiry_in_past()));
         }
         let node = self.admit_login(&login, user.id, op)?;
-        self.put_login(PendingLogin {
-            approved_node: Some(node),
-            ..login
-        });
+        self.put_login(PendingLogin { approved_node: Some(node), ..login });
         Ok(done(node.0))
     }
 
@@ -137,10 +125,7 @@ impl Txn<'_> {
             ));
         }
         if !login.rejected {
-            self.put_login(PendingLogin {
-                rejected: true,
-                ..login
-            });
+            self.put_login(PendingLogin { rejected: true, ..login });
         }
         Ok(done(0))
     }
@@ -150,11 +135,7 @@ impl Txn<'_> {
     pub(super) fn logout_node(&mut self, op: &LogoutNode) -> OpResult {
         let (machine_key, node_key, _) = read_keys(&op.machine_key, &op.node_key, 0)?;
         let missing = || refuse(RefusalCode::NotFound, reason::node_logged_out());
-        let node = self
-            .state
-            .node_by_node_key(&node_key)
-            .ok_or_else(missing)?
-            .clone();
+        let node = self.state.node_by_node_key(&node_key).ok_or_else(missing)?.clone();
         if node.machine_key != machine_key {
             return Err(machine_mismatch());
         }
@@ -175,10 +156,7 @@ impl Txn<'_> {
 
     fn existing_login(&self, auth_id: &str) -> Result<PendingLogin, Refusal> {
         let missing = || no_such_login(auth_id);
-        self.state
-            .pending_login(auth_id)
-            .map(|login| (**login).clone())
-            .ok_or_else(missing)
+        self.state.pending_login(auth_id).map(|login| (**login).clone()).ok_or_else(missing)
     }
 }
 

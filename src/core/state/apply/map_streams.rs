@@ -27,15 +27,9 @@ impl Txn<'_> {
             .newer_stream_elsewhere(node_id, id, op.known)
             .is_some_and(|stream| self.state.is_stream_open(&stream))
         {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::map_stream_outdated(node_id),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::map_stream_outdated(node_id)));
         }
-        let no = MapStreamNo {
-            index: self.ctx.index,
-            position,
-        };
+        let no = MapStreamNo { index: self.ctx.index, position };
         let previous = self.state.map_stream(node_id);
         let replaces_open = previous.is_some_and(|stream| self.state.is_stream_open(stream));
         let processes = previous.map(|stream| stream.processes).unwrap_or_default();
@@ -48,10 +42,7 @@ impl Txn<'_> {
             closed_at: None,
             processes: processes.after(op.process, replaces_open, self.now()),
         });
-        Ok(Done {
-            id: node_id.0,
-            stream_no: Some(no.into()),
-        })
+        Ok(Done { id: node_id.0, stream_no: Some(no.into()) })
     }
 
     /// Returns the map stream that the node opened on another replica after `known`, the newest one
@@ -73,10 +64,7 @@ impl Txn<'_> {
         let no = MapStreamNo::from(op.stream_no.unwrap_or_default());
         let stream = self.state.map_stream(NodeId(op.node_id)).copied();
         if let Some(stream) = stream.filter(|open| open.no == no && open.closed_at.is_none()) {
-            self.put_map_stream(MapStream {
-                closed_at: Some(self.now()),
-                ..stream
-            });
+            self.put_map_stream(MapStream { closed_at: Some(self.now()), ..stream });
         }
         Ok(done(op.node_id))
     }
@@ -187,19 +175,12 @@ mod tests {
     #[test]
     fn streams_of_one_batch_are_told_apart() {
         let (mut net, node) = tailnet();
-        let open = |replica_id| Command {
-            op: Some(op::open_stream(node.0, replica_id, 1)),
-        };
-        net.ok(Batch {
-            commands: vec![open(1), open(2)],
-        });
+        let open = |replica_id| Command { op: Some(op::open_stream(node.0, replica_id, 1)) };
+        net.ok(Batch { commands: vec![open(1), open(2)] });
         let stream = *net.state.map_stream(node).unwrap();
         assert_eq!((stream.replica, stream.no.position), (ReplicaId(2), 1));
         assert_eq!(stream.no.index, net.index);
-        let first = MapStreamNo {
-            position: 0,
-            ..stream.no
-        };
+        let first = MapStreamNo { position: 0, ..stream.no };
         assert!(first < stream.no);
         assert!(net.close(node, first).writes.is_empty());
         assert_eq!(net.close(node, stream.no).writes.len(), 1);
@@ -227,10 +208,7 @@ mod tests {
             process: 0,
         };
         assert_eq!(refusal(&net.apply(open(9, 1, 1))).0, RefusalCode::NotFound);
-        assert_eq!(
-            refusal(&net.apply(open(node.0, 9, 1))).0,
-            RefusalCode::NotFound
-        );
+        assert_eq!(refusal(&net.apply(open(node.0, 9, 1))).0, RefusalCode::NotFound);
         let (code, message) = refusal(&net.apply(open(node.0, 1, 2)));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("announce it first"), "{message}");

@@ -27,10 +27,7 @@ impl Txn<'_> {
                 if !successor.may_replace(&holder) {
                     continue;
                 }
-                let nameless = Node {
-                    given_name: String::new(),
-                    ..Node::clone(&holder)
-                };
+                let nameless = Node { given_name: String::new(), ..Node::clone(&holder) };
                 let numbered = self.free_label(label, "", &nameless);
                 self.relabel(&holder, numbered.clone(), "node.yield_name", op)?;
                 // Aliases have followed the predecessor, but they belong to the successor.
@@ -48,10 +45,7 @@ impl Txn<'_> {
         action: &str,
         op: &ReuseNames,
     ) -> Result<(), Refusal> {
-        let new = Node {
-            given_name,
-            ..old.clone()
-        };
+        let new = Node { given_name, ..old.clone() };
         let entry = AuditEntry {
             actor: "node.ephemeral.reuse_names".to_owned(),
             replica_id: op.replica_id,

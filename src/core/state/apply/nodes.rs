@@ -14,10 +14,7 @@ use crate::{Approval, Entity, Name, Node, names};
 impl Txn<'_> {
     pub(super) fn existing_node(&self, id: NodeId) -> Result<Node, Refusal> {
         let missing = || refuse(RefusalCode::NotFound, reason::node_not_found(id));
-        self.state
-            .node(id)
-            .map(|node| (**node).clone())
-            .ok_or_else(missing)
+        self.state.node(id).map(|node| (**node).clone()).ok_or_else(missing)
     }
 
     pub(super) fn delete_node(&mut self, op: &DeleteNode) -> OpResult {
@@ -38,21 +35,14 @@ impl Txn<'_> {
             ));
         }
         if given_name != node.given_name {
-            self.give(
-                &Name::Host(given_name.clone()),
-                &self.state.holder_of(&node),
-            )?;
+            self.give(&Name::Host(given_name.clone()), &self.state.holder_of(&node))?;
         }
         // The choice of a limited caller is no decision of an administrator.
         let name_is_chosen = match self.authority().is_limited() {
             true => node.name_is_chosen,
             false => !op.follows_hostname,
         };
-        self.put_node(Node {
-            given_name,
-            name_is_chosen,
-            ..node
-        });
+        self.put_node(Node { given_name, name_is_chosen, ..node });
         Ok(done(op.node_id))
     }
 
@@ -62,19 +52,11 @@ impl Txn<'_> {
         let node = self.existing_node(NodeId(op.node_id))?;
         let user_id = Some(self.existing_user(UserId(op.user_id))?.id);
         if node.is_tagged() {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::tagged_node_without_user(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::tagged_node_without_user()));
         }
-        let other = self
-            .state
-            .node_by_machine_and_user(node.machine_key, user_id);
+        let other = self.state.node_by_machine_and_user(node.machine_key, user_id);
         if let Some(id) = other.map(|other| other.id).filter(|id| *id != node.id) {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::user_has_node_on_device(id),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::user_has_node_on_device(id)));
         }
         let (id, is_moved) = (node.id, node.user_id != user_id);
         self.put_node(Node { user_id, ..node });
@@ -133,11 +115,7 @@ impl Txn<'_> {
         if tags.is_empty() {
             return Err(invalid(reason::last_tag_removed()));
         }
-        let mut tagged = Node {
-            tags,
-            user_id: None,
-            ..node.clone()
-        };
+        let mut tagged = Node { tags, user_id: None, ..node.clone() };
         let is_limited = self.authority().is_limited();
         if is_limited && !tagged.has_owner_of(&node) {
             tagged.end_grants();
@@ -173,48 +151,24 @@ mod tests {
         net.ok(op::set_tags(1, &["tag:a"]));
         net.ok(op::set_expiry(1, Some(at)));
         net.ok(op::set_tags(1, &["tag:a", "tag:b"]));
-        assert_eq!(
-            node(&net, NodeId(1)).expires_at,
-            Some(Timestamp::from_unix_ms(at))
-        );
+        assert_eq!(node(&net, NodeId(1)).expires_at, Some(Timestamp::from_unix_ms(at)));
     }
 
     #[test]
     fn an_addition_does_not_undo_a_concurrent_removal() {
         let mut net = Tailnet::builder().user("ann").nodes(1).build();
         net.ok(op::set_tags(1, &["tag:a", "tag:b"]));
-        net.ok(op::set_routes(
-            1,
-            &["10.1.0.0/16", "10.2.0.0/16", "0.0.0.0/0"],
-        ));
-        let keep = |except: &[&str]| {
-            Some(KeepOthers {
-                except: op::owned(except),
-            })
-        };
+        net.ok(op::set_routes(1, &["10.1.0.0/16", "10.2.0.0/16", "0.0.0.0/0"]));
+        let keep = |except: &[&str]| Some(KeepOthers { except: op::owned(except) });
         for (added, removed) in [(&[][..], &["tag:a"][..]), (&["tag:b", "tag:c"], &[])] {
-            net.ok(SetNodeTags {
-                node_id: 1,
-                tags: op::owned(added),
-                keep: keep(removed),
-            });
+            net.ok(SetNodeTags { node_id: 1, tags: op::owned(added), keep: keep(removed) });
         }
-        for (added, removed) in [
-            (&[][..], &["10.1.0.0/16", "::/0"][..]),
-            (&["10.3.0.0/16"], &[]),
-        ] {
-            net.ok(SetApprovedRoutes {
-                node_id: 1,
-                routes: op::owned(added),
-                keep: keep(removed),
-            });
+        for (added, removed) in [(&[][..], &["10.1.0.0/16", "::/0"][..]), (&["10.3.0.0/16"], &[])] {
+            net.ok(SetApprovedRoutes { node_id: 1, routes: op::owned(added), keep: keep(removed) });
         }
         let node = node(&net, NodeId(1));
         assert_eq!(node.tags, ["tag:b", "tag:c"]);
-        assert_eq!(
-            format!("{:?}", node.approved_routes),
-            "[10.2.0.0/16, 10.3.0.0/16]"
-        );
+        assert_eq!(format!("{:?}", node.approved_routes), "[10.2.0.0/16, 10.3.0.0/16]");
     }
 
     #[test]
@@ -226,10 +180,7 @@ mod tests {
             net.apply(op::set_expiry(7, None)),
             net.apply(op::set_tags(7, &["tag:a"])),
             net.apply(op::set_routes(7, &[])),
-            net.apply(ApproveRoutes {
-                node_id: 7,
-                ..Default::default()
-            }),
+            net.apply(ApproveRoutes { node_id: 7, ..Default::default() }),
         ] {
             assert_eq!(refusal(&applied).0, RefusalCode::NotFound);
             assert!(refusal(&applied).1.contains("no id 7"));
@@ -276,21 +227,12 @@ mod tests {
         let set = |net: &mut Tailnet, at| net.ok(op::set_expiry(id.0, at));
         let later = net.now.unix_ms() + 5_000;
         set(&mut net, Some(later));
-        assert_eq!(
-            node(&net, id).expires_at,
-            Some(Timestamp::from_unix_ms(later))
-        );
-        assert_eq!(
-            net.state.next_deadline(),
-            Some(Timestamp::from_unix_ms(later))
-        );
+        assert_eq!(node(&net, id).expires_at, Some(Timestamp::from_unix_ms(later)));
+        assert_eq!(net.state.next_deadline(), Some(Timestamp::from_unix_ms(later)));
         set(&mut net, Some(123_000));
         assert_eq!(node(&net, id).expires_at, Some(net.now));
         net.pass(10);
-        assert!(
-            set(&mut net, Some(123_000)).writes.is_empty(),
-            "expired already"
-        );
+        assert!(set(&mut net, Some(123_000)).writes.is_empty(), "expired already");
         set(&mut net, None);
         assert_eq!(node(&net, id).expires_at, None);
     }
@@ -326,10 +268,7 @@ mod tests {
         let mut net = Tailnet::new();
         let id = net.add_node(1);
         let (bob, eve) = (net.create_user("bob"), net.create_user("eve"));
-        let to = |user: UserId| MoveNode {
-            node_id: id.0,
-            user_id: user.0,
-        };
+        let to = |user: UserId| MoveNode { node_id: id.0, user_id: user.0 };
         assert!(net.ok(to(bob)).change.nodes[&id].full);
         assert_eq!(node(&net, id).user_id, Some(bob));
         assert!(net.ok(to(bob)).writes.is_empty());

@@ -97,9 +97,7 @@ impl Txn<'_> {
     pub(super) fn rotate_client_secret(&mut self, op: &RotateClientSecret) -> OpResult {
         let client = self.existing_oauth_client(&op.id)?.clone();
         if client.trust.is_some() {
-            return Err(invalid(reason::federated_identity_without_secret(
-                &client.id,
-            )));
+            return Err(invalid(reason::federated_identity_without_secret(&client.id)));
         }
         let secret_hash: [u8; 32] = (op.secret_hash.as_ref().try_into())
             .map_err(|_| invalid(reason::key_hash_invalid(&client.id, op.secret_hash.len())))?;
@@ -150,17 +148,11 @@ impl Txn<'_> {
         let client = self.existing_oauth_client(id)?.clone();
         let issued_at =
             Timestamp::from_unix_ms(client.rotated_at_ms.unwrap_or(client.created_at_ms));
-        let limit = self
-            .settings()?
-            .max_lifetimes
-            .of_kind(SecretKind::OauthClient);
+        let limit = self.settings()?.max_lifetimes.of_kind(SecretKind::OauthClient);
         if let Some((max, _)) = limit.filter(|_| client.trust.is_none())
             && self.now().saturating_since(issued_at) >= max
         {
-            return Err(forbidden(reason::client_secret_expired(
-                id,
-                lifetime_text(max),
-            )));
+            return Err(forbidden(reason::client_secret_expired(id, lifetime_text(max))));
         }
         self.put_oauth_client(OauthClientRow {
             last_used_at_ms: Some(self.now().unix_ms()),
@@ -186,9 +178,7 @@ impl Txn<'_> {
     pub(super) fn put_oauth_client(&mut self, client: OauthClientRow) {
         self.touch(|| Entity::Client(client.id.clone()));
         self.put(rows::oauth_client(&client));
-        self.state
-            .oauth_clients
-            .insert(client.id.clone(), Arc::new(client));
+        self.state.oauth_clients.insert(client.id.clone(), Arc::new(client));
     }
 
     pub(super) fn put_oauth_token(&mut self, token: OauthTokenRow) {
@@ -198,14 +188,9 @@ impl Txn<'_> {
 
     /// Deletes the tokens of a client, except for the newest `keep` that are still valid.
     fn trim_oauth_tokens(&mut self, client_id: &str, keep: usize) {
-        let prefixes = self
-            .state
-            .index
-            .oauth_tokens_by_client
-            .get(client_id.to_owned());
-        let mut tokens: Vec<_> = prefixes
-            .filter_map(|prefix| self.state.oauth_tokens.get(prefix).cloned())
-            .collect();
+        let prefixes = self.state.index.oauth_tokens_by_client.get(client_id.to_owned());
+        let mut tokens: Vec<_> =
+            prefixes.filter_map(|prefix| self.state.oauth_tokens.get(prefix).cloned()).collect();
         tokens.sort_by_key(|token| token.expires_at_ms);
         for (newer, token) in tokens.iter().rev().enumerate() {
             if newer >= keep || token.expires_at_ms <= self.now().unix_ms() {
@@ -217,10 +202,7 @@ impl Txn<'_> {
 
     pub(super) fn existing_oauth_client(&self, id: &str) -> Result<&OauthClientRow, Refusal> {
         let missing = || {
-            refuse(
-                RefusalCode::NotFound,
-                reason::oauth_client_not_found(format_args!("{id:.12}")),
-            )
+            refuse(RefusalCode::NotFound, reason::oauth_client_not_found(format_args!("{id:.12}")))
         };
         self.state.oauth_client(id).ok_or_else(missing)
     }
@@ -240,16 +222,10 @@ fn checked_trust(trust: &Trust) -> Result<Trust, Refusal> {
     if trust.claims.len() > CLAIM_RULES_MAX {
         return Err(invalid(reason::too_many_claim_rules(CLAIM_RULES_MAX)));
     }
-    let mut texts = vec![
-        ("issuer", &trust.issuer),
-        ("audience", &trust.audience),
-        ("subject", &trust.subject),
-    ];
+    let mut texts =
+        vec![("issuer", &trust.issuer), ("audience", &trust.audience), ("subject", &trust.subject)];
     for rule in &trust.claims {
-        texts.extend([
-            ("customClaimRules", &rule.name),
-            ("customClaimRules", &rule.pattern),
-        ]);
+        texts.extend([("customClaimRules", &rule.name), ("customClaimRules", &rule.pattern)]);
     }
     for (field, text) in texts {
         names::check_text(text)?;
@@ -265,10 +241,7 @@ fn checked_trust(trust: &Trust) -> Result<Trust, Refusal> {
         previous = name;
     }
     if let Some(remedy) = crate::admits_strangers(trust) {
-        return Err(invalid(reason::federated_identity_open(
-            &trust.issuer,
-            remedy,
-        )));
+        return Err(invalid(reason::federated_identity_open(&trust.issuer, remedy)));
     }
     Ok(trust.clone())
 }
@@ -283,32 +256,21 @@ mod tests {
     use crate::testing::{Tailnet, refusal};
 
     fn batch(ops: impl Iterator<Item = Op>) -> Batch {
-        Batch {
-            commands: ops.map(|op| Command { op: Some(op) }).collect(),
-        }
+        Batch { commands: ops.map(|op| Command { op: Some(op) }).collect() }
     }
 
     #[test]
     fn the_number_of_clients_is_limited() {
         let mut net = Tailnet::new();
         net.ok(batch((0..CLIENTS_MAX).map(client)));
-        assert_eq!(
-            refusal(&net.apply(client(CLIENTS_MAX))).0,
-            RefusalCode::Precondition
-        );
+        assert_eq!(refusal(&net.apply(client(CLIENTS_MAX))).0, RefusalCode::Precondition);
     }
 
     #[test]
     fn an_identity_with_an_empty_field_or_invalid_claim_rules_is_refused() {
         let with_claims = |names: &[&str]| {
-            let rule = |name: &&str| ClaimRule {
-                name: (*name).to_owned(),
-                pattern: "*".into(),
-            };
-            Trust {
-                claims: names.iter().map(rule).collect(),
-                ..trust("job")
-            }
+            let rule = |name: &&str| ClaimRule { name: (*name).to_owned(), pattern: "*".into() };
+            Trust { claims: names.iter().map(rule).collect(), ..trust("job") }
         };
         let mut net = Tailnet::new();
         for (trust, text) in [
@@ -332,9 +294,7 @@ mod tests {
             net.ok(op);
         }
         net.pass(1);
-        net.ok(batch(
-            (0..TOKENS_PER_CLIENT_MAX).map(|number| token(1, number)),
-        ));
+        net.ok(batch((0..TOKENS_PER_CLIENT_MAX).map(|number| token(1, number))));
         assert_eq!(net.state.oauth_tokens().count(), TOKENS_PER_CLIENT_MAX + 1);
         assert!(net.state.oauth_token(&prefix(9001)).is_none());
     }

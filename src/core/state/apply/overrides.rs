@@ -76,10 +76,7 @@ impl Txn<'_> {
             return Err(invalid(reason::dns_settings_too_long(DNS_BYTES_MAX)));
         }
         if dns != self.state.overrides.dns {
-            self.put_overrides(OverridesRow {
-                dns,
-                ..(*self.state.overrides).clone()
-            });
+            self.put_overrides(OverridesRow { dns, ..(*self.state.overrides).clone() });
             self.change.dns_overrides = true;
             self.state.refresh_references();
         }

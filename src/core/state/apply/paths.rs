@@ -13,11 +13,7 @@ impl State {
     /// only for netmaps.
     #[must_use]
     pub fn with_paths(&self, reports: &[UpdateNode]) -> Self {
-        let ctx = ApplyContext {
-            index: 0,
-            now: Timestamp::from_unix_ms(i64::MAX),
-            level: 0,
-        };
+        let ctx = ApplyContext { index: 0, now: Timestamp::from_unix_ms(i64::MAX), level: 0 };
         let mut txn = Txn::new(self.clone(), &ctx);
         for report in reports {
             let Ok(node) = txn.existing_node(NodeId(report.node_id)) else {

@@ -23,10 +23,7 @@ const FULL_VERSIONS_KEPT: usize = 8;
 impl Txn<'_> {
     pub(super) fn set_policy(&mut self, op: &SetPolicy) -> OpResult {
         if op.text.len() > POLICY_BYTES_MAX {
-            return Err(invalid(reason::policy_too_long(
-                op.text.len(),
-                POLICY_BYTES_MAX,
-            )));
+            return Err(invalid(reason::policy_too_long(op.text.len(), POLICY_BYTES_MAX)));
         }
         if op.author.len() > AUTHOR_BYTES_MAX {
             return Err(invalid(reason::policy_author_too_long()));
@@ -58,10 +55,7 @@ impl Txn<'_> {
     }
 
     fn delete_old_policies(&mut self) {
-        let quota = self
-            .state
-            .quota(Quota::PolicyBytes)
-            .and_then(|it| usize::try_from(it).ok());
+        let quota = self.state.quota(Quota::PolicyBytes).and_then(|it| usize::try_from(it).ok());
         let bytes_max = quota.map_or(usize::MAX, |it| it.saturating_mul(FULL_VERSIONS_KEPT));
         let mut bytes = 0_usize;
         let mut kept = 0_usize;

@@ -27,10 +27,8 @@ impl Txn<'_> {
             && (!op.name.contains('@') || op.name.eq_ignore_ascii_case(&email));
         let picture_url = names::check_text(&op.picture_url).map(|()| op.picture_url.clone());
         let name = self.claim(&old, &old.name, &op.name, is_name);
-        let (name, email) = (
-            self.kept_name(&old, &old.name, name),
-            self.kept_name(&old, &old.email, email),
-        );
+        let (name, email) =
+            (self.kept_name(&old, &old.name, name), self.kept_name(&old, &old.email, email));
         let claimed =
             |wanted: &str, is_refused: bool| if is_refused { wanted } else { "" }.to_owned();
         let user = User {
@@ -66,10 +64,7 @@ impl Txn<'_> {
         let provider_id = op.provider_id.as_str();
         check_account(&self.state, provider_id)?;
         if let Some(user) = self.state.imported_user(provider_id, &op.email).cloned() {
-            return Ok(User {
-                provider_id: provider_id.to_owned(),
-                ..user
-            });
+            return Ok(User { provider_id: provider_id.to_owned(), ..user });
         }
         if let Some(user) = self.state.user_awaiting(provider_id, &op.email).cloned() {
             return self.with_account(user, provider_id);

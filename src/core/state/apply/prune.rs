@@ -55,10 +55,7 @@ impl Txn<'_> {
                 count: 1,
                 ..AuditEntry::default()
             };
-            let record = AuditRow {
-                changes: describe_deletion(&node),
-                ..AuditRow::default()
-            };
+            let record = AuditRow { changes: describe_deletion(&node), ..AuditRow::default() };
             self.append_record(entry, record)?;
             count += 1;
         }

@@ -55,10 +55,7 @@ impl Txn<'_> {
             return;
         };
         let now = self.now();
-        let valid = self
-            .state
-            .nodes_by_user(id)
-            .filter(|node| !node.is_expired(now));
+        let valid = self.state.nodes_by_user(id).filter(|node| !node.is_expired(now));
         for node in valid.cloned().collect::<Vec<_>>() {
             row.ended_keys.retain(|key| key.node_id != node.id.0);
             row.ended_keys.push(EndedNodeKey {
@@ -103,11 +100,7 @@ impl Txn<'_> {
                 && node.expires_at == Some(Timestamp::from_unix_ms(key.ended_at_ms))
             {
                 let expires_at = key.former_expiry_ms.map(Timestamp::from_unix_ms);
-                self.put_node(Node {
-                    expires_at,
-                    expired_on_request: false,
-                    ..node
-                });
+                self.put_node(Node { expires_at, expired_on_request: false, ..node });
             }
         }
         self.put_refresh_token(row);
@@ -119,18 +112,14 @@ impl Txn<'_> {
         if user.is_refused_by_provider() {
             return Ok(done(id.0));
         }
-        let running = self.state.users().find_map(|other| {
-            other
-                .must_log_in_by()
-                .filter(|_| other.issuer() == user.issuer())
-        });
+        let running = self
+            .state
+            .users()
+            .find_map(|other| other.must_log_in_by().filter(|_| other.issuer() == user.issuer()));
         let end = self.now().saturating_add(length);
         self.end_sign_ins(&user);
         let grace_until = Some(running.map_or(end, |running| running.min(end)));
-        self.put_user(User {
-            grace_until,
-            ..user
-        });
+        self.put_user(User { grace_until, ..user });
         Ok(done(id.0))
     }
 
@@ -175,10 +164,7 @@ impl Txn<'_> {
         for user in self.state.users.rows.clone().values() {
             if let Some(end) = user.must_log_in_by() {
                 let grace_until = Some(end.saturating_sub(step));
-                self.put_user(User {
-                    grace_until,
-                    ..(**user).clone()
-                });
+                self.put_user(User { grace_until, ..(**user).clone() });
             }
         }
     }

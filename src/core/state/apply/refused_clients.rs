@@ -22,10 +22,7 @@ impl Txn<'_> {
         let now = self.now();
         let mut clients = self.state.refused_clients.clients.clone();
         clients.retain(|it| it.machine_key != client.machine_key && age(it, now) < LISTED_FOR);
-        clients.push(RefusedClient {
-            refused_at_ms: now.unix_ms(),
-            ..client.clone()
-        });
+        clients.push(RefusedClient { refused_at_ms: now.unix_ms(), ..client.clone() });
         if clients.len() > CLIENTS_MAX {
             let unknown = clients.iter().position(|it| !it.has_credential);
             clients.remove(unknown.unwrap_or(0));
@@ -118,10 +115,7 @@ mod tests {
 
     #[test]
     fn a_text_cannot_forge_a_line() {
-        let forged = RefusedClient {
-            name: "a\nb".into(),
-            ..client(1, false)
-        };
+        let forged = RefusedClient { name: "a\nb".into(), ..client(1, false) };
         let (code, _) = refusal(&Tailnet::new().apply(record(forged)));
         assert_eq!(code, RefusalCode::Invalid);
     }

@@ -29,10 +29,7 @@ impl Txn<'_> {
             tag_grant: op.tag_grant.as_ref(),
             address_pools: op.address_pools.as_ref(),
         };
-        if registration
-            .requested_expiry
-            .is_some_and(|at| at <= self.now())
-        {
+        if registration.requested_expiry.is_some_and(|at| at <= self.now()) {
             return Err(invalid(reason::requested_expiry_in_past()));
         }
         let before = Vec::from_iter(self.state.nodes_by_machine(machine_key).cloned());
@@ -58,11 +55,9 @@ impl Txn<'_> {
     /// Returns true if a valid node with this machine key and node key exists. It needs no pre-auth
     /// key, so that a container can restart with a key that was deleted.
     fn is_known(&self, registration: &Registration<'_>) -> bool {
-        self.state
-            .node_by_node_key(&registration.node_key)
-            .is_some_and(|node| {
-                node.machine_key == registration.machine_key && !node.is_expired(self.now())
-            })
+        self.state.node_by_node_key(&registration.node_key).is_some_and(|node| {
+            node.machine_key == registration.machine_key && !node.is_expired(self.now())
+        })
     }
 
     fn register_with_key(&mut self, registration: &Registration<'_>, key: &PreAuthKey) -> OpResult {
@@ -79,11 +74,7 @@ impl Txn<'_> {
     /// only update its Hostinfo and capability version, and request an earlier expiry.
     fn refresh(&mut self, registration: &Registration<'_>) -> OpResult {
         let missing = || refuse(RefusalCode::NotFound, reason::node_not_registered());
-        let node = self
-            .state
-            .node_by_node_key(&registration.node_key)
-            .ok_or_else(missing)?
-            .clone();
+        let node = self.state.node_by_node_key(&registration.node_key).ok_or_else(missing)?.clone();
         if node.machine_key != registration.machine_key {
             return Err(machine_mismatch());
         }
@@ -107,11 +98,7 @@ impl Txn<'_> {
             (Some(at), Some(sooner)) => Some(at.min(sooner)),
             (at, sooner) => at.or(sooner),
         };
-        let mut node = Node {
-            expires_at,
-            capver: registration.capver,
-            ..node
-        };
+        let mut node = Node { expires_at, capver: registration.capver, ..node };
         if !registration.hostinfo_json.is_empty() {
             self.replace_hostinfo(&mut node, registration.hostinfo_json)?;
         }

@@ -26,11 +26,7 @@ impl Txn<'_> {
         for text in [&op.name, &op.version, &op.config_digest] {
             names::check_text(text)?;
         }
-        let old = self
-            .state
-            .replicas
-            .get(&id)
-            .map(|replica| (**replica).clone());
+        let old = self.state.replicas.get(&id).map(|replica| (**replica).clone());
         if let Some(old) = &old {
             check_successor(old, op.incarnation)?;
         }
@@ -40,10 +36,8 @@ impl Txn<'_> {
             (Some(relay), None) => Some(self.free_region(relay.wanted_region_id)?),
             (_, region) => region,
         };
-        let retired = old
-            .as_ref()
-            .and_then(|old| old.relay.as_ref().or(old.retired_relay.as_ref()))
-            .cloned();
+        let retired =
+            old.as_ref().and_then(|old| old.relay.as_ref().or(old.retired_relay.as_ref())).cloned();
         let replica = Replica {
             id,
             incarnation: op.incarnation,
@@ -62,9 +56,7 @@ impl Txn<'_> {
             // Only the leader ends this, so that a replica that keeps failing does not move clients.
             relay_silent: old.as_ref().is_some_and(|old| old.relay_silent),
             removed_at: None,
-            ended: old
-                .map(|old| self.ended_incarnations(&old, op.incarnation))
-                .unwrap_or_default(),
+            ended: old.map(|old| self.ended_incarnations(&old, op.incarnation)).unwrap_or_default(),
         };
         self.put_replica(replica);
         Ok(done(region_id.map_or(0, |id| u64::from(id.0))))
@@ -80,10 +72,7 @@ impl Txn<'_> {
         }
         let map_streams = || self.state.index.map_streams_by_replica.get(old.id);
         // The map streams of further tailnets are not known here.
-        let grace = self
-            .state
-            .settings()
-            .filter(|_| !self.state.further_tailnets.is_empty());
+        let grace = self.state.settings().filter(|_| !self.state.further_tailnets.is_empty());
         let is_recent = |at: Timestamp| {
             grace.is_some_and(|it| self.now().saturating_since(at) <= it.replica_grace)
         };
@@ -127,10 +116,7 @@ impl Txn<'_> {
         let replica = self.existing_replica(op.replica_id)?;
         if replica.drained_since.is_some() != op.drained {
             let now = self.now();
-            self.put_replica(Replica {
-                drained_since: op.drained.then_some(now),
-                ..replica
-            });
+            self.put_replica(Replica { drained_since: op.drained.then_some(now), ..replica });
         }
         Ok(done(op.replica_id))
     }
@@ -140,10 +126,7 @@ impl Txn<'_> {
     pub(super) fn replica_stopping(&mut self, op: &ReplicaStopping) -> OpResult {
         let replica = self.existing_replica(op.replica_id)?;
         if replica.incarnation == op.incarnation && replica.removed_at.is_none() {
-            self.put_replica(Replica {
-                stopping: true,
-                ..replica
-            });
+            self.put_replica(Replica { stopping: true, ..replica });
         }
         Ok(done(op.replica_id))
     }
@@ -151,10 +134,7 @@ impl Txn<'_> {
     /// Records that clients must dial other relays before the relay of a replica, or ends that.
     pub(super) fn set_relay_silent(&mut self, op: &SetRelaySilent) -> OpResult {
         let replica = self.existing_replica(op.replica_id)?;
-        self.put_replica(Replica {
-            relay_silent: op.silent,
-            ..replica
-        });
+        self.put_replica(Replica { relay_silent: op.silent, ..replica });
         Ok(done(op.replica_id))
     }
 
@@ -177,20 +157,14 @@ impl Txn<'_> {
 
     fn existing_replica(&self, id: u64) -> Result<Replica, Refusal> {
         let missing = || refuse(RefusalCode::NotFound, reason::replica_not_found(id));
-        self.state
-            .replica(ReplicaId(id))
-            .map(|row| (**row).clone())
-            .ok_or_else(missing)
+        self.state.replica(ReplicaId(id)).map(|row| (**row).clone()).ok_or_else(missing)
     }
 }
 
 fn check_successor(old: &Replica, incarnation: u64) -> Result<(), Refusal> {
     let id = old.id;
     if old.removed_at.is_some() {
-        return Err(refuse(
-            RefusalCode::Precondition,
-            reason::replica_removed(id),
-        ));
+        return Err(refuse(RefusalCode::Precondition, reason::replica_removed(id)));
     }
     if incarnation < old.incarnation {
         return Err(refuse(
@@ -224,32 +198,18 @@ mod tests {
         let mut net = Tailnet::new();
         assert_eq!(done_id(&net.ok(replica_with_region(1, 0))), 900);
         assert_eq!(done_id(&net.ok(replica_with_region(2, 999))), 999);
-        assert_eq!(
-            done_id(&net.ok(replica_with_region(3, 999))),
-            901,
-            "the wanted one is taken"
-        );
+        assert_eq!(done_id(&net.ok(replica_with_region(3, 999))), 901, "the wanted one is taken");
         assert_eq!(done_id(&net.ok(replica_with_region(4, 77))), 77);
-        assert_eq!(
-            refusal(&net.apply(replica_with_region(5, 65_536))).0,
-            RefusalCode::Invalid
-        );
+        assert_eq!(refusal(&net.apply(replica_with_region(5, 65_536))).0, RefusalCode::Invalid);
     }
 
     #[test]
     fn a_region_is_kept_for_good() {
         let mut net = Tailnet::new();
         net.ok(replica_with_region(1, 0));
-        net.ok(ReplicaUp {
-            incarnation: 2,
-            ..replica_with_region(1, 950)
-        });
+        net.ok(ReplicaUp { incarnation: 2, ..replica_with_region(1, 950) });
         assert_eq!(region(&net, 1), Some(900));
-        net.ok(ReplicaUp {
-            incarnation: 3,
-            relay: None,
-            ..replica(1, 3)
-        });
+        net.ok(ReplicaUp { incarnation: 3, relay: None, ..replica(1, 3) });
         assert_eq!(region(&net, 1), Some(900));
         net.remove_replica(1);
         assert_eq!(done_id(&net.ok(replica_with_region(2, 900))), 901);
@@ -265,20 +225,13 @@ mod tests {
         net.remove_replica(1);
         assert!(refusal(&net.apply(replica(1, 6))).1.contains("was removed"));
         assert_eq!(net.state.replicas().count(), 0);
-        assert_eq!(
-            refusal(&net.apply(RemoveReplica { replica_id: 1 })).0,
-            RefusalCode::NotFound
-        );
+        assert_eq!(refusal(&net.apply(RemoveReplica { replica_id: 1 })).0, RefusalCode::NotFound);
     }
 
     #[test]
     fn malformed_relays_are_refused_and_named() {
         let mut net = Tailnet::new();
-        for (field, text) in [
-            ("host", "hostname"),
-            ("key", "public_key"),
-            ("port", "derp_port"),
-        ] {
+        for (field, text) in [("host", "hostname"), ("key", "public_key"), ("port", "derp_port")] {
             let mut up = replica(1, 1);
             let relay = up.relay.as_mut().unwrap();
             match field {
@@ -290,10 +243,7 @@ mod tests {
             assert_eq!(code, RefusalCode::Invalid);
             assert!(message.contains(text), "{message}");
         }
-        let named = ReplicaUp {
-            name: "a\"b".into(),
-            ..replica(1, 1)
-        };
+        let named = ReplicaUp { name: "a\"b".into(), ..replica(1, 1) };
         assert_eq!(refusal(&net.apply(named)).0, RefusalCode::Invalid);
     }
 
@@ -399,13 +349,7 @@ mod tests {
         assert!(net.replica_down(1, 1).writes.is_empty());
         net.replica_up(1, 3);
         let ended = &net.state.replica(ReplicaId(1)).unwrap().ended;
-        assert_eq!(
-            ended
-                .iter()
-                .map(|(incarnation, _)| *incarnation)
-                .collect::<Vec<_>>(),
-            [1, 2]
-        );
+        assert_eq!(ended.iter().map(|(incarnation, _)| *incarnation).collect::<Vec<_>>(), [1, 2]);
         net.tick_after(15_000);
         assert!(!net.state.is_online(one) && net.state.is_online(two));
         net.tick_after(10_000);
@@ -418,10 +362,7 @@ mod tests {
     fn a_replica_stays_drained_through_restarts_until_it_is_told_otherwise() {
         let mut net = Tailnet::new();
         net.replica_up(1, 1);
-        let drain = |drained| DrainReplica {
-            replica_id: 1,
-            drained,
-        };
+        let drain = |drained| DrainReplica { replica_id: 1, drained };
         let drained = net.ok(drain(true));
         assert!(drained.change.derp_map);
         let since = net.state.replica(ReplicaId(1)).unwrap().drained_since;
@@ -429,16 +370,10 @@ mod tests {
         net.pass(1_000);
         assert!(net.ok(drain(true)).writes.is_empty(), "repeated command");
         net.replica_up(1, 2);
-        assert_eq!(
-            net.state.replica(ReplicaId(1)).unwrap().drained_since,
-            since
-        );
+        assert_eq!(net.state.replica(ReplicaId(1)).unwrap().drained_since, since);
         assert!(net.ok(drain(false)).change.derp_map);
         assert_eq!(net.state.replica(ReplicaId(1)).unwrap().drained_since, None);
-        let unknown = DrainReplica {
-            replica_id: 7,
-            drained: true,
-        };
+        let unknown = DrainReplica { replica_id: 7, drained: true };
         assert_eq!(refusal(&net.apply(unknown)).0, RefusalCode::NotFound);
     }
 

@@ -58,10 +58,7 @@ impl Txn<'_> {
     }
 
     fn store_requestable_groups(&mut self, requestable_groups: Vec<RequestableGroup>) {
-        self.put_overrides(OverridesRow {
-            requestable_groups,
-            ..(*self.state.overrides).clone()
-        });
+        self.put_overrides(OverridesRow { requestable_groups, ..(*self.state.overrides).clone() });
         self.change.self_service = true;
     }
 }

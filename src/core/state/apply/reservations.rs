@@ -34,10 +34,7 @@ impl Txn<'_> {
         }
         let (by, row) = (self.state.references_to(name), self.state.reservation(name));
         let missing = by.rights().without(self.authority().rights);
-        if let Some(former) = row
-            .and_then(|it| it.holder.as_ref())
-            .filter(|_| !may_change_policy)
-        {
+        if let Some(former) = row.and_then(|it| it.holder.as_ref()).filter(|_| !may_change_policy) {
             return Err(forbidden(reason::name_reserved(name, &former.description)));
         } else if missing != Rights::NONE {
             return Err(forbidden(
@@ -65,10 +62,7 @@ impl Txn<'_> {
         if is_reserved || self.require_references()? {
             return Ok(());
         }
-        let (range, subnet) = (
-            self.state.range_between(old, new),
-            self.state.subnet_around(new),
-        );
+        let (range, subnet) = (self.state.range_between(old, new), self.state.subnet_around(new));
         let of_range = range.map(|it| reason::address_changes_range(new, it));
         let reason = of_range.or_else(|| subnet.map(|it| reason::address_in_subnet(new, it)));
         reason.map_or(Ok(()), |reason| Err(forbidden(reason)))
@@ -94,10 +88,7 @@ impl Txn<'_> {
 
     /// Returns true if the allocator must skip an address that no node has.
     pub(super) fn is_address_kept(&self, address: IpAddr) -> bool {
-        let is_open = || {
-            self.state
-                .is_open_to(&Name::Address(address), Holder::default)
-        };
+        let is_open = || self.state.is_open_to(&Name::Address(address), Holder::default);
         self.state.services.with_address(address).is_some()
             || !is_planted(Bug::NamedAddressAllocated) && !is_open()
     }
@@ -165,10 +156,7 @@ impl Txn<'_> {
     pub(super) fn reserve_names_of_user(&mut self, old: Option<&User>, new: Option<&User>) {
         let names = |user: Option<&User>| -> BTreeSet<Name> {
             let texts = user.into_iter().flat_map(|it| [&it.name, &it.email]);
-            texts
-                .filter(|it| !it.is_empty())
-                .map(|it| Name::user(it))
-                .collect()
+            texts.filter(|it| !it.is_empty()).map(|it| Name::user(it)).collect()
         };
         let (had, has) = (names(old), names(new));
         for name in has.difference(&had) {
@@ -197,11 +185,7 @@ impl Txn<'_> {
         if old.is_none() && self.state.registry.reservations.len() >= RESERVATIONS_MAX {
             self.delete_a_reservation();
         }
-        let row = ReservationRow {
-            name: name.clone(),
-            holder,
-            since_ms: self.now().unix_ms(),
-        };
+        let row = ReservationRow { name: name.clone(), holder, since_ms: self.now().unix_ms() };
         self.put(rows::reservation(&row));
         self.state.registry.reservations.insert(name, Arc::new(row));
     }
@@ -216,10 +200,7 @@ impl Txn<'_> {
             });
             if let Some((name, holder)) = name.zip(row.holder.as_ref()) {
                 let owner = (holder.user_id, &holder.tags);
-                by_owner
-                    .entry(owner)
-                    .or_default()
-                    .push((row.since_ms, name));
+                by_owner.entry(owner).or_default().push((row.since_ms, name));
             }
         }
         let oldest = |names: Vec<_>| Some((Reverse(names.len()), names.into_iter().min()?));
@@ -239,10 +220,7 @@ impl Txn<'_> {
     }
 
     pub(super) fn release_name(&mut self, op: &ReleaseName) -> OpResult {
-        let name = op
-            .name
-            .parse()
-            .map_err(|_| invalid(reason::name_invalid()))?;
+        let name = op.name.parse().map_err(|_| invalid(reason::name_invalid()))?;
         if self.state.reservation(&name).is_none() {
             let reason = reason::name_not_reserved(format_args!("{:.80}", op.name));
             return Err(refuse(RefusalCode::NotFound, reason));

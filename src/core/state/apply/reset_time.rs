@@ -48,11 +48,7 @@ pub struct ExpiryChange {
 impl State {
     /// Returns the keys that become expired or valid if the time is set from `now` to `to`.
     pub fn expiry_changes(&self, now: Timestamp, to: Timestamp) -> Vec<ExpiryChange> {
-        let ctx = ApplyContext {
-            index: 0,
-            now,
-            level: 0,
-        };
+        let ctx = ApplyContext { index: 0, now, level: 0 };
         let mut txn = Txn::new(self.clone(), &ctx);
         let time_ms = to.unix_ms();
         if txn.reset_time(&ResetTime { time_ms }).is_err() {
@@ -75,35 +71,16 @@ impl State {
         };
         let nodes = self.nodes.values().map(move |it| {
             let name = &it.given_name;
-            key(
-                KeyKind::Node,
-                it.id.0,
-                name,
-                it.expires_at,
-                it.is_expired(now),
-            )
+            key(KeyKind::Node, it.id.0, name, it.expires_at, it.is_expired(now))
         });
         let pre_auth = self.pre_auth_keys.values();
         let pre_auth = pre_auth.filter(|it| !it.revoked && (it.reusable || !it.used));
         let pre_auth = pre_auth.map(move |it| {
-            key(
-                KeyKind::PreAuth,
-                it.id,
-                &it.prefix,
-                it.expires_at,
-                it.is_expired(now),
-            )
+            key(KeyKind::PreAuth, it.id, &it.prefix, it.expires_at, it.is_expired(now))
         });
         let api = self.api_keys.values();
-        let api = api.map(move |it| {
-            key(
-                KeyKind::Api,
-                it.id,
-                &it.prefix,
-                it.expires_at,
-                it.is_expired(now),
-            )
-        });
+        let api = api
+            .map(move |it| key(KeyKind::Api, it.id, &it.prefix, it.expires_at, it.is_expired(now)));
         nodes.chain(pre_auth).chain(api)
     }
 }
@@ -210,10 +187,7 @@ impl Txn<'_> {
             let (created_at, expires_at) =
                 step.key(key.created_at, key.expires_at, key.expired_on_request);
             if is_planted(Bug::RevocationUndone) {
-                self.put_api_key(ApiKey {
-                    expired_on_request: false,
-                    ..(**key).clone()
-                });
+                self.put_api_key(ApiKey { expired_on_request: false, ..(**key).clone() });
                 continue;
             }
             self.put_api_key(ApiKey {

@@ -15,10 +15,7 @@ pub(super) type OpResult = Result<Done, Refusal>;
 
 /// Creates the result of a command that changed the object with this ID.
 pub(super) fn done(id: u64) -> Done {
-    Done {
-        id,
-        stream_no: None,
-    }
+    Done { id, stream_no: None }
 }
 
 /// Creates the refusal of a command; a refused command changes nothing.
@@ -102,17 +99,12 @@ mod tests {
 
     #[test]
     fn a_refusal_is_stored_without_its_text_and_read_with_it() {
-        let outcome = |result| Outcome {
-            result: Some(result),
-        };
+        let outcome = |result| Outcome { result: Some(result) };
         let refusal = refuse(RefusalCode::NotFound, reason::user_not_found(7));
         assert_eq!(refusal.message, "user not found: no id 7");
         let single = outcome(outcome::Result::Refusal(refusal));
         let stored = encode_outcome(single.clone());
-        assert_eq!(
-            stored,
-            &b"\x12\x15\x08\x01\x1a\x0euser_not_found\x22\x017"[..]
-        );
+        assert_eq!(stored, &b"\x12\x15\x08\x01\x1a\x0euser_not_found\x22\x017"[..]);
 
         let outcomes = vec![outcome(outcome::Result::Done(done(1))), single];
         let batch = outcome(outcome::Result::Batch(BatchOutcome { outcomes }));

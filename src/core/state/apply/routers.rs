@@ -95,10 +95,7 @@ impl Txn<'_> {
     }
 
     fn put_router(&mut self, id: NodeId, failing: bool) {
-        let mut row = RouterRow {
-            failing,
-            ..self.state.router_row(id)
-        };
+        let mut row = RouterRow { failing, ..self.state.router_row(id) };
         if !failing {
             row.returned_at_ms = self.now().unix_ms();
         }
@@ -113,12 +110,6 @@ impl Txn<'_> {
     }
 
     pub(super) fn announce_routes(&mut self, id: NodeId) {
-        self.change.node(
-            id,
-            NodeChange {
-                routes: true,
-                ..NodeChange::default()
-            },
-        );
+        self.change.node(id, NodeChange { routes: true, ..NodeChange::default() });
     }
 }

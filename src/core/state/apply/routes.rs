@@ -17,13 +17,8 @@ use crate::{Approval, Entity, Node};
 const MAX_ROUTES: usize = 1024;
 
 /// Ranges for private networks (RFC 1918, RFC 6598, RFC 4193).
-const PRIVATE_RANGES: [&str; 5] = [
-    "10.0.0.0/8",
-    "172.16.0.0/12",
-    "192.168.0.0/16",
-    "100.64.0.0/10",
-    "fc00::/7",
-];
+const PRIVATE_RANGES: [&str; 5] =
+    ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 
 impl Txn<'_> {
     pub(super) fn set_approved_routes(&mut self, op: &SetApprovedRoutes) -> OpResult {
@@ -31,26 +26,16 @@ impl Txn<'_> {
         let mut routes = with_both_exits(parse_routes(&op.routes)?);
         if let Some(keep) = &op.keep {
             let removed = with_both_exits(parse_routes(&keep.except)?);
-            routes.extend(
-                node.approved_routes
-                    .iter()
-                    .filter(|it| !removed.contains(it)),
-            );
+            routes.extend(node.approved_routes.iter().filter(|it| !removed.contains(it)));
         }
         let approved_routes = normalize(routes)?;
-        let gained = || {
-            approved_routes
-                .iter()
-                .filter(|it| !node.approved_routes.contains(it))
-        };
+        let gained = || approved_routes.iter().filter(|it| !node.approved_routes.contains(it));
         if let Some(route) = gained().find(|route| self.state.is_tailnet_route(**route))
             && !self.authority().rights.covers(Rights::write(Area::Policy))
         {
             return Err(forbidden(reason::route_inside_tailnet(route)));
         }
-        let approval = gained()
-            .next()
-            .map(|_| Entity::Approval(node.id, Approval::Routes));
+        let approval = gained().next().map(|_| Entity::Approval(node.id, Approval::Routes));
         // A withdrawn route that an administrator approves again is an ordinary route.
         let mut learned = node.learned.clone();
         if let Some(learned) = &mut learned {
@@ -67,11 +52,7 @@ impl Txn<'_> {
         self.put_node(Node {
             approved_routes,
             withdrawn_routes,
-            routes_as_written: if is_normal {
-                Vec::new()
-            } else {
-                op.routes.clone()
-            },
+            routes_as_written: if is_normal { Vec::new() } else { op.routes.clone() },
             routes_set_under: self.state.current_policy_version(),
             learned,
             ..node
@@ -109,10 +90,7 @@ impl Txn<'_> {
         } else {
             routes.extend(&node.approved_routes);
         }
-        self.put_node(Node {
-            approved_routes: normalize(routes)?,
-            ..node
-        });
+        self.put_node(Node { approved_routes: normalize(routes)?, ..node });
         Ok(done(op.node_id))
     }
 }
@@ -184,9 +162,7 @@ fn check_count(routes: usize) -> Result<(), Refusal> {
 }
 
 pub(super) fn parse_route(text: &str) -> Result<IpNet, Refusal> {
-    let route: IpNet = text
-        .parse()
-        .map_err(|_| invalid(reason::route_invalid(text)))?;
+    let route: IpNet = text.parse().map_err(|_| invalid(reason::route_invalid(text)))?;
     Ok(route.trunc())
 }
 
@@ -222,11 +198,7 @@ mod tests {
 
     fn set(net: &mut Tailnet, id: NodeId, routes: &[&str]) -> Applied {
         let routes = routes.iter().map(|route| (*route).to_owned()).collect();
-        net.apply(SetApprovedRoutes {
-            node_id: id.0,
-            routes,
-            keep: None,
-        })
+        net.apply(SetApprovedRoutes { node_id: id.0, routes, keep: None })
     }
 
     /// Returns the command of a proposer that reads the current state.
@@ -265,11 +237,7 @@ mod tests {
     fn routes_are_remembered_as_written_until_they_change_in_another_way() {
         let (mut net, id) = router();
         let written = |net: &Tailnet| net.state.node(id).unwrap().routes_as_written.clone();
-        for routes in [
-            &["0.0.0.0/0"][..],
-            &["::/0"],
-            &["FD00::1/64", "10.9.0.0/16"],
-        ] {
+        for routes in [&["0.0.0.0/0"][..], &["::/0"], &["FD00::1/64", "10.9.0.0/16"]] {
             set(&mut net, id, routes);
             assert_eq!(written(&net), routes);
         }
@@ -319,14 +287,7 @@ mod tests {
                 _ => {
                     let tags = vec!["tag:a".into()];
                     let node_id = id.0;
-                    assert_eq!(
-                        done_id(&net.ok(SetNodeTags {
-                            node_id,
-                            tags,
-                            keep: None
-                        })),
-                        id.0
-                    );
+                    assert_eq!(done_id(&net.ok(SetNodeTags { node_id, tags, keep: None })), id.0);
                 }
             }
             let op = by_policy(&net, id, &["10.0.0.0/8"]);
@@ -351,11 +312,7 @@ mod tests {
         let (mut net, id) = router();
         let withdrawn = (1..MAX_ROUTES).map(|host| format!("fd00::{host}/128"));
         let routes = withdrawn.chain(["192.168.0.0/24".to_owned()]).collect();
-        net.ok(SetApprovedRoutes {
-            node_id: id.0,
-            routes,
-            keep: None,
-        });
+        net.ok(SetApprovedRoutes { node_id: id.0, routes, keep: None });
         set_policy(&mut net, "{ }");
         let op = by_policy(&net, id, &["10.0.0.0/8"]);
         net.ok(op);
@@ -407,11 +364,7 @@ mod tests {
         let mut net = with_limited_key();
         set(&mut net, NodeId(1), &["10.1.0.0/16"]);
         let routes = (0..MAX_ROUTES).map(|host| format!("fd00::{host:x}/128"));
-        net.ok(SetApprovedRoutes {
-            node_id: 1,
-            routes: routes.collect(),
-            keep: None,
-        });
+        net.ok(SetApprovedRoutes { node_id: 1, routes: routes.collect(), keep: None });
         set(&mut net, NodeId(1), &[]);
         assert!(net.state.node(NodeId(1)).unwrap().withdrawn_routes.len() <= MAX_ROUTES);
         for route in ["10.1.0.0/16", "fd00::3ff/128"] {

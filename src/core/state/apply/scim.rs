@@ -55,10 +55,7 @@ impl Txn<'_> {
         let directory = self.state.scim.of(&provider.name);
         let old = directory.users.get(&user.id);
         if old.map_or(0, |old| old.version) != user.version {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::scim_user_outdated(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::scim_user_outdated()));
         }
         check_names("userName", &user.name, &user.external_id)?;
         let size = user.attributes_json.len();
@@ -89,11 +86,7 @@ impl Txn<'_> {
         let mut added: BTreeSet<u64> = op.add.iter().copied().collect();
         let mut removed: BTreeSet<u64> = op.remove.iter().copied().filter(is_member).collect();
         if op.remove_others {
-            removed.extend(
-                directory
-                    .members(op.id)
-                    .filter(|user| !added.contains(user)),
-            );
+            removed.extend(directory.members(op.id).filter(|user| !added.contains(user)));
         }
         added.retain(|user| !is_member(user) && directory.user(*user).is_some());
         let count = directory.members.len() + added.len() - removed.len();
@@ -107,9 +100,7 @@ impl Txn<'_> {
         }
         group.modified_at_ms = self.now().unix_ms();
         self.put(rows::group(&group));
-        self.edit_directory(&provider.name, |it| {
-            it.set_group(op.id, Some(group.clone()))
-        });
+        self.edit_directory(&provider.name, |it| it.set_group(op.id, Some(group.clone())));
         for user in added.union(&removed) {
             self.set_scim_member(provider, op.id, *user, added.contains(user));
         }
@@ -185,10 +176,7 @@ fn check_names(attribute: &str, name: &str, external_id: &str) -> Result<(), Ref
         (true, false) => "externalId",
         (false, _) => attribute,
     };
-    Err(invalid(reason::scim_name_invalid(
-        attribute,
-        MAX_TEXT_BYTES,
-    )))
+    Err(invalid(reason::scim_name_invalid(attribute, MAX_TEXT_BYTES)))
 }
 
 fn check_limit(count: usize, max: usize, reason: fn(usize) -> Reason) -> Result<(), Refusal> {
@@ -199,15 +187,9 @@ fn check_limit(count: usize, max: usize, reason: fn(usize) -> Reason) -> Result<
 }
 
 fn taken(attribute: &str, value: &str) -> Refusal {
-    refuse(
-        RefusalCode::AlreadyExists,
-        reason::scim_value_taken(attribute, value),
-    )
+    refuse(RefusalCode::AlreadyExists, reason::scim_value_taken(attribute, value))
 }
 
 fn no_group(id: u64) -> Refusal {
-    refuse(
-        RefusalCode::NotFound,
-        reason::scim_group_not_found(format_args!("{id:016x}")),
-    )
+    refuse(RefusalCode::NotFound, reason::scim_group_not_found(format_args!("{id:016x}")))
 }

@@ -88,8 +88,5 @@ pub(super) fn needed_by(op: &Op) -> Rights {
 
 /// Returns true if a signed-in person can start an operation on their own nodes without a scope.
 pub(super) const fn is_for_owners(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::DeleteNode(_) | Op::RenameNode(_) | Op::SetNodeExpiry(_)
-    )
+    matches!(op, Op::DeleteNode(_) | Op::RenameNode(_) | Op::SetNodeExpiry(_))
 }

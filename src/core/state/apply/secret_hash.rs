@@ -9,12 +9,7 @@ use crate::secret::SecretKind;
 
 impl Txn<'_> {
     pub(super) fn set_secret_hash(&mut self, op: &SetSecretHash) -> OpResult {
-        let missing = || {
-            refuse(
-                RefusalCode::NotFound,
-                reason::imported_credential_not_found(),
-            )
-        };
+        let missing = || refuse(RefusalCode::NotFound, reason::imported_credential_not_found());
         self.store_secret_hash(op).ok_or_else(missing)?;
         Ok(done(0))
     }
@@ -33,11 +28,7 @@ impl Txn<'_> {
                 self.put_api_key(row);
             }
             SecretKind::PreAuthKey => {
-                let mut row = self
-                    .state
-                    .pre_auth_key_by_prefix(&op.prefix)?
-                    .as_ref()
-                    .clone();
+                let mut row = self.state.pre_auth_key_by_prefix(&op.prefix)?.as_ref().clone();
                 row.secret_hash = hash;
                 self.put_pre_auth_key(row);
             }

@@ -42,9 +42,7 @@ impl Txn<'_> {
             Some(old) => {
                 service.decisions.clone_from(&old.decisions);
                 // A host was approved for those who reach the service by its former tags.
-                service
-                    .decisions
-                    .retain(|_, approved| !*approved || old.tags == service.tags);
+                service.decisions.retain(|_, approved| !*approved || old.tags == service.tags);
             }
             None => self.check_new_service(&service)?,
         }
@@ -85,11 +83,7 @@ impl Txn<'_> {
         }
         let known = |is_v4| wanted.iter().chain(kept).find(|it| it.is_ipv4() == is_v4);
         // A caller could otherwise create and delete services until it reaches a range of the policy.
-        let order = if self.authority().is_limited() {
-            Order::Random
-        } else {
-            Order::Configured
-        };
+        let order = if self.authority().is_limited() { Order::Random } else { Order::Configured };
         let v4 = match known(true) {
             Some(address) => Some(*address),
             None => self.next_ipv4_in(order, entropy)?.map(IpAddr::V4),
@@ -160,10 +154,7 @@ impl Txn<'_> {
         }
         self.store_service(service);
         if is_new {
-            self.record_creation(
-                &Entity::Approval(node.id, Approval::Host(op.name.clone())),
-                None,
-            );
+            self.record_creation(&Entity::Approval(node.id, Approval::Host(op.name.clone())), None);
         }
         Ok(done(op.node_id))
     }

@@ -54,10 +54,7 @@ impl Txn<'_> {
             return Ok(done(0));
         }
         if blake3::hash(stored).as_bytes() != op.replaces_digest.as_ref() {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::noise_key_resealed(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::noise_key_resealed()));
         }
         self.with_tailnet(|tailnet| tailnet.noise_private_key = op.noise_private_key.clone())?;
         Ok(done(0))
@@ -107,9 +104,7 @@ mod tests {
     #[test]
     fn the_first_command_is_needed_once() {
         let mut net = Tailnet::empty();
-        let (code, message) = refusal(&net.apply(UpdateSettings {
-            settings: Some(settings()),
-        }));
+        let (code, message) = refusal(&net.apply(UpdateSettings { settings: Some(settings()) }));
         assert_eq!(code, RefusalCode::Precondition);
         assert!(message.contains("cluster init"), "{message}");
         net.ok(init());
@@ -121,15 +116,9 @@ mod tests {
     #[test]
     fn bad_keys_are_refused() {
         let mut net = Tailnet::empty();
-        let short = InitTailnet {
-            secret_pepper: vec![1; 5].into(),
-            ..init()
-        };
+        let short = InitTailnet { secret_pepper: vec![1; 5].into(), ..init() };
         assert!(refusal(&net.apply(short)).1.contains("5 bytes"));
-        let short = InitTailnet {
-            noise_private_key: vec![1; 31].into(),
-            ..init()
-        };
+        let short = InitTailnet { noise_private_key: vec![1; 31].into(), ..init() };
         assert!(refusal(&net.apply(short)).1.contains("noise_private_key"));
         assert!(net.state.tailnet().is_none());
     }
@@ -155,19 +144,11 @@ mod tests {
     #[test]
     fn equal_settings_are_no_change_and_new_ones_take_effect() {
         let mut net = Tailnet::new();
-        let same = net.ok(UpdateSettings {
-            settings: Some(settings()),
-        });
+        let same = net.ok(UpdateSettings { settings: Some(settings()) });
         assert!(same.change.is_empty() && same.writes.is_empty());
         let mut longer = settings();
         longer.login_ttl_ms = 1;
-        assert!(
-            net.ok(UpdateSettings {
-                settings: Some(longer)
-            })
-            .change
-            .settings
-        );
+        assert!(net.ok(UpdateSettings { settings: Some(longer) }).change.settings);
         assert_eq!(net.state.settings().unwrap().login_ttl.as_millis(), 1);
     }
 
@@ -178,36 +159,16 @@ mod tests {
         let v4 = net.state.node(node).unwrap().ipv4;
         let mut only_v4 = settings();
         only_v4.ipv6_prefix = String::new();
-        net.ok(UpdateSettings {
-            settings: Some(only_v4),
-        });
+        net.ok(UpdateSettings { settings: Some(only_v4) });
         assert!(net.state.node(node).unwrap().ipv6.is_some());
         assert!(
-            net.ok(BackfillAddresses {
-                entropy: 1,
-                pools: Vec::new()
-            })
-            .change
-            .nodes[&node]
-                .full
+            net.ok(BackfillAddresses { entropy: 1, pools: Vec::new() }).change.nodes[&node].full
         );
         assert_eq!(net.state.node(node).unwrap().ipv6, None);
-        net.ok(UpdateSettings {
-            settings: Some(settings()),
-        });
-        net.ok(BackfillAddresses {
-            entropy: 1,
-            pools: Vec::new(),
-        });
+        net.ok(UpdateSettings { settings: Some(settings()) });
+        net.ok(BackfillAddresses { entropy: 1, pools: Vec::new() });
         assert!(net.state.node(node).unwrap().ipv6.is_some());
         assert_eq!(net.state.node(node).unwrap().ipv4, v4);
-        assert!(
-            net.ok(BackfillAddresses {
-                entropy: 1,
-                pools: Vec::new()
-            })
-            .writes
-            .is_empty()
-        );
+        assert!(net.ok(BackfillAddresses { entropy: 1, pools: Vec::new() }).writes.is_empty());
     }
 }

@@ -75,25 +75,18 @@ impl Txn<'_> {
     }
 
     pub(super) fn finish_sign_in(&mut self, op: &FinishSignIn) -> OpResult {
-        let row = self
-            .state
-            .sign_in(&op.id)
-            .filter(|row| !row.details.is_empty());
+        let row = self.state.sign_in(&op.id).filter(|row| !row.details.is_empty());
         let row = row.cloned().ok_or_else(used)?;
         // An SSH check does not replace a refused token.
         let restores = !matches!(op.decision, Some(Decision::DecideSshCheck(_)));
-        let user = op
-            .user
-            .as_ref()
-            .map(|user| self.accept_user(&row, user, restores));
+        let user = op.user.as_ref().map(|user| self.accept_user(&row, user, restores));
         let user_id = user.transpose()?.unwrap_or_default().0;
         self.use_sign_in(row);
         match &op.decision {
             None => Ok(done(user_id)),
-            Some(Decision::ApproveLogin(op)) => self.approve_login(&ApproveLogin {
-                user_id,
-                ..op.clone()
-            }),
+            Some(Decision::ApproveLogin(op)) => {
+                self.approve_login(&ApproveLogin { user_id, ..op.clone() })
+            }
             Some(Decision::RejectLogin(op)) => self.reject_login(op),
             Some(Decision::DecideSshCheck(op)) => self.decide_ssh_check(op),
         }
@@ -160,10 +153,7 @@ impl Txn<'_> {
                 if !is_current {
                     return Err(outdated());
                 }
-                let user = User {
-                    grace_until: None,
-                    ..self.existing_user(id)?
-                };
+                let user = User { grace_until: None, ..self.existing_user(id)? };
                 self.deny_user(user, denial)
             }
             _ => Err(outdated()),
@@ -184,11 +174,7 @@ impl Txn<'_> {
 
     /// Ends the open sign-ins of a user, whose confirmation would undo a refusal of the provider.
     pub(super) fn end_sign_ins(&mut self, user: &User) {
-        let own = self
-            .state
-            .sign_ins
-            .values()
-            .filter(|row| row.provider_id == user.provider_id);
+        let own = self.state.sign_ins.values().filter(|row| row.provider_id == user.provider_id);
         for row in own.cloned().collect::<Vec<_>>() {
             self.use_sign_in(row);
         }
@@ -196,11 +182,7 @@ impl Txn<'_> {
 
     /// The row stays until it expires, so that its callback cannot be repeated.
     fn use_sign_in(&mut self, row: SignInRow) {
-        self.put_sign_in(SignInRow {
-            details: Bytes::new(),
-            refresh_token: Bytes::new(),
-            ..row
-        });
+        self.put_sign_in(SignInRow { details: Bytes::new(), refresh_token: Bytes::new(), ..row });
     }
 
     fn put_sign_in(&mut self, row: SignInRow) {
@@ -239,11 +221,7 @@ mod tests {
 
     #[test]
     fn an_account_with_many_sign_ins_replaces_only_its_own() {
-        let ctx = ApplyContext {
-            index: 1,
-            now: Timestamp::default(),
-            level: 3,
-        };
+        let ctx = ApplyContext { index: 1, now: Timestamp::default(), level: 3 };
         let mut txn = Txn::new(State::default(), &ctx);
         for number in 0..SIGN_INS_MAX + 3 {
             let op = StartSignIn {

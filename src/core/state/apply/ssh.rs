@@ -27,9 +27,7 @@ impl Txn<'_> {
         let auth_id = parse_auth_id(&op.auth_id)?;
         let user = &op.local_user;
         if user.is_empty() || user.len() > LOCAL_USER_BYTES_MAX || user.contains(char::is_control) {
-            return Err(invalid(reason::ssh_local_user_invalid(
-                LOCAL_USER_BYTES_MAX,
-            )));
+            return Err(invalid(reason::ssh_local_user_invalid(LOCAL_USER_BYTES_MAX)));
         }
         let (src, dst) = (NodeId(op.src_node_id), NodeId(op.dst_node_id));
         self.start_check(&auth_id, src, dst, user)
@@ -97,10 +95,7 @@ impl Txn<'_> {
         }
         let login = check.login();
         let covers_later_logins = op.approved && !check.is_for_web_client();
-        self.put_ssh_check(SshCheck {
-            approved: Some(op.approved),
-            ..check
-        });
+        self.put_ssh_check(SshCheck { approved: Some(op.approved), ..check });
         if covers_later_logins {
             self.approve_ssh(login);
         }
@@ -126,10 +121,7 @@ impl Txn<'_> {
 
     fn existing_ssh_check(&self, auth_id: &str) -> Result<SshCheck, Refusal> {
         let missing = || no_such_login(auth_id);
-        self.state
-            .ssh_check(auth_id)
-            .map(|check| (**check).clone())
-            .ok_or_else(missing)
+        self.state.ssh_check(auth_id).map(|check| (**check).clone()).ok_or_else(missing)
     }
 }
 

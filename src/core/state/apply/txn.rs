@@ -80,17 +80,11 @@ impl<'a> Txn<'a> {
     /// Returns the state, the last write of each row, and the change.
     pub(super) fn finish(mut self) -> (State, Vec<RowWrite>, Change) {
         let stored = self.stored_tailnet.as_ref().map(Arc::as_ptr);
-        let changed = self
-            .state
-            .tailnet
-            .as_ref()
-            .filter(|now| Some(Arc::as_ptr(now)) != stored);
-        self.writes
-            .extend(changed.map(|tailnet| RowWrite::Put(rows::tailnet(tailnet))));
+        let changed = self.state.tailnet.as_ref().filter(|now| Some(Arc::as_ptr(now)) != stored);
+        self.writes.extend(changed.map(|tailnet| RowWrite::Put(rows::tailnet(tailnet))));
         let mut seen = BTreeSet::new();
         self.writes.reverse();
-        self.writes
-            .retain(|write| seen.insert(key_of(write).clone()));
+        self.writes.retain(|write| seen.insert(key_of(write).clone()));
         self.writes.reverse();
         (self.state, self.writes, self.change)
     }
@@ -144,16 +138,9 @@ impl<'a> Txn<'a> {
 
     /// Records that key expiries up to this time were announced.
     pub(super) fn announced_until(&mut self, now: Timestamp) {
-        let tailnet = self
-            .state
-            .tailnet
-            .as_ref()
-            .filter(|row| row.announced_until < now);
+        let tailnet = self.state.tailnet.as_ref().filter(|row| row.announced_until < now);
         if let Some(tailnet) = tailnet {
-            self.put_tailnet(Tailnet {
-                announced_until: now,
-                ..(**tailnet).clone()
-            });
+            self.put_tailnet(Tailnet { announced_until: now, ..(**tailnet).clone() });
         }
     }
 
@@ -170,10 +157,7 @@ impl<'a> Txn<'a> {
             user.end_access(self.now(), |_| true);
         }
         let rights = |user: &User| Rights::of_role(user.role);
-        let (id, is_promoted) = (
-            user.id,
-            old.is_some_and(|it| !rights(&it).covers(rights(&user))),
-        );
+        let (id, is_promoted) = (user.id, old.is_some_and(|it| !rights(&it).covers(rights(&user))));
         self.put_user_row(user);
         if is_promoted {
             self.revoke_keys_beyond_creators(id);
@@ -259,21 +243,16 @@ impl<'a> Txn<'a> {
         }
         self.put(rows::node(&node));
         self.change.node(id, change);
-        self.change_home(old_home, home, |txn| {
-            txn.state.set_node(id, Some(Arc::new(node)))
-        });
+        self.change_home(old_home, home, |txn| txn.state.set_node(id, Some(Arc::new(node))));
         if loses_approval {
             self.forget_approvals(id);
         }
     }
 
     fn forget_approvals(&mut self, id: NodeId) {
-        for approval in [
-            Approval::Device,
-            Approval::Identity,
-            Approval::Attributes,
-            Approval::Routes,
-        ] {
+        for approval in
+            [Approval::Device, Approval::Identity, Approval::Attributes, Approval::Routes]
+        {
             self.forget(Entity::Approval(id, approval));
         }
     }
@@ -391,11 +370,7 @@ impl<'a> Txn<'a> {
     /// Deletes the checks and approvals of SSH logins from this node.
     fn delete_ssh_logins_from(&mut self, src: NodeId) {
         self.delete_ssh_checks(|check| check.src == src);
-        let first = SshLogin {
-            src,
-            dst: NodeId(0),
-            local_user: String::new(),
-        };
+        let first = SshLogin { src, dst: NodeId(0), local_user: String::new() };
         let approved = self.state.ssh_approvals.range(first..);
         let own = approved.take_while(|(login, _)| login.src == src);
         let logins: Vec<SshLogin> = own.map(|(login, _)| login.clone()).collect();

@@ -16,14 +16,8 @@ impl Txn<'_> {
     pub(super) fn update_node(&mut self, op: &UpdateNode) -> OpResult {
         let mut node = self.existing_node(NodeId(op.node_id))?;
         let replica = ReplicaId(op.replica_id);
-        if self
-            .newer_stream_elsewhere(node.id, replica, op.known_stream)
-            .is_some()
-        {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::report_outdated(node.id),
-            ));
+        if self.newer_stream_elsewhere(node.id, replica, op.known_stream).is_some() {
+            return Err(refuse(RefusalCode::Precondition, reason::report_outdated(node.id)));
         }
         self.read_report(&mut node, op)?;
         if let Some(is_off) = op.ip_forwarding_off {
@@ -71,11 +65,7 @@ impl Txn<'_> {
         }
         let hostname = names::stored_hostname(&parsed.decoded.hostname);
         self.replace_hostname(node, hostname, &parsed.decoded.device_model);
-        let home = parsed
-            .decoded
-            .net_info
-            .as_ref()
-            .and_then(|net_info| net_info.home_derp());
+        let home = parsed.decoded.net_info.as_ref().and_then(|net_info| net_info.home_derp());
         node.home_derp = home.or(node.home_derp);
         node.hostinfo_json = parsed.json;
         node.hostinfo = Arc::new(parsed.decoded.into());
@@ -92,28 +82,16 @@ mod tests {
     use crate::{Applied, MapStreamNo, NodeChange};
 
     fn update(net: &mut Tailnet, id: NodeId, change: UpdateNode) -> Applied {
-        net.apply(UpdateNode {
-            node_id: id.0,
-            ..change
-        })
+        net.apply(UpdateNode { node_id: id.0, ..change })
     }
 
     fn hostinfo(json: &str) -> UpdateNode {
-        UpdateNode {
-            hostinfo_json: json.as_bytes().to_vec().into(),
-            ..Default::default()
-        }
+        UpdateNode { hostinfo_json: json.as_bytes().to_vec().into(), ..Default::default() }
     }
 
     fn endpoints(address: &str) -> UpdateNode {
-        let endpoints = Endpoints {
-            addresses: vec![address.into()],
-            types: vec![2],
-        };
-        UpdateNode {
-            endpoints: Some(endpoints),
-            ..Default::default()
-        }
+        let endpoints = Endpoints { addresses: vec![address.into()], types: vec![2] };
+        UpdateNode { endpoints: Some(endpoints), ..Default::default() }
     }
 
     fn flags(set: fn(&mut NodeChange)) -> NodeChange {
@@ -135,23 +113,14 @@ mod tests {
         let mut net = Tailnet::new();
         let id = net.add_node(1);
         let mut check = |command, set| check_flags(&mut net, id, command, flags(set));
-        let disco_key = UpdateNode {
-            disco_key: vec![5; 32].into(),
-            ..Default::default()
-        };
+        let disco_key = UpdateNode { disco_key: vec![5; 32].into(), ..Default::default() };
         check(disco_key, |change| change.disco_key = true);
         check(endpoints("192.0.2.1:41641"), |change| {
             change.endpoints = true;
         });
-        let home_derp = UpdateNode {
-            home_derp: Some(900),
-            ..Default::default()
-        };
+        let home_derp = UpdateNode { home_derp: Some(900), ..Default::default() };
         check(home_derp, |change| change.home_derp = true);
-        let capver = UpdateNode {
-            capver: Some(131),
-            ..Default::default()
-        };
+        let capver = UpdateNode { capver: Some(131), ..Default::default() };
         check(capver, |change| change.capver = true);
     }
 
@@ -240,29 +209,11 @@ mod tests {
         let mut net = Tailnet::new();
         let id = net.add_node(1);
         let cases = [
-            (
-                UpdateNode {
-                    disco_key: vec![1; 5].into(),
-                    ..Default::default()
-                },
-                "disco key",
-            ),
+            (UpdateNode { disco_key: vec![1; 5].into(), ..Default::default() }, "disco key"),
             (endpoints("192.0.2.1"), "192.0.2.1"),
             (hostinfo("[1]"), "Hostinfo"),
-            (
-                UpdateNode {
-                    home_derp: Some(70_000),
-                    ..Default::default()
-                },
-                "home_derp 70000",
-            ),
-            (
-                UpdateNode {
-                    capver: Some(70_000),
-                    ..Default::default()
-                },
-                "capver 70000",
-            ),
+            (UpdateNode { home_derp: Some(70_000), ..Default::default() }, "home_derp 70000"),
+            (UpdateNode { capver: Some(70_000), ..Default::default() }, "capver 70000"),
         ];
         for (command, text) in cases {
             let (code, message) = refusal(&update(&mut net, id, command));

@@ -13,16 +13,8 @@ use crate::{Entity, User, UserRole, names};
 
 impl Txn<'_> {
     pub(super) fn create_user(&mut self, op: &CreateUser) -> OpResult {
-        assert!(
-            !(is_planted(Bug::ApplyPanics) && op.name == "poison"),
-            "planted bug"
-        );
-        check_texts([
-            &op.display_name,
-            &op.email,
-            &op.picture_url,
-            &op.provider_id,
-        ])?;
+        assert!(!(is_planted(Bug::ApplyPanics) && op.name == "poison"), "planted bug");
+        check_texts([&op.display_name, &op.email, &op.picture_url, &op.provider_id])?;
         match op.provider.as_str() {
             "" if !op.provider_id.is_empty() => {
                 return Err(invalid(reason::provider_id_of_local_user()));
@@ -59,19 +51,13 @@ impl Txn<'_> {
     pub(super) fn rename_user(&mut self, op: &RenameUser) -> OpResult {
         let user = self.existing_user(UserId(op.user_id))?;
         if !user.provider.is_empty() {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::provider_user_renamed(),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::provider_user_renamed()));
         }
         if user.name != op.name {
             self.check_local_name(&op.name)?;
             self.give_user_name(&user.name, &user)?;
             self.give_user_name(&op.name, &user)?;
-            self.put_user(User {
-                name: op.name.clone(),
-                ..user
-            });
+            self.put_user(User { name: op.name.clone(), ..user });
         }
         Ok(done(op.user_id))
     }
@@ -87,10 +73,7 @@ impl Txn<'_> {
         let id = UserId(op.user_id);
         let user = self.existing_user(id)?;
         if let Some(node) = self.state.nodes_by_user(id).next() {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::user_has_nodes(node.id),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::user_has_nodes(node.id)));
         }
         let keys = self.state.pre_auth_keys().filter(|key| {
             key.user_id == Some(id) || self.state.person_of(&Entity::AuthKey(key.id)) == Some(id)
@@ -107,23 +90,13 @@ impl Txn<'_> {
 
     pub(super) fn existing_user(&self, id: UserId) -> Result<User, Refusal> {
         let missing = || refuse(RefusalCode::NotFound, reason::user_not_found(id));
-        self.state
-            .user(id)
-            .map(|user| (**user).clone())
-            .ok_or_else(missing)
+        self.state.user(id).map(|user| (**user).clone()).ok_or_else(missing)
     }
 
     fn check_local_name(&self, name: &str) -> Result<(), Refusal> {
         names::check_user_name(name)?;
-        if self
-            .state
-            .users_by_name(name)
-            .any(|user| user.provider.is_empty())
-        {
-            return Err(refuse(
-                RefusalCode::AlreadyExists,
-                reason::user_name_taken(name),
-            ));
+        if self.state.users_by_name(name).any(|user| user.provider.is_empty()) {
+            return Err(refuse(RefusalCode::AlreadyExists, reason::user_name_taken(name)));
         }
         Ok(())
     }
@@ -138,20 +111,14 @@ impl Txn<'_> {
             return Err(invalid(reason::provider_id_empty()));
         }
         if self.state.user_by_provider_id(provider_id).is_some() {
-            return Err(refuse(
-                RefusalCode::AlreadyExists,
-                reason::provider_id_taken(provider_id),
-            ));
+            return Err(refuse(RefusalCode::AlreadyExists, reason::provider_id_taken(provider_id)));
         }
         Ok(())
     }
 }
 
 fn check_texts<'a>(texts: impl IntoIterator<Item = &'a String>) -> Result<(), Refusal> {
-    texts
-        .into_iter()
-        .try_for_each(|text| names::check_text(text))
-        .map_err(Into::into)
+    texts.into_iter().try_for_each(|text| names::check_text(text)).map_err(Into::into)
 }
 
 #[cfg(test)]
@@ -199,16 +166,9 @@ mod tests {
             ..Default::default()
         };
         net.ok(oidc("alice"));
-        assert_eq!(
-            refusal(&net.apply(oidc("other"))).0,
-            RefusalCode::AlreadyExists
-        );
+        assert_eq!(refusal(&net.apply(oidc("other"))).0, RefusalCode::AlreadyExists);
         assert_eq!(net.state.user_by_name("alice").unwrap().id, UserId(1));
-        assert!(
-            refusal(&net.apply(op::rename_user(2, "bob")))
-                .1
-                .contains("cannot edit OIDC user")
-        );
+        assert!(refusal(&net.apply(op::rename_user(2, "bob"))).1.contains("cannot edit OIDC user"));
     }
 
     #[test]
@@ -218,10 +178,7 @@ mod tests {
             provider_id: "https://idp/1".into(),
             ..Default::default()
         };
-        assert_eq!(
-            refusal(&Tailnet::new().apply(local)).0,
-            RefusalCode::Invalid
-        );
+        assert_eq!(refusal(&Tailnet::new().apply(local)).0, RefusalCode::Invalid);
     }
 
     #[test]
@@ -242,16 +199,10 @@ mod tests {
         let node = net.register(1, &key);
         let (code, message) = refusal(&net.apply(DestroyUser { user_id: user.0 }));
         assert_eq!(code, RefusalCode::Precondition);
-        assert!(
-            message.contains("user not empty: node(s) found"),
-            "{message}"
-        );
+        assert!(message.contains("user not empty: node(s) found"), "{message}");
         net.ok(op::delete_node(node.0));
         assert!(net.ok(DestroyUser { user_id: user.0 }).change.keys);
         assert_eq!(net.state.pre_auth_keys().count(), 0);
-        assert_eq!(
-            refusal(&net.apply(DestroyUser { user_id: user.0 })).0,
-            RefusalCode::NotFound
-        );
+        assert_eq!(refusal(&net.apply(DestroyUser { user_id: user.0 })).0, RefusalCode::NotFound);
     }
 }

@@ -19,10 +19,7 @@ pub(super) const QUEUED_EVENTS_MAX: usize = 20_000;
 impl Txn<'_> {
     pub(super) fn create_webhook(&mut self, op: &CreateWebhook) -> OpResult {
         if self.state.webhooks.rows.len() >= WEBHOOKS_MAX {
-            return Err(refuse(
-                RefusalCode::Precondition,
-                reason::too_many_webhooks(WEBHOOKS_MAX),
-            ));
+            return Err(refuse(RefusalCode::Precondition, reason::too_many_webhooks(WEBHOOKS_MAX)));
         }
         self.state.webhooks.counters.last_webhook_id += 1;
         self.put(rows::counters(&self.state.webhooks.counters));
@@ -148,9 +145,7 @@ fn checked_subscriptions(names: &[String]) -> Result<Vec<String>, Refusal> {
     let mut unique = Vec::new();
     for name in names {
         if !subscription_names().any(|known| known == name) {
-            return Err(invalid(reason::subscription_unknown(format_args!(
-                "{name:.64}"
-            ))));
+            return Err(invalid(reason::subscription_unknown(format_args!("{name:.64}"))));
         }
         if !unique.contains(name) {
             unique.push(name.clone());

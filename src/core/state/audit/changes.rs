@@ -35,31 +35,11 @@ pub(crate) fn describe_changes(
     let states = (before, after);
     let mut all = compare("tailnet", &tailnet(before), &tailnet(after))
         .into_iter()
-        .chain(rows(
-            "user",
-            users,
-            (&before.users.rows, &after.users.rows),
-            user,
-        ))
+        .chain(rows("user", users, (&before.users.rows, &after.users.rows), user))
         .chain(table("API key", states, |it| &it.api_keys, api_key))
-        .chain(table(
-            "pre-auth key",
-            states,
-            |it| &it.pre_auth_keys,
-            pre_auth_key,
-        ))
-        .chain(table(
-            "OAuth client",
-            states,
-            |it| &it.oauth_clients,
-            oauth_client,
-        ))
-        .chain(table(
-            "federated identity",
-            states,
-            |it| &it.oauth_clients,
-            federated_identity,
-        ))
+        .chain(table("pre-auth key", states, |it| &it.pre_auth_keys, pre_auth_key))
+        .chain(table("OAuth client", states, |it| &it.oauth_clients, oauth_client))
+        .chain(table("federated identity", states, |it| &it.oauth_clients, federated_identity))
         .chain(table("webhook", states, |it| &it.webhooks.rows, webhook))
         .chain(table("service", states, |it| &it.services.rows, service))
         .chain(table("replica", states, |it| &it.replicas, replica))
@@ -70,10 +50,7 @@ pub(crate) fn describe_changes(
             tailnet_entry,
         ))
         .chain(rows("node", nodes, (&before.nodes, &after.nodes), node));
-    (
-        all.by_ref().take(CHANGES_MAX).collect(),
-        all.next().is_some(),
-    )
+    (all.by_ref().take(CHANGES_MAX).collect(), all.next().is_some())
 }
 
 /// Returns the differences in the name, the owner and the IPv4 address of a node.
@@ -150,30 +127,18 @@ fn tailnet(state: &State) -> Fields {
     let dns = overrides.dns.clone().unwrap_or_default();
     let mut all = fields([
         ("policy version", state.current_policy_version().to_string()),
-        (
-            "device approval",
-            state.requires_device_approval().to_string(),
-        ),
+        ("device approval", state.requires_device_approval().to_string()),
         ("member page", state.has_member_page().to_string()),
         ("automatic updates", list(overrides.auto_update)),
         ("node expiry in ms", list(overrides.node_expiry_ms)),
         ("ACME", word(state.acme.mode().as_str_name(), "ACME_MODE_")),
         ("MagicDNS", list(dns.magic_dns)),
         ("override local DNS", list(dns.override_local_dns)),
-        (
-            "name servers",
-            servers(&dns.global.unwrap_or_default().servers),
-        ),
-        (
-            "search domains",
-            list(dns.search.unwrap_or_default().domains),
-        ),
+        ("name servers", servers(&dns.global.unwrap_or_default().servers)),
+        ("search domains", list(dns.search.unwrap_or_default().domains)),
     ]);
     for split in dns.split.unwrap_or_default().domains {
-        all.insert(
-            format!("name servers of {}", split.domain),
-            servers(&split.servers),
-        );
+        all.insert(format!("name servers of {}", split.domain), servers(&split.servers));
     }
     for profile in state.dns_profiles() {
         let mut add =
@@ -182,10 +147,7 @@ fn tailnet(state: &State) -> Fields {
         add("name servers", servers(&profile.servers));
         add("search domains", list(&profile.search));
         for split in &profile.split {
-            add(
-                &format!("name servers of {}", split.domain),
-                servers(&split.servers),
-            );
+            add(&format!("name servers of {}", split.domain), servers(&split.servers));
         }
     }
     for group in state.requestable_groups() {
@@ -195,9 +157,7 @@ fn tailnet(state: &State) -> Fields {
         add("longest access in ms", group.max_duration_ms.to_string());
     }
     for record in state.added_dns_records() {
-        let values = all
-            .entry(format!("DNS record {}", record.name))
-            .or_default();
+        let values = all.entry(format!("DNS record {}", record.name)).or_default();
         *values = format!("{values} {}", record.value).trim_start().to_owned();
     }
     all
@@ -223,10 +183,7 @@ fn user(user: &User) -> Fields {
         if request.state() == AccessState::Active {
             state += &format!(" until {}", Timestamp::from_unix_ms(request.until_ms));
         }
-        all.insert(
-            format!("request {} for {}", request.id, request.group),
-            state,
-        );
+        all.insert(format!("request {} for {}", request.id, request.group), state);
     }
     all
 }
@@ -271,9 +228,7 @@ fn pre_auth_key(key: &PreAuthKey) -> Fields {
         (key.preapproved, "preapproved"),
         (key.revoked, "revoked"),
     ];
-    let flags = flags
-        .into_iter()
-        .filter_map(|(is_set, name)| is_set.then_some(name));
+    let flags = flags.into_iter().filter_map(|(is_set, name)| is_set.then_some(name));
     fields([
         ("user", list(key.user_id)),
         ("tags", list(&key.tags)),
@@ -342,10 +297,7 @@ fn tailnet_entry(entry: &TailnetEntry) -> Fields {
         ("Funnel addresses", list(&entry.funnel_addresses)),
     ]);
     for value in &entry.quotas {
-        all.insert(
-            format!("quota {}", quota_name(value.quota())),
-            value.max.to_string(),
-        );
+        all.insert(format!("quota {}", quota_name(value.quota())), value.max.to_string());
     }
     for provider in &entry.providers {
         let mut add =
@@ -356,10 +308,7 @@ fn tailnet_entry(entry: &TailnetEntry) -> Fields {
         add("SCIM", (!provider.scim_token_hash.is_empty()).to_string());
         for role in &provider.roles {
             add(
-                &format!(
-                    "{} groups",
-                    role_text(role.role.try_into().unwrap_or_default())
-                ),
+                &format!("{} groups", role_text(role.role.try_into().unwrap_or_default())),
                 list(&role.groups),
             );
         }

@@ -26,16 +26,9 @@ impl State {
     /// Returns the replicas whose relays stand in for each other: those with an address that no other
     /// relay has, if there are at least two. Relays with equal addresses are behind a load balancer.
     pub fn replicas_with_own_relay(&self) -> Vec<&Replica> {
-        let relays = || {
-            self.replicas()
-                .filter_map(|it| Some((&**it, it.relay.as_ref()?)))
-        };
-        let is_own = |relay| {
-            relays()
-                .filter(|(_, other)| has_same_address(relay, other))
-                .count()
-                == 1
-        };
+        let relays = || self.replicas().filter_map(|it| Some((&**it, it.relay.as_ref()?)));
+        let is_own =
+            |relay| relays().filter(|(_, other)| has_same_address(relay, other)).count() == 1;
         let own = relays().filter(|(_, relay)| is_own(relay));
         let own: Vec<_> = own.map(|(replica, _)| replica).collect();
         if own.len() < 2 { Vec::new() } else { own }
@@ -74,29 +67,18 @@ pub(super) fn nodes<'a>(
     first: &Relay,
     others: impl Iterator<Item = &'a Relay>,
 ) -> Vec<DerpNode> {
-    let others = others.map(|relay| DerpNode {
-        stun_port: NO_STUN,
-        ..node(region, relay)
-    });
+    let others = others.map(|relay| DerpNode { stun_port: NO_STUN, ..node(region, relay) });
     let others: Vec<_> = others.collect();
-    let stun = DerpNode {
-        stun_only: true,
-        cert_name: String::new(),
-        ..node(region, first)
-    };
+    let stun = DerpNode { stun_only: true, cert_name: String::new(), ..node(region, first) };
     let repeats = iter::repeat_n(stun, if others.is_empty() { 0 } else { STUN_REPEATS });
     let all = iter::once(node(region, first)).chain(repeats).chain(others);
     let named = all.zip(node_names(region));
-    named
-        .map(|(node, name)| DerpNode { name, ..node })
-        .collect()
+    named.map(|(node, name)| DerpNode { name, ..node }).collect()
 }
 
 /// Returns the names that the nodes of a replica's region can have.
 pub(super) fn node_names(region: RegionId) -> impl Iterator<Item = String> {
-    LETTERS
-        .chars()
-        .map(move |letter| format!("{region}{letter}"))
+    LETTERS.chars().map(move |letter| format!("{region}{letter}"))
 }
 
 fn node(region: RegionId, relay: &Relay) -> DerpNode {
@@ -141,9 +123,7 @@ mod tests {
     fn orders_in(map: DerpMap) -> String {
         let order = |nodes: Vec<DerpNode>| {
             let relays = nodes.into_iter().filter(|node| !node.stun_only);
-            relays
-                .map(|node| node.ipv4.replace("192.0.2.", ""))
-                .collect()
+            relays.map(|node| node.ipv4.replace("192.0.2.", "")).collect()
         };
         let regions = map.regions.unwrap().into_values();
         let orders: Vec<String> = regions.map(|region| order(region.nodes)).collect();
@@ -159,10 +139,7 @@ mod tests {
         let regions = cluster(3).state.derp_map().regions.unwrap();
         let nodes = regions[&RegionId(901)].nodes.iter();
         let text = |it: &DerpNode| {
-            format!(
-                "{} {} {} {} {}",
-                it.name, it.ipv4, it.stun_port, it.stun_only, it.cert_name
-            )
+            format!("{} {} {} {} {}", it.name, it.ipv4, it.stun_port, it.stun_only, it.cert_name)
         };
         let expected = [
             "901a 192.0.2.2 3478 false sha256-raw:2",
@@ -210,17 +187,11 @@ mod tests {
     #[test]
     fn maintenance_changes_no_other_region_and_a_drained_relay_does_not_stand_in_first() {
         let mut net = cluster(3);
-        net.ok(DrainReplica {
-            replica_id: 2,
-            drained: true,
-        });
+        net.ok(DrainReplica { replica_id: 2, drained: true });
         set_silent(&mut net, 1, true);
         assert_eq!(orders(&net), "321 231 321");
         set_silent(&mut net, 1, false);
-        net.ok(ReplicaStopping {
-            replica_id: 2,
-            incarnation: 1,
-        });
+        net.ok(ReplicaStopping { replica_id: 2, incarnation: 1 });
         assert_eq!(orders(&net), "123 231 312");
         net.replica_down(2, 1);
         assert_eq!(orders(&net), "123 312 312");

@@ -60,9 +60,7 @@ impl Authority {
             chain_bytes: genesis.bytes().len(),
             update: genesis,
         };
-        Ok(Self {
-            links: vec![Arc::new(link)],
-        })
+        Ok(Self { links: vec![Arc::new(link)] })
     }
 
     /// Makes the update the head, and returns its position. If its parent is not the head, it
@@ -91,11 +89,7 @@ impl Authority {
             return Err(LockError::Full);
         }
         self.links.truncate(position);
-        self.links.push(Arc::new(Link {
-            update,
-            trust,
-            chain_bytes,
-        }));
+        self.links.push(Arc::new(Link { update, trust, chain_bytes }));
         Ok(position)
     }
 
@@ -178,15 +172,9 @@ impl Trust {
             }
             Action::Checkpoint(checkpoint) => next = Self::of(checkpoint),
         }
-        require(
-            next.lock_id == self.lock_id,
-            reason::lock_update_of_other_lock,
-        )?;
+        require(next.lock_id == self.lock_id, reason::lock_update_of_other_lock)?;
         let count = next.votes.len();
-        require(
-            (1..=KEYS_MAX).contains(&count),
-            reason::lock_update_key_count_invalid,
-        )?;
+        require((1..=KEYS_MAX).contains(&count), reason::lock_update_key_count_invalid)?;
         Ok(next)
     }
 

@@ -50,11 +50,7 @@ pub(super) fn list_field<T>(
     number: u8,
     read: impl Fn(&Value) -> Option<T>,
 ) -> Option<Vec<T>> {
-    field(record, number)?
-        .as_array()?
-        .iter()
-        .map(read)
-        .collect()
+    field(record, number)?.as_array()?.iter().map(read).collect()
 }
 
 pub(super) fn as_bytes<const N: usize>(value: &Value) -> Option<[u8; N]> {

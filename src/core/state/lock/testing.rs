@@ -60,11 +60,7 @@ pub fn by_auth_key(signer: u8, node_key: NodeKey) -> KeySignature {
 }
 
 pub(super) fn one_vote(name: u8) -> Key {
-    Key {
-        public: key(name),
-        votes: 1,
-        labels: Labels::new(),
-    }
+    Key { public: key(name), votes: 1, labels: Labels::new() }
 }
 
 pub(super) fn checkpoint(keys: &[u8], disablement_value: [u8; 32]) -> Action {
@@ -84,12 +80,8 @@ pub(super) fn update(parent: Option<&Update>, action: Action, signers: &[u8]) ->
 }
 
 fn layer(signer: u8, node_key: Option<NodeKey>, origin: Origin, rotation_key: Option<u8>) -> Layer {
-    let mut layer = Layer {
-        node_key,
-        origin,
-        signature: [0; 64],
-        rotation_key: rotation_key.map(key),
-    };
+    let mut layer =
+        Layer { node_key, origin, signature: [0; 64], rotation_key: rotation_key.map(key) };
     layer.signature = sign(signer, &layer.digest());
     layer
 }

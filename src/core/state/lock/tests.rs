@@ -76,13 +76,8 @@ fn a_fork_is_won_by_votes_then_by_removal_then_by_the_lower_hash() {
     let mut equals = [add(&parent, 5, &[1]), add(&parent, 6, &[1])];
     equals.sort_by_key(Update::hash);
     let [lower, higher] = equals;
-    let ascending = [
-        higher,
-        lower,
-        remove(&parent, 4, &[1]),
-        add(&parent, 7, &[1, 2]),
-        add(&parent, 8, &[3]),
-    ];
+    let ascending =
+        [higher, lower, remove(&parent, 4, &[1]), add(&parent, 7, &[1, 2]), add(&parent, 8, &[3])];
     for (loser, winner) in ascending.iter().zip(&ascending[1..]) {
         let mut authority = chain(&[&first, &parent, loser, winner]);
         assert_eq!(authority.push(loser.clone()), Err(LockError::Outvoted));

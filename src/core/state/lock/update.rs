@@ -81,10 +81,7 @@ impl Update {
         let update = Self::read(bytes)
             .filter(|update| update.content.encode(&update.signatures) == bytes)
             .ok_or(LockError::Malformed)?;
-        require(
-            are_distinct(update.signers()),
-            reason::lock_update_signers_invalid,
-        )?;
+        require(are_distinct(update.signers()), reason::lock_update_signers_invalid)?;
         update.content.action.validate()?;
         Ok(update)
     }
@@ -184,10 +181,7 @@ impl Action {
             Self::AddKey(key) => validate_key(key.votes, &key.labels),
             Self::RemoveKey(_) | Self::Nothing => Ok(()),
             Self::ChangeKey(_, votes, labels) => {
-                require(
-                    votes.is_some() || !labels.is_empty(),
-                    reason::lock_update_empty,
-                )?;
+                require(votes.is_some() || !labels.is_empty(), reason::lock_update_empty)?;
                 validate_key(votes.unwrap_or(1), labels)
             }
             Self::Checkpoint(checkpoint) => checkpoint.validate(),
@@ -250,15 +244,9 @@ impl Key {
 }
 
 fn validate_key(votes: u64, labels: &Labels) -> Result<(), LockError> {
-    require(
-        (1..=VOTES_MAX).contains(&votes),
-        reason::lock_update_votes_invalid,
-    )?;
+    require((1..=VOTES_MAX).contains(&votes), reason::lock_update_votes_invalid)?;
     let sizes = labels.iter().map(|(name, text)| name.len() + text.len());
-    require(
-        sizes.sum::<usize>() <= LABEL_BYTES_MAX,
-        reason::lock_update_metadata_too_long,
-    )
+    require(sizes.sum::<usize>() <= LABEL_BYTES_MAX, reason::lock_update_metadata_too_long)
 }
 
 fn key_field(record: &Value, number: u8) -> Option<LockKey> {
@@ -288,7 +276,5 @@ fn are_distinct<T: Ord>(mut items: impl Iterator<Item = T>) -> bool {
 }
 
 pub(super) fn require(holds: bool, problem: fn() -> Reason) -> Result<(), LockError> {
-    holds
-        .then_some(())
-        .ok_or_else(|| LockError::Invalid(problem()))
+    holds.then_some(()).ok_or_else(|| LockError::Invalid(problem()))
 }

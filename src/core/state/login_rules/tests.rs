@@ -7,10 +7,7 @@ use hydrascale_types::{NodeId, NodeKey, UserId};
 use super::*;
 use crate::testing::{Key, Tailnet, op, registration};
 
-const GUIDE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../../deploy/docs/LOGINS.md"
-);
+const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/docs/LOGINS.md");
 const HEAD: &str = "| node of the device | credential | `--advertise-tags` | outcome |\n";
 const ANN: UserId = UserId(1);
 const BOB: UserId = UserId(2);
@@ -29,11 +26,7 @@ fn prepare(node: NodeState, credential: CredentialKind) -> (Tailnet, Key) {
     let mut net = Tailnet::new();
     net.create_user("ann");
     net.create_user("bob");
-    let tags: &[&str] = if credential == TaggedKey {
-        &["tag:key"]
-    } else {
-        &[]
-    };
+    let tags: &[&str] = if credential == TaggedKey { &["tag:key"] } else { &[] };
     let own = key(&mut net, ANN, tags);
     let first = match node {
         Absent => None,
@@ -61,10 +54,7 @@ fn request(node: NodeState, tags: RequestedTags, key: &Key) -> v1::RegisterNode 
     };
     v1::RegisterNode {
         hostinfo_json: format!(r#"{{"RequestTags":[{wanted}]}}"#).into(),
-        tag_grant: Some(v1::TagGrant {
-            tags: vec!["tag:granted".into()],
-            policy_version: 0,
-        }),
+        tag_grant: Some(v1::TagGrant { tags: vec!["tag:granted".into()], policy_version: 0 }),
         ..registration(1, if node == Restarting { 1 } else { 2 }, key)
     }
 }
@@ -104,11 +94,7 @@ fn observe(net: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
     }
     assert_eq!(node.tags, tags);
     assert_eq!(node.user_id, tags.is_empty().then_some(ANN));
-    let owner = if tags.is_empty() {
-        Owner::User
-    } else {
-        Owner::Tags
-    };
+    let owner = if tags.is_empty() { Owner::User } else { Owner::Tags };
     if before.as_ref().is_some_and(|before| before.id == id) {
         return Renew(owner);
     }
@@ -118,10 +104,7 @@ fn observe(net: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
 
 fn check_cell(node: NodeState, credential: CredentialKind, tags: RequestedTags) {
     let expected: Vec<Outcome> = matching(node, credential, tags).collect();
-    let entitled = [
-        (tags == Permitted, "tag:granted"),
-        (credential == TaggedKey, "tag:key"),
-    ];
+    let entitled = [(tags == Permitted, "tag:granted"), (credential == TaggedKey, "tag:key")];
     let entitled: Vec<&str> = entitled.iter().filter(|it| it.0).map(|it| it.1).collect();
     let mut methods = vec![v1::RegisterMethod::AuthKey];
     if node != Restarting && credential != TaggedKey {
@@ -135,11 +118,7 @@ fn check_cell(node: NodeState, credential: CredentialKind, tags: RequestedTags) 
             false => interactive(&mut net, request, method),
         };
         let observed = observe(&mut net, login, &entitled);
-        assert_eq!(
-            expected,
-            [observed],
-            "{node:?} {credential:?} {tags:?} {method:?}"
-        );
+        assert_eq!(expected, [observed], "{node:?} {credential:?} {tags:?} {method:?}");
     }
 }
 

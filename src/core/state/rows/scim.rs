@@ -31,11 +31,7 @@ pub(crate) fn group(group: &ScimGroupRow) -> Row {
 
 pub(crate) fn member(provider: &str, group_id: u64, user_id: u64) -> Row {
     let id = [group_id, user_id].map(u64::to_be_bytes).concat();
-    let message = ScimMemberRow {
-        provider: provider.to_owned(),
-        group_id,
-        user_id,
-    };
+    let message = ScimMemberRow { provider: provider.to_owned(), group_id, user_id };
     row(key(Table::ScimMembers, provider, &id), &message)
 }
 

@@ -64,9 +64,6 @@ pub(crate) fn report(report: &ReportServices) -> Row {
 }
 
 pub(crate) fn region(node: NodeId, region: RegionId) -> Row {
-    let message = ServiceRegionRow {
-        node_id: node.0,
-        region_id: region.0.into(),
-    };
+    let message = ServiceRegionRow { node_id: node.0, region_id: region.0.into() };
     row(Table::ServiceRegions.id_key(node.0), &message)
 }

@@ -101,13 +101,7 @@ impl Table {
             IpNet::V4(net) => (4, net.addr().octets().to_vec()),
             IpNet::V6(net) => (6, net.addr().octets().to_vec()),
         };
-        [
-            vec![self as u8, version],
-            address,
-            vec![prefix.prefix_len()],
-        ]
-        .concat()
-        .into()
+        [vec![self as u8, version], address, vec![prefix.prefix_len()]].concat().into()
     }
 
     /// Returns the key of the row for this SSH login.
@@ -131,8 +125,5 @@ impl Table {
 }
 
 pub(crate) fn row(key: Bytes, message: &impl Message) -> Row {
-    Row {
-        key,
-        value: message.encode_to_vec().into(),
-    }
+    Row { key, value: message.encode_to_vec().into() }
 }

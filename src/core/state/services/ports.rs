@@ -27,11 +27,7 @@ fn parse(text: &str) -> Option<Ports<'_>> {
         None => (number(range)?, number(range)?),
         Some((first, last)) => (number(first)?, number(last)?),
     };
-    (first <= last && last > 0).then_some(Ports {
-        protocol,
-        first,
-        last,
-    })
+    (first <= last && last > 0).then_some(Ports { protocol, first, last })
 }
 
 /// Returns true if a host can advertise this text as a port range.
@@ -46,9 +42,9 @@ pub(crate) fn check_ports(ports: &[String]) -> Result<(), FieldError> {
     }
     let is_valid = |text: &str| parse(text).is_some_and(|it| it.protocol.is_some());
     match ports.iter().find(|text| !is_valid(text)) {
-        Some(text) if ports != [ANY_PORTS] => Err(FieldError(reason::service_port_invalid(
-            format_args!("{text:.32}"),
-        ))),
+        Some(text) if ports != [ANY_PORTS] => {
+            Err(FieldError(reason::service_port_invalid(format_args!("{text:.32}"))))
+        }
         Some(_) | None => Ok(()),
     }
 }
@@ -79,9 +75,7 @@ mod tests {
             assert_eq!(check_ports(&texts(valid)), Ok(()), "{valid}");
         }
         let mixed = "tcp:1 do-not-validate";
-        for invalid in [
-            "443", "*", "tcp:0", "tcp:+1", "tcp:9-8", "icmp:1", "", mixed,
-        ] {
+        for invalid in ["443", "*", "tcp:0", "tcp:+1", "tcp:9-8", "icmp:1", "", mixed] {
             assert!(check_ports(&texts(invalid)).is_err(), "{invalid}");
         }
     }

@@ -19,13 +19,7 @@ pub struct Builder {
 
 impl Builder {
     pub(super) fn new() -> Self {
-        Self {
-            now: START,
-            init: init(),
-            ops: Vec::new(),
-            users: Vec::new(),
-            devices: 0,
-        }
+        Self { now: START, init: init(), ops: Vec::new(), users: Vec::new(), devices: 0 }
     }
 
     /// Sets the time at which the tailnet is created, in place of [`START`].

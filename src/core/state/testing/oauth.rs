@@ -47,10 +47,7 @@ pub(crate) fn trust(subject: &str) -> v1::Trust {
         issuer: "https://ci.example".into(),
         audience: "tailnet".into(),
         subject: subject.into(),
-        claims: vec![v1::ClaimRule {
-            name: "ref".into(),
-            pattern: "refs/heads/*".into(),
-        }],
+        claims: vec![v1::ClaimRule { name: "ref".into(), pattern: "refs/heads/*".into() }],
     }
 }
 
@@ -76,10 +73,7 @@ pub(crate) fn exchange(client: usize, number: usize, subject: &str, until_ms: i6
         prefix: prefix(number),
         secret_hash: vec![2; 32].into(),
         client_id: prefix(client),
-        id_token: Some(v1::IdTokenProof {
-            trust: Some(trust(subject)),
-            valid_until_ms: until_ms,
-        }),
+        id_token: Some(v1::IdTokenProof { trust: Some(trust(subject)), valid_until_ms: until_ms }),
         ..Default::default()
     })
 }

@@ -13,10 +13,7 @@ pub fn tick() -> Op {
 
 /// Creates a local user.
 pub fn create_user(name: &str) -> Op {
-    Op::CreateUser(v1::CreateUser {
-        name: name.to_owned(),
-        ..Default::default()
-    })
+    Op::CreateUser(v1::CreateUser { name: name.to_owned(), ..Default::default() })
 }
 
 /// Renames a user.
@@ -42,10 +39,7 @@ pub fn suspend(user_id: u64, suspended: bool) -> Op {
 
 /// Sets the policy.
 pub fn set_policy(text: &str) -> Op {
-    Op::SetPolicy(v1::SetPolicy {
-        text: text.to_owned(),
-        ..Default::default()
-    })
+    Op::SetPolicy(v1::SetPolicy { text: text.to_owned(), ..Default::default() })
 }
 
 /// Registers the Linux device `host{device}` with the key of a user of the builder. The bytes of its
@@ -61,40 +55,24 @@ pub fn delete_node(node_id: u64) -> Op {
 
 /// Renames a node.
 pub fn rename_node(node_id: u64, name: &str) -> Op {
-    Op::RenameNode(v1::RenameNode {
-        node_id,
-        given_name: name.to_owned(),
-        follows_hostname: false,
-    })
+    Op::RenameNode(v1::RenameNode { node_id, given_name: name.to_owned(), follows_hostname: false })
 }
 
 /// Sets the key expiry of a node; `None` means never.
 pub fn set_expiry(node_id: u64, expires_at_ms: Option<i64>) -> Op {
-    Op::SetNodeExpiry(v1::SetNodeExpiry {
-        node_id,
-        expires_at_ms,
-        renewable: false,
-    })
+    Op::SetNodeExpiry(v1::SetNodeExpiry { node_id, expires_at_ms, renewable: false })
 }
 
 /// Replaces the tags of a node.
 pub fn set_tags(node_id: u64, tags: &[&str]) -> Op {
     let tags = owned(tags);
-    Op::SetNodeTags(v1::SetNodeTags {
-        node_id,
-        tags,
-        keep: None,
-    })
+    Op::SetNodeTags(v1::SetNodeTags { node_id, tags, keep: None })
 }
 
 /// Replaces the approved routes of a node.
 pub fn set_routes(node_id: u64, routes: &[&str]) -> Op {
     let routes = owned(routes);
-    Op::SetApprovedRoutes(v1::SetApprovedRoutes {
-        node_id,
-        routes,
-        keep: None,
-    })
+    Op::SetApprovedRoutes(v1::SetApprovedRoutes { node_id, routes, keep: None })
 }
 
 /// Stores the Hostinfo that a node reported.
@@ -108,30 +86,17 @@ pub fn report_hostinfo(node_id: u64, json: &str) -> Op {
 
 /// Stores the home region that a node reported.
 pub fn report_home(node_id: u64, region: u32) -> Op {
-    Op::UpdateNode(v1::UpdateNode {
-        node_id,
-        home_derp: Some(region),
-        ..Default::default()
-    })
+    Op::UpdateNode(v1::UpdateNode { node_id, home_derp: Some(region), ..Default::default() })
 }
 
 /// Records a map stream of a node on a replica.
 pub fn open_stream(node_id: u64, replica_id: u64, incarnation: u64) -> Op {
-    Op::OpenMapStream(v1::OpenMapStream {
-        node_id,
-        replica_id,
-        incarnation,
-        ..Default::default()
-    })
+    Op::OpenMapStream(v1::OpenMapStream { node_id, replica_id, incarnation, ..Default::default() })
 }
 
 /// Declares a replica dead.
 pub fn replica_down(replica_id: u64, incarnation: u64) -> Op {
-    Op::ReplicaDown(v1::ReplicaDown {
-        replica_id,
-        incarnation,
-        ..Default::default()
-    })
+    Op::ReplicaDown(v1::ReplicaDown { replica_id, incarnation, ..Default::default() })
 }
 
 /// Creates an API key whose prefix is the number.
@@ -174,18 +139,10 @@ pub fn with_key(key_id: u64, op: impl Into<Op>) -> Op {
 
 /// Wraps a command as the API does for a request with this credential.
 pub fn with_caller(credential: Credential, op: impl Into<Op>) -> Op {
-    let entry = v1::AuditEntry {
-        actor: "caller".to_owned(),
-        ..Default::default()
-    };
-    let caller = v1::Caller {
-        credential: Some(credential),
-        ..Default::default()
-    };
+    let entry = v1::AuditEntry { actor: "caller".to_owned(), ..Default::default() };
+    let caller = v1::Caller { credential: Some(credential), ..Default::default() };
     Op::Audited(Box::new(v1::Audited {
-        command: Some(Box::new(v1::Command {
-            op: Some(op.into()),
-        })),
+        command: Some(Box::new(v1::Command { op: Some(op.into()) })),
         entry: Some(entry),
         caller: Some(caller),
     }))

@@ -44,16 +44,10 @@ impl Tailnet {
             ..Default::default()
         });
         net.ok(v1::SetDerpSources {
-            sources: vec![v1::DerpSource {
-                name: "derp.yaml".into(),
-                regions_json: "{}".into(),
-            }],
+            sources: vec![v1::DerpSource { name: "derp.yaml".into(), regions_json: "{}".into() }],
         });
         net.ok(v1::SetExtraRecords::default());
-        net.ok(v1::SetAlarm {
-            subject: "DNS provider".into(),
-            text: "no answer".into(),
-        });
+        net.ok(v1::SetAlarm { subject: "DNS provider".into(), text: "no answer".into() });
         net
     }
 
@@ -69,10 +63,7 @@ impl Tailnet {
 
     /// Returns the rows that result from the writes of all commands.
     pub(crate) fn rows(&self) -> Vec<Row> {
-        let row = |(key, value): (&Bytes, &Bytes)| Row {
-            key: key.clone(),
-            value: value.clone(),
-        };
+        let row = |(key, value): (&Bytes, &Bytes)| Row { key: key.clone(), value: value.clone() };
         self.history.rows.iter().map(row).collect()
     }
 
@@ -108,26 +99,16 @@ impl Tailnet {
 
     /// Signs in a user of an identity provider, who gets a refresh token.
     pub(crate) fn sign_in(&mut self, subject: &str, role: v1::UserRole) -> UserId {
-        let (id, provider_id) = (
-            self.index.to_string(),
-            format!("https://id.example/{subject}"),
-        );
+        let (id, provider_id) = (self.index.to_string(), format!("https://id.example/{subject}"));
         self.ok(v1::StartSignIn {
             id: id.clone(),
             provider_id: provider_id.clone(),
             details: "details".into(),
             refresh_token: "token".into(),
         });
-        let user = Some(v1::SyncUser {
-            provider_id,
-            role: Some(role.into()),
-            ..Default::default()
-        });
-        UserId(done_id(&self.ok(v1::FinishSignIn {
-            id,
-            user,
-            decision: None,
-        })))
+        let user =
+            Some(v1::SyncUser { provider_id, role: Some(role.into()), ..Default::default() });
+        UserId(done_id(&self.ok(v1::FinishSignIn { id, user, decision: None })))
     }
 
     pub(crate) fn create_key(&mut self, command: v1::CreatePreAuthKey) -> Key {
@@ -139,15 +120,8 @@ impl Tailnet {
             secret_hash: secret_hash.clone(),
         };
         let prefix = proof.prefix.clone();
-        let applied = self.ok(v1::CreatePreAuthKey {
-            prefix,
-            secret_hash,
-            ..command
-        });
-        Key {
-            id: done_id(&applied),
-            proof,
-        }
+        let applied = self.ok(v1::CreatePreAuthKey { prefix, secret_hash, ..command });
+        Key { id: done_id(&applied), proof }
     }
 
     /// Creates a reusable key of this user.
@@ -191,10 +165,7 @@ impl Tailnet {
     }
 
     pub(crate) fn decide_ssh_check(&mut self, auth_id: &str, approved: bool) -> Applied {
-        self.ok(v1::DecideSshCheck {
-            auth_id: auth_id.to_owned(),
-            approved,
-        })
+        self.ok(v1::DecideSshCheck { auth_id: auth_id.to_owned(), approved })
     }
 
     pub(crate) fn approve(&self, auth_id: &str, user: UserId) -> v1::ApproveLogin {
@@ -229,10 +200,7 @@ impl Tailnet {
     }
 
     pub(crate) fn close(&mut self, node: NodeId, no: MapStreamNo) -> Applied {
-        self.ok(v1::CloseMapStream {
-            node_id: node.0,
-            stream_no: Some(no.into()),
-        })
+        self.ok(v1::CloseMapStream { node_id: node.0, stream_no: Some(no.into()) })
     }
 }
 
@@ -242,11 +210,7 @@ pub(crate) fn registration(device: u8, node_key: u8, key: &Key) -> v1::RegisterN
 
 pub(crate) fn replica(id: u64, incarnation: u64) -> v1::ReplicaUp {
     let names = ["zero", "alpha", "beta", "gamma", "delta"];
-    let name = usize::try_from(id)
-        .ok()
-        .and_then(|id| names.get(id))
-        .copied()
-        .unwrap_or("more");
+    let name = usize::try_from(id).ok().and_then(|id| names.get(id)).copied().unwrap_or("more");
     v1::ReplicaUp {
         replica_id: id,
         incarnation,

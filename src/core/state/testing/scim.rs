@@ -56,20 +56,14 @@ pub(crate) fn user(
 }
 
 pub(crate) fn new_group(id: u64, name: &str, members: &[u64]) -> v1::PutScimGroup {
-    v1::PutScimGroup {
-        create: true,
-        ..group(id, name, members)
-    }
+    v1::PutScimGroup { create: true, ..group(id, name, members) }
 }
 
 pub(crate) fn group(id: u64, name: &str, members: &[u64]) -> v1::PutScimGroup {
     v1::PutScimGroup {
         provider: provider(),
         id,
-        name: Some(v1::ScimName {
-            text: name.into(),
-            lowercase: name.to_lowercase(),
-        }),
+        name: Some(v1::ScimName { text: name.into(), lowercase: name.to_lowercase() }),
         add: members.into(),
         remove_others: true,
         ..Default::default()
@@ -77,8 +71,5 @@ pub(crate) fn group(id: u64, name: &str, members: &[u64]) -> v1::PutScimGroup {
 }
 
 pub(crate) fn delete_group(id: u64) -> v1::DeleteScimGroup {
-    v1::DeleteScimGroup {
-        provider: provider(),
-        id,
-    }
+    v1::DeleteScimGroup { provider: provider(), id }
 }

@@ -112,19 +112,13 @@ impl Tailnet {
             tags: owned(tags),
             ..Default::default()
         };
-        self.apply(v1::PutService {
-            definition: Some(definition),
-            ..Default::default()
-        });
+        self.apply(v1::PutService { definition: Some(definition), ..Default::default() });
     }
 
     /// Lets a node advertise `svc:web` with one port.
     pub fn advertise(&mut self, node: NodeId, port: &str, active: bool) {
-        let service = v1::AdvertisedService {
-            name: "svc:web".to_owned(),
-            ports: owned(&[port]),
-            active,
-        };
+        let service =
+            v1::AdvertisedService { name: "svc:web".to_owned(), ports: owned(&[port]), active };
         self.apply(v1::ReportServices {
             node_id: node.0,
             hash: "hash".to_owned(),
@@ -134,20 +128,13 @@ impl Tailnet {
 
     /// Approves or refuses a host of `svc:web`.
     pub fn decide_host(&mut self, node: NodeId, approved: Option<bool>) {
-        self.apply(v1::DecideServiceHost {
-            name: "svc:web".to_owned(),
-            node_id: node.0,
-            approved,
-        });
+        self.apply(v1::DecideServiceHost { name: "svc:web".to_owned(), node_id: node.0, approved });
     }
 
     /// Stores the result of a probe.
     pub fn probe(&mut self, node: NodeId, answers: bool) {
         let ids = |is_listed: bool| Vec::from_iter(is_listed.then_some(node.0));
-        self.apply(v1::SetRouterHealth {
-            failing: ids(!answers),
-            healthy: ids(answers),
-        });
+        self.apply(v1::SetRouterHealth { failing: ids(!answers), healthy: ids(answers) });
     }
 
     /// Adds an alias, as the API does.
@@ -166,10 +153,7 @@ impl Tailnet {
             kind: crate::ALIAS.to_owned(),
             value: target.to_owned(),
         }];
-        self.ok(v1::ReserveNames {
-            aliases,
-            ..self.state.configured_names()
-        });
+        self.ok(v1::ReserveNames { aliases, ..self.state.configured_names() });
     }
 
     /// Replaces all additional DNS records by one with an IPv4 address.
@@ -181,9 +165,6 @@ impl Tailnet {
             kind: "A".to_owned(),
             value: address.to_owned(),
         };
-        self.apply(v1::SetExtraRecords {
-            records: vec![record],
-            replaces,
-        });
+        self.apply(v1::SetExtraRecords { records: vec![record], replaces });
     }
 }

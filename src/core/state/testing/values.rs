@@ -106,10 +106,7 @@ pub fn endpoints(addresses: &[&str]) -> v1::Endpoints {
 
 /// Returns a node of user 1 that is in no state.
 pub fn node(number: u8) -> Node {
-    let hostinfo = Hostinfo {
-        os: "linux".to_owned(),
-        ..Hostinfo::default()
-    };
+    let hostinfo = Hostinfo { os: "linux".to_owned(), ..Hostinfo::default() };
     Node {
         id: NodeId(number.into()),
         machine_key: MachineKey::from_bytes([number; 32]),

@@ -28,11 +28,7 @@ impl Tailnet {
     pub(crate) fn take_events(&mut self, webhook_id: u64) -> String {
         let queue = self.state.webhooks.queue(webhook_id);
         let names: Vec<_> = queue.map(|event| event_name(event.kind())).collect();
-        self.ok(v1::DequeueEvents {
-            webhook_id,
-            last_number: u64::MAX,
-            dropped: false,
-        });
+        self.ok(v1::DequeueEvents { webhook_id, last_number: u64::MAX, dropped: false });
         names.join(" ")
     }
 

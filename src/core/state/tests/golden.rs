@@ -74,10 +74,7 @@ fn fixture(name: &str) -> PathBuf {
 
 /// Formats `<index> <milliseconds> <hash of the state after it> <command in hex>`.
 fn line(ctx: &ApplyContext, digest: &[u8; 32], command: &Command) -> String {
-    let (digest, command) = (
-        HEXLOWER.encode(digest),
-        HEXLOWER.encode(&command.encode_to_vec()),
-    );
+    let (digest, command) = (HEXLOWER.encode(digest), HEXLOWER.encode(&command.encode_to_vec()));
     format!("{} {} {digest} {command}\n", ctx.index, ctx.now.unix_ms())
 }
 
@@ -106,11 +103,7 @@ fn replay(level: u32, recorded: &str) {
         let command = Command::decode(command.as_slice()).unwrap();
         let ctx = ApplyContext { index, now, level };
         state.apply(&ctx, &command).unwrap();
-        assert_eq!(
-            HEXLOWER.encode(&state.digest()),
-            digest,
-            "after {command:?}"
-        );
+        assert_eq!(HEXLOWER.encode(&state.digest()), digest, "after {command:?}");
     }
     assert!(state.node_count() > 0);
 }
@@ -118,9 +111,7 @@ fn replay(level: u32, recorded: &str) {
 #[test]
 fn the_scenarios_still_are_the_recorded_ones() {
     let commands = |log: &str| -> Vec<String> {
-        log.lines()
-            .filter_map(|line| line.rsplit(' ').next().map(str::to_owned))
-            .collect()
+        log.lines().filter_map(|line| line.rsplit(' ').next().map(str::to_owned)).collect()
     };
     for (name, scenario) in LOGS {
         let recorded = fs::read_to_string(fixture(name)).unwrap();
@@ -194,17 +185,9 @@ fn nodes(net: &mut Tailnet) {
     let [reusable, one_time, tagged] = pre_auth_keys(net);
     registrations(net, [&reusable, &one_time, &tagged]);
     changes_of_nodes(net);
-    net.ok(v1::ExpirePreAuthKey {
-        key_id: reusable.id,
-        revoke: false,
-    });
-    net.ok(v1::ExpirePreAuthKey {
-        key_id: tagged.id,
-        revoke: true,
-    });
-    net.ok(v1::DeletePreAuthKey {
-        key_id: one_time.id,
-    });
+    net.ok(v1::ExpirePreAuthKey { key_id: reusable.id, revoke: false });
+    net.ok(v1::ExpirePreAuthKey { key_id: tagged.id, revoke: true });
+    net.ok(v1::DeletePreAuthKey { key_id: one_time.id });
     addresses(net);
 }
 
@@ -216,10 +199,7 @@ fn pre_auth_keys(net: &mut Tailnet) -> [Key; 3] {
         expires_at_ms: forever,
         ..Default::default()
     };
-    let one_time = v1::CreatePreAuthKey {
-        reusable: false,
-        ..reusable.clone()
-    };
+    let one_time = v1::CreatePreAuthKey { reusable: false, ..reusable.clone() };
     let tagged = v1::CreatePreAuthKey {
         user_id: None,
         tags: vec!["tag:web".into(), "tag:db".into()],
@@ -234,14 +214,8 @@ fn registrations(net: &mut Tailnet, [reusable, one_time, tagged]: [&Key; 3]) {
         net.pass(1_500);
     }
     net.ok(registration(1, 21, reusable));
-    net.apply(v1::RegisterNode {
-        node_key: vec![21; 32].into(),
-        ..registration(5, 5, tagged)
-    });
-    net.ok(v1::RegisterNode {
-        ephemeral: true,
-        ..registration(6, 6, reusable)
-    });
+    net.apply(v1::RegisterNode { node_key: vec![21; 32].into(), ..registration(5, 5, tagged) });
+    net.ok(v1::RegisterNode { ephemeral: true, ..registration(6, 6, reusable) });
     let auth_id = net.start_login(7, 7);
     let approve = net.approve(&auth_id, hydrascale_types::UserId(2));
     net.ok(approve);
@@ -257,19 +231,14 @@ fn changes_of_nodes(net: &mut Tailnet) {
             addresses: vec!["192.0.2.7:41641".into(), "[2001:db8::7]:41641".into()],
             types: vec![1, 2],
         }),
-        hostinfo_json: br#"{"Hostname":"Bob's Mac","NetInfo":{"PreferredDERP":902}}"#
-            .to_vec()
-            .into(),
+        hostinfo_json:
+            br#"{"Hostname":"Bob's Mac","NetInfo":{"PreferredDERP":902}}"#.to_vec().into(),
         home_derp: None,
         capver: Some(140),
         ..Default::default()
     });
     let json = br#"{"Hostname":"Bob's Mac","OS":"macOS"}"#.to_vec().into();
-    net.ok(v1::UpdateNode {
-        node_id: 1,
-        hostinfo_json: json,
-        ..Default::default()
-    });
+    net.ok(v1::UpdateNode { node_id: 1, hostinfo_json: json, ..Default::default() });
     net.ok(op::rename_node(2, "Gateway"));
     net.ok(op::set_routes(2, &["0.0.0.0/0", "10.1.2.3/8"]));
     net.ok(op::set_tags(2, &["tag:gw"]));
@@ -278,53 +247,26 @@ fn changes_of_nodes(net: &mut Tailnet) {
 }
 
 fn addresses(net: &mut Tailnet) {
-    let random = v1::Settings {
-        random_allocation: true,
-        ..settings()
-    };
-    net.ok(v1::UpdateSettings {
-        settings: Some(random),
-    });
+    let random = v1::Settings { random_allocation: true, ..settings() };
+    net.ok(v1::UpdateSettings { settings: Some(random) });
     let auth_id = net.start_login(9, 9);
     let approve = net.approve(&auth_id, hydrascale_types::UserId(1));
     net.ok(approve);
-    let only_v4 = v1::Settings {
-        ipv6_prefix: String::new(),
-        ..settings()
-    };
-    net.ok(v1::UpdateSettings {
-        settings: Some(only_v4),
-    });
-    net.ok(v1::BackfillAddresses {
-        entropy: 5,
-        pools: Vec::new(),
-    });
-    net.ok(v1::UpdateSettings {
-        settings: Some(settings()),
-    });
-    net.ok(v1::BackfillAddresses {
-        entropy: 6,
-        pools: Vec::new(),
-    });
+    let only_v4 = v1::Settings { ipv6_prefix: String::new(), ..settings() };
+    net.ok(v1::UpdateSettings { settings: Some(only_v4) });
+    net.ok(v1::BackfillAddresses { entropy: 5, pools: Vec::new() });
+    net.ok(v1::UpdateSettings { settings: Some(settings()) });
+    net.ok(v1::BackfillAddresses { entropy: 6, pools: Vec::new() });
 }
 
 fn presence(net: &mut Tailnet) {
     let no = net.open(NodeId(1), 1, 1);
     net.open(NodeId(2), 2, 1);
     net.open(NodeId(3), 3, 1);
-    let open = v1::OpenMapStream {
-        node_id: 1,
-        replica_id: 2,
-        incarnation: 1,
-        known: None,
-        process: 0,
-    };
-    let open = Command {
-        op: Some(v1::command::Op::OpenMapStream(open)),
-    };
-    net.ok(v1::Batch {
-        commands: vec![open.clone(), open],
-    });
+    let open =
+        v1::OpenMapStream { node_id: 1, replica_id: 2, incarnation: 1, known: None, process: 0 };
+    let open = Command { op: Some(v1::command::Op::OpenMapStream(open)) };
+    net.ok(v1::Batch { commands: vec![open.clone(), open] });
     net.close(NodeId(1), no);
     let no = net.state.map_stream(NodeId(1)).unwrap().no;
     net.close(NodeId(1), no);
@@ -345,10 +287,7 @@ fn presence(net: &mut Tailnet) {
 }
 
 fn endings(net: &mut Tailnet) {
-    net.ok(v1::LogoutNode {
-        machine_key: vec![7; 32].into(),
-        node_key: vec![7; 32].into(),
-    });
+    net.ok(v1::LogoutNode { machine_key: vec![7; 32].into(), node_key: vec![7; 32].into() });
     net.apply(v1::DestroyUser { user_id: 1 });
     net.ok(v1::DestroyUser { user_id: 3 });
     net.ok(op::delete_node(2));
@@ -381,20 +320,14 @@ fn silence(net: &mut Tailnet) {
 
 fn drained(net: &mut Tailnet) {
     for (replica_id, drained) in [(1, true), (1, true), (77, true), (1, false), (2, true)] {
-        net.apply(v1::DrainReplica {
-            replica_id,
-            drained,
-        });
+        net.apply(v1::DrainReplica { replica_id, drained });
     }
     net.replica_up(2, 2);
 }
 
 fn stopping(net: &mut Tailnet) {
     for (replica_id, incarnation) in [(2, 2), (2, 2), (1, 1), (2, 1), (77, 1)] {
-        net.apply(v1::ReplicaStopping {
-            replica_id,
-            incarnation,
-        });
+        net.apply(v1::ReplicaStopping { replica_id, incarnation });
     }
     net.replica_up(2, 3);
 }
@@ -409,19 +342,11 @@ fn tags_and_routes(net: &mut Tailnet) {
     let key = net.create_key(key);
     let policy_version = net.state.current_policy_version();
     let json = br#"{"Hostname":"gw","RequestTags":["tag:gw"],"RoutableIPs":["10.0.0.0/8","::/0"]}"#;
-    let registration = v1::RegisterNode {
-        hostinfo_json: json.to_vec().into(),
-        ..registration(10, 10, &key)
-    };
+    let registration =
+        v1::RegisterNode { hostinfo_json: json.to_vec().into(), ..registration(10, 10, &key) };
     net.apply(registration.clone());
-    let grant = v1::TagGrant {
-        tags: vec!["tag:gw".into()],
-        policy_version,
-    };
-    let granted = v1::RegisterNode {
-        tag_grant: Some(grant.clone()),
-        ..registration
-    };
+    let grant = v1::TagGrant { tags: vec!["tag:gw".into()], policy_version };
+    let granted = v1::RegisterNode { tag_grant: Some(grant.clone()), ..registration };
     let node_id = crate::testing::done_id(&net.ok(granted));
     let approve = v1::ApproveRoutes {
         node_id,
@@ -435,10 +360,7 @@ fn tags_and_routes(net: &mut Tailnet) {
     net.apply(approve.clone());
     net.ok(op::set_policy("{  }"));
     net.apply(approve.clone());
-    net.ok(v1::ApproveRoutes {
-        policy_version: policy_version + 1,
-        ..approve
-    });
+    net.ok(v1::ApproveRoutes { policy_version: policy_version + 1, ..approve });
     let auth_id = net.start_login(10, 11);
     let outdated = v1::ApproveLogin {
         tag_grant: Some(grant),
@@ -460,16 +382,10 @@ fn ssh_checks(net: &mut Tailnet) {
     });
     for (auth_id, is_approved) in [(&approved, true), (&rejected, false)] {
         net.decide_ssh_check(auth_id, is_approved);
-        net.apply(v1::DecideSshCheck {
-            auth_id: auth_id.clone(),
-            approved: !is_approved,
-        });
+        net.apply(v1::DecideSshCheck { auth_id: auth_id.clone(), approved: !is_approved });
     }
     let expired = net.start_ssh_check(src, dst);
     net.tick_after(900_000);
-    net.apply(v1::DecideSshCheck {
-        auth_id: expired,
-        approved: true,
-    });
+    net.apply(v1::DecideSshCheck { auth_id: expired, approved: true });
     net.tick_after(604_800_000);
 }

@@ -13,12 +13,8 @@ fn user(id: u64, name: &str, email: &str) -> Arc<User> {
 
 #[test]
 fn a_changed_user_renames_those_who_shared_or_share_a_name() {
-    let rows = [
-        user(1, "ann", ""),
-        user(2, "ann", ""),
-        user(3, "bob@x.test", ""),
-        user(4, "eve", ""),
-    ];
+    let rows =
+        [user(1, "ann", ""), user(2, "ann", ""), user(3, "bob@x.test", ""), user(4, "eve", "")];
     let before = Users::from_iter(rows);
     let mut after = before.clone();
     after.set(UserId(2), Some(user(2, "bob", "bob@x.test")));

@@ -18,11 +18,8 @@ type Read<T> = Result<T, PolicyError>;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(text: &'a str) -> Read<Self> {
-        let reader = Self {
-            rest: text.chars().peekable(),
-            at: Position { line: 1, column: 1 },
-            depth: 0,
-        };
+        let reader =
+            Self { rest: text.chars().peekable(), at: Position { line: 1, column: 1 }, depth: 0 };
         if text.len() > TEXT_BYTES_MAX {
             let length = text.len();
             return reader.fail(format!(
@@ -47,10 +44,7 @@ impl<'a> Reader<'a> {
     }
 
     fn fail<T>(&self, message: impl Into<String>) -> Read<T> {
-        Err(PolicyError {
-            at: self.at,
-            message: format!("parsing HuJSON: {}", message.into()),
-        })
+        Err(PolicyError { at: self.at, message: format!("parsing HuJSON: {}", message.into()) })
     }
 
     fn next(&mut self) -> Option<char> {

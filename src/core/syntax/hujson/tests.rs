@@ -12,10 +12,7 @@ fn json(text: &str) -> serde_json::Value {
 #[test]
 fn comments_and_trailing_commas_are_allowed() {
     let text = "// first\n{\"a\": [1, /* two */ -2.5e1,], // more\n \"b\": {\"c\": null,},}\n";
-    assert_eq!(
-        json(text),
-        serde_json::json!({"a": [1, -25.0], "b": {"c": null}})
-    );
+    assert_eq!(json(text), serde_json::json!({"a": [1, -25.0], "b": {"c": null}}));
 }
 
 #[test]
@@ -25,13 +22,7 @@ fn values_have_positions() {
         panic!("not an object");
     };
     assert_eq!(members[0].at, Position { line: 2, column: 3 });
-    assert_eq!(
-        members[0].value.at,
-        Position {
-            line: 2,
-            column: 11
-        }
-    );
+    assert_eq!(members[0].value.at, Position { line: 2, column: 11 });
 }
 
 #[test]
@@ -98,10 +89,7 @@ fn without_positions(mut value: Value) -> Value {
     value.at = Position::default();
     match &mut value.kind {
         Kind::Array(items) => {
-            *items = std::mem::take(items)
-                .into_iter()
-                .map(without_positions)
-                .collect();
+            *items = std::mem::take(items).into_iter().map(without_positions).collect();
         }
         Kind::Object(members) => {
             for member in members {

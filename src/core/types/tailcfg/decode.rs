@@ -107,19 +107,13 @@ mod tests {
     #[test]
     fn an_error_names_the_field() {
         let error = decode::<Sample>(br#"{"Inner":{"Many":[{"Count":"x"}]}}"#).unwrap_err();
-        assert!(
-            error.to_string().contains("Inner: Many: Count: "),
-            "{error}"
-        );
+        assert!(error.to_string().contains("Inner: Many: Count: "), "{error}");
     }
 
     #[test]
     fn a_message_over_the_limit_is_refused_unread() {
         let long = vec![b' '; MAX_REQUEST_BYTES + 1];
-        assert!(matches!(
-            decode::<Sample>(&long),
-            Err(DecodeError::TooLong(_))
-        ));
+        assert!(matches!(decode::<Sample>(&long), Err(DecodeError::TooLong(_))));
     }
 
     #[test]
@@ -136,9 +130,7 @@ mod tests {
             Just("null".to_owned()),
             any::<bool>().prop_map(|b| b.to_string()),
             any::<i64>().prop_map(|n| n.to_string()),
-            any::<f64>()
-                .prop_filter("finite", |f| f.is_finite())
-                .prop_map(|f| f.to_string()),
+            any::<f64>().prop_filter("finite", |f| f.is_finite()).prop_map(|f| f.to_string()),
             "[ -~]{0,12}".prop_map(|s| serde_json::Value::from(s).to_string()),
             Just("\"nodekey:00\"".to_owned()),
             Just("\"0001-01-01T00:00:00Z\"".to_owned()),
@@ -168,10 +160,8 @@ mod tests {
                 prop::collection::vec(inner.clone(), 0..6)
                     .prop_map(|v| format!("[{}]", v.join(","))),
                 prop::collection::vec((name.clone(), inner), 0..6).prop_map(|members| {
-                    let members: Vec<_> = members
-                        .iter()
-                        .map(|(name, value)| format!("\"{name}\":{value}"))
-                        .collect();
+                    let members: Vec<_> =
+                        members.iter().map(|(name, value)| format!("\"{name}\":{value}")).collect();
                     format!("{{{}}}", members.join(","))
                 }),
             ]

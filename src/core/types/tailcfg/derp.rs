@@ -119,9 +119,6 @@ mod tests {
         let json = r#"{"Regions":{"900":{"RegionID":900,"RegionCode":"r1","RegionName":"Replica 1","Nodes":[{"Name":"900a","RegionID":900,"HostName":"192.0.2.1","IPv6":"none","STUNPort":-1,"DERPPort":8443}]}},"omitDefaultRegions":true}"#;
         let map: DerpMap = decode(json.as_bytes()).unwrap();
         assert_eq!(serde_json::to_string(&map).unwrap(), json);
-        assert_eq!(
-            serde_json::to_string(&DerpMap::default()).unwrap(),
-            r#"{"Regions":null}"#
-        );
+        assert_eq!(serde_json::to_string(&DerpMap::default()).unwrap(), r#"{"Regions":null}"#);
     }
 }

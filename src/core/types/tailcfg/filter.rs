@@ -31,28 +31,17 @@ pub struct FilterRule {
 impl FilterRule {
     /// Creates a rule that accepts packets.
     pub fn ports(src_ips: Vec<String>, dst_ports: Vec<NetPortRange>) -> Self {
-        Self {
-            src_ips,
-            dst_ports: Some(dst_ports),
-            ..Self::default()
-        }
+        Self { src_ips, dst_ports: Some(dst_ports), ..Self::default() }
     }
 
     /// Creates a rule that grants peer capabilities.
     pub fn grant(src_ips: Vec<String>, cap_grant: Vec<CapGrant>) -> Self {
-        Self {
-            src_ips,
-            cap_grant: Some(cap_grant),
-            ..Self::default()
-        }
+        Self { src_ips, cap_grant: Some(cap_grant), ..Self::default() }
     }
 
     /// Creates the rule that accepts all packets.
     pub fn allow_all() -> Self {
-        let everywhere = NetPortRange {
-            ip: "*".to_owned(),
-            ports: PortRange::ANY,
-        };
+        let everywhere = NetPortRange { ip: "*".to_owned(), ports: PortRange::ANY };
         Self::ports(vec!["*".to_owned()], vec![everywhere])
     }
 }
@@ -80,10 +69,7 @@ pub struct PortRange {
 
 impl PortRange {
     /// All ports.
-    pub const ANY: Self = Self {
-        first: 0,
-        last: u16::MAX,
-    };
+    pub const ANY: Self = Self { first: 0, last: u16::MAX };
 }
 
 /// `tailcfg.CapGrant`.

@@ -149,10 +149,7 @@ pub struct Hostinfo {
 #[serde(rename_all = "PascalCase", default)]
 pub struct NetInfo {
     /// True if the NAT uses a different mapping for each destination address.
-    #[serde(
-        rename = "MappingVariesByDestIP",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "MappingVariesByDestIP", skip_serializing_if = "Option::is_none")]
     pub mapping_varies_by_dest_ip: Option<bool>,
     /// True if IPv6 works.
     #[serde(rename = "WorkingIPv6", skip_serializing_if = "Option::is_none")]
@@ -195,10 +192,7 @@ pub struct NetInfo {
 impl NetInfo {
     /// Returns the home region; `None` if there is none or the number is not a valid region ID.
     pub fn home_derp(&self) -> Option<RegionId> {
-        u16::try_from(self.preferred_derp)
-            .ok()
-            .filter(|id| *id != 0)
-            .map(RegionId)
+        u16::try_from(self.preferred_derp).ok().filter(|id| *id != 0).map(RegionId)
     }
 }
 
@@ -296,16 +290,9 @@ mod tests {
 
     #[test]
     fn a_home_relay_outside_the_range_is_no_home_relay() {
-        for (wire, expected) in [
-            (0, None),
-            (-1, None),
-            (70_000, None),
-            (900, Some(RegionId(900))),
-        ] {
-            let net = NetInfo {
-                preferred_derp: wire,
-                ..NetInfo::default()
-            };
+        for (wire, expected) in [(0, None), (-1, None), (70_000, None), (900, Some(RegionId(900)))]
+        {
+            let net = NetInfo { preferred_derp: wire, ..NetInfo::default() };
             assert_eq!(net.home_derp(), expected);
         }
     }

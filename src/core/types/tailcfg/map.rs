@@ -83,10 +83,7 @@ pub struct MapResponse {
     #[serde(rename = "TKAInfo", skip_serializing_if = "Option::is_none")]
     pub tka_info: Option<TkaInfo>,
     /// Log ID of the tailnet; flow logs are on if the node has a log ID, too.
-    #[serde(
-        rename = "DomainDataPlaneAuditLogID",
-        skip_serializing_if = "is_default"
-    )]
+    #[serde(rename = "DomainDataPlaneAuditLogID", skip_serializing_if = "is_default")]
     pub domain_data_plane_audit_log_id: String,
     /// Settings for debugging and log upload.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -113,10 +110,7 @@ pub struct TkaInfo {
 
 impl TkaInfo {
     /// Value after which a client requests the disablement secret of its lock.
-    pub const DISABLED: Self = Self {
-        head: String::new(),
-        disabled: true,
-    };
+    pub const DISABLED: Self = Self { head: String::new(), disabled: true };
 }
 
 #[cfg(test)]
@@ -126,14 +120,8 @@ mod tests {
 
     #[test]
     fn a_keep_alive_has_the_exact_bytes_that_clients_remember() {
-        let message = MapResponse {
-            keep_alive: true,
-            ..MapResponse::default()
-        };
-        assert_eq!(
-            serde_json::to_string(&message).unwrap(),
-            r#"{"KeepAlive":true}"#
-        );
+        let message = MapResponse { keep_alive: true, ..MapResponse::default() };
+        assert_eq!(serde_json::to_string(&message).unwrap(), r#"{"KeepAlive":true}"#);
     }
 
     #[test]

@@ -68,10 +68,7 @@ mod tests {
     #[test]
     fn a_zero_disco_key_is_absent() {
         let json = format!(r#"{{"DiscoKey":"discokey:{}"}}"#, "0".repeat(64));
-        assert_eq!(
-            decode::<MapRequest>(json.as_bytes()).unwrap().disco_key,
-            None
-        );
+        assert_eq!(decode::<MapRequest>(json.as_bytes()).unwrap().disco_key, None);
     }
 
     #[test]

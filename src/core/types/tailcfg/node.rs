@@ -170,15 +170,9 @@ mod tests {
 
     #[test]
     fn an_empty_list_of_endpoints_is_written_and_an_absent_one_is_not() {
-        let change = PeerChange {
-            node_id: NodeId(2),
-            endpoints: Some(vec![]),
-            ..Default::default()
-        };
-        assert_eq!(
-            serde_json::to_string(&change).unwrap(),
-            r#"{"NodeID":2,"Endpoints":[]}"#
-        );
+        let change =
+            PeerChange { node_id: NodeId(2), endpoints: Some(vec![]), ..Default::default() };
+        assert_eq!(serde_json::to_string(&change).unwrap(), r#"{"NodeID":2,"Endpoints":[]}"#);
     }
 
     #[test]

@@ -144,10 +144,7 @@ mod tests {
 
     #[test]
     fn a_ping_always_writes_what_tailscale_rs_requires() {
-        let ping = PingRequest {
-            url: "https://x/1".into(),
-            ..PingRequest::default()
-        };
+        let ping = PingRequest { url: "https://x/1".into(), ..PingRequest::default() };
         assert_eq!(
             serde_json::to_string(&ping).unwrap(),
             r#"{"URL":"https://x/1","URLIsNoise":false,"Types":""}"#

@@ -48,10 +48,7 @@ pub struct RegisterRequest {
 impl RegisterRequest {
     /// Returns the pre-auth key, if the client sent one.
     pub fn auth_key(&self) -> Option<&AuthSecret> {
-        self.auth
-            .as_ref()
-            .map(|auth| &auth.auth_key)
-            .filter(|key| !key.is_empty())
+        self.auth.as_ref().map(|auth| &auth.auth_key).filter(|key| !key.is_empty())
     }
 }
 
@@ -153,14 +150,8 @@ mod tests {
         assert_eq!(request.auth_key().map(AuthSecret::expose), Some("secret"));
         assert!(!format!("{request:?}").contains("secret"));
         let written = serde_json::to_string(&request).unwrap();
-        assert!(
-            written.contains(&format!(r#""OldNodeKey":"nodekey:{zeros}""#)),
-            "{written}"
-        );
-        assert!(
-            written.contains(r#""Expiry":"0001-01-01T00:00:00Z""#),
-            "{written}"
-        );
+        assert!(written.contains(&format!(r#""OldNodeKey":"nodekey:{zeros}""#)), "{written}");
+        assert!(written.contains(r#""Expiry":"0001-01-01T00:00:00Z""#), "{written}");
     }
 
     #[test]
@@ -173,10 +164,7 @@ mod tests {
         );
         let request: RegisterRequest = decode(json.as_bytes()).unwrap();
         let hostinfo = request.hostinfo.unwrap();
-        assert_eq!(
-            (hostinfo.ipn_version.as_str(), hostinfo.os.as_str()),
-            ("x", "linux")
-        );
+        assert_eq!((hostinfo.ipn_version.as_str(), hostinfo.os.as_str()), ("x", "linux"));
         let net = hostinfo.net_info.unwrap();
         assert_eq!((net.preferred_derp, net.working_udp), (900, Some(true)));
         assert_eq!(net.derp_latency["900-v4"], 0.01);

@@ -111,25 +111,15 @@ mod tests {
     #[test]
     fn rules_are_written_with_lower_camel_names() {
         let rule = SshRule {
-            principals: vec![SshPrincipal {
-                node_ip: "100.64.0.1".into(),
-                ..Default::default()
-            }],
+            principals: vec![SshPrincipal { node_ip: "100.64.0.1".into(), ..Default::default() }],
             ssh_users: [("*".to_owned(), "=".to_owned())].into(),
-            action: Some(SshAction {
-                accept: true,
-                session_duration: 5,
-                ..Default::default()
-            }),
+            action: Some(SshAction { accept: true, session_duration: 5, ..Default::default() }),
             ..SshRule::default()
         };
         assert_eq!(
             serde_json::to_string(&SshPolicy { rules: vec![rule] }).unwrap(),
             r#"{"rules":[{"principals":[{"nodeIP":"100.64.0.1"}],"sshUsers":{"*":"="},"action":{"accept":true,"sessionDuration":5}}]}"#
         );
-        assert_eq!(
-            serde_json::to_string(&SshPolicy::default()).unwrap(),
-            r#"{"rules":[]}"#
-        );
+        assert_eq!(serde_json::to_string(&SshPolicy::default()).unwrap(), r#"{"rules":[]}"#);
     }
 }

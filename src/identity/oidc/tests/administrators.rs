@@ -18,9 +18,7 @@ const ADMIN: &str = "roles: {admin: [eng]}";
 #[tokio::test]
 async fn a_loopback_code_needs_its_verifier_and_works_once() {
     let mut portal = Portal::new(ADMIN).await;
-    let url = confirm(&mut portal, &loopback_link())
-        .await
-        .expect(303, "http://127.0.0.1:4000/");
+    let url = confirm(&mut portal, &loopback_link()).await.expect(303, "http://127.0.0.1:4000/");
     let code = url.split_once("&code=").unwrap().1;
     for (verifier, status, text) in [
         ("wrong", 400, "invalid_grant"),
@@ -28,10 +26,7 @@ async fn a_loopback_code_needs_its_verifier_and_works_once() {
         ("right", 400, "invalid_grant"),
     ] {
         let form = format!("grant_type=authorization_code&code={code}&code_verifier={verifier}");
-        portal
-            .send("POST", "/cli/token", form)
-            .await
-            .expect(status, text);
+        portal.send("POST", "/cli/token", form).await.expect(status, text);
     }
 }
 
@@ -53,20 +48,11 @@ async fn a_members_code_for_the_console_is_in_the_fragment_and_needs_its_verifie
 async fn an_account_without_the_role_is_refused_and_creates_no_user() {
     let mut portal = Portal::new("").await;
     portal.close_member_page().await;
-    portal
-        .sign_in(&loopback_link())
-        .await
-        .expect(303, "no+administrator+role");
-    portal
-        .sign_in("/cli/device")
-        .await
-        .expect(403, "no administrator role");
+    portal.sign_in(&loopback_link()).await.expect(303, "no+administrator+role");
+    portal.sign_in("/cli/device").await.expect(403, "no administrator role");
     assert_eq!(portal.sso.cluster.state().users().count(), 0);
     let mut portal = Portal::new("roles: {auditor: [eng]}").await;
-    portal
-        .sign_in("/admin/devices")
-        .await
-        .expect(403, "devices:core");
+    portal.sign_in("/admin/devices").await.expect(403, "devices:core");
 }
 
 #[tokio::test]
@@ -78,27 +64,17 @@ async fn a_device_code_is_decided_once_and_expires() {
         ("reject", 400, "access_denied"),
         ("show", 400, "authorization_pending"),
     ] {
-        let started: Value = device_code(&mut portal)
-            .await
-            .expect(200, "")
-            .parse()
-            .unwrap();
+        let started: Value = device_code(&mut portal).await.expect(200, "").parse().unwrap();
         let [user, device] = ["user_code", "device_code"].map(|it| started[it].as_str().unwrap());
         let poll =
             format!("grant_type=urn:ietf:params:oauth:grant-type:device_code&device_code={device}");
         let form = format!("{session}&code={}", user.to_lowercase());
         portal.decide(&form, decision).await.expect(200, "");
-        portal
-            .send("POST", "/cli/token", poll)
-            .await
-            .expect(status, text);
+        portal.send("POST", "/cli/token", poll).await.expect(status, text);
         if decision == "show" {
             portal.log.advance(CLI_LOGIN_LIFETIME);
         }
-        portal
-            .decide(&form, "approve")
-            .await
-            .expect(404, "expired or used");
+        portal.decide(&form, "approve").await.expect(404, "expired or used");
     }
 }
 
@@ -123,18 +99,8 @@ async fn strangers_get_few_device_codes_and_do_not_block_the_browser_flow() {
     for _ in 0..requests {
         device_code(&mut portal).await;
     }
-    assert!(
-        portal
-            .sso
-            .cluster
-            .state()
-            .cli_logins(portal.log.now())
-            .count()
-            < requests
-    );
-    confirm(&mut portal, &loopback_link())
-        .await
-        .expect(303, "&code=");
+    assert!(portal.sso.cluster.state().cli_logins(portal.log.now()).count() < requests);
+    confirm(&mut portal, &loopback_link()).await.expect(303, "&code=");
 }
 
 #[tokio::test]
@@ -147,28 +113,19 @@ async fn the_approval_page_needs_its_browser_the_current_role_and_a_recent_sign_
     confirm(&mut portal, &link).await.expect(200, "approval");
     let form = session(&mut portal, "/admin/devices").await + "&node=1";
     let cookie = std::mem::take(&mut portal.cookie);
-    portal
-        .decide(&form, "approve")
-        .await
-        .expect(403, "this browser");
+    portal.decide(&form, "approve").await.expect(403, "this browser");
     portal.cookie = cookie;
     for (role, status) in [(UserRole::Auditor, 403), (UserRole::ItAdmin, 200)] {
         cluster.ok(op::set_role(1, role)).await;
         portal.decide(&form, "approve").await.expect(status, "");
     }
-    portal
-        .decide(&form, "reject")
-        .await
-        .expect(409, "no longer waiting");
+    portal.decide(&form, "reject").await.expect(409, "no longer waiting");
     portal.log.advance(SIGN_IN_LIFE);
     portal.decide(&form, "show").await.expect(410, "Try again");
 }
 
 fn loopback_link() -> String {
-    format!(
-        "/cli/4000.{}",
-        BASE64URL_NOPAD.encode(&Sha256::digest("right"))
-    )
+    format!("/cli/4000.{}", BASE64URL_NOPAD.encode(&Sha256::digest("right")))
 }
 
 async fn device_code(portal: &mut Portal) -> Reply {

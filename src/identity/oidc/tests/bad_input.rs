@@ -45,11 +45,7 @@ async fn a_bad_answer_of_the_provider_is_recorded_and_changes_nothing() {
     type Fault = fn(&mut Answers);
     let faults: [(Fault, u16, &str); 7] = [
         (|it| it.token_error = Some((503, "")), 503, "answers 503"),
-        (
-            |it| it.token_error = Some((400, "invalid_grant")),
-            403,
-            "invalid_grant",
-        ),
+        (|it| it.token_error = Some((400, "invalid_grant")), 403, "invalid_grant"),
         (|it| it.id_token["iat"] = json!(NOW + 3600), 403, "clocks"),
         (|it| it.signing_key = new_key(), 403, "Signature"),
         (|it| it.id_token["aud"] = json!("them"), 403, "audience"),

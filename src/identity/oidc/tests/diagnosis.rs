@@ -10,29 +10,17 @@ async fn a_scope_that_the_provider_lacks_is_an_alarm_which_a_browser_cannot_forg
     let mut portal = Portal::new("scope: [openid, groups]").await;
     let link = portal.link(&[]).await;
     let callback = portal.start(&link).await + "&error=invalid_scope";
-    portal
-        .get(&callback)
-        .await
-        .expect(403, "did not sign you in");
+    portal.get(&callback).await.expect(403, "did not sign you in");
     assert_eq!(portal.alarms().await, "");
     portal.provider.lock().login_error = Some("invalid_scope");
     portal.get(&callback).await.expect(503, "reports an error");
-    assert!(
-        portal
-            .alarms()
-            .await
-            .contains("groups]; remove it from oidc.scope")
-    );
+    assert!(portal.alarms().await.contains("groups]; remove it from oidc.scope"));
 }
 
 #[tokio::test]
 async fn a_group_that_the_provider_spells_differently_is_an_alarm() {
     for (configured, sent, alarm) in [
-        (
-            "ops",
-            json!(["/ops"]),
-            "\"ops\", but the provider sends \"/ops\"",
-        ),
+        ("ops", json!(["/ops"]), "\"ops\", but the provider sends \"/ops\""),
         ("/ops", json!(["ops"]), "but the provider sends"),
         ("Ops", json!(["/it/ops"]), "but the provider sends"),
         ("ops", json!([]), "sends no groups"),
@@ -43,10 +31,7 @@ async fn a_group_that_the_provider_spells_differently_is_an_alarm() {
         portal.provider.lock().user_info.1["groups"] = sent;
         portal.join().await;
         let text = portal.alarms().await;
-        assert!(
-            text.contains(alarm) && text.is_empty() == alarm.is_empty(),
-            "{text}"
-        );
+        assert!(text.contains(alarm) && text.is_empty() == alarm.is_empty(), "{text}");
     }
 }
 
@@ -54,19 +39,14 @@ async fn a_group_that_the_provider_spells_differently_is_an_alarm() {
 async fn an_administrator_who_is_refused_for_a_spelling_learns_the_cause() {
     let mut portal = Portal::new("roles: {admin: [/eng]}").await;
     portal.close_member_page().await;
-    portal
-        .sign_in("/cli/device")
-        .await
-        .expect(403, "but the provider sends");
+    portal.sign_in("/cli/device").await.expect(403, "but the provider sends");
     assert!(portal.alarms().await.contains("oidc.roles has the group"));
 }
 
 #[tokio::test]
 async fn a_refused_offline_token_does_not_blame_the_client_secret() {
-    for (error, remedy) in [
-        ("not_allowed", "role offline_access"),
-        ("other", "log has the cause"),
-    ] {
+    for (error, remedy) in [("not_allowed", "role offline_access"), ("other", "log has the cause")]
+    {
         let mut portal = Portal::new("refresh_interval: 1h").await;
         portal.provider.lock().token_error = Some((400, error));
         let link = portal.link(&[]).await;
@@ -80,10 +60,7 @@ async fn test(portal: &mut Portal) -> Value {
     let id = TestId::random();
     portal.get(&id.link()).await.expect(410, "expired");
     portal.sso.cluster.ok(id.start()).await;
-    portal
-        .sign_in(&id.link())
-        .await
-        .expect(200, "Test finished");
+    portal.sign_in(&id.link()).await.expect(200, "Test finished");
     portal.get(&id.link()).await.expect(410, "expired");
     json!(id.report(&portal.sso.cluster.state()))
 }
@@ -102,17 +79,10 @@ async fn a_test_sign_in_shows_claims_groups_and_role_and_changes_no_user() {
 
     portal.provider.lock().user_info.1["groups"] = json!(["/eng"]);
     let report = test(&mut portal).await;
-    assert_eq!(
-        report["refusal"],
-        "the account is in none of the allowed groups"
-    );
+    assert_eq!(report["refusal"], "the account is in none of the allowed groups");
     assert!(report["warnings"].to_string().contains("/eng"));
 
     portal.provider.lock().token_error = Some((401, "invalid_client"));
-    assert!(
-        test(&mut portal).await["refusal"]
-            .to_string()
-            .contains("client_secret")
-    );
+    assert!(test(&mut portal).await["refusal"].to_string().contains("client_secret"));
     assert_eq!(portal.sso.cluster.state().users().count(), 0);
 }

@@ -19,32 +19,17 @@ async fn only_the_confirmation_creates_user_and_node_and_each_step_works_once() 
     portal.get(&link).await.expect(200, "Sign in with");
     let callback = portal.start(&link).await;
     let url = portal.get(&callback).await.expect(303, "confirm");
-    assert_eq!(
-        portal.provider.lock().last_form["code_verifier"],
-        portal.asked["code_challenge"]
-    );
+    assert_eq!(portal.provider.lock().last_form["code_verifier"], portal.asked["code_challenge"]);
     portal.get(&callback).await.expect(410, "already used");
-    assert!(
-        portal
-            .get(&url)
-            .await
-            .expect(200, "ann@example.org")
-            .contains("laptop")
-    );
+    assert!(portal.get(&url).await.expect(200, "ann@example.org").contains("laptop"));
     assert_eq!(portal.sso.cluster.state().users().count(), 0);
 
-    portal
-        .decide(&url, "approve")
-        .await
-        .expect(200, "connected");
+    portal.decide(&url, "approve").await.expect(200, "connected");
     let state = portal.sso.cluster.state();
     let expiry = state.node(NodeId(1)).unwrap().expires_at.unwrap();
     assert_eq!(expiry.unix_ms(), (NOW + 600) * 1000);
     assert!(portal.user().groups.contains("eng@default"));
-    portal
-        .decide(&url, "approve")
-        .await
-        .expect(410, "already used");
+    portal.decide(&url, "approve").await.expect(410, "already used");
     portal.get(&link).await.expect(410, "already used");
 }
 
@@ -59,10 +44,7 @@ async fn forged_and_late_callbacks_store_nothing() {
         ("&iss=https://other.example", 403, "not be verified"),
         ("&error=access_denied", 403, "did not sign you in"),
     ] {
-        portal
-            .get(&format!("{callback}{suffix}"))
-            .await
-            .expect(status, text);
+        portal.get(&format!("{callback}{suffix}")).await.expect(status, text);
     }
     portal.log.advance(SIGN_IN_LIFE);
     portal.get(&callback).await.expect(410, "expired");
@@ -79,10 +61,7 @@ async fn another_browser_can_continue_no_step_and_cancel_ends_the_link() {
     for _without_and_with_a_cookie in 0..2 {
         portal.get(&callback).await.expect(403, "this browser");
         portal.get(&url).await.expect(403, "this browser");
-        portal
-            .decide(&url, "approve")
-            .await
-            .expect(403, "this browser");
+        portal.decide(&url, "approve").await.expect(403, "this browser");
         portal.start(&link).await;
     }
     portal.cookie = own;
@@ -104,11 +83,7 @@ async fn each_claim_of_the_id_token_is_checked() {
         (json!({"iss": "https://x.example"}), 403, "not be verified"),
         (json!({"nonce": "other"}), 403, "not be verified"),
         (json!({"nonce": null}), 403, "not be verified"),
-        (
-            json!({"sub": "not the subject of userinfo"}),
-            503,
-            "an error",
-        ),
+        (json!({"sub": "not the subject of userinfo"}), 503, "an error"),
         (json!({"iat": NOW + 121}), 403, "clocks"),
         (json!({"exp": NOW - 121}), 403, "clocks"),
         (json!({"iat": NOW + 120}), 303, ""),
@@ -206,16 +181,10 @@ async fn a_first_login_gets_the_tags_of_its_account_or_creates_no_user() {
     let text = json!({"tagOwners": {"tag:own": ["ann@example.org"], "tag:other": []}}).to_string();
     portal.sso.cluster.ok(op::set_policy(&text)).await;
     let url = portal.confirmation(&["tag:other"]).await;
-    portal
-        .decide(&url, "approve")
-        .await
-        .expect(403, "tag:other");
+    portal.decide(&url, "approve").await.expect(403, "tag:other");
     assert_eq!(portal.sso.cluster.state().users().count(), 0);
     let url = portal.confirmation(&["tag:own"]).await;
-    portal
-        .decide(&url, "approve")
-        .await
-        .expect(200, "connected");
+    portal.decide(&url, "approve").await.expect(200, "connected");
 }
 
 #[tokio::test]
@@ -224,10 +193,7 @@ async fn a_login_does_not_lift_the_suspension_by_an_administrator() {
     portal.join().await;
     let url = portal.confirmation(&[]).await;
     portal.sso.cluster.ok(op::suspend(1, true)).await;
-    portal
-        .decide(&url, "approve")
-        .await
-        .expect(403, "suspended");
+    portal.decide(&url, "approve").await.expect(403, "suspended");
 }
 
 #[tokio::test]
@@ -251,29 +217,18 @@ async fn a_check_needs_a_fresh_login_of_the_owner_of_its_source() {
         portal.provider.lock().id_token["auth_time"] = json!(auth_time);
         portal.provider.lock().id_token["sub"] = json!(subject);
         portal.provider.lock().user_info.1["sub"] = json!(subject);
-        url = portal
-            .sign_in(&format!("/auth/{id}"))
-            .await
-            .expect(status, text);
+        url = portal.sign_in(&format!("/auth/{id}")).await.expect(status, text);
     }
-    assert_eq!(
-        [&portal.asked["prompt"], &portal.asked["max_age"]],
-        ["login", "0"]
-    );
+    assert_eq!([&portal.asked["prompt"], &portal.asked["max_age"]], ["login", "0"]);
     portal.decide(&url, "approve").await.expect(200, "approved");
-    assert_eq!(
-        portal.sso.cluster.state().ssh_check(&id).unwrap().approved,
-        Some(true)
-    );
+    assert_eq!(portal.sso.cluster.state().ssh_check(&id).unwrap().approved, Some(true));
 }
 
 #[tokio::test]
 async fn a_user_of_entra_id_gets_a_name_or_an_alarm_with_the_remedy() {
-    for (required, oid, name) in [
-        (true, Some("7"), ""),
-        (false, None, ""),
-        (false, Some("7"), "ann@example.org"),
-    ] {
+    for (required, oid, name) in
+        [(true, Some("7"), ""), (false, None, ""), (false, Some("7"), "ann@example.org")]
+    {
         let mut portal = Portal::new(&format!("email_verified_required: {required}")).await;
         portal.provider.lock().user_info.1 = json!({"sub": "1"});
         portal.provider.lock().id_token["oid"] = json!(oid);

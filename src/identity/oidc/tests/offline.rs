@@ -28,11 +28,7 @@ async fn six_sign_ins_request_one_offline_token() {
 async fn a_token_that_no_longer_works_is_replaced_and_revoked() {
     for is_noticed in [false, true] {
         let mut portal = start().await;
-        portal
-            .provider
-            .lock()
-            .refused
-            .insert("ann:1".into(), "Stale token");
+        portal.provider.lock().refused.insert("ann:1".into(), "Stale token");
         if is_noticed {
             portal.refresh().await;
         }

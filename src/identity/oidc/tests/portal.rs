@@ -40,10 +40,7 @@ pub(super) struct Reply(u16, String);
 impl Reply {
     #[track_caller]
     pub(super) fn expect(self, status: u16, part: &str) -> String {
-        assert!(
-            self.0 == status && self.1.contains(part),
-            "{part}: {self:?}"
-        );
+        assert!(self.0 == status && self.1.contains(part), "{part}: {self:?}");
         self.1
     }
 }
@@ -51,10 +48,7 @@ impl Reply {
 impl Portal {
     /// Turns the page for members off, so that only administrators can sign in.
     pub(super) async fn close_member_page(&self) {
-        let off = pb::OverrideSettings {
-            member_page: Some(false),
-            ..Default::default()
-        };
+        let off = pb::OverrideSettings { member_page: Some(false), ..Default::default() };
         self.sso.cluster.propose(off.into()).await.unwrap();
     }
 
@@ -81,19 +75,10 @@ impl Portal {
         let shared = Arc::clone(&sso);
         tokio::spawn(async move {
             let provider = &shared.providers()[0];
-            provider
-                .discovery
-                .run(&provider.config, &shared.metrics)
-                .await;
+            provider.discovery.run(&provider.config, &shared.metrics).await;
         });
         sso.providers()[0].discovery.cached().await.unwrap();
-        Self {
-            sso,
-            log,
-            provider,
-            cookie: String::new(),
-            asked: BTreeMap::new(),
-        }
+        Self { sso, log, provider, cookie: String::new(), asked: BTreeMap::new() }
     }
 
     pub(super) fn user(&self) -> Arc<User> {
@@ -134,10 +119,7 @@ impl Portal {
     pub(super) fn callback_after(&mut self, reply: Reply) -> String {
         let url = Url::parse(&reply.expect(303, "/login?")).unwrap();
         self.asked = url.query_pairs().into_owned().collect();
-        format!(
-            "/oidc/callback?code={}&state={}",
-            self.asked["nonce"], self.asked["state"]
-        )
+        format!("/oidc/callback?code={}&state={}", self.asked["nonce"], self.asked["state"])
     }
 
     pub(super) async fn sign_in(&mut self, link: &str) -> Reply {
@@ -164,17 +146,13 @@ impl Portal {
     }
 
     pub(super) async fn refresh(&self) {
-        self.sso
-            .refresh_all(&self.sso.providers()[0])
-            .await
-            .unwrap();
+        self.sso.refresh_all(&self.sso.providers()[0]).await.unwrap();
     }
 
     /// Sends the form of the confirmation page at `url`.
     pub(super) async fn decide(&mut self, url: &str, decision: &str) -> Reply {
         let (path, ticket) = url.split_once('?').unwrap();
-        self.send("POST", path, format!("{ticket}&decision={decision}"))
-            .await
+        self.send("POST", path, format!("{ticket}&decision={decision}")).await
     }
 
     /// Signs in for a new device, and returns the URL of the confirmation page.
@@ -196,18 +174,8 @@ impl Portal {
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
         let control = Router::new().route("/{kind}/{id}", get("Ask an administrator"));
         let request = request.body(Body::from(body)).unwrap();
-        let (head, body) = self
-            .sso
-            .extend(control)
-            .oneshot(request)
-            .await
-            .unwrap()
-            .into_parts();
-        let text = |name| {
-            head.headers
-                .get(name)
-                .map(|it| it.to_str().unwrap().to_owned())
-        };
+        let (head, body) = self.sso.extend(control).oneshot(request).await.unwrap().into_parts();
+        let text = |name| head.headers.get(name).map(|it| it.to_str().unwrap().to_owned());
         if let Some(cookie) = text(header::SET_COOKIE) {
             self.cookie = cookie;
         }

@@ -88,14 +88,8 @@ async fn answer(
     let (status, body) = match uri.path() {
         "/token" => answers.tokens(form),
         "/userinfo" => {
-            let subject = headers["authorization"]
-                .to_str()
-                .unwrap()
-                .trim_start_matches("Bearer ");
-            let own = answers
-                .accounts
-                .get(subject)
-                .map(|info| (200, info.clone()));
+            let subject = headers["authorization"].to_str().unwrap().trim_start_matches("Bearer ");
+            let own = answers.accounts.get(subject).map(|info| (200, info.clone()));
             own.unwrap_or_else(|| answers.user_info.clone())
         }
         "/login" if answers.login_error.is_some() => {
@@ -103,10 +97,7 @@ async fn answer(
             return Redirect::to(&format!("{}?error={error}", form["redirect_uri"]))
                 .into_response();
         }
-        "/introspect" => (
-            200,
-            json!({"active": !answers.refused.contains_key(&form["token"])}),
-        ),
+        "/introspect" => (200, json!({"active": !answers.refused.contains_key(&form["token"])})),
         "/revoke" => {
             answers.revoked.push(form["token"].clone());
             (200, json!({}))
@@ -136,10 +127,8 @@ impl Answers {
     /// Wants the client secret in the form, although discovery implies the header.
     fn tokens(&mut self, form: BTreeMap<String, String>) -> (u16, Value) {
         let unknown = (!form.contains_key("client_secret")).then_some((401, "invalid_client"));
-        let other = form
-            .get("refresh_token")
-            .filter(|token| *token == "other")
-            .map(|_| self.other_error);
+        let other =
+            form.get("refresh_token").filter(|token| *token == "other").map(|_| self.other_error);
         if let Some((status, error)) = unknown.or(self.token_error).or(other) {
             return (status, json!({"error": error}));
         }
@@ -148,10 +137,7 @@ impl Answers {
         if let Some(token) = form.get("refresh_token") {
             let all = (self.refreshes_left == 0).then_some(&"Stale token");
             if let Some(text) = self.refused.get(token).or(all) {
-                return (
-                    400,
-                    json!({"error": "invalid_grant", "error_description": text}),
-                );
+                return (400, json!({"error": "invalid_grant", "error_description": text}));
             }
             self.refreshes_left -= 1;
             // A token of the form `SUBJECT:TEXT` belongs to that account.

@@ -15,11 +15,7 @@ async fn start() -> Portal {
 }
 
 async fn refresh(portal: &Portal) -> bool {
-    portal
-        .sso
-        .refresh_all(&portal.sso.providers()[0])
-        .await
-        .is_ok()
+    portal.sso.refresh_all(&portal.sso.providers()[0]).await.is_ok()
 }
 
 #[tokio::test]
@@ -115,16 +111,10 @@ async fn a_user_without_a_usable_token_is_an_alarm_until_the_next_login() {
         refresh_token: "from a replica with another client_id".into(),
     });
     portal.sso.cluster.ok(op).await;
-    portal
-        .sso
-        .report_unchecked(&portal.sso.providers()[0])
-        .await;
+    portal.sso.report_unchecked(&portal.sso.providers()[0]).await;
     assert!(portal.alarms().await.ends_with("require a login"));
     portal.join().await;
-    portal
-        .sso
-        .report_unchecked(&portal.sso.providers()[0])
-        .await;
+    portal.sso.report_unchecked(&portal.sso.providers()[0]).await;
     assert_eq!(portal.alarms().await, "");
 }
 

@@ -62,10 +62,7 @@ fn clients(portal: &Portal) -> Vec<&'static str> {
 
 fn has_record(portal: &Portal, action: &str, name: &str) -> bool {
     let state = portal.sso.cluster.state();
-    let mut entries = state
-        .audit_log()
-        .before(u64::MAX)
-        .filter_map(|it| it.entry.clone());
+    let mut entries = state.audit_log().before(u64::MAX).filter_map(|it| it.entry.clone());
     entries.any(|it| it.action == action && it.target.contains(name))
 }
 
@@ -74,17 +71,8 @@ async fn signing_out_all_sessions_starts_one_grace_period_that_is_never_extended
     let mut portal = start("").await;
     refuse(&portal, &TOKENS, "Stale token").await;
     assert_eq!(clients(&portal), ["runs"; 3]);
-    assert!(
-        portal
-            .alarms()
-            .await
-            .starts_with("3 users must log in again before")
-    );
-    assert!(
-        users(&portal)
-            .iter()
-            .all(|it| Rights::of_user(it) == Rights::NONE)
-    );
+    assert!(portal.alarms().await.starts_with("3 users must log in again before"));
+    assert!(users(&portal).iter().all(|it| Rights::of_user(it) == Rights::NONE));
 
     pass(&portal, 59 * MINUTE).await;
     for token in ["ann:2", "bob:2"] {
@@ -112,11 +100,7 @@ async fn a_sign_out_of_all_late_in_a_round_is_not_taken_for_that_of_one_person()
     let portal = start("").await;
     portal.provider.lock().refreshes_left = 2;
     portal.refresh().await;
-    assert!(
-        users(&portal)
-            .iter()
-            .all(|it| it.must_log_in_by().is_some())
-    );
+    assert!(users(&portal).iter().all(|it| it.must_log_in_by().is_some()));
 }
 
 #[tokio::test]
@@ -124,17 +108,8 @@ async fn setting_the_time_back_does_not_extend_the_grace_period() {
     let portal = start("").await;
     refuse(&portal, &TOKENS, "Stale token").await;
     let earlier = portal.sso.now().saturating_sub(600 * MINUTE);
-    propose(
-        &portal,
-        Op::ResetTime(pb::ResetTime {
-            time_ms: earlier.unix_ms(),
-        }),
-    )
-    .await;
-    assert_eq!(
-        portal.user().must_log_in_by(),
-        Some(earlier.saturating_add(60 * MINUTE))
-    );
+    propose(&portal, Op::ResetTime(pb::ResetTime { time_ms: earlier.unix_ms() })).await;
+    assert_eq!(portal.user().must_log_in_by(), Some(earlier.saturating_add(60 * MINUTE)));
 }
 
 #[tokio::test]
@@ -144,10 +119,7 @@ async fn disabled_accounts_and_failed_lists_get_no_grace_and_are_not_lifted() {
     portal.provider.lock().refused.remove("bob:1");
     portal.provider.lock().accounts.get_mut("bob").unwrap()["groups"] = json!([]);
     refuse(&portal, &["ann:1"], "User disabled").await;
-    assert_eq!(
-        propose(&portal, Op::DecideGrace(pb::DecideGrace { lift: true })).await,
-        1
-    );
+    assert_eq!(propose(&portal, Op::DecideGrace(pb::DecideGrace { lift: true })).await, 1);
     assert_eq!(clients(&portal), ["is suspended", "is suspended", "runs"]);
 }
 
@@ -177,25 +149,15 @@ async fn the_ended_sessions_of_one_person_need_a_login_on_each_device() {
     portal.select("ann:2");
     let url = portal.confirmation(&[]).await;
     portal.refresh().await;
-    portal
-        .decide(&url, "approve")
-        .await
-        .expect(200, "connected");
-    assert_eq!(
-        clients(&portal),
-        ["asks for a login", "runs", "runs", "runs"]
-    );
+    portal.decide(&url, "approve").await.expect(200, "connected");
+    assert_eq!(clients(&portal), ["asks for a login", "runs", "runs", "runs"]);
 }
 
 #[tokio::test]
 async fn an_account_that_is_enabled_again_is_restored_at_the_next_refresh() {
     for (tokens, description, client) in [
         (&TOKENS[..], "User disabled", "is suspended"),
-        (
-            &TOKENS[..],
-            "AADSTS50057: The user account is disabled.",
-            "is suspended",
-        ),
+        (&TOKENS[..], "AADSTS50057: The user account is disabled.", "is suspended"),
         (&TOKENS[..1], "grant request is invalid", "asks for a login"),
     ] {
         let portal = start("").await;
@@ -212,9 +174,5 @@ async fn an_account_that_is_enabled_again_is_restored_at_the_next_refresh() {
 async fn the_audit_log_finds_a_suspended_person() {
     let portal = start("").await;
     refuse(&portal, &["bob:1"], "User disabled").await;
-    assert!(has_record(
-        &portal,
-        "user.suspend",
-        "(bob@example.org), name bob: the provider calls"
-    ));
+    assert!(has_record(&portal, "user.suspend", "(bob@example.org), name bob: the provider calls"));
 }

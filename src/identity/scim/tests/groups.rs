@@ -28,8 +28,7 @@ async fn members_change_in_the_forms_of_okta_and_entra() {
         let record = "scim:default scim.group.update group ops (0 added, 1 removed) -ann";
         assert_eq!(api.last_record(), record);
     }
-    api.send("DELETE", &format!("Users/{bob}"), Value::Null)
-        .await;
+    api.send("DELETE", &format!("Users/{bob}"), Value::Null).await;
     assert_eq!(api.get(&path).await["members"], json!([]));
 }
 

@@ -54,9 +54,7 @@ async fn entra_patches_a_user() {
         urn: {"manager": {"value": "7"}, "department": "IT"},
     });
     assert_eq!(api.patch(&path, operations).await, (200, expected));
-    let part = api
-        .get(&format!("Users/{id}?attributes=NAME.givenName"))
-        .await;
+    let part = api.get(&format!("Users/{id}?attributes=NAME.givenName")).await;
     assert_eq!(part["name"], json!({"givenName": "Ann"}));
     assert_eq!(part.as_object().unwrap().len(), 3);
 }
@@ -88,19 +86,13 @@ async fn a_refused_profile_changes_nothing_and_prevents_no_deactivation() {
     let path = format!("Users/{}", api.user("ann").await);
     let send = async |method: &str, user: &Value| match method {
         "PUT" => api.send(method, &path, user.clone()).await,
-        _ => {
-            api.patch(&path, json!([{"op": "add", "value": user}]))
-                .await
-        }
+        _ => api.patch(&path, json!([{"op": "add", "value": user}])).await,
     };
     for (mut profile, refused) in [
         (json!({"userName": "taken"}), 409),
         (json!({"userName": null}), 400),
         (json!({"userName": "b", "name": 1}), 400),
-        (
-            json!({"userName": "b", "emails": vec!["b@a.org"; 500]}),
-            400,
-        ),
+        (json!({"userName": "b", "emails": vec!["b@a.org"; 500]}), 400),
         (json!({"userName": "b", "title": "x".repeat(9000)}), 400),
         (json!({"userName": "b", "title": "x".repeat(3 << 20)}), 400),
     ] {
@@ -190,14 +182,8 @@ async fn the_status_warns_of_imported_and_other_users_without_a_link() {
     for (provider, subject) in [("default", "2"), ("other", "b/3")] {
         let login = Op::SyncUser(SyncUser {
             provider_id: format!("https://idp.example.org/{subject}"),
-            scim_provider: Some(ScimProvider {
-                name: provider.into(),
-                ..ScimProvider::default()
-            }),
-            scim_identity: Some(ScimIdentity {
-                subjects: vec![subject.into()],
-                names: Vec::new(),
-            }),
+            scim_provider: Some(ScimProvider { name: provider.into(), ..ScimProvider::default() }),
+            scim_identity: Some(ScimIdentity { subjects: vec![subject.into()], names: Vec::new() }),
             ..SyncUser::default()
         });
         api.cluster.ok(login).await;

@@ -8,11 +8,7 @@ use super::*;
 const NODE: NodeId = NodeId(1);
 
 fn process(process: u64, capver: u16) -> StreamRequest {
-    StreamRequest {
-        process,
-        capver,
-        ..request(NODE)
-    }
+    StreamRequest { process, capver, ..request(NODE) }
 }
 
 async fn count_warnings(client: &mut Client, frames: &mut mpsc::Receiver<Bytes>) -> usize {
@@ -24,11 +20,7 @@ async fn count_warnings(client: &mut Client, frames: &mut mpsc::Receiver<Bytes>)
 
 /// Records a stream of the second process on another replica.
 async fn open_elsewhere(replica: &Replica) {
-    let up = pb::ReplicaUp {
-        replica_id: 2,
-        incarnation: 1,
-        ..Default::default()
-    };
+    let up = pb::ReplicaUp { replica_id: 2, incarnation: 1, ..Default::default() };
     replica.cluster.ok(up).await;
     let open = pb::OpenMapStream {
         node_id: NODE.0,
@@ -53,10 +45,7 @@ async fn copies_on_one_replica_are_named_and_warned_until_one_stops() {
         let (mut client, frames) = (Client::default(), streams.last_mut().unwrap());
         assert_eq!(count_warnings(&mut client, frames).await, 1);
         let warnings = replica.cluster.report().warnings.concat();
-        assert!(
-            warnings.contains("node 1 (host1) runs on several"),
-            "{warnings}"
-        );
+        assert!(warnings.contains("node 1 (host1) runs on several"), "{warnings}");
 
         replica.control.advance(Duration::from_secs(30));
         replica.cluster.ok(op::tick()).await;
@@ -81,9 +70,7 @@ async fn a_stream_is_taken_back_from_another_replica_only_for_a_client_that_answ
     let url = next(&mut frames).await.ping_request.unwrap().url;
     let token = url.rsplit('/').next().unwrap().parse().unwrap();
     let machine = MachineKey::from_slice(&[1; 32]).unwrap();
-    c2n.answer((here, token), machine, Bytes::new())
-        .await
-        .unwrap();
+    c2n.answer((here, token), machine, Bytes::new()).await.unwrap();
     settle().await;
     assert_eq!(holder(), here);
     assert!(!replica.cluster.state().is_duplicated(NODE));

@@ -20,10 +20,7 @@ async fn a_joining_node_is_announced_once_and_complete() {
     let messages = settled(&mut viewer).await;
     assert_eq!(messages.len(), 1);
     let peer = &messages[0].peers_changed[0];
-    assert_eq!(
-        (peer.id, peer.online, peer.home_derp.0),
-        (id, Some(true), 900)
-    );
+    assert_eq!((peer.id, peer.online, peer.home_derp.0), (id, Some(true), 900));
     assert_eq!(peer.endpoints.as_ref().unwrap().len(), 1);
     assert_eq!(settled(&mut own).await, []);
 }

@@ -58,10 +58,7 @@ async fn a_client_that_leaves_ends_its_stream_and_goes_offline_after_its_grace()
     drop(frames);
     assert_eq!(replica.ended().await, StreamEnd::Closed);
     settle().await;
-    assert!(
-        replica.cluster.state().is_online(NodeId(1)),
-        "within the grace period"
-    );
+    assert!(replica.cluster.state().is_online(NodeId(1)), "within the grace period");
     replica.control.advance(Duration::from_secs(11));
     replica.cluster.ok(op::tick()).await;
     assert!(!replica.cluster.state().is_online(NodeId(1)));
@@ -96,20 +93,8 @@ async fn without_a_leader_a_stream_starts_and_is_recorded_once_there_is_one() {
 #[tokio::test(start_paused = true)]
 async fn clients_are_warned_while_there_is_no_leader_each_in_its_own_way() {
     let mut replica = Replica::with_nodes(2).await;
-    let mut old = replica.stream_with(
-        StreamRequest {
-            capver: 116,
-            ..request(NodeId(1))
-        },
-        64,
-    );
-    let mut new = replica.stream_with(
-        StreamRequest {
-            capver: 117,
-            ..request(NodeId(2))
-        },
-        64,
-    );
+    let mut old = replica.stream_with(StreamRequest { capver: 116, ..request(NodeId(1)) }, 64);
+    let mut new = replica.stream_with(StreamRequest { capver: 117, ..request(NodeId(2)) }, 64);
     settled(&mut old).await;
     settled(&mut new).await;
     replica.control.set_available(false);
@@ -139,11 +124,7 @@ async fn the_streams_of_a_replica_that_is_cut_off_end_at_different_moments() {
         assert_eq!(replica.ended().await, StreamEnd::HandedOff);
         moments.push(start.elapsed());
     }
-    assert!(
-        moments
-            .iter()
-            .all(|moment| *moment <= Duration::from_secs(16))
-    );
+    assert!(moments.iter().all(|moment| *moment <= Duration::from_secs(16)));
     moments.dedup();
     assert!(moments.len() > 10, "{moments:?}");
     assert_eq!(replica.streams.metrics().ends(StreamEnd::HandedOff), 20);
@@ -231,11 +212,7 @@ async fn a_session_whose_answer_was_lost_is_closed_when_its_stream_ends() {
     assert_eq!(holder(&replica, NodeId(1)), Some(ReplicaId(1)));
     let opened = replica.cluster.newest_stream(NodeId(1));
     sleep(Duration::from_secs(5)).await;
-    assert_eq!(
-        replica.cluster.newest_stream(NodeId(1)),
-        opened,
-        "recorded once"
-    );
+    assert_eq!(replica.cluster.newest_stream(NodeId(1)), opened, "recorded once");
     replica.control.set_discard_outcomes(false);
     drop(frames);
     sleep(Duration::from_secs(5)).await;
@@ -291,19 +268,12 @@ async fn the_streams_of_a_drained_replica_leave_without_a_warning_until_it_is_un
         assert_eq!(replica.ended().await, StreamEnd::HandedOff);
         moments.push(start.elapsed());
     }
-    assert!(
-        moments
-            .iter()
-            .all(|moment| *moment <= Duration::from_secs(16))
-    );
+    assert!(moments.iter().all(|moment| *moment <= Duration::from_secs(16)));
     moments.dedup();
     assert!(moments.len() > 10, "{moments:?}");
     for stream in &mut streams {
         let told = settled(stream).await;
-        assert!(
-            told.iter()
-                .all(|message| message.display_messages.is_empty())
-        );
+        assert!(told.iter().all(|message| message.display_messages.is_empty()));
     }
     // A client that connects anyway is served and then sent away again.
     let mut late = replica.stream(NodeId(1));
@@ -335,10 +305,7 @@ async fn an_expired_node_learns_nothing_about_its_peers_until_its_key_is_extende
     let mut frames = replica.stream(NodeId(1));
     let first = next_frame(&mut frames).await;
     let text = String::from_utf8_lossy(&first);
-    assert!(
-        !text.contains("host2") && !text.contains("SrcIPs"),
-        "{text}"
-    );
+    assert!(!text.contains("host2") && !text.contains("SrcIPs"), "{text}");
     set_expiry(None).await;
     let again = next_frame(&mut frames).await;
     assert!(String::from_utf8_lossy(&again).contains("host3"));
@@ -348,13 +315,7 @@ async fn an_expired_node_learns_nothing_about_its_peers_until_its_key_is_extende
 async fn a_suspension_shows_its_reason_on_old_and_new_clients_until_it_ends() {
     let mut replica = Replica::with_nodes(2).await;
     let mut streams = [(1, 116), (2, 117)].map(|(id, capver)| {
-        replica.stream_with(
-            StreamRequest {
-                capver,
-                ..request(NodeId(id))
-            },
-            64,
-        )
+        replica.stream_with(StreamRequest { capver, ..request(NodeId(id)) }, 64)
     });
     for stream in &mut streams {
         settled(stream).await;
@@ -365,9 +326,8 @@ async fn a_suspension_shows_its_reason_on_old_and_new_clients_until_it_ends() {
         }
         for stream in &mut streams {
             let told = settled(stream).await;
-            let last = told
-                .iter()
-                .rfind(|it| it.health.is_some() || !it.display_messages.is_empty());
+            let last =
+                told.iter().rfind(|it| it.health.is_some() || !it.display_messages.is_empty());
             let text = serde_json::to_string(last.unwrap()).unwrap();
             assert_eq!(text.contains("an administrator has suspended"), suspended);
         }

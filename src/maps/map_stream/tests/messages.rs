@@ -12,12 +12,7 @@ async fn the_first_message_is_a_full_map_and_peers_are_sorted_without_the_viewer
     assert_eq!(first.node.as_ref().map(|node| node.id), Some(NodeId(2)));
     let peers: Vec<_> = first.peers.iter().map(|peer| peer.id.0).collect();
     assert_eq!(peers, [1, 3]);
-    assert!(
-        first
-            .peers
-            .iter()
-            .all(|peer| peer.online == Some(false) && peer.machine.is_none())
-    );
+    assert!(first.peers.iter().all(|peer| peer.online == Some(false) && peer.machine.is_none()));
     assert!(first.derp_map.is_some() && first.dns_config.is_some() && first.ssh_policy.is_some());
     assert_eq!(first.user_profiles.len(), 1);
     assert!(first.packet_filters.contains_key("base"));
@@ -52,10 +47,7 @@ async fn a_node_that_streams_is_online_for_its_peers() {
     let _other = replica.stream(NodeId(2));
     let online = next(&mut frames).await;
     let patch = online.peers_changed_patch.first().unwrap();
-    assert_eq!(
-        (patch.node_id, patch.online, patch.last_seen),
-        (NodeId(2), Some(true), None)
-    );
+    assert_eq!((patch.node_id, patch.online, patch.last_seen), (NodeId(2), Some(true), None));
 }
 
 #[tokio::test(start_paused = true)]
@@ -76,19 +68,10 @@ async fn compressed_streams_say_the_same() {
     let mut replica = Replica::with_nodes(2).await;
     let mut raw = replica.stream(NodeId(1));
     let plain = next_frame(&mut raw).await;
-    let mut frames = replica.stream_with(
-        StreamRequest {
-            zstd: true,
-            ..request(NodeId(1))
-        },
-        64,
-    );
+    let mut frames = replica.stream_with(StreamRequest { zstd: true, ..request(NodeId(1)) }, 64);
     let compressed = next_frame(&mut frames).await;
     let (len, payload) = compressed.split_at(4);
-    assert_eq!(
-        u32::from_le_bytes(len.try_into().unwrap()) as usize,
-        payload.len()
-    );
+    assert_eq!(u32::from_le_bytes(len.try_into().unwrap()) as usize, payload.len());
     let json = zstd::bulk::decompress(payload, 1 << 20).unwrap();
     let mut same: MapResponse = decode(&json).unwrap();
     let mut expected = message(&plain);
@@ -103,11 +86,7 @@ async fn one_shot_requests_get_one_message_and_leave_the_stream_alone() {
     let mut replica = Replica::with_nodes(1).await;
     let mut frames = replica.stream(NodeId(1));
     next(&mut frames).await;
-    let once = StreamRequest {
-        kind: MapKind::Once,
-        stale: true,
-        ..request(NodeId(1))
-    };
+    let once = StreamRequest { kind: MapKind::Once, stale: true, ..request(NodeId(1)) };
     let mut once = replica.stream_with(once, 4);
     assert_eq!(replica.ended().await, StreamEnd::Sent);
     let message = next(&mut once).await;
@@ -140,10 +119,7 @@ async fn streams_that_start_in_the_middle_of_changes_end_up_with_the_same_netmap
         }
         let id = client.node.as_ref().unwrap().id;
         let mut fresh = Client::default();
-        let once = StreamRequest {
-            kind: MapKind::Once,
-            ..request(id)
-        };
+        let once = StreamRequest { kind: MapKind::Once, ..request(id) };
         fresh.take_frames(&next_frame(&mut replica.stream_with(once, 4)).await);
         assert_eq!(client.peers, fresh.peers, "peers of node {id}");
         assert_eq!(client.peers.len(), 4);
@@ -196,11 +172,7 @@ async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_take
     elsewhere.await.unwrap();
     replica.control.set_available(false);
     replica.control.advance(Duration::from_secs(4));
-    lagging.update_node(pb::UpdateNode {
-        node_id: 2,
-        home_derp: Some(901),
-        ..Default::default()
-    });
+    lagging.update_node(pb::UpdateNode { node_id: 2, home_derp: Some(901), ..Default::default() });
     sleep(Duration::from_secs(2)).await;
     let sent = settled(&mut frames).await;
     let mut patches = sent.iter().flat_map(|it| &it.peers_changed_patch);

@@ -11,10 +11,7 @@ use super::*;
 const DAY: Duration = Duration::from_hours(24);
 
 fn streams_with(replica: &Replica, features: FeatureConfig) -> (MapStreams, Arc<AtomicI64>) {
-    let config = NetmapConfig {
-        features,
-        ..NetmapConfig::default()
-    };
+    let config = NetmapConfig { features, ..NetmapConfig::default() };
     let time = Arc::new(AtomicI64::new(NOW.unix_ms()));
     let read = Arc::clone(&time);
     let clock = move || Timestamp::from_unix_ms(read.load(Ordering::Relaxed));
@@ -27,8 +24,7 @@ async fn titles(frames: &mut mpsc::Receiver<Bytes>) -> Vec<String> {
     let messages = settled(frames).await.into_iter();
     let patches = messages.flat_map(|message| message.display_messages);
     let own = patches.filter(|(id, _)| !id.ends_with("degraded"));
-    own.map(|(id, it)| it.map_or_else(|| format!("-{id}"), |it| it.title))
-        .collect()
+    own.map(|(id, it)| it.map_or_else(|| format!("-{id}"), |it| it.title)).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -40,10 +36,7 @@ async fn a_client_is_told_once_about_the_release_that_it_is_below() {
         ..FeatureConfig::default()
     };
     let (streams, _) = streams_with(&replica, features);
-    let of = |version| StreamRequest {
-        release: Release::parse(version),
-        ..request(NodeId(1))
-    };
+    let of = |version| StreamRequest { release: Release::parse(version), ..request(NodeId(1)) };
     for (port, (version, expected)) in (1..).zip([
         ("1.88.9", &["Update required"][..]),
         ("1.90.0", &["Update recommended"]),
@@ -55,10 +48,7 @@ async fn a_client_is_told_once_about_the_release_that_it_is_below() {
         replica.update_endpoint(NodeId(1), port);
         assert_eq!(titles(&mut frames).await, [""; 0]);
     }
-    let old = StreamRequest {
-        capver: 113,
-        ..of("1.80.3")
-    };
+    let old = StreamRequest { capver: 113, ..of("1.80.3") };
     let first = next(&mut replica.stream_on(&streams, old, 64)).await;
     assert!(first.health.unwrap()[0].starts_with("Update required: "));
 }
@@ -66,17 +56,11 @@ async fn a_client_is_told_once_about_the_release_that_it_is_below() {
 #[tokio::test(start_paused = true)]
 async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_extended() {
     let mut replica = Replica::with_nodes(1).await;
-    let features = FeatureConfig {
-        expiry_warning: 7 * DAY,
-        ..FeatureConfig::default()
-    };
+    let features = FeatureConfig { expiry_warning: 7 * DAY, ..FeatureConfig::default() };
     let (streams, time) = streams_with(&replica, features);
     let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
     let expire_after = |days: u32| {
-        replica.cluster.propose(op::set_expiry(
-            1,
-            Some(NOW.saturating_add(days * DAY).unix_ms()),
-        ))
+        replica.cluster.propose(op::set_expiry(1, Some(NOW.saturating_add(days * DAY).unix_ms())))
     };
     expire_after(8).await.unwrap();
     assert_eq!(titles(&mut frames).await, [""; 0]);
@@ -102,10 +86,7 @@ async fn a_router_is_warned_while_its_shields_are_up() {
     assert_eq!(titles(&mut frames).await, [""; 0]);
     let approval = op::set_routes(1, &["10.1.0.0/16"]);
     replica.cluster.propose(approval).await.unwrap();
-    assert_eq!(
-        titles(&mut frames).await,
-        ["Incoming connections are blocked"]
-    );
+    assert_eq!(titles(&mut frames).await, ["Incoming connections are blocked"]);
     report(false).await.unwrap();
     assert_eq!(titles(&mut frames).await, ["-hydrascale-shields-up"]);
 }

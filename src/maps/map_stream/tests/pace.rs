@@ -25,22 +25,13 @@ async fn silence_is_broken_every_50_to_60_seconds_with_the_same_bytes() {
     }
     assert!(gaps.iter().all(|gap| (49..=60).contains(gap)), "{gaps:?}");
     gaps.dedup();
-    assert!(
-        gaps.len() > 3,
-        "the keep-alive interval must vary: {gaps:?}"
-    );
+    assert!(gaps.len() > 3, "the keep-alive interval must vary: {gaps:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_compressed_keep_alive_is_one_constant_frame() {
     let mut replica = Replica::with_nodes(1).await;
-    let mut frames = replica.stream_with(
-        StreamRequest {
-            zstd: true,
-            ..request(NodeId(1))
-        },
-        64,
-    );
+    let mut frames = replica.stream_with(StreamRequest { zstd: true, ..request(NodeId(1)) }, 64);
     settle().await;
     while frames.try_recv().is_ok() {}
     let first = next_frame(&mut frames).await;
@@ -123,19 +114,12 @@ async fn a_client_that_lags_far_behind_gets_a_fresh_full_map() {
     while let Ok(Some(frame)) = timeout(Duration::from_secs(5), frames.recv()).await {
         messages.push(message(&frame));
     }
-    let full = messages
-        .iter()
-        .rev()
-        .find(|message| !message.peers.is_empty())
-        .unwrap();
+    let full = messages.iter().rev().find(|message| !message.peers.is_empty()).unwrap();
     assert!(full.node.is_some());
     assert_eq!(full.peers[0].endpoints, Some(vec![newest]));
     assert!(messages.len() < 10, "{} messages", messages.len());
     let metrics = replica.streams.metrics();
-    assert_eq!(
-        (metrics.resent(), metrics.bound_hits(Bound::Deltas)),
-        (1, 1)
-    );
+    assert_eq!((metrics.resent(), metrics.bound_hits(Bound::Deltas)), (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,10 +217,7 @@ async fn an_expired_node_loses_its_peers_before_new_streams_get_their_maps() {
     let full_maps = &streams.inner.context.full_maps;
     let mut new = futures::future::join_all((2..=9).map(|_| full_maps.acquire_first_slot()));
     assert!(futures::poll!(&mut new).is_pending());
-    replica
-        .cluster
-        .ok(op::set_expiry(1, Some(NOW.unix_ms() - 1)))
-        .await;
+    replica.cluster.ok(op::set_expiry(1, Some(NOW.unix_ms() - 1))).await;
     settle().await;
     slots.truncate(SLOTS - 2);
     assert_eq!(settled(&mut established).await[0].peers_removed.len(), 8);
@@ -283,14 +264,10 @@ static CLOCK: Mutex<()> = Mutex::new(());
 #[tokio::test(start_paused = true)]
 async fn no_state_stays_in_memory_when_a_client_left_while_its_netmap_was_made() {
     let replica = Replica::with_nodes(1).await;
-    let streams = MapStreams::new(
-        replica.cluster.clone(),
-        NetmapConfig::default().into(),
-        || {
-            drop(CLOCK.lock());
-            NOW
-        },
-    );
+    let streams = MapStreams::new(replica.cluster.clone(), NetmapConfig::default().into(), || {
+        drop(CLOCK.lock());
+        NOW
+    });
     let stopped = CLOCK.lock();
     let mut sink = StalledSink;
     let serve = streams.serve(request(NodeId(1)), replica.cluster.state(), &mut sink);
@@ -300,10 +277,7 @@ async fn no_state_stays_in_memory_when_a_client_left_while_its_netmap_was_made()
 }
 
 fn once(node_id: NodeId) -> StreamRequest {
-    StreamRequest {
-        kind: MapKind::Once,
-        ..request(node_id)
-    }
+    StreamRequest { kind: MapKind::Once, ..request(node_id) }
 }
 
 #[tokio::test(start_paused = true)]
@@ -316,10 +290,7 @@ async fn a_fresh_full_map_without_peers_names_those_that_are_gone() {
     settle().await;
     replica.delete(NodeId(2)).await;
     for number in 0..DELTAS_KEPT + 8 {
-        replica
-            .cluster
-            .ok(op::rename_user(1, &format!("alice{number}")))
-            .await;
+        replica.cluster.ok(op::rename_user(1, &format!("alice{number}"))).await;
         sleep(Duration::from_millis(60)).await;
     }
     let mut gone = Vec::new();

@@ -116,10 +116,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
                 tokio::task::yield_now().await;
             }
         }
-        self.slab
-            .take_if(|slab| slab.buf.is_empty())
-            .into_iter()
-            .for_each(Slab::put);
+        self.slab.take_if(|slab| slab.buf.is_empty()).into_iter().for_each(Slab::put);
         Ok(())
     }
 
@@ -146,12 +143,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         let kind = packet.kind();
         self.metrics().received.add(kind, 1, packet.packet().len());
         let len = packet.packet().len();
-        if self
-            .client
-            .share
-            .as_ref()
-            .is_some_and(|it| !it.try_take(len, read_at))
-        {
+        if self.client.share.as_ref().is_some_and(|it| !it.try_take(len, read_at)) {
             return self.metrics().drop_packet(DropReason::Quota, kind, len);
         }
         let dst = *packet.dst();
@@ -163,13 +155,10 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         }
         let frame = packet.into_recv(&self.client.key);
         if let Some(client) = self.routes.find(&dst) {
-            client
-                .queue
-                .push(keep(frame, slab), read_at, self.metrics());
+            client.queue.push(keep(frame, slab), read_at, self.metrics());
         } else {
             // The connection ended after the lookup.
-            self.metrics()
-                .drop_packet(DropReason::GoneDisconnected, kind, frame.packet_len());
+            self.metrics().drop_packet(DropReason::GoneDisconnected, kind, frame.packet_len());
         }
     }
 
@@ -181,9 +170,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         }
         match self.clients.mesh.link_to_hub() {
             Some(link) => self.clients.forward(&link, src, dst, packet),
-            None => self
-                .metrics()
-                .drop_packet(DropReason::UnknownDest, kind, packet.len()),
+            None => self.metrics().drop_packet(DropReason::UnknownDest, kind, packet.len()),
         }
         // The hub reports nothing. If it has reached the peer, the client only falls back to the
         // peer's home region.
@@ -200,10 +187,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             self.metrics().peer_gone_rate_limited.inc();
             return;
         }
-        let notice = PeerGone {
-            key: dst,
-            reason: PeerGoneReason::NotHere,
-        };
+        let notice = PeerGone { key: dst, reason: PeerGoneReason::NotHere };
         if self.client.queue.push_gone(notice) {
             self.metrics().peer_gone_not_here.inc();
         } else {
@@ -238,14 +222,8 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
 /// Copies short frames out of the slab; long frames keep referencing it.
 fn keep(frame: RecvPacket, slab: u64) -> Packet {
     if frame.wire.len() < COPY_BELOW_BYTES {
-        Packet {
-            frame: frame.detached(),
-            slab: None,
-        }
+        Packet { frame: frame.detached(), slab: None }
     } else {
-        Packet {
-            frame,
-            slab: Some(slab),
-        }
+        Packet { frame, slab: Some(slab) }
     }
 }

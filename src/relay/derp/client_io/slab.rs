@@ -41,10 +41,7 @@ impl Slab {
 
     /// Creates a slab that starts with bytes read elsewhere.
     pub(super) fn with_buffer(buf: BytesMut) -> Self {
-        Self {
-            buf,
-            number: NEXT.fetch_add(1, Ordering::Relaxed),
-        }
+        Self { buf, number: NEXT.fetch_add(1, Ordering::Relaxed) }
     }
 
     /// Returns the slab to the pool. Queued frames may still reference it. A full pool releases its

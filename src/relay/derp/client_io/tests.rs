@@ -61,12 +61,7 @@ impl TestRegistry {
             clients.remove(&served);
             reason
         });
-        Peer {
-            key,
-            io: ours,
-            client,
-            task,
-        }
+        Peer { key, io: ours, client, task }
     }
 }
 
@@ -104,15 +99,10 @@ async fn a_connection_that_a_balancer_keeps_open_ends_when_its_client_appears_at
     let mut registry = TestRegistry::new();
     registry.can_ack_pings = true;
     let [mut a, mut moved, mut stays] = [1, 2, 3].map(|key| registry.connect(key, 4096));
-    let presence = |peer: &Peer| Presence {
-        key: peer.key.as_bytes().to_vec().into(),
-        here: true,
-        home: true,
-    };
-    let batch = MeshBatch {
-        presences: vec![presence(&moved), presence(&stays)],
-        packets: Vec::new(),
-    };
+    let presence =
+        |peer: &Peer| Presence { key: peer.key.as_bytes().to_vec().into(), here: true, home: true };
+    let batch =
+        MeshBatch { presences: vec![presence(&moved), presence(&stays)], packets: Vec::new() };
     let mut other_relay = MeshReceiver::new(Arc::clone(&registry.clients), ReplicaId(2));
     other_relay.receive(batch.encode_to_vec().into());
     assert_eq!(moved.frame().await.0, 0x12);
@@ -148,11 +138,7 @@ async fn a_client_that_does_not_read_is_cut_off_after_two_seconds() {
     let start = Instant::now();
     a.send(&b, &[0; 1400]).await;
     assert_eq!(b.task.await.unwrap(), CloseReason::WriteStalled);
-    assert!(
-        (2..4).contains(&start.elapsed().as_secs()),
-        "{:?}",
-        start.elapsed()
-    );
+    assert!((2..4).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
     assert_eq!(registry.metrics.write_timeouts.get(), 1);
     assert_eq!(registry.metrics.dropped_write_error.data.get(), 1);
 }
@@ -176,9 +162,7 @@ async fn a_slow_receiver_gets_the_newest_packets_and_delays_no_other() {
     let mut sender = registry.connect(1, 64 * 1024);
     let (mut slow, mut fast) = (registry.connect(2, 1000), registry.connect(3, 64 * 1024));
     for number in 0..500u16 {
-        sender
-            .send(&slow, &[&number.to_be_bytes()[..], &[0; 500]].concat())
-            .await;
+        sender.send(&slow, &[&number.to_be_bytes()[..], &[0; 500]].concat()).await;
         sender.send(&fast, &number.to_be_bytes()).await;
         let (kind, payload) = fast.frame().await;
         assert_eq!((kind, &payload[32..]), (0x05, &number.to_be_bytes()[..]));
@@ -203,10 +187,7 @@ async fn a_slow_receiver_gets_the_newest_packets_and_delays_no_other() {
 #[tokio::test(start_paused = true)]
 async fn a_burst_in_one_read_does_not_overflow_the_queue_of_a_fast_receiver() {
     let mut registry = TestRegistry::new();
-    let (mut a, mut b) = (
-        registry.connect(1, 256 * 1024),
-        registry.connect(2, 256 * 1024),
-    );
+    let (mut a, mut b) = (registry.connect(1, 256 * 1024), registry.connect(2, 256 * 1024));
     for _ in 0..500 {
         a.send(&b, &[7; 60]).await;
     }
@@ -236,21 +217,10 @@ async fn a_moved_home_is_counted_after_a_while() {
     a.io.write_all(&note(1)).await.unwrap();
     sleep(Duration::from_secs(6)).await;
     let metrics = &registry.metrics;
-    assert_eq!(
-        (
-            metrics.current_home_connections.get(),
-            metrics.home_moves_in.get()
-        ),
-        (1, 0)
-    );
-    a.io.write_all(&[note(0), note(0), note(1)].concat())
-        .await
-        .unwrap();
+    assert_eq!((metrics.current_home_connections.get(), metrics.home_moves_in.get()), (1, 0));
+    a.io.write_all(&[note(0), note(0), note(1)].concat()).await.unwrap();
     sleep(Duration::from_secs(1)).await;
-    assert_eq!(
-        (metrics.home_moves_out.get(), metrics.home_moves_in.get()),
-        (1, 1)
-    );
+    assert_eq!((metrics.home_moves_out.get(), metrics.home_moves_in.get()), (1, 1));
     drop(a.io);
     assert_eq!(a.task.await.unwrap(), CloseReason::PeerClosed);
     assert_eq!(metrics.current_home_connections.get(), 0);

@@ -16,11 +16,7 @@ pub(super) struct TokenBucket {
 impl TokenBucket {
     /// Creates a full bucket.
     pub(super) fn new(burst: u32, interval: Duration, now: Instant) -> Self {
-        Self {
-            burst,
-            interval,
-            full_at: now,
-        }
+        Self { burst, interval, full_at: now }
     }
 
     /// Takes a token. Returns false if the bucket is empty.
@@ -43,14 +39,8 @@ mod tests {
         let start = Instant::now();
         let mut bucket = TokenBucket::new(3, Duration::from_secs(1), start);
         let mut passed = |ms| bucket.try_take(start + Duration::from_millis(ms));
-        assert_eq!(
-            [passed(0), passed(0), passed(0), passed(0)],
-            [true, true, true, false]
-        );
-        assert_eq!(
-            [passed(999), passed(1000), passed(1001)],
-            [false, true, false]
-        );
+        assert_eq!([passed(0), passed(0), passed(0), passed(0)], [true, true, true, false]);
+        assert_eq!([passed(999), passed(1000), passed(1001)], [false, true, false]);
         assert_eq!(
             [passed(9000), passed(9000), passed(9000), passed(9000)],
             [true, true, true, false]

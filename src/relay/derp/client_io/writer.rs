@@ -51,10 +51,7 @@ impl<'a, W: AsyncWrite + Unpin> Writer<'a, W> {
 
     /// Runs until the connection must close.
     pub(super) async fn run(mut self) -> CloseReason {
-        let reason = self
-            .run_until_closed()
-            .await
-            .unwrap_or_else(|failure| failure);
+        let reason = self.run_until_closed().await.unwrap_or_else(|failure| failure);
         if reason == CloseReason::WriteStalled {
             self.metrics.write_timeouts.inc();
         }

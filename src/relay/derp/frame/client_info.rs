@@ -42,11 +42,7 @@ impl ClientInfoFrame {
         let (key, rest) = payload.split_first_chunk::<KEY_BYTES>()?;
         let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>()?;
         let sealed = payload.slice_ref(rest);
-        Some(Self {
-            key: NodeKey::from_bytes(*key),
-            nonce: *nonce,
-            sealed,
-        })
+        Some(Self { key: NodeKey::from_bytes(*key), nonce: *nonce, sealed })
     }
 }
 
@@ -56,18 +52,10 @@ fn check(header: Header, max: usize) -> Result<(), FrameError> {
     }
     if header.len < BYTES_MIN {
         let kind = FrameType::ClientInfo;
-        return Err(FrameError::TooShort {
-            kind,
-            got: header.len,
-            min: BYTES_MIN,
-        });
+        return Err(FrameError::TooShort { kind, got: header.len, min: BYTES_MIN });
     }
     if header.len > max {
-        return Err(FrameError::TooLong {
-            kind: header.kind,
-            got: header.len,
-            max,
-        });
+        return Err(FrameError::TooLong { kind: header.kind, got: header.len, max });
     }
     Ok(())
 }
@@ -80,14 +68,7 @@ mod tests {
 
     #[test]
     fn frame_is_key_nonce_and_box() {
-        let wire = [
-            &[0x02, 0, 0, 0, 59][..],
-            &[0x0c; 32],
-            &[0x17; 24],
-            b"box",
-            b"next",
-        ]
-        .concat();
+        let wire = [&[0x02, 0, 0, 0, 59][..], &[0x0c; 32], &[0x17; 24], b"box", b"next"].concat();
         let mut buf = BytesMut::from(&wire[..]);
         let frame = ClientInfoFrame::take(&mut buf, 8192).unwrap().unwrap();
         assert_eq!(frame.key, NodeKey::from_bytes([0x0c; 32]));
@@ -100,18 +81,9 @@ mod tests {
     fn length_is_judged_before_the_payload_arrives() {
         let take = |wire: &[u8]| ClientInfoFrame::take(&mut BytesMut::from(wire), 8192);
         assert_eq!(take(&[0x02, 0, 0, 0x20]), Ok(None));
-        assert!(matches!(
-            take(&[0x02, 0, 0, 0x20, 1]),
-            Err(FrameError::TooLong { got: 8193, .. })
-        ));
-        assert!(matches!(
-            take(&[0x02, 0, 0, 0, 55]),
-            Err(FrameError::TooShort { got: 55, .. })
-        ));
-        assert_eq!(
-            take(&[0x04, 0, 0, 0, 60]),
-            Err(FrameError::NotClientInfo { got: 4 })
-        );
+        assert!(matches!(take(&[0x02, 0, 0, 0x20, 1]), Err(FrameError::TooLong { got: 8193, .. })));
+        assert!(matches!(take(&[0x02, 0, 0, 0, 55]), Err(FrameError::TooShort { got: 55, .. })));
+        assert_eq!(take(&[0x04, 0, 0, 0, 60]), Err(FrameError::NotClientInfo { got: 4 }));
     }
 
     proptest! {

@@ -138,22 +138,14 @@ fn read(kind: Inbound, wire: BytesMut) -> Result<ClientFrame, FrameError> {
     let got = payload.len();
     match kind {
         Inbound::NotePreferred => note_preferred(payload).map(ClientFrame::NotePreferred),
-        Inbound::Ping => ping(payload)
-            .map(ClientFrame::Ping)
-            .ok_or(FrameError::TooShort {
-                kind: FrameType::Ping,
-                got,
-                min: PING_DATA_BYTES,
-            }),
-        Inbound::SendPacket => {
-            SendPacket::decode(wire)
-                .map(ClientFrame::SendPacket)
-                .ok_or(FrameError::TooShort {
-                    kind: FrameType::SendPacket,
-                    got,
-                    min: KEY_BYTES,
-                })
-        }
+        Inbound::Ping => ping(payload).map(ClientFrame::Ping).ok_or(FrameError::TooShort {
+            kind: FrameType::Ping,
+            got,
+            min: PING_DATA_BYTES,
+        }),
+        Inbound::SendPacket => SendPacket::decode(wire)
+            .map(ClientFrame::SendPacket)
+            .ok_or(FrameError::TooShort { kind: FrameType::SendPacket, got, min: KEY_BYTES }),
     }
 }
 
@@ -193,9 +185,7 @@ mod tests {
         ]
         .concat();
         let frames = decode(&[&stream]).unwrap();
-        let [preferred, ping, unknown, packet, pong] = &frames[..] else {
-            panic!("{frames:?}")
-        };
+        let [preferred, ping, unknown, packet, pong] = &frames[..] else { panic!("{frames:?}") };
         assert_eq!(*preferred, ClientFrame::NotePreferred(true));
         assert_eq!(*ping, ClientFrame::Ping([1, 2, 3, 4, 5, 6, 7, 8]));
         assert_eq!(*unknown, ClientFrame::Ignored(0x42));
@@ -208,38 +198,13 @@ mod tests {
         let error = |wire: &[u8]| decode(&[wire]).unwrap_err();
         // SendPacket of 32 + 65537 bytes
         let long = error(&[0x04, 0, 1, 0, 33]);
-        assert_eq!(
-            long,
-            FrameError::TooLong {
-                kind: 4,
-                got: 65_569,
-                max: 65_568
-            }
-        );
-        assert!(matches!(
-            error(&[0x04, 0, 0, 0, 31]),
-            FrameError::TooShort { min: 32, .. }
-        ));
-        assert!(matches!(
-            error(&[0x07, 0, 0, 0, 2]),
-            FrameError::TooLong { max: 1, .. }
-        ));
-        assert!(matches!(
-            error(&[0x07, 0, 0, 0, 0]),
-            FrameError::TooShort { min: 1, .. }
-        ));
-        assert!(matches!(
-            error(&[0x12, 0, 0, 0, 7]),
-            FrameError::TooShort { min: 8, .. }
-        ));
-        assert!(matches!(
-            error(&[0x12, 0, 0, 3, 0xe9]),
-            FrameError::TooLong { max: 1000, .. }
-        ));
-        assert!(matches!(
-            error(&[0x42, 0, 0x10, 0, 1]),
-            FrameError::TooLong { .. }
-        ));
+        assert_eq!(long, FrameError::TooLong { kind: 4, got: 65_569, max: 65_568 });
+        assert!(matches!(error(&[0x04, 0, 0, 0, 31]), FrameError::TooShort { min: 32, .. }));
+        assert!(matches!(error(&[0x07, 0, 0, 0, 2]), FrameError::TooLong { max: 1, .. }));
+        assert!(matches!(error(&[0x07, 0, 0, 0, 0]), FrameError::TooShort { min: 1, .. }));
+        assert!(matches!(error(&[0x12, 0, 0, 0, 7]), FrameError::TooShort { min: 8, .. }));
+        assert!(matches!(error(&[0x12, 0, 0, 3, 0xe9]), FrameError::TooLong { max: 1000, .. }));
+        assert!(matches!(error(&[0x42, 0, 0x10, 0, 1]), FrameError::TooLong { .. }));
     }
 
     #[test]
@@ -254,17 +219,11 @@ mod tests {
     fn a_skipped_frame_needs_no_buffer() {
         let mut decoder = Decoder::default();
         let mut buf = BytesMut::from(&[0x42, 0, 0, 0xff, 0xff, 1, 2, 3][..]);
-        assert_eq!(
-            decoder.decode(&mut buf),
-            Ok(Some(ClientFrame::Ignored(0x42)))
-        );
+        assert_eq!(decoder.decode(&mut buf), Ok(Some(ClientFrame::Ignored(0x42))));
         assert_eq!((buf.len(), decoder.missing(&buf)), (0, 0));
         buf.extend_from_slice(&[0; 0xffff - 3]);
         buf.extend_from_slice(&frame(0x07, &[0]));
-        assert_eq!(
-            decoder.decode(&mut buf),
-            Ok(Some(ClientFrame::NotePreferred(false)))
-        );
+        assert_eq!(decoder.decode(&mut buf), Ok(Some(ClientFrame::NotePreferred(false))));
     }
 
     proptest! {

@@ -102,25 +102,14 @@ mod tests {
 
     #[test]
     fn header_is_type_and_big_endian_length() {
-        assert_eq!(
-            Header::peek(&[4, 0, 1, 0, 2, 9]),
-            Some(Header {
-                kind: 4,
-                len: 0x1_0002
-            })
-        );
+        assert_eq!(Header::peek(&[4, 0, 1, 0, 2, 9]), Some(Header { kind: 4, len: 0x1_0002 }));
         assert_eq!(Header::peek(&[4, 0, 1, 0]), None);
-        assert_eq!(
-            &Header::start(FrameType::SendPacket, 0x1_0002)[..],
-            &[4, 0, 1, 0, 2]
-        );
+        assert_eq!(&Header::start(FrameType::SendPacket, 0x1_0002)[..], &[4, 0, 1, 0, 2]);
     }
 
     #[test]
     fn every_known_type_byte_round_trips() {
-        let known = (0..=u8::MAX)
-            .filter_map(FrameType::from_byte)
-            .collect::<Vec<_>>();
+        let known = (0..=u8::MAX).filter_map(FrameType::from_byte).collect::<Vec<_>>();
         assert_eq!(known.len(), 14);
         for kind in known {
             assert_eq!(FrameType::from_byte(kind.byte()), Some(kind));

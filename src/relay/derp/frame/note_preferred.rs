@@ -8,11 +8,7 @@ pub(super) fn note_preferred(payload: &[u8]) -> Result<bool, FrameError> {
     match payload {
         [0] => Ok(false),
         [1] => Ok(true),
-        [] => Err(FrameError::TooShort {
-            kind: FrameType::NotePreferred,
-            got: 0,
-            min: 1,
-        }),
+        [] => Err(FrameError::TooShort { kind: FrameType::NotePreferred, got: 0, min: 1 }),
         [other, ..] => Err(FrameError::BadPreferred(*other)),
     }
 }

@@ -45,9 +45,7 @@ pub(crate) struct SendPacket {
 impl SendPacket {
     /// Decodes a complete frame; `None` when it is too short for its key.
     pub(super) fn decode(wire: BytesMut) -> Option<Self> {
-        let dst = wire
-            .get(HEADER_BYTES..HEADER_BYTES + KEY_BYTES)
-            .and_then(NodeKey::from_slice)?;
+        let dst = wire.get(HEADER_BYTES..HEADER_BYTES + KEY_BYTES).and_then(NodeKey::from_slice)?;
         Some(Self { dst, wire })
     }
 
@@ -58,9 +56,7 @@ impl SendPacket {
 
     /// Returns the packet.
     pub(crate) fn packet(&self) -> &[u8] {
-        self.wire
-            .get(HEADER_BYTES + KEY_BYTES..)
-            .unwrap_or_default()
+        self.wire.get(HEADER_BYTES + KEY_BYTES..).unwrap_or_default()
     }
 
     /// Returns the kind of the packet.
@@ -77,10 +73,7 @@ impl SendPacket {
         if let Some(key) = self.wire.get_mut(HEADER_BYTES..HEADER_BYTES + KEY_BYTES) {
             key.copy_from_slice(src.as_bytes());
         }
-        RecvPacket {
-            kind,
-            wire: self.wire.freeze(),
-        }
+        RecvPacket { kind, wire: self.wire.freeze() }
     }
 }
 
@@ -106,10 +99,7 @@ impl RecvPacket {
         wire.put_u32(len);
         wire.put_slice(src.as_bytes());
         wire.put_slice(packet);
-        Some(Self {
-            kind: PacketKind::of(packet),
-            wire: wire.freeze(),
-        })
+        Some(Self { kind: PacketKind::of(packet), wire: wire.freeze() })
     }
 
     /// Returns the length of the packet without header and key, as metrics count it.
@@ -119,10 +109,7 @@ impl RecvPacket {
 
     /// Copies the frame to its own allocation, so that it does not keep a read buffer alive.
     pub(crate) fn detached(self) -> Self {
-        Self {
-            kind: self.kind,
-            wire: Bytes::copy_from_slice(&self.wire),
-        }
+        Self { kind: self.kind, wire: Bytes::copy_from_slice(&self.wire) }
     }
 }
 

@@ -41,11 +41,7 @@ mod tests {
     #[test]
     fn frame_is_key_and_reason() {
         let key = NodeKey::from_bytes([0xab; 32]);
-        let frame = PeerGone {
-            key,
-            reason: PeerGoneReason::NotHere,
-        }
-        .encode();
+        let frame = PeerGone { key, reason: PeerGoneReason::NotHere }.encode();
         let expected = [&[0x08, 0, 0, 0, 33][..], &[0xab; 32], &[0x01]].concat();
         assert_eq!(&frame[..], &expected[..]);
     }

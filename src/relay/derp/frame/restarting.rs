@@ -36,9 +36,6 @@ mod tests {
             reconnect_in: Duration::from_millis(1),
             try_for: Duration::from_millis(2),
         };
-        assert_eq!(
-            &frame.encode()[..],
-            &[0x15, 0, 0, 0, 8, 0, 0, 0, 1, 0, 0, 0, 2]
-        );
+        assert_eq!(&frame.encode()[..], &[0x15, 0, 0, 0, 8, 0, 0, 0, 1, 0, 0, 0, 2]);
     }
 }

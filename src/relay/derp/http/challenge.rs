@@ -18,10 +18,7 @@ mod tests {
 
     #[test]
     fn only_short_and_harmless_challenges_are_echoed() {
-        assert_eq!(
-            response("ts_relay.example:1-2").unwrap(),
-            "response ts_relay.example:1-2"
-        );
+        assert_eq!(response("ts_relay.example:1-2").unwrap(), "response ts_relay.example:1-2");
         for refused in ["", "a b", "é", "a\tb", &"x".repeat(65)] {
             assert_eq!(response(refused), None, "{refused:?}");
         }

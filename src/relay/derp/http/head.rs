@@ -123,11 +123,7 @@ impl RequestHead {
             PROBE_HEADER => self.is_probe = true,
             "x-tailscale-challenge" => self.challenge = value.to_owned(),
             "connection" => {
-                let has = |option| {
-                    value
-                        .split(',')
-                        .any(|v| v.trim().eq_ignore_ascii_case(option))
-                };
+                let has = |option| value.split(',').any(|v| v.trim().eq_ignore_ascii_case(option));
                 self.keep_alive = (self.keep_alive || has("keep-alive")) && !has("close");
             }
             "content-length" => return value != "0",
@@ -167,10 +163,7 @@ mod tests {
             "GET /derp HTTP/1.1\r\nHost: relay\r\nUser-Agent: Go-http-client/1.1\r\n\
              Connection: Upgrade\r\nUpgrade: DERP\r\n\r\n",
         );
-        assert_eq!(
-            (head.path.as_str(), head.upgrade.as_str()),
-            ("/derp", "derp")
-        );
+        assert_eq!((head.path.as_str(), head.upgrade.as_str()), ("/derp", "derp"));
         assert!(head.keep_alive);
     }
 
@@ -178,15 +171,9 @@ mod tests {
     fn a_rust_client_posts_to_an_absolute_target() {
         let head =
             parse("POST https://relay/derp HTTP/1.1\r\nhost: relay\r\nupgrade: DERP\r\n\r\n");
-        assert_eq!(
-            (head.method.as_str(), head.path.as_str()),
-            ("POST", "/derp")
-        );
+        assert_eq!((head.method.as_str(), head.path.as_str()), ("POST", "/derp"));
         assert_eq!(split_target("http://relay:80"), ("/", ""));
-        assert_eq!(
-            split_target("/bootstrap-dns?q=a://b"),
-            ("/bootstrap-dns", "q=a://b")
-        );
+        assert_eq!(split_target("/bootstrap-dns?q=a://b"), ("/bootstrap-dns", "q=a://b"));
     }
 
     #[test]
@@ -198,18 +185,13 @@ mod tests {
         assert!(keep_alive("HTTP/1.0\r\nConnection: keep-alive"));
         assert!(keep_alive("HTTP/1.1\r\nContent-Length: 0"));
         assert!(!keep_alive("HTTP/1.1\r\nContent-Length: 5"));
-        assert!(!keep_alive(
-            "HTTP/1.1\r\nContent-Length: 5\r\nConnection: keep-alive"
-        ));
+        assert!(!keep_alive("HTTP/1.1\r\nContent-Length: 5\r\nConnection: keep-alive"));
         assert!(!keep_alive("HTTP/1.1\r\nTransfer-Encoding: chunked"));
     }
 
     #[test]
     fn an_incomplete_head_waits() {
-        assert_eq!(
-            RequestHead::parse(b"GET / HTTP/1.1\r\nHost: a\r\n"),
-            Ok(None)
-        );
+        assert_eq!(RequestHead::parse(b"GET / HTTP/1.1\r\nHost: a\r\n"), Ok(None));
         assert_eq!(RequestHead::parse(b""), Ok(None));
     }
 

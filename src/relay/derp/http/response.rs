@@ -20,20 +20,12 @@ pub(crate) struct Response {
 impl Response {
     /// Creates a response with a body, which may be empty.
     pub(super) fn new(status: &'static str, body: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            status,
-            headers: Vec::new(),
-            body: Some(body.into()),
-        }
+        Self { status, headers: Vec::new(), body: Some(body.into()) }
     }
 
     /// Creates a response with a status that has no body.
     pub(super) fn bodiless(status: &'static str) -> Self {
-        Self {
-            status,
-            headers: Vec::new(),
-            body: None,
-        }
+        Self { status, headers: Vec::new(), body: None }
     }
 
     /// Creates a plain text response; `text` ends with a line feed.
@@ -59,18 +51,12 @@ impl Response {
 
     /// Adds `Connection: close`.
     pub(super) fn closing(self) -> Self {
-        if self.is_closing() {
-            self
-        } else {
-            self.with("Connection", "close")
-        }
+        if self.is_closing() { self } else { self.with("Connection", "close") }
     }
 
     /// Returns true if the connection closes after this response.
     pub(super) fn is_closing(&self) -> bool {
-        self.headers
-            .iter()
-            .any(|(name, value)| *name == "Connection" && value == "close")
+        self.headers.iter().any(|(name, value)| *name == "Connection" && value == "close")
     }
 
     /// Encodes the response; without the body if the request was a HEAD.

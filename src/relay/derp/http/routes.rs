@@ -69,10 +69,7 @@ pub(crate) fn route(head: &RequestHead, context: &RouteContext<'_>) -> Routed {
 /// Handles the upgrade to DERP. Accepts any method, because tailscale-rs sends a POST. Old clients
 /// request a WebSocket and then use plain DERP; real WebSocket clients name the subprotocol.
 fn upgrade(head: &RequestHead, context: &RouteContext<'_>) -> Routed {
-    let means_websocket = head
-        .websocket_protocols
-        .split(',')
-        .any(|name| name.trim() == "derp");
+    let means_websocket = head.websocket_protocols.split(',').any(|name| name.trim() == "derp");
     match head.upgrade.as_str() {
         "websocket" if means_websocket => websocket(head),
         "derp" | "websocket" if head.fast_start => Routed::FastStart,
@@ -123,10 +120,8 @@ fn websocket_accept(key: &str) -> String {
 }
 
 fn generate_204(challenge: &str) -> Response {
-    let response = Response::bodiless("204 No Content").with(
-        "Cache-Control",
-        "no-cache, no-store, must-revalidate, no-transform, max-age=0",
-    );
+    let response = Response::bodiless("204 No Content")
+        .with("Cache-Control", "no-cache, no-store, must-revalidate, no-transform, max-age=0");
     match challenge::response(challenge) {
         Some(echo) => response.with("X-Tailscale-Response", echo),
         None => response,
@@ -135,18 +130,13 @@ fn generate_204(challenge: &str) -> Response {
 
 /// Returns the addresses of one name, or of all names if it is unknown or missing.
 fn bootstrap_dns(query: &str, names: &dyn BootstrapDns) -> Response {
-    let asked = query
-        .split('&')
-        .find_map(|pair| pair.strip_prefix("q="))
-        .unwrap_or_default();
+    let asked = query.split('&').find_map(|pair| pair.strip_prefix("q=")).unwrap_or_default();
     let asked = asked.trim_end_matches('.').to_ascii_lowercase();
     let mut answer = names.addresses();
     if answer.contains_key(&asked) {
         answer.retain(|name, _| *name == asked);
     }
-    Response::new("200 OK", to_json(&answer))
-        .with("Content-Type", "application/json")
-        .closing()
+    Response::new("200 OK", to_json(&answer)).with("Content-Type", "application/json").closing()
 }
 
 fn to_json(answer: &BTreeMap<String, Vec<IpAddr>>) -> String {
@@ -160,10 +150,7 @@ fn home_page() -> Response {
     const PAGE: &str = "<!DOCTYPE html>\n<html><head><title>DERP relay</title></head>\n<body><h1>DERP relay</h1>\n<p>This is a DERP relay of a Hydrascale tailnet.</p>\n</body></html>\n";
     Response::new("200 OK", PAGE)
         .with("Content-Type", "text/html; charset=utf-8")
-        .with(
-            "Content-Security-Policy",
-            "default-src 'none'; frame-ancestors 'none'",
-        )
+        .with("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
         .with("X-Frame-Options", "DENY")
         .with("X-Content-Type-Options", "nosniff")
 }
@@ -176,14 +163,8 @@ mod tests {
     /// Returns the response as text; upgrades are marked.
     fn ask(request: &str) -> String {
         let names = StaticNames::from_iter([
-            (
-                "control.example".to_owned(),
-                vec!["192.0.2.1".parse().unwrap()],
-            ),
-            (
-                "relay.example".to_owned(),
-                vec!["2001:db8::1".parse().unwrap()],
-            ),
+            ("control.example".to_owned(), vec!["192.0.2.1".parse().unwrap()]),
+            ("relay.example".to_owned(), vec!["2001:db8::1".parse().unwrap()]),
         ]);
         let metrics = RelayMetrics::default();
         let context = RouteContext {
@@ -211,10 +192,7 @@ mod tests {
             "POST /derp HTTP/1.1\r\nUpgrade: derp\r\nContent-Length: 0",
             "GET /derp HTTP/1.1\r\nUpgrade: WebSocket",
         ] {
-            assert!(
-                ask(request).starts_with("UPGRADE HTTP/1.1 101 "),
-                "{request}"
-            );
+            assert!(ask(request).starts_with("UPGRADE HTTP/1.1 101 "), "{request}");
         }
     }
 

@@ -85,11 +85,7 @@ impl RemoteClients {
         has_capacity: bool,
     ) -> Recorded {
         let since = self.tick();
-        let location = Location {
-            stream,
-            home,
-            since,
-        };
+        let location = Location { stream, home, since };
         let mut keys = self.keys.write();
         let Some(remote) = keys.get_mut(key) else {
             if !has_capacity {
@@ -128,9 +124,7 @@ impl RemoteClients {
             return (false, None);
         };
         let before = remote.locations.len();
-        remote
-            .locations
-            .retain(|location| location.stream != stream);
+        remote.locations.retain(|location| location.stream != stream);
         let removed = remote.locations.len() < before;
         if !remote.locations.is_empty() {
             return (removed, None);

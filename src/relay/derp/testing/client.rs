@@ -54,9 +54,7 @@ pub(crate) async fn dial(relay: &TestRelay, alpn: &[&str]) -> io::Result<TlsStre
     config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
     let tcp = TcpStream::connect(relay.addr()).await?;
     let name = ServerName::from(relay.addr().ip());
-    TlsConnector::from(Arc::new(config))
-        .connect(name, tcp)
-        .await
+    TlsConnector::from(Arc::new(config)).connect(name, tcp).await
 }
 
 impl TestClient {
@@ -127,16 +125,9 @@ impl TestClient {
     /// Reads the relay's key from an upgraded connection.
     async fn over(relay: &TestRelay, seed: u8, io: Box<dyn Transport>) -> Self {
         let mut frames = Frames::new(io);
-        let relay_key = in_time(derp::receive_server_key(&mut frames))
-            .await
-            .unwrap();
+        let relay_key = in_time(derp::receive_server_key(&mut frames)).await.unwrap();
         assert_eq!(relay_key, relay.public_key);
-        Self {
-            key: key(seed),
-            node: Node::from_seed(seed),
-            relay_key,
-            frames,
-        }
+        Self { key: key(seed), node: Node::from_seed(seed), relay_key, frames }
     }
 
     /// Upgrades to DERP and sends `ClientInfo`.
@@ -166,8 +157,7 @@ impl TestClient {
 
     /// Sends a packet.
     pub(crate) async fn send(&mut self, dst: NodeKey, packet: &[u8]) {
-        self.send_frame(SEND_PACKET, &[&dst.as_bytes()[..], packet].concat())
-            .await;
+        self.send_frame(SEND_PACKET, &[&dst.as_bytes()[..], packet].concat()).await;
     }
 
     /// Sends a packet that looks like path discovery.
@@ -178,10 +168,7 @@ impl TestClient {
     /// Returns the next frame; `None` when the relay closed the connection.
     pub(crate) async fn frame(&mut self) -> Option<(u8, Vec<u8>)> {
         let frame = in_time(self.frames.receive()).await;
-        assert!(
-            frame.is_ok() || self.frames.is_between_frames(),
-            "{frame:?}"
-        );
+        assert!(frame.is_ok() || self.frames.is_between_frames(), "{frame:?}");
         frame.ok().map(|frame| (frame.kind, frame.payload.to_vec()))
     }
 

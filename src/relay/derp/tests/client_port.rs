@@ -83,10 +83,7 @@ async fn probes_are_answered_and_their_connection_can_be_upgraded_afterwards() {
 
 #[tokio::test]
 async fn the_limits_of_the_relay_hold_on_the_client_port() {
-    let limits = Limits {
-        connections: 1,
-        anonymous: 1,
-    };
+    let limits = Limits { connections: 1, anonymous: 1 };
     let relay = TestRelay::start_with(
         |_| Verdict::Allow,
         |config| config.acceptor.budget = Budget::new("relay", limits),

@@ -66,11 +66,7 @@ async fn packets_reach_clients_of_another_relay_both_ways() {
     assert_eq!(metrics.forwarded_in.data.get(), 5);
     assert_eq!(metrics.mesh_links.get(), 1);
     for (reason, dropped) in metrics.dropped() {
-        assert_eq!(
-            (dropped.data.get(), dropped.disco.get()),
-            (0, 0),
-            "{reason}"
-        );
+        assert_eq!((dropped.data.get(), dropped.disco.get()), (0, 0), "{reason}");
     }
 }
 
@@ -96,10 +92,7 @@ async fn a_packet_reaches_only_clients_of_its_own_tailnet() {
     let (mut senders, mut receivers) = (Vec::new(), Vec::new());
     for tailnet in 1..=3 {
         senders.push(one.client(tailnet * 10).await);
-        receivers.push([
-            one.client(tailnet * 10 + 1).await,
-            two.client(tailnet * 10 + 2).await,
-        ]);
+        receivers.push([one.client(tailnet * 10 + 1).await, two.client(tailnet * 10 + 2).await]);
     }
     remote_clients(&one, 3).await;
     for (own, pair) in receivers.iter_mut().enumerate() {
@@ -149,8 +142,7 @@ async fn a_peer_is_gone_when_it_is_connected_to_no_relay_any_more() {
     let mut a_here = one.client(1).await;
     remote_clients(&two, 1).await;
     drop(a_there);
-    two.wait_for("it left", |two| two.stats().clients == 1)
-        .await;
+    two.wait_for("it left", |two| two.stats().clients == 1).await;
     a_here.send(b.key, b"back").await;
     assert_eq!(b.packet_from(key).await, b"back");
     drop(a_here);
@@ -163,13 +155,9 @@ async fn a_client_at_two_relays_gets_its_packets_at_home() {
     let mut a = one.client(1).await;
     let mut home = two.client(2).await;
     home.send_frame(0x07, &[1]).await;
-    two.wait_for("home", |two| two.stats().home_connections == 1)
-        .await;
+    two.wait_for("home", |two| two.stats().home_connections == 1).await;
     let mut other = three.client(2).await;
-    let _links = (
-        join((&one, ONE), (&two, TWO)),
-        join((&one, ONE), (&three, THREE)),
-    );
+    let _links = (join((&one, ONE), (&two, TWO)), join((&one, ONE), (&three, THREE)));
     let _witness = (two.client(3).await, three.client(4).await);
     remote_clients(&one, 3).await;
     a.send(home.key, b"at home").await;
@@ -177,11 +165,8 @@ async fn a_client_at_two_relays_gets_its_packets_at_home() {
     // The home moves: the client declares it at the new relay first, and then at the old one.
     other.send_frame(0x07, &[1]).await;
     home.send_frame(0x07, &[0]).await;
-    three
-        .wait_for("home", |three| three.stats().home_connections == 1)
-        .await;
-    two.wait_for("moved", |two| two.stats().home_connections == 0)
-        .await;
+    three.wait_for("home", |three| three.stats().home_connections == 1).await;
+    two.wait_for("moved", |two| two.stats().home_connections == 0).await;
     let _witness = (two.client(5).await, three.client(6).await);
     remote_clients(&one, 5).await;
     a.send(other.key, b"moved").await;
@@ -209,10 +194,7 @@ async fn a_packet_goes_one_relay_far() {
 #[tokio::test]
 async fn packets_arrive_although_two_relays_cannot_reach_each_other() {
     let (one, hub, three) = (relay(), relay(), relay());
-    let _links = (
-        join((&one, ONE), (&hub, TWO)),
-        join((&three, THREE), (&hub, TWO)),
-    );
+    let _links = (join((&one, ONE), (&hub, TWO)), join((&three, THREE), (&hub, TWO)));
     one.handle.set_hub(Hub::Other(TWO));
     hub.handle.set_hub(Hub::This);
     three.handle.set_hub(Hub::Other(TWO));
@@ -246,15 +228,8 @@ async fn a_packet_does_not_loop_between_two_hubs() {
 fn three_as_two(key: NodeKey) -> bytes::Bytes {
     use hydrascale_proto::relay::v1::{MeshBatch, Presence};
     use prost::Message;
-    let presence = Presence {
-        key: key.as_bytes().to_vec().into(),
-        here: true,
-        home: false,
-    };
-    let batch = MeshBatch {
-        presences: vec![presence],
-        packets: Vec::new(),
-    };
+    let presence = Presence { key: key.as_bytes().to_vec().into(), here: true, home: false };
+    let batch = MeshBatch { presences: vec![presence], packets: Vec::new() };
     batch.encode_to_vec().into()
 }
 
@@ -268,8 +243,7 @@ async fn a_broken_stream_is_forgotten_and_a_new_one_starts_from_the_beginning() 
     back.abort();
     there.abort();
     remote_clients(&one, 0).await;
-    one.wait_for("no link", |one| one.metrics().mesh_links.get() == 0)
-        .await;
+    one.wait_for("no link", |one| one.metrics().mesh_links.get() == 0).await;
     let _links = join((&one, ONE), (&two, TWO));
     remote_clients(&one, 1).await;
     a.send(b.key, b"again").await;

@@ -34,10 +34,7 @@ async fn two_clients_exchange_packets_both_ways() {
     a.send(a.key, b"to myself").await;
     assert_eq!(a.packet_from(a.key).await, b"to myself");
     let metrics = relay.handle.metrics();
-    assert_eq!(
-        (metrics.received.data.get(), metrics.received.disco.get()),
-        (11, 1)
-    );
+    assert_eq!((metrics.received.data.get(), metrics.received.disco.get()), (11, 1));
     assert_eq!(relay.handle.stats().clients, 2);
 }
 
@@ -52,9 +49,7 @@ async fn the_first_packets_may_come_with_the_client_info() {
     a.expect_server_info().await;
     assert_eq!(relay.handle.stats().home_connections, 1);
     drop(a);
-    relay
-        .wait_for("home left", |relay| relay.stats().home_connections == 0)
-        .await;
+    relay.wait_for("home left", |relay| relay.stats().home_connections == 0).await;
 }
 
 #[tokio::test]
@@ -86,10 +81,7 @@ async fn strangers_with_websockets_cannot_fill_the_memory() {
 }
 
 fn limit(config: &mut RelayConfig, connections: usize, anonymous: usize) {
-    let limits = Limits {
-        connections,
-        anonymous,
-    };
+    let limits = Limits { connections, anonymous };
     config.acceptor.budget = Budget::new("relay", limits);
 }
 
@@ -115,9 +107,7 @@ async fn senders_to_unknown_peers_get_a_few_peer_gone_frames() {
         assert_eq!(a.gone(key(9)).await, 0x01);
     }
     let metrics = relay.handle.metrics();
-    relay
-        .wait_for("all dropped", |_| metrics.dropped_unknown.disco.get() == 10)
-        .await;
+    relay.wait_for("all dropped", |_| metrics.dropped_unknown.disco.get() == 10).await;
     assert_eq!(metrics.dropped_unknown.data.get(), 1);
     assert!(metrics.peer_gone_rate_limited.get() > 0);
 }
@@ -125,21 +115,14 @@ async fn senders_to_unknown_peers_get_a_few_peer_gone_frames() {
 #[tokio::test]
 async fn receivers_learn_that_a_sender_left() {
     let relay = TestRelay::start(allow);
-    let (mut a, mut b, mut c) = (
-        relay.client(1).await,
-        relay.client(2).await,
-        relay.client(3).await,
-    );
+    let (mut a, mut b, mut c) =
+        (relay.client(1).await, relay.client(2).await, relay.client(3).await);
     let a_key = a.key;
     a.send(b.key, b"hello").await;
     assert_eq!(b.packet_from(a_key).await, b"hello");
     a.send(b.key, b"bye").await;
     drop(a);
-    assert_eq!(
-        b.packet_from(a_key).await,
-        b"bye",
-        "its packets arrive before the PeerGone"
-    );
+    assert_eq!(b.packet_from(a_key).await, b"bye", "its packets arrive before the PeerGone");
     assert_eq!(b.gone(a_key).await, 0x00);
     c.sync().await; // got no packet from it, and so no PeerGone
 }
@@ -163,19 +146,11 @@ async fn of_two_connections_of_a_key_the_last_writer_gets_the_packets() {
     old.send(peer.key, b"three").await;
     assert_eq!(peer.packet_from(key(2)).await, b"three");
     drop(old);
-    relay
-        .wait_for("duplicate gone", |_| {
-            metrics.current_dup_client_keys.get() == 0
-        })
-        .await;
+    relay.wait_for("duplicate gone", |_| metrics.current_dup_client_keys.get() == 0).await;
     peer.send(key(2), b"four").await;
     assert_eq!(new.packet_from(peer.key).await, b"four");
     drop(new);
-    assert_eq!(
-        peer.gone(key(2)).await,
-        0x00,
-        "sent once, when the last connection ended"
-    );
+    assert_eq!(peer.gone(key(2)).await, 0x00, "sent once, when the last connection ended");
 }
 
 #[tokio::test]
@@ -211,9 +186,7 @@ async fn a_denied_client_is_disconnected_after_the_handshake() {
     TestClient::connect(&relay, 2).await.expect_end().await;
     TestClient::connect(&relay, 3).await.expect_end().await;
     let metrics = relay.handle.metrics();
-    relay
-        .wait_for("counted", |_| metrics.denied_unknown.get() == 1)
-        .await;
+    relay.wait_for("counted", |_| metrics.denied_unknown.get() == 1).await;
     assert_eq!(metrics.denied_expired.get(), 1);
     good.sync().await;
     assert_eq!(relay.handle.stats().connections, 1);
@@ -227,9 +200,7 @@ async fn a_node_that_is_removed_loses_its_connections() {
     assert_eq!(relay.handle.close_where(|asked| *asked == key(1)), 2);
     a.expect_end().await;
     a_again.expect_end().await;
-    relay
-        .wait_for("gone", |relay| relay.stats().clients == 1)
-        .await;
+    relay.wait_for("gone", |relay| relay.stats().clients == 1).await;
     assert_eq!(relay.handle.close_where(|asked| *asked == key(1)), 0);
     b.sync().await;
     assert_eq!(relay.handle.close_where(|asked| *asked != key(2)), 0);
@@ -253,9 +224,7 @@ async fn a_node_removed_while_it_is_being_admitted_does_not_slip_in() {
     let mut a = TestClient::connect(&relay, 1).await;
     a.expect_end().await;
     assert_eq!(ASKED.load(Ordering::SeqCst), 2);
-    relay
-        .wait_for("all closed", |relay| relay.stats().connections == 0)
-        .await;
+    relay.wait_for("all closed", |relay| relay.stats().connections == 0).await;
 }
 
 #[tokio::test]
@@ -267,16 +236,12 @@ async fn garbage_before_admission_ends_one_connection_and_nothing_else() {
     let mut tcp = TcpStream::connect(relay.addr()).await.unwrap();
     tcp.write_all(b"GET /derp HTTP/1.1\r\n\r\n").await.unwrap();
     read_to_end(&mut tcp).await;
-    relay
-        .wait_for("tls error", |_| metrics.tls_handshake_errors.get() == 1)
-        .await;
+    relay.wait_for("tls error", |_| metrics.tls_handshake_errors.get() == 1).await;
 
     let mut tls = dial(&relay, &[]).await.unwrap();
     tls.write_all(b"\0\x01\x02 nonsense\r\n\r\n").await.unwrap();
     assert!(read_to_end(&mut tls).await.starts_with("HTTP/1.1 400 "));
-    relay
-        .wait_for("http error", |_| metrics.http_errors.get() == 1)
-        .await;
+    relay.wait_for("http error", |_| metrics.http_errors.get() == 1).await;
 
     let first_frames = [
         (0x04, vec![0; 60]),           // a packet before the client info
@@ -288,9 +253,7 @@ async fn garbage_before_admission_ends_one_connection_and_nothing_else() {
         let mut client = TestClient::upgrade(&relay, 2).await;
         client.send_frame(kind, &payload).await;
         client.expect_end().await;
-        relay
-            .wait_for("counted", |_| metrics.handshake_errors.get() == number)
-            .await;
+        relay.wait_for("counted", |_| metrics.handshake_errors.get() == number).await;
     }
     let mut client = TestClient::upgrade(&relay, 2).await;
     client.send_client_info(b"not json").await;
@@ -315,14 +278,10 @@ async fn garbage_from_an_admitted_client_ends_its_connection_and_nothing_else() 
         let mut client = relay.client(2).await;
         client.send_frame(kind, &payload).await;
         client.expect_end().await;
-        relay
-            .wait_for("counted", |_| metrics.frame_errors.get() == number)
-            .await;
+        relay.wait_for("counted", |_| metrics.frame_errors.get() == number).await;
     }
     witness.sync().await;
-    relay
-        .wait_for("only the witness", |relay| relay.stats().connections == 1)
-        .await;
+    relay.wait_for("only the witness", |relay| relay.stats().connections == 1).await;
 }
 
 #[tokio::test]
@@ -331,14 +290,9 @@ async fn latency_checks_share_a_connection() {
     let mut io = dial(&relay, &["http/1.1"]).await.unwrap();
     let expected = "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\nContent-Length: 0\r\n\r\n";
     for _ in 0..3 {
-        io.write_all(b"GET /derp/latency-check HTTP/1.1\r\nHost: r\r\n\r\n")
-            .await
-            .unwrap();
+        io.write_all(b"GET /derp/latency-check HTTP/1.1\r\nHost: r\r\n\r\n").await.unwrap();
         let mut answer = vec![0; expected.len()];
-        timeout(TEST_TIMEOUT, io.read_exact(&mut answer))
-            .await
-            .unwrap()
-            .unwrap();
+        timeout(TEST_TIMEOUT, io.read_exact(&mut answer)).await.unwrap().unwrap();
         assert_eq!(answer, expected.as_bytes());
     }
 }
@@ -359,9 +313,7 @@ async fn a_full_relay_refuses_connections_and_is_unhealthy() {
     assert!(!relay.handle.health().is_healthy());
     a.sync().await;
     drop(a);
-    relay
-        .wait_for("room again", |relay| relay.stats().healthy)
-        .await;
+    relay.wait_for("room again", |relay| relay.stats().healthy).await;
     relay.client(1).await;
 }
 
@@ -384,9 +336,7 @@ async fn a_draining_relay_disconnects_its_clients_one_by_one() {
     };
     let (start, over) = (Instant::now(), Duration::from_millis(400));
     tokio::join!(relay.server.drain(over), farewells);
-    relay
-        .wait_for("all closed", |relay| relay.stats().connections == 0)
-        .await;
+    relay.wait_for("all closed", |relay| relay.stats().connections == 0).await;
     assert!(start.elapsed() >= over * 3 / 4, "not all at once");
     assert!(!relay.handle.stats().healthy && relay.handle.stats().draining);
     relay.server.ended().await;

@@ -45,29 +45,20 @@ fn is_usable(
     names: &[String],
     now: Timestamp,
 ) -> Result<bool, TlsError> {
-    let damaged = || TlsError::Damaged {
-        path: path.to_owned(),
-    };
+    let damaged = || TlsError::Damaged { path: path.to_owned() };
     let chain = parse_chain(path, pem_bytes)?;
     let leaf = chain.first().ok_or_else(damaged)?;
     let (_, certificate) = x509_parser::parse_x509_certificate(leaf).map_err(|_| damaged())?;
     let days_left = (certificate.validity().not_after.timestamp() - seconds(now)) / 86_400;
-    let wanted = names
-        .iter()
-        .map(|name| normal(name))
-        .collect::<BTreeSet<_>>();
+    let wanted = names.iter().map(|name| normal(name)).collect::<BTreeSet<_>>();
     Ok(days_left >= CERTIFICATE_RENEW_DAYS && subject_names(&certificate) == wanted)
 }
 
 fn create(path: &Path, names: &[String], now: Timestamp) -> Result<Zeroizing<Vec<u8>>, TlsError> {
-    let pem = generate(names, now).map_err(|source| TlsError::Make {
-        names: names.to_vec(),
-        source,
-    })?;
-    files::write_private(path, &pem).map_err(|source| TlsError::Write {
-        path: path.to_owned(),
-        source,
-    })?;
+    let pem =
+        generate(names, now).map_err(|source| TlsError::Make { names: names.to_vec(), source })?;
+    files::write_private(path, &pem)
+        .map_err(|source| TlsError::Write { path: path.to_owned(), source })?;
     Ok(pem)
 }
 
@@ -86,9 +77,7 @@ fn generate(names: &[String], now: Timestamp) -> Result<Zeroizing<Vec<u8>>, rcge
     params.not_after = now + Duration::days(CERTIFICATE_DAYS);
     let certificate = params.self_signed(&key)?;
     let key_pem = Zeroizing::new(key.serialize_pem());
-    Ok(Zeroizing::new(
-        [certificate.pem().as_bytes(), key_pem.as_bytes()].concat(),
-    ))
+    Ok(Zeroizing::new([certificate.pem().as_bytes(), key_pem.as_bytes()].concat()))
 }
 
 fn seconds(now: Timestamp) -> i64 {
@@ -112,18 +101,12 @@ fn subject_names(certificate: &X509Certificate<'_>) -> BTreeSet<String> {
         | GeneralName::RegisteredID(_)
         | GeneralName::Invalid(..) => None,
     };
-    extension
-        .value
-        .general_names
-        .iter()
-        .filter_map(name_of)
-        .collect()
+    extension.value.general_names.iter().filter_map(name_of).collect()
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
-        .ok()
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
 /// Returns the normalized form of a name or address.

@@ -36,15 +36,9 @@ pub(super) fn certificate(
         subject.push(DnType::CommonName, "hydrascale relay");
         params.not_before = date_time_ymd(1970, 1, 1);
         params.not_after = date_time_ymd(9999, 1, 1);
-        params.self_signed(&KeyPair::from_pkcs8_der_and_sign_algo(
-            &pkcs8,
-            &PKCS_ED25519,
-        )?)
+        params.self_signed(&KeyPair::from_pkcs8_der_and_sign_algo(&pkcs8, &PKCS_ED25519)?)
     };
-    let leaf = generate().map_err(|source| TlsError::Make {
-        names: names.clone(),
-        source,
-    })?;
+    let leaf = generate().map_err(|source| TlsError::Make { names: names.clone(), source })?;
     let chain = vec![leaf.der().clone()];
     let certificate = CertifiedKey::from_der(chain, pkcs8.clone_key().into(), provider);
     Ok(IssuedCertificate {

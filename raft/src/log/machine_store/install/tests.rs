@@ -55,10 +55,7 @@ async fn a_power_loss_after_any_step_leaves_the_old_or_the_new_state_whole() {
             let copy = copy_snapshots(&dir);
             let opened = open(engine.clone(), copy.path());
             let found = state(&*engine);
-            assert!(
-                found == old || found == snapshot.state,
-                "step {step}, kept {kept}"
-            );
+            assert!(found == old || found == snapshot.state, "step {step}, kept {kept}");
             assert_eq!(is_new(&opened), found == snapshot.state);
         }
         if installed {
@@ -113,11 +110,7 @@ async fn an_interrupted_install_whose_file_is_gone_is_refused_at_start() {
     let engine = Arc::new(SimEngine::default());
     drop(with_old_state(engine.clone(), &dir).await);
     let mut batch = WriteBatch::new();
-    batch.put(
-        Table::Meta,
-        meta::INSTALLING,
-        "00000000000000000099-1-1.snap",
-    );
+    batch.put(Table::Meta, meta::INSTALLING, "00000000000000000099-1-1.snap");
     engine.write(batch).unwrap();
     let config = StorageConfig::new(dir.path());
     let refused = Storage::open_on(engine, &config, Arc::new(Counter::default())).map(drop);
@@ -141,14 +134,7 @@ async fn crash_at(kind: Kind, snapshot: &Snapshot, step: u64) -> (Whole, bool) {
     let (mut opened, old) = with_old_state(faults.clone(), &dir).await;
     faults.die_after(step);
     let done = snapshot.install(&mut opened).await;
-    assert_eq!(
-        *opened.fatal.lock(),
-        if done {
-            vec![]
-        } else {
-            vec!["install a snapshot"]
-        }
-    );
+    assert_eq!(*opened.fatal.lock(), if done { vec![] } else { vec!["install a snapshot"] });
     opened.storage.kill().await;
     drop((opened.engine, opened.machine, opened.log, faults));
     let engine = match kind {
@@ -185,25 +171,13 @@ impl Snapshot {
         entries.extend((2..40).map(|index| proposal(index, 5, CLIENT, index, 1, b"new")));
         entries.push(count(40, "other"));
         opened.apply(entries).await.unwrap();
-        let mut builder = opened
-            .machine
-            .try_create_snapshot_builder(true)
-            .await
-            .unwrap();
+        let mut builder = opened.machine.try_create_snapshot_builder(true).await.unwrap();
         let file = builder.build_snapshot().await.unwrap().snapshot;
-        Self {
-            _dir: dir,
-            file,
-            state: state(&*engine),
-        }
+        Self { _dir: dir, file, state: state(&*engine) }
     }
 
     async fn install(&self, opened: &mut Opened) -> bool {
-        opened
-            .machine
-            .install_snapshot(self.file.meta(), self.file.clone())
-            .await
-            .is_ok()
+        opened.machine.install_snapshot(self.file.meta(), self.file.clone()).await.is_ok()
     }
 }
 
@@ -213,22 +187,15 @@ fn copy_snapshots(dir: &TempDir) -> TempDir {
     fs::create_dir(copy.path().join("snap")).unwrap();
     for entry in fs::read_dir(dir.path().join("snap")).unwrap() {
         let entry = entry.unwrap();
-        fs::copy(
-            entry.path(),
-            copy.path().join("snap").join(entry.file_name()),
-        )
-        .unwrap();
+        fs::copy(entry.path(), copy.path().join("snap").join(entry.file_name())).unwrap();
     }
     copy
 }
 
 async fn with_old_state(engine: Arc<dyn Engine>, dir: &TempDir) -> (Opened, State) {
     let mut opened = open(Arc::clone(&engine), dir.path());
-    let entries = vec![
-        membership(1, &[9]),
-        proposal(2, 1, CLIENT, 900, 1, b"old"),
-        count(3, "old"),
-    ];
+    let entries =
+        vec![membership(1, &[9]), proposal(2, 1, CLIENT, 900, 1, b"old"), count(3, "old")];
     opened.apply(entries).await.unwrap();
     engine.sync().unwrap();
     let state = state(&*engine);
@@ -248,11 +215,6 @@ fn is_new(opened: &Opened) -> bool {
 }
 
 fn state(engine: &dyn Engine) -> State {
-    let rows = |table| {
-        engine
-            .rows(table, KeyRange::all())
-            .map(Result::unwrap)
-            .collect()
-    };
+    let rows = |table| engine.rows(table, KeyRange::all()).map(Result::unwrap).collect();
     Table::REPLICATED.into_iter().map(rows).collect()
 }

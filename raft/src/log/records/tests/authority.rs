@@ -23,9 +23,7 @@ fn the_authority_is_replaced_in_steps_that_may_be_asked_for_twice() {
         })),
     };
     let advance = |current: &[u8]| Admin {
-        op: Some(admin::Op::AdvanceAuthority(AdvanceAuthority {
-            current_sha256: sha256(current),
-        })),
+        op: Some(admin::Op::AdvanceAuthority(AdvanceAuthority { current_sha256: sha256(current) })),
     };
     assert_eq!(records.apply(2, 0, &rotate(b"next", &old)).0.len(), 1);
     // A second request does not change the replacement in progress.
@@ -43,9 +41,7 @@ fn the_authority_is_replaced_in_steps_that_may_be_asked_for_twice() {
     assert!(records.apply(8, 0, &rotate(b"third", &old)).0.is_empty());
     // Renewal requests are stored in rows and loaded after a restart.
     let renew = Admin {
-        op: Some(admin::Op::RenewCertificates(RenewCertificates {
-            replica_ids: vec![1, 4],
-        })),
+        op: Some(admin::Op::RenewCertificates(RenewCertificates { replica_ids: vec![1, 4] })),
     };
     let mut rows = BTreeMap::new();
     for write in records.apply(9, 0, &renew).0 {
@@ -107,18 +103,10 @@ fn no_replica_joins_while_the_authority_is_replaced_whichever_is_first() {
     assert_eq!(records.newest_join(), 1);
     use_token(&mut records, 4, 0, "key").unwrap();
     let reason = result(records.apply(5, 0, &rotate_op(b"next key".to_vec(), 1)).1).unwrap_err();
-    assert!(
-        reason.contains("replica 2 has used its join token"),
-        "{reason}"
-    );
+    assert!(reason.contains("replica 2 has used its join token"), "{reason}");
     assert!(!is_replaced(records.cluster().unwrap()));
     let known = records.newest_join();
-    result(
-        records
-            .apply(6, 0, &rotate_op(b"next key".to_vec(), known))
-            .1,
-    )
-    .unwrap();
+    result(records.apply(6, 0, &rotate_op(b"next key".to_vec(), known)).1).unwrap();
     let joined = result(records.apply(7, 0, &use_op("u", b"hash", "other")).1);
     assert!(joined.unwrap_err().contains("being replaced"));
     // The join token is used after the replacement, with a certificate of the old authority.

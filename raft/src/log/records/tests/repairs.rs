@@ -15,22 +15,14 @@ struct Log {
 
 impl Log {
     fn new() -> Self {
-        let mut log = Self {
-            records: ClusterRecords::default(),
-            rows: BTreeMap::new(),
-            index: 0,
-            now_ms: 0,
-        };
+        let mut log =
+            Self { records: ClusterRecords::default(), rows: BTreeMap::new(), index: 0, now_ms: 0 };
         log.apply(&init("a")).unwrap();
         for id in ["t", "u", "v"] {
             log.apply(&create_op(id, HOUR_MS)).unwrap();
             log.apply(&use_op(id, b"hash", id)).unwrap();
         }
-        let spare = SetVoting {
-            replica_id: 4,
-            voting: false,
-            spare: true,
-        };
+        let spare = SetVoting { replica_id: 4, voting: false, spare: true };
         log.apply(&admin(admin::Op::SetVoting(spare))).unwrap();
         log
     }
@@ -39,14 +31,8 @@ impl Log {
     fn apply(&mut self, command: &Admin) -> Result<u64, String> {
         self.index += 1;
         let (writes, outcome) = self.records.apply(self.index, self.now_ms, command);
-        writes
-            .into_iter()
-            .for_each(|write| store(&mut self.rows, write));
-        let rows = self
-            .rows
-            .clone()
-            .into_iter()
-            .map(|(key, value)| Row { key, value });
+        writes.into_iter().for_each(|write| store(&mut self.rows, write));
+        let rows = self.rows.clone().into_iter().map(|(key, value)| Row { key, value });
         let loaded = ClusterRecords::load(rows).map_err(|error| error.to_string())?;
         assert_eq!(format!("{loaded:?}"), format!("{:?}", self.records));
         self.records = loaded;
@@ -63,18 +49,13 @@ impl Log {
     }
 
     fn take_over(&mut self, replica_id: u64, with: u64) -> Result<u64, String> {
-        let op = BeginTakeover {
-            replica_id,
-            with,
-            name: String::new(),
-        };
+        let op = BeginTakeover { replica_id, with, name: String::new() };
         self.apply(&admin(admin::Op::BeginTakeover(op)))
     }
 
     fn end(&mut self) {
         let number = self.records.running_repair().unwrap().number;
-        self.apply(&admin(admin::Op::EndRepair(EndRepair { number })))
-            .unwrap();
+        self.apply(&admin(admin::Op::EndRepair(EndRepair { number }))).unwrap();
     }
 }
 
@@ -83,11 +64,7 @@ fn a_second_repair_begins_only_after_the_first_has_ended() {
     let mut log = Log::new();
     assert_eq!(log.rejoin(2, "key"), Ok(5));
     assert_eq!(log.rejoin(2, "key"), Ok(5));
-    assert!(
-        log.rejoin(3, "other")
-            .unwrap_err()
-            .contains("has not ended")
-    );
+    assert!(log.rejoin(3, "other").unwrap_err().contains("has not ended"));
     assert!(log.take_over(3, 4).unwrap_err().contains("has not ended"));
     log.end();
     assert_eq!(log.take_over(3, 4), Ok(4));
@@ -140,22 +117,14 @@ fn a_dead_voter_and_its_late_replacement_become_the_spare() {
     log.end();
     assert!(log.take_over(2, 3).is_err());
     log.take_over(2, 4).unwrap();
-    assert_eq!(
-        [2, 4, 5].map(|id| log.records.duty(id)),
-        [Duty::Spare, Duty::Voter, Duty::Spare]
-    );
+    assert_eq!([2, 4, 5].map(|id| log.records.duty(id)), [Duty::Spare, Duty::Voter, Duty::Spare]);
 }
 
 #[test]
 fn one_member_turns_all_repairs_off_until_it_is_removed() {
     let mut log = Log::new();
-    let off = RepairSettings {
-        replica_id: 1,
-        zone: String::new(),
-        manual: true,
-    };
-    log.apply(&admin(admin::Op::SetRepairSettings(off)))
-        .unwrap();
+    let off = RepairSettings { replica_id: 1, zone: String::new(), manual: true };
+    log.apply(&admin(admin::Op::SetRepairSettings(off))).unwrap();
     assert!(log.rejoin(2, "key").unwrap_err().contains("auto_repair"));
     assert!(log.take_over(2, 4).unwrap_err().contains("auto_repair"));
     log.apply(&remove(1)).unwrap();

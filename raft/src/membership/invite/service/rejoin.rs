@@ -23,9 +23,7 @@ impl JoinService {
         let name = request.extensions().get().and_then(PeerInfo::name);
         let name = name.filter(|name| name.cluster_id == self.core.identity.cluster_id);
         let name = name.ok_or_else(|| Status::unauthenticated("no certificate of this cluster"))?;
-        Ok(self
-            .answer_rejoin(request.get_ref(), Some(name.replica_id))
-            .await)
+        Ok(self.answer_rejoin(request.get_ref(), Some(name.replica_id)).await)
     }
 
     /// Answers a replica that has sealed its request with the rejoin secret.
@@ -34,13 +32,7 @@ impl JoinService {
         message: &pb::SealedMessage,
     ) -> Result<pb::SealedMessage, Status> {
         let no_secret = || Status::failed_precondition("this replica has no rejoin secret");
-        let file = self
-            .core
-            .config
-            .repair
-            .secret_file
-            .clone()
-            .ok_or_else(no_secret)?;
+        let file = self.core.config.repair.secret_file.clone().ok_or_else(no_secret)?;
         let read = blocking::run(move || SealingKeys::read(&file)).await;
         let secret = read.map_err(|_| no_secret())?.map_err(|error| {
             // Any host can cause this. `doctor` checks the file.
@@ -98,14 +90,10 @@ impl JoinService {
         self.check_records(&admin)?;
         self.check_place(replica_id).await?;
         // The records have changed meanwhile. The next request gets the final reason.
-        let done = self
-            .core
-            .propose_admin(admin)
-            .await
-            .map_err(|denied| match denied {
-                AdminDenied::Refused(reason) => Denied::Unavailable(reason),
-                AdminDenied::Propose(error) => Denied::Unavailable(error.to_string()),
-            })?;
+        let done = self.core.propose_admin(admin).await.map_err(|denied| match denied {
+            AdminDenied::Refused(reason) => Denied::Unavailable(reason),
+            AdminDenied::Propose(error) => Denied::Unavailable(error.to_string()),
+        })?;
         tracing::warn!(
             replica.id = done.replica_id,
             replaced = replica_id,
@@ -137,18 +125,12 @@ impl JoinService {
         let records = self.core.records.load_full();
         let place = records.place_of(replica_id);
         if self.core.member(place).is_none() {
-            return Err(Denied::Refused(format!(
-                "replica {place} is not a member of the cluster"
-            )));
+            return Err(Denied::Refused(format!("replica {place} is not a member of the cluster")));
         }
-        if let Some(with) = records
-            .replacement_of(place)
-            .filter(|with| *with != replica_id)
+        if let Some(with) = records.replacement_of(place).filter(|with| *with != replica_id)
             && self.core.answers(with).await
         {
-            return Err(Denied::Unavailable(
-                refusals::already_replaced(place, with).text,
-            ));
+            return Err(Denied::Unavailable(refusals::already_replaced(place, with).text));
         }
         match self.core.has_quorum_without(place).await {
             true => Ok(()),
@@ -163,9 +145,7 @@ impl JoinService {
         let (core, addr) = (&self.core, join.addr.as_str());
         // A member that only this replica cannot reach is not silent.
         if core.leader() != Some(core.id()) {
-            return Err(Denied::Unavailable(
-                "this replica is not the leader".to_owned(),
-            ));
+            return Err(Denied::Unavailable("this replica is not the leader".to_owned()));
         }
         let (stored, records) = (core.effective_membership(), core.records.load_full());
         let members = stored.membership().nodes();
@@ -191,9 +171,7 @@ impl JoinService {
     /// recorded request is enough to get a certificate.
     async fn check_listens(&self, addr: &str, public_key: &[u8]) -> Result<(), Denied> {
         let unreachable = |reason: String| {
-            Denied::Unavailable(format!(
-                "the leader cannot reach this replica at {addr}: {reason}"
-            ))
+            Denied::Unavailable(format!("the leader cannot reach this replica at {addr}: {reason}"))
         };
         let settings = uncertified_client().map_err(|error| unreachable(chain(&error)))?;
         let dialled = self.core.config.dial_overrides.resolve(addr);

@@ -103,9 +103,7 @@ impl PendingRequests {
 
     /// Returns the waiting time of the oldest request.
     fn longest(&self) -> Duration {
-        self.0.lock().front().map_or(Duration::ZERO, |sent| {
-            now().saturating_duration_since(*sent)
-        })
+        self.0.lock().front().map_or(Duration::ZERO, |sent| now().saturating_duration_since(*sent))
     }
 }
 
@@ -156,9 +154,7 @@ impl AppendResponses<'_> {
                 }
                 Ok(Err(status)) => return Err(lanes.classify_error(self.network.target, &status)),
                 Err(_) if self.pending.longest() >= self.timeout => {
-                    return Err(CallError::TimedOut {
-                        timeout: self.timeout,
-                    });
+                    return Err(CallError::TimedOut { timeout: self.timeout });
                 }
                 Err(_) => {}
             }
@@ -248,10 +244,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_refuses_connections_is_dialled_once_per_request() {
-        let other = Other {
-            refuses: true,
-            ..Other::default()
-        };
+        let other = Other { refuses: true, ..Other::default() };
         let mut network = other.network();
         // openraft pauses while it creates the first request.
         assert!(network.pipeline(stream::pending()).now_or_never().is_none());

@@ -24,11 +24,7 @@ impl Federation {
             ..oauth.tailnet.api_state(Access::ApiKey)
         });
         let body = identity(&["auth_keys"], "tag:own");
-        Self {
-            identity: oauth.tailnet.ok("POST", KEYS, body).await,
-            oauth,
-            issuer,
-        }
+        Self { identity: oauth.tailnet.ok("POST", KEYS, body).await, oauth, issuer }
     }
 
     fn id(&self) -> &str {
@@ -56,10 +52,7 @@ impl Federation {
         let response = self.oauth.router.clone().oneshot(request.unwrap());
         let (head, body) = response.await.unwrap().into_parts();
         let bytes = to_bytes(body, 4096).await.unwrap();
-        (
-            head.status.as_u16(),
-            serde_json::from_slice(&bytes).unwrap(),
-        )
+        (head.status.as_u16(), serde_json::from_slice(&bytes).unwrap())
     }
 
     async fn sign_in(&mut self) {
@@ -72,9 +65,7 @@ impl Federation {
         let state = self.oauth.tailnet.cluster.state();
         let records = state.audit_log().before(u64::MAX);
         let entries = records.filter_map(|record| record.entry.clone());
-        entries
-            .filter(|it| it.action == "workload.sign_in")
-            .collect()
+        entries.filter(|it| it.action == "workload.sign_in").collect()
     }
 }
 

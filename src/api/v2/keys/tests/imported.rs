@@ -27,9 +27,7 @@ async fn api_keys_of_all_versions_are_verified_once() {
             owner_id: Some(1),
             ..Default::default()
         };
-        cluster
-            .import_row(Change::ApiKey(row.encode_to_vec().into()))
-            .await;
+        cluster.import_row(Change::ApiKey(row.encode_to_vec().into())).await;
         let index = cluster.applied_index();
         for (letter, status) in [("y", 401), ("z", 200), ("y", 401), ("z", 200)] {
             oauth.token = format!("{start}{}", letter.repeat(length));
@@ -38,19 +36,10 @@ async fn api_keys_of_all_versions_are_verified_once() {
         }
         // The first refusal of a minute is also written, to the audit log.
         assert_eq!(cluster.applied_index(), index + 1 + u64::from(id == 1));
-        assert_eq!(
-            cluster.state().api_key(id).unwrap().imported_hash,
-            row.imported_hash
-        );
-        assert_eq!(
-            oauth.expect(200, "POST", KEYS, auth_key(&[])).await["userId"],
-            "1"
-        );
+        assert_eq!(cluster.state().api_key(id).unwrap().imported_hash, row.imported_hash);
+        assert_eq!(oauth.expect(200, "POST", KEYS, auth_key(&[])).await["userId"], "1");
         let listed = oauth.expect(200, "GET", "/apikey", json!({})).await;
-        let path = format!(
-            "/apikey/{}",
-            listed["apiKeys"][0]["prefix"].as_str().unwrap()
-        );
+        let path = format!("/apikey/{}", listed["apiKeys"][0]["prefix"].as_str().unwrap());
         for status in [200, 401] {
             oauth.expect(status, "DELETE", &path, json!({})).await;
         }

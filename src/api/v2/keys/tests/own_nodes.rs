@@ -5,22 +5,14 @@ use hydrascale_api_types::Route;
 use super::*;
 use crate::routes::SERVED;
 
-const SCOPES: &[&str] = &[
-    "devices:core",
-    "devices:routes",
-    "devices:posture_attributes",
-    "auth_keys",
-    "oauth_keys",
-];
+const SCOPES: &[&str] =
+    &["devices:core", "devices:routes", "devices:posture_attributes", "auth_keys", "oauth_keys"];
 
 /// Returns a client with the nodes 1 and 2 of others, and its own node 3.
 async fn world() -> OauthCaller {
     let mut oauth = OauthCaller::new(SCOPES).await;
     oauth.tailnet.node("ann", "laptop", &[]).await;
-    oauth
-        .tailnet
-        .node("bob", "database", &["tag:own", "tag:other"])
-        .await;
+    oauth.tailnet.node("bob", "database", &["tag:own", "tag:other"]).await;
     oauth.tailnet.node("eve", "runner", &["tag:owned"]).await;
     oauth
 }
@@ -32,22 +24,14 @@ async fn no_route_changes_a_foreign_node() {
         "authorized": true, "name": "taken", "tags": ["tag:own"], "keyExpiryDisabled": false,
         "ipv4": "100.64.0.99", "routes": ["10.0.0.0/8"], "value": true,
     });
-    let routes = SERVED
-        .iter()
-        .filter(|it| it.path.starts_with("/device/") && it.permission.has_effect());
+    let routes =
+        SERVED.iter().filter(|it| it.path.starts_with("/device/") && it.permission.has_effect());
     let mut routes: Vec<_> = routes.collect();
     routes.sort_by_key(|it| (it.action == "node.delete", it.path.ends_with("expire")));
     for Route { method, path, .. } in routes {
         for (id, status) in [("1", 403), ("2", 403), ("3", 200)] {
             let path = path.replace("{id}", id).replace("{attribute}", "custom:a");
-            oauth
-                .expect(
-                    status,
-                    method.as_str(),
-                    &format!("/api/v2{path}"),
-                    body.clone(),
-                )
-                .await;
+            oauth.expect(status, method.as_str(), &format!("/api/v2{path}"), body.clone()).await;
         }
     }
 }
@@ -67,43 +51,31 @@ async fn an_own_node_does_not_get_a_free_address_that_the_policy_or_a_dns_record
     oauth.tailnet.ok("POST", "/dns/record", record).await;
     for (network, status) in [(1, 403), (2, 403), (3, 403), (4, 403), (5, 200)] {
         let body = json!({"ipv4": format!("100.64.{network}.1")});
-        oauth
-            .expect(status, "POST", "/api/v2/device/3/ip", body)
-            .await;
+        oauth.expect(status, "POST", "/api/v2/device/3/ip", body).await;
     }
 }
 
 #[tokio::test]
 async fn a_client_does_not_undo_an_expiry_or_a_revoked_approval() {
     let oauth = world().await;
-    let (path, [yes, no]) = (
-        "/api/v2/device/3/authorized",
-        [true, false].map(|it| json!({"authorized": it})),
-    );
+    let (path, [yes, no]) =
+        ("/api/v2/device/3/authorized", [true, false].map(|it| json!({"authorized": it})));
     oauth.expect(200, "POST", path, no.clone()).await;
     oauth.expect(200, "POST", path, yes.clone()).await;
     oauth.tailnet.ok("POST", path, no.clone()).await;
     oauth.expect(200, "POST", path, no).await;
     oauth.expect(403, "POST", path, yes).await;
-    oauth
-        .expect(403, "DELETE", "/api/v2/device/3", json!({}))
-        .await;
+    oauth.expect(403, "DELETE", "/api/v2/device/3", json!({})).await;
     oauth.tailnet.ok("POST", "/node/3/expire", json!({})).await;
     let body = json!({"keyExpiryDisabled": true});
-    oauth
-        .expect(403, "POST", "/api/v2/device/3/key", body)
-        .await;
+    oauth.expect(403, "POST", "/api/v2/device/3/key", body).await;
 }
 
 #[tokio::test]
 async fn a_client_revokes_no_foreign_key_and_creates_no_client_without_a_limit() {
     let oauth = world().await;
-    oauth
-        .expect(403, "DELETE", &format!("{KEYS}/1"), json!({}))
-        .await;
-    let own = oauth
-        .expect(200, "POST", KEYS, auth_key(&["tag:owned"]))
-        .await;
+    oauth.expect(403, "DELETE", &format!("{KEYS}/1"), json!({})).await;
+    let own = oauth.expect(200, "POST", KEYS, auth_key(&["tag:owned"])).await;
     oauth.expect(200, "DELETE", &path_of(&own), json!({})).await;
     for scope in ["devices:routes", "oauth_keys"] {
         let body = json!({"keyType": "client", "scopes": [scope]});
@@ -149,9 +121,7 @@ async fn only_services_with_its_tags_can_be_changed_and_not_to_the_address_of_a_
         (403, "DELETE", "foreign", &own),
         (200, "DELETE", "own", &own),
     ] {
-        oauth
-            .expect(status, method, &path(name), body.clone())
-            .await;
+        oauth.expect(status, method, &path(name), body.clone()).await;
     }
 }
 
@@ -167,9 +137,7 @@ async fn a_service_that_the_policy_names_cannot_be_taken_over() {
     oauth.tailnet.ok("PUT", "/policy", policy).await;
     for (name, status) in [("payroll", 403), ("shop", 200), ("other", 200)] {
         let path = format!("/api/v2/tailnet/-/services/svc:{name}");
-        oauth
-            .expect(status, "PUT", &path, json!({"tags": ["tag:owned"]}))
-            .await;
+        oauth.expect(status, "PUT", &path, json!({"tags": ["tag:owned"]})).await;
     }
 }
 
@@ -203,18 +171,12 @@ async fn the_refusal_of_a_host_outlasts_its_deletion_and_an_approval_ends_with_t
     oauth.tailnet.node("eve", "runner", &["tag:owned"]).await;
     let (admin, service) = (&oauth.tailnet, "/api/v2/tailnet/-/services/svc:web");
     let host = format!("{service}/device/1/approved");
-    admin
-        .ok("PUT", service, json!({"tags": ["tag:owned"]}))
-        .await;
+    admin.ok("PUT", service, json!({"tags": ["tag:owned"]})).await;
     admin.ok("POST", &host, json!({"approved": true})).await;
-    admin
-        .ok("PUT", service, json!({"tags": ["tag:other"]}))
-        .await;
+    admin.ok("PUT", service, json!({"tags": ["tag:other"]})).await;
     assert_eq!(admin.ok("GET", &host, json!({})).await["approved"], false);
     admin.ok("POST", &host, json!({"approved": false})).await;
-    oauth
-        .expect(403, "DELETE", "/api/v2/device/1", json!({}))
-        .await;
+    oauth.expect(403, "DELETE", "/api/v2/device/1", json!({})).await;
 }
 
 #[tokio::test]
@@ -226,13 +188,9 @@ async fn a_client_takes_its_own_former_address_but_not_a_name_server_a_pool_or_a
         "nodeAttrs": [{"target": ["tag:other"], "ipPool": ["100.81.0.0/16"]}],
     });
     let admin = &mut oauth.tailnet;
-    admin
-        .ok("PUT", "/policy", json!({"policy": policy.to_string()}))
-        .await;
+    admin.ok("PUT", "/policy", json!({"policy": policy.to_string()})).await;
     let servers = json!({"dns": ["100.64.0.53"]});
-    admin
-        .ok("POST", "/api/v2/tailnet/-/dns/nameservers", servers)
-        .await;
+    admin.ok("POST", "/api/v2/tailnet/-/dns/nameservers", servers).await;
     admin.ok("DELETE", "/node/3", json!({})).await;
     admin.node("own", "own", &["tag:own"]).await;
     admin.node("new", "runner", &["tag:owned"]).await;
@@ -243,12 +201,8 @@ async fn a_client_takes_its_own_former_address_but_not_a_name_server_a_pool_or_a
         (200, 5, "100.64.0.3"),
     ] {
         let path = format!("/api/v2/device/{node}/ip");
-        oauth
-            .expect(status, "POST", &path, json!({"ipv4": address}))
-            .await;
+        oauth.expect(status, "POST", &path, json!({"ipv4": address})).await;
     }
     let routes = json!({"routes": ["100.64.0.1/32"]});
-    oauth
-        .expect(403, "POST", "/api/v2/device/5/routes", routes)
-        .await;
+    oauth.expect(403, "POST", "/api/v2/device/5/routes", routes).await;
 }

@@ -82,20 +82,10 @@ impl Device {
             keep: None,
         });
         if self.managed {
-            set(
-                net,
-                id,
-                AttributeKind::Assigned,
-                &json!({"custom:managed": true}),
-            );
+            set(net, id, AttributeKind::Assigned, &json!({"custom:managed": true}));
         }
         if self.no_ipv4 {
-            set(
-                net,
-                id,
-                AttributeKind::Capability,
-                &json!({"disable-ipv4": []}),
-            );
+            set(net, id, AttributeKind::Capability, &json!({"disable-ipv4": []}));
         }
         if !self.served.is_empty() {
             let service = pb::AdvertisedService {
@@ -124,16 +114,9 @@ fn set(net: &mut Netmaps, id: NodeId, kind: AttributeKind, values: &Value) {
 fn lock(net: &mut Netmaps, signed: impl Iterator<Item = NodeId>) {
     let signer = net.join(99, 99, USERS[0]).unwrap();
     let first = genesis(&[1], [7; 32]);
-    net.ok(pb::BeginLock {
-        node_id: signer.0,
-        genesis: first.bytes().clone(),
-    });
-    let keys = signed
-        .chain([signer])
-        .map(|id| net.state.node(id).unwrap().node_key);
+    net.ok(pb::BeginLock { node_id: signer.0, genesis: first.bytes().clone() });
+    let keys = signed.chain([signer]).map(|id| net.state.node(id).unwrap().node_key);
     let signatures = keys.map(|key| direct(1, key, 9).bytes().clone()).collect();
     net.ok(pb::SignNodes { signatures });
-    net.ok(pb::EnableLock {
-        genesis_hash: first.hash().0.to_vec().into(),
-    });
+    net.ok(pb::EnableLock { genesis_hash: first.hash().0.to_vec().into() });
 }

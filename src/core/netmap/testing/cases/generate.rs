@@ -143,8 +143,7 @@ impl Device {
             if dice.chance(if is_asked { percent * 2 / 3 } else { 2 }) {
                 let routes = with_twin(route.parse().unwrap());
                 let (is_advertised, is_approved) = (dice.chance(90), dice.chance(75));
-                self.advertised
-                    .extend(routes.iter().filter(|_| is_advertised));
+                self.advertised.extend(routes.iter().filter(|_| is_advertised));
                 self.approved.extend(routes.iter().filter(|_| is_approved));
             }
         }

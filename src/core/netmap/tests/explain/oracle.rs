@@ -22,13 +22,7 @@ struct Client {
 impl Clients {
     pub(super) fn of(case: &Case, net: &Netmaps) -> Self {
         let clients = (1..).zip(&case.devices).map(|(id, device)| Client {
-            map: full_map(
-                &net.basis(),
-                &net.config,
-                NodeId(id),
-                net.now,
-                Encoding::Raw,
-            ),
+            map: full_map(&net.basis(), &net.config, NodeId(id), net.now, Encoding::Raw),
             settings: device.clone(),
         });
         Self(clients.collect())
@@ -37,10 +31,7 @@ impl Clients {
     /// Returns true if a packet arrives, and its answer too.
     pub(super) fn connect(&self, src: IpAddr, dst: IpAddr, protocol: &str, port: u16) -> bool {
         let arrives = || {
-            let sender = self
-                .0
-                .iter()
-                .filter_map(|it| Some((it.sends_from(src)?, it)));
+            let sender = self.0.iter().filter_map(|it| Some((it.sends_from(src)?, it)));
             let (_, sender) = sender.max_by_key(|(length, _)| *length)?;
             let peer = sender.peer_for(dst, sender.settings.exit_node)?;
             let receiver = self.0.iter().find(|it| it.own().id == peer)?;
@@ -64,11 +55,7 @@ impl Client {
 
     /// Returns the length of the prefix by which packets from an address start at this client.
     fn sends_from(&self, address: IpAddr) -> Option<u8> {
-        let own = self
-            .own()
-            .addresses
-            .iter()
-            .chain(&self.own().primary_routes);
+        let own = self.own().addresses.iter().chain(&self.own().primary_routes);
         let own = own.filter(|prefix| prefix.contains(&address));
         own.map(IpNet::prefix_len).max()
     }

@@ -215,11 +215,7 @@ impl<'a> HostResolver<'a> {
                 ..Hosts::default()
             }),
         });
-        let owners = if to.is_self() {
-            Owners::Same
-        } else {
-            Owners::Any
-        };
+        let owners = if to.is_self() { Owners::Same } else { Owners::Any };
         (Arc::clone(hosts), owners)
     }
 }
@@ -235,9 +231,7 @@ fn named_within(named: &RuleSelector<'_>, addresses: &AddressSet) -> AddressSet 
 /// Returns the addresses behind the routers with one of the tags; without tags, behind all routers.
 fn routed_by(table: &NodeTable, via: &[String]) -> AddressSet {
     let routers = table.nodes_at(&table.approved_routes.nodes_with_routes);
-    let routers: Vec<_> = routers
-        .filter(|node| via.is_empty() || node.has_tag(via))
-        .collect();
+    let routers: Vec<_> = routers.filter(|node| via.is_empty() || node.has_tag(via)).collect();
     let subnets = routers.iter().flat_map(|node| node.subnets.iter().copied());
     let subnets = AddressSet::of(subnets).minus(tailnet_addresses());
     if routers.iter().all(|node| node.exits.is_empty()) {

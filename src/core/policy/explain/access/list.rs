@@ -116,10 +116,7 @@ impl HostsReport {
             hosts.addresses.texts()
         };
         let ids = table.nodes_at(&hosts.nodes).map(|node| node.id.to_string());
-        Self {
-            nodes: ids.collect(),
-            networks,
-        }
+        Self { nodes: ids.collect(), networks }
     }
 }
 

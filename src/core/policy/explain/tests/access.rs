@@ -64,10 +64,8 @@ fn removing_a_check_is_a_gain() {
     let rule =
         |action| json!({"action": action, "src": ["bob@"], "dst": ["tag:db"], "users": ["root"]});
     let (accept, check) = (rule("accept"), rule("check"));
-    let [gained, _] = changes(
-        &format!(r#""ssh": [{accept}, {check}]"#),
-        &format!(r#""ssh": [{accept}]"#),
-    );
+    let [gained, _] =
+        changes(&format!(r#""ssh": [{accept}, {check}]"#), &format!(r#""ssh": [{accept}]"#));
     assert_eq!(gained, ["1: 3 -> 5: ssh:root Any"]);
 }
 
@@ -116,12 +114,7 @@ proptest! {
 
 fn changes(before: &str, after: &str) -> [Vec<String>; 2] {
     let net = tailnet();
-    let compile = |rules| {
-        engine(
-            &net,
-            &format!(r#"{{"tagOwners": {{"tag:db": []}}, {rules}}}"#),
-        )
-    };
+    let compile = |rules| engine(&net, &format!(r#"{{"tagOwners": {{"tag:db": []}}, {rules}}}"#));
     let changes = compare(&compile(before), &compile(after));
     [lines(&changes.gained), lines(&changes.lost)]
 }
@@ -151,11 +144,7 @@ fn has(list: &AccessList, [src, dst]: [usize; 2], (protocol, port): (u8, u16)) -
         let mut ranges = ports.into_iter().flatten();
         ranges.any(|range| (range.first..=range.last).contains(&port))
     };
-    let owners = if src + dst == 1 {
-        Owners::Same
-    } else {
-        Owners::Other
-    };
+    let owners = if src + dst == 1 { Owners::Same } else { Owners::Other };
     list.entries.iter().any(|entry| {
         [Owners::Any, owners].contains(&entry.owners)
             && has_node(&entry.src, src)

@@ -30,27 +30,10 @@ const SELECTORS: [&str; 16] = [
     "first",
     "100.64.0.0/30",
 ];
-const OPENINGS: [&str; 8] = [
-    "*",
-    "22",
-    "80,443",
-    "tcp:22",
-    "udp:53",
-    "tcp:*",
-    "icmp:*",
-    "1000-2000",
-];
-const ENDS: [&str; 9] = [
-    "laptop",
-    "phone",
-    "desk",
-    "web",
-    "db",
-    "router",
-    "exit",
-    "100.64.0.1",
-    "fd7a:115c:a1e0::4",
-];
+const OPENINGS: [&str; 8] =
+    ["*", "22", "80,443", "tcp:22", "udp:53", "tcp:*", "icmp:*", "1000-2000"];
+const ENDS: [&str; 9] =
+    ["laptop", "phone", "desk", "web", "db", "router", "exit", "100.64.0.1", "fd7a:115c:a1e0::4"];
 
 /// Generates a rule of `acls` (true) or `grants` (false).
 pub(super) fn rule() -> impl Strategy<Value = (bool, serde_json::Value)> {
@@ -63,11 +46,7 @@ pub(super) fn rule() -> impl Strategy<Value = (bool, serde_json::Value)> {
     let open = proptest::sample::select(&OPENINGS[..]);
     (some(2), dst, open, 0..4_u8, 0..4_u8).prop_map(|(src, dst, open, kind, posture)| {
         let is_self = dst.iter().any(|dst| dst == "autogroup:self");
-        let src: Vec<&str> = if is_self {
-            vec!["autogroup:member"]
-        } else {
-            src
-        };
+        let src: Vec<&str> = if is_self { vec!["autogroup:member"] } else { src };
         if kind < 2 {
             let (protocol, ports) = open.split_once(':').unwrap_or(("", open));
             let dst: Vec<String> = dst.iter().map(|dst| format!("{dst}:{ports}")).collect();
@@ -108,11 +87,8 @@ pub(super) fn policy(rules: &[(bool, serde_json::Value)], tests: &serde_json::Va
 fn accepts_user(filter: &[FilterRule], src: IpAddr, dst: IpAddr, protocol: u8, port: u16) -> bool {
     let is_icmp = [1, 58].contains(&protocol);
     filter.iter().any(|rule| {
-        let protocols: &[i32] = if rule.ip_proto.is_empty() {
-            &[6, 17, 1, 58]
-        } else {
-            &rule.ip_proto
-        };
+        let protocols: &[i32] =
+            if rule.ip_proto.is_empty() { &[6, 17, 1, 58] } else { &rule.ip_proto };
         let mut dsts = rule.dst_ports.iter().flatten();
         (is_icmp || protocols.contains(&protocol.into()))
             && rule.src_ips.iter().any(|text| covers(text, src))
@@ -160,9 +136,7 @@ pub(super) fn gets_through(
     let ((_, sources), (to, destinations)) = (end(net, src), end(net, dst));
     let filter = engine.filter(to);
     sources.iter().any(|src| {
-        let mut same = destinations
-            .iter()
-            .filter(|dst| dst.is_ipv4() == src.is_ipv4());
+        let mut same = destinations.iter().filter(|dst| dst.is_ipv4() == src.is_ipv4());
         same.any(|dst| accepts_user(&filter, *src, *dst, how.0, how.1))
     })
 }

@@ -12,10 +12,7 @@ fn errors_in_questions_name_a_remedy() {
                 "src: \"carol\" matches no node: the user has no untagged node, and tagged nodes \
                  belong to no user; see `nodes list`",
             ),
-            (
-                ("dave@", "web", ""),
-                "src: there is no user \"dave@\": see `users list`",
-            ),
+            (("dave@", "web", ""), "src: there is no user \"dave@\": see `users list`"),
             (
                 ("group:none", "web", ""),
                 "src: \"group:none\" matches no node: no member of the group has an untagged node",
@@ -41,10 +38,7 @@ fn errors_in_questions_name_a_remedy() {
                 ("laptop", "autogroup:self", ""),
                 "dst: \"autogroup:self\" is valid in rules only: give a user, node or address",
             ),
-            (
-                ("laptop", "web:22", "icmp"),
-                "protocol icmp has no ports: omit the port",
-            ),
+            (("laptop", "web:22", "icmp"), "protocol icmp has no ports: omit the port"),
         ],
     );
 }
@@ -82,12 +76,7 @@ fn rules_are_listed_with_position_and_text() {
         r#"{"action": "check", "checkPeriod": "43200s", "src": ["group:dev"], "dst": ["tag:web"], "users": ["root", "deploy"]}"#
     );
     let found = explain(&net, &engine, ("laptop", "db", "")).unwrap();
-    let texts: Vec<&str> = found[0]
-        .close
-        .shown
-        .iter()
-        .map(|r| r.text.as_str())
-        .collect();
+    let texts: Vec<&str> = found[0].close.shown.iter().map(|r| r.text.as_str()).collect();
     assert!(texts.contains(
         &r#"{"src": ["group:dev"], "dst": ["tag:db"], "app": {"example.com/cap/x": [..]}}"#
     ));

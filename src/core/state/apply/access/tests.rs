@@ -35,11 +35,7 @@ fn ask(user: u64, group: &str, duration_ms: u64) -> Op {
 }
 
 fn decision(id: u64, state: AccessState, selectors: &[&str]) -> v1::DecideAccess {
-    v1::DecideAccess {
-        id,
-        state: state.into(),
-        matched: matched(selectors),
-    }
+    v1::DecideAccess { id, state: state.into(), matched: matched(selectors) }
 }
 
 fn decide_as_lead(user: u64, id: u64, state: AccessState) -> Op {
@@ -81,10 +77,7 @@ fn nobody_gives_access_to_themselves_by_any_credential() {
         let approval = decision(id, AccessState::Active, &["group:leads"]).into();
         for op in [approval, op::grant_access(ALICE, PROD, 10_000)] {
             let (_, text) = refusal(&net.apply(op::with_caller(caller.clone(), op)));
-            assert!(
-                text.starts_with("nobody can give access to themselves"),
-                "{text}"
-            );
+            assert!(text.starts_with("nobody can give access to themselves"), "{text}");
         }
     }
     net.ok(decide_as_lead(BOB, id, AccessState::Active));
@@ -93,12 +86,7 @@ fn nobody_gives_access_to_themselves_by_any_credential() {
 #[test]
 fn the_request_of_another_user_is_refused_like_one_that_does_not_exist() {
     let mut net = start();
-    let end = || {
-        op::with_caller(
-            Credential::UserId(BOB),
-            decision(1, AccessState::Ended, &[]),
-        )
-    };
+    let end = || op::with_caller(Credential::UserId(BOB), decision(1, AccessState::Ended, &[]));
     let absent = refusal(&net.apply(end()));
     net.ok(ask(ALICE, PROD, 10_000));
     assert_eq!(refusal(&net.apply(end())), absent);

@@ -19,21 +19,13 @@ impl Allocator {
         let mut net = Tailnet::new();
         let user = net.create_user("ann");
         let key = net.auth_key(user);
-        let mut allocator = Self {
-            net,
-            user,
-            key,
-            devices: 0,
-        };
+        let mut allocator = Self { net, user, key, devices: 0 };
         allocator.set_prefix(prefix);
         allocator
     }
 
     fn set_prefix(&mut self, prefix: &str) {
-        let settings = Some(Settings {
-            ipv4_prefix: prefix.into(),
-            ..settings()
-        });
+        let settings = Some(Settings { ipv4_prefix: prefix.into(), ..settings() });
         self.net.ok(UpdateSettings { settings });
     }
 
@@ -70,11 +62,7 @@ impl Allocator {
 
 fn pools(own: &[&str], others: &[&str]) -> AddressPools {
     let texts = |texts: &[&str]| texts.iter().map(ToString::to_string).collect();
-    AddressPools {
-        own: texts(own),
-        others: texts(others),
-        policy_version: 0,
-    }
+    AddressPools { own: texts(own), others: texts(others), policy_version: 0 }
 }
 
 #[test]
@@ -92,29 +80,11 @@ fn pools_are_used_in_their_order_and_named_when_they_are_full() {
 #[test]
 fn other_nodes_get_no_address_of_a_pool() {
     let mut allocator = Allocator::new("100.64.0.0/28");
-    let others = [
-        "100.64.0.2/31",
-        "100.64.0.0/29",
-        "100.64.0.10/31",
-        "100.64.0.12/30",
-    ];
-    assert_eq!(
-        allocator.join(2, &[], &others),
-        ["100.64.0.8", "100.64.0.9"]
-    );
-    assert!(
-        allocator
-            .refused(&[], &others)
-            .contains("is full apart from")
-    );
-    let (own, others) = (
-        ["100.64.0.0/29"],
-        ["100.64.0.0/30", "100.64.0.0/28", "100.64.0.5/32"],
-    );
-    assert_eq!(
-        allocator.join(2, &own, &others),
-        ["100.64.0.4", "100.64.0.6"]
-    );
+    let others = ["100.64.0.2/31", "100.64.0.0/29", "100.64.0.10/31", "100.64.0.12/30"];
+    assert_eq!(allocator.join(2, &[], &others), ["100.64.0.8", "100.64.0.9"]);
+    assert!(allocator.refused(&[], &others).contains("is full apart from"));
+    let (own, others) = (["100.64.0.0/29"], ["100.64.0.0/30", "100.64.0.0/28", "100.64.0.5/32"]);
+    assert_eq!(allocator.join(2, &own, &others), ["100.64.0.4", "100.64.0.6"]);
     assert!(allocator.refused(&own, &others).contains("is full"));
 }
 
@@ -122,17 +92,10 @@ fn other_nodes_get_no_address_of_a_pool() {
 fn only_the_part_of_a_pool_inside_the_prefix_is_used() {
     let mut allocator = Allocator::new("100.64.0.0/30");
     let text = allocator.refused(&["100.81.0.0/16"], &[]);
-    assert!(
-        text.contains("outside prefixes.v4 (100.64.0.0/30)"),
-        "{text}"
-    );
+    assert!(text.contains("outside prefixes.v4 (100.64.0.0/30)"), "{text}");
     let own = ["100.81.0.0/16", "100.64.0.0/16"];
     assert_eq!(allocator.join(2, &own, &[]), ["100.64.0.1", "100.64.0.2"]);
-    assert!(
-        allocator
-            .refused(&["::/0"], &[])
-            .contains("not an IPv4 network")
-    );
+    assert!(allocator.refused(&["::/0"], &[]).contains("not an IPv4 network"));
 }
 
 #[test]
@@ -140,11 +103,7 @@ fn pools_of_an_earlier_policy_refuse_only_a_node_that_needs_an_address() {
     let mut allocator = Allocator::new("100.64.0.0/10");
     allocator.join(1, &[], &[]);
     allocator.net.ok(op::set_policy("{}"));
-    assert!(
-        allocator
-            .refused(&[], &[])
-            .contains("the policy was changed")
-    );
+    assert!(allocator.refused(&[], &[]).contains("the policy was changed"));
     let again = RegisterNode {
         node_key: vec![99; 32].into(),
         ..allocator.registration(1, &["100.81.0.0/16"], &[])
@@ -156,9 +115,7 @@ fn pools_of_an_earlier_policy_refuse_only_a_node_that_needs_an_address() {
 #[test]
 fn an_approved_login_and_a_backfill_use_the_pools() {
     let mut allocator = Allocator::new("");
-    allocator
-        .net
-        .ok(allocator.registration(1, &["100.81.0.0/16"], &[]));
+    allocator.net.ok(allocator.registration(1, &["100.81.0.0/16"], &[]));
     allocator.set_prefix("100.64.0.0/10");
     allocator.net.ok(BackfillAddresses {
         entropy: 1,
@@ -172,10 +129,7 @@ fn an_approved_login_and_a_backfill_use_the_pools() {
         address_pools: Some(pools(&["100.81.0.2/32"], &[])),
         ..allocator.net.approve(&auth_id, allocator.user)
     });
-    assert_eq!(
-        [1, 2].map(|id| allocator.address(id)),
-        ["100.81.0.1", "100.81.0.2"]
-    );
+    assert_eq!([1, 2].map(|id| allocator.address(id)), ["100.81.0.1", "100.81.0.2"]);
 }
 
 #[test]

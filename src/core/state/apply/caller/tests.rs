@@ -13,24 +13,15 @@ fn expiry(net: &Tailnet) -> Option<Timestamp> {
 #[test]
 fn a_command_is_refused_if_its_key_ends_or_loses_its_role_on_the_way() {
     for (change, text) in [
-        (
-            v1::ExpireApiKey { key_id: 1 }.into(),
-            "expired or was revoked",
-        ),
-        (
-            op::set_role(1, UserRole::Auditor),
-            "needs the permission devices:core",
-        ),
+        (v1::ExpireApiKey { key_id: 1 }.into(), "expired or was revoked"),
+        (op::set_role(1, UserRole::Auditor), "needs the permission devices:core"),
     ] {
         let mut net = Tailnet::builder().user("ann").nodes(1).build();
         net.ok(op::set_role(1, UserRole::Admin));
         net.ok(op::api_key(1, Some(1), &[]));
         net.ok(change);
         let (code, message) = refusal(&net.apply(op::with_key(1, op::delete_node(1))));
-        assert!(
-            code == RefusalCode::Forbidden && message.contains(text),
-            "{message}"
-        );
+        assert!(code == RefusalCode::Forbidden && message.contains(text), "{message}");
     }
 }
 
@@ -42,17 +33,10 @@ fn a_key_that_an_it_admin_makes_for_a_member_does_not_get_the_tags_of_the_member
     net.ok(op::with_key(1, auth_key("for dev", 2)));
     let tagged = |key| v1::RegisterNode {
         hostinfo_json: r#"{"RequestTags":["tag:prod"]}"#.into(),
-        tag_grant: Some(v1::TagGrant {
-            tags: op::owned(&["tag:prod"]),
-            policy_version: 0,
-        }),
+        tag_grant: Some(v1::TagGrant { tags: op::owned(&["tag:prod"]), policy_version: 0 }),
         ..registration_with(1, 1, proof_of(key))
     };
-    assert!(
-        refusal(&net.apply(tagged("for dev")))
-            .1
-            .contains("may not give them")
-    );
+    assert!(refusal(&net.apply(tagged("for dev"))).1.contains("may not give them"));
     net.ok(tagged("dev"));
 }
 
@@ -75,10 +59,7 @@ fn neither_a_login_nor_a_logout_clears_a_scheduled_expiry() {
     let mut net = Tailnet::builder().user("ann").nodes(1).build();
     let at = net.now.saturating_add(Duration::from_secs(100));
     net.ok(op::set_expiry(1, Some(at.unix_ms())));
-    net.ok(v1::LogoutNode {
-        machine_key: vec![1; 32].into(),
-        node_key: vec![101; 32].into(),
-    });
+    net.ok(v1::LogoutNode { machine_key: vec![1; 32].into(), node_key: vec![101; 32].into() });
     net.ok(registration_with(1, 2, proof_of("ann")));
     assert_eq!(expiry(&net), Some(at));
     net.tick_after(100_000);
@@ -105,37 +86,21 @@ fn the_repeat_of_a_login_keeps_the_tags_that_an_administrator_has_added() {
 #[test]
 fn a_client_secret_gets_no_tokens_beyond_its_maximum_lifetime_until_it_is_rotated() {
     let mut net = Tailnet::new();
-    let max_lifetimes = Some(v1::MaxLifetimes {
-        client_secret_ms: 5000,
-        ..Default::default()
-    });
-    let settings = Some(v1::Settings {
-        max_lifetimes,
-        ..crate::testing::settings()
-    });
+    let max_lifetimes = Some(v1::MaxLifetimes { client_secret_ms: 5000, ..Default::default() });
+    let settings = Some(v1::Settings { max_lifetimes, ..crate::testing::settings() });
     net.ok(v1::UpdateSettings { settings });
     net.ok(oauth::client(1));
     net.ok(oauth::token(1, 1));
     net.pass(5000);
-    assert!(
-        refusal(&net.apply(oauth::token(1, 2)))
-            .1
-            .contains("older than 5 seconds")
-    );
-    net.ok(v1::RotateClientSecret {
-        id: oauth::prefix(1),
-        secret_hash: vec![9; 32].into(),
-    });
+    assert!(refusal(&net.apply(oauth::token(1, 2))).1.contains("older than 5 seconds"));
+    net.ok(v1::RotateClientSecret { id: oauth::prefix(1), secret_hash: vec![9; 32].into() });
     net.ok(oauth::token(1, 2));
 }
 
 #[test]
 fn a_node_does_not_avoid_a_scheduled_expiry_by_logging_out_before_it() {
     let mut net = Tailnet::builder().user("ann").nodes(1).build();
-    net.ok(v1::LogoutNode {
-        machine_key: vec![1; 32].into(),
-        node_key: vec![101; 32].into(),
-    });
+    net.ok(v1::LogoutNode { machine_key: vec![1; 32].into(), node_key: vec![101; 32].into() });
     let at = net.now.saturating_add(Duration::from_secs(100));
     net.ok(op::set_expiry(1, Some(at.unix_ms())));
     net.ok(registration_with(1, 2, proof_of("ann")));

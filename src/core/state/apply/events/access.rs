@@ -15,12 +15,8 @@ pub(super) fn access_events(before: &State, after: &State, id: UserId) -> Vec<Ev
     };
     let [old, new] = [before, after].map(|it| it.user(id).map_or(&[][..], |user| &user.access));
     let state_in = |all: &[AccessRequest], id| all.iter().find(|it| it.id == id).map(|it| it.state);
-    let changed = new
-        .iter()
-        .filter(|it| state_in(old, it.id) != Some(it.state));
-    let deleted = old
-        .iter()
-        .filter(|it| is_open(it) && state_in(new, it.id).is_none());
+    let changed = new.iter().filter(|it| state_in(old, it.id) != Some(it.state));
+    let deleted = old.iter().filter(|it| is_open(it) && state_in(new, it.id).is_none());
     let changed = changed.map(|it| (it, kind(it.state())));
     let events = changed.chain(deleted.map(|it| (it, EventKind::AccessEnded)));
     let events = events.map(|(request, kind)| EventRow {

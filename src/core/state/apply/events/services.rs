@@ -24,15 +24,7 @@ pub(super) fn service_events(before: &State, after: &State) -> Vec<EventRow> {
     for name in differing(&old.rows, &new.rows, Arc::ptr_eq) {
         let (Some(old), Some(new)) = (old.get(&name), new.get(&name)) else {
             let exists = new.get(&name).is_some();
-            add(
-                if exists {
-                    ServiceCreated
-                } else {
-                    ServiceDeleted
-                },
-                &name,
-                None,
-            );
+            add(if exists { ServiceCreated } else { ServiceDeleted }, &name, None);
             continue;
         };
         if definition(old) != definition(new) {
@@ -58,8 +50,5 @@ pub(super) fn service_events(before: &State, after: &State) -> Vec<EventRow> {
 }
 
 fn definition(service: &Service) -> Service {
-    Service {
-        decisions: Default::default(),
-        ..service.clone()
-    }
+    Service { decisions: Default::default(), ..service.clone() }
 }

@@ -74,11 +74,7 @@ fn each_expiry_is_reported_once_a_day_before_and_once_at_its_time() {
         net.tick_after(ms);
         assert_eq!(net.take_events(id), expected);
     }
-    for (ms, expected) in [
-        (0, ""),
-        (9, "nodeKeyExpiringInOneDay"),
-        (0, "nodeKeyExpired"),
-    ] {
+    for (ms, expected) in [(0, ""), (9, "nodeKeyExpiringInOneDay"), (0, "nodeKeyExpired")] {
         net.expire_in(node, ms);
         assert_eq!(net.take_events(id), expected);
     }

@@ -16,11 +16,7 @@ fn tailnet() -> Tailnet {
 }
 
 fn tagged_key(name: &str) -> v1::CreatePreAuthKey {
-    v1::CreatePreAuthKey {
-        user_id: None,
-        tags: vec!["tag:prod".into()],
-        ..auth_key(name, 0)
-    }
+    v1::CreatePreAuthKey { user_id: None, tags: vec!["tag:prod".into()], ..auth_key(name, 0) }
 }
 
 fn join(device: u8, key: &str) -> v1::RegisterNode {
@@ -34,10 +30,7 @@ fn lineage(state: &State, entity: &str) -> Vec<String> {
 
 fn stolen(credential: &str, with_nodes: bool) -> RevokeStolen {
     let credential = credential.to_owned();
-    RevokeStolen {
-        credential,
-        with_nodes,
-    }
+    RevokeStolen { credential, with_nodes }
 }
 
 fn offboard(end: &[&str], hand_over: &[&str]) -> OffboardUser {
@@ -56,14 +49,8 @@ fn a_node_knows_its_origin_after_its_key_and_its_person_are_deleted() {
     net.ok(join(1, "prod"));
     net.ok(v1::DestroyUser { user_id: 1 });
     assert_eq!(net.state.pre_auth_keys().count(), 0);
-    assert_eq!(
-        lineage(&net.state, "node:1"),
-        ["node:1", "auth-key:1", "api-key:1", "user:1"]
-    );
-    assert_eq!(
-        net.state.creation(&Entity::User(UserId(1))).unwrap().name,
-        "user 1 (ann)"
-    );
+    assert_eq!(lineage(&net.state, "node:1"), ["node:1", "auth-key:1", "api-key:1", "user:1"]);
+    assert_eq!(net.state.creation(&Entity::User(UserId(1))).unwrap().name, "user 1 (ann)");
     net.ok(op::delete_node(1));
     assert_eq!(net.state.creations().count(), 0);
 }
@@ -78,30 +65,14 @@ fn a_join_and_a_new_host_name_are_recorded_apart_from_the_changes_of_administrat
     }
     net.ok(op::report_hostinfo(20, r#"{"Hostname":"db"}"#));
     assert_eq!(net.state.audit_log().after(0).count(), 22);
-    net.ok(v1::TrimAudit {
-        bytes_max: 600,
-        ..Default::default()
-    });
+    net.ok(v1::TrimAudit { bytes_max: 600, ..Default::default() });
     let line = |row: &v1::AuditRow| {
         let entry = row.entry.clone().unwrap();
-        (
-            AuditChain::of(row).name(),
-            entry.actor,
-            entry.action,
-            entry.target,
-        )
+        (AuditChain::of(row).name(), entry.actor, entry.action, entry.target)
     };
-    let lines = Vec::from_iter(
-        net.state
-            .audit_log()
-            .after(0)
-            .map(line)
-            .map(|it| format!("{it:?}")),
-    );
-    assert!(
-        lines.len() < 6 && lines[0].starts_with(r#"("changes", "caller""#),
-        "{lines:?}"
-    );
+    let lines =
+        Vec::from_iter(net.state.audit_log().after(0).map(line).map(|it| format!("{it:?}")));
+    assert!(lines.len() < 6 && lines[0].starts_with(r#"("changes", "caller""#), "{lines:?}");
     assert_eq!(
         lines[lines.len() - 3..lines.len() - 1],
         [
@@ -118,24 +89,14 @@ fn the_tagged_key_and_the_join_token_of_a_suspended_creator_stop_until_she_is_re
     net.ok(op::with_key(1, auth_key("for bob", 2)));
     let caller = v1::caller::Credential::UserId(1);
     net.ok(op::set_role(1, UserRole::Owner));
-    let token = v1::RecordJoinToken {
-        id: "a".into(),
-        lifetime_ms: 1000,
-    };
+    let token = v1::RecordJoinToken { id: "a".into(), lifetime_ms: 1000 };
     net.ok(op::with_caller(caller, token));
     for by in [SuspendedBy::Admin, SuspendedBy::Scim] {
-        let set = |suspended| SetUserSuspended {
-            user_id: 1,
-            by: by.into(),
-            suspended,
-        };
+        let set = |suspended| SetUserSuspended { user_id: 1, by: by.into(), suspended };
         net.ok(set(true));
         for key in ["prod", "for bob"] {
             let (_, text) = refusal(&net.apply(join(9, key)));
-            assert!(
-                text.contains("created this auth key is suspended"),
-                "{text}"
-            );
+            assert!(text.contains("created this auth key is suspended"), "{text}");
         }
         assert!(net.state.is_join_token_stopped("a"));
         net.ok(set(false));
@@ -159,15 +120,9 @@ fn a_lapsed_session_stops_only_untagged_keys_and_a_grace_period_takes_the_role()
         net.ok(op::with_key(1, auth_key("own", user.0)));
         let is_grace = matches!(answer, Answer::GraceMs(_));
         let read = net.state.refresh_token(user).cloned();
-        net.ok(v1::RefreshUser {
-            read,
-            answer: Some(answer),
-        });
+        net.ok(v1::RefreshUser { read, answer: Some(answer) });
         refusal(&net.apply(join(1, "own")));
-        assert_eq!(
-            crate::testing::is_refused(&net.apply(join(2, "prod"))),
-            stops_tagged
-        );
+        assert_eq!(crate::testing::is_refused(&net.apply(join(2, "prod"))), stops_tagged);
         assert_eq!(net.state.user(user).unwrap().owns_all_tags(), !is_grace);
     }
 }
@@ -217,15 +172,9 @@ fn offboarding_needs_a_decision_for_all_that_is_not_personal() {
         net.ok(join(device, key));
     }
     for (op, text) in [
-        (
-            offboard(&["node", "client"], &[]),
-            "leaves auth-key:1 behind",
-        ),
+        (offboard(&["node", "client"], &[]), "leaves auth-key:1 behind"),
         (offboard(&["nodes"], &["all"]), "is neither"),
-        (
-            offboard(&["all"], &["node:3"]),
-            "node:3 cannot be handed over",
-        ),
+        (offboard(&["all"], &["node:3"]), "node:3 cannot be handed over"),
     ] {
         let (_, message) = refusal(&net.apply(op));
         assert!(message.contains(text), "{message}");
@@ -234,11 +183,7 @@ fn offboarding_needs_a_decision_for_all_that_is_not_personal() {
     assert_eq!(Vec::from_iter(net.state.nodes().map(|it| it.id.0)), [2]);
     assert!(net.state.api_key(1).unwrap().is_expired(net.now));
     let active = |user| {
-        let all = net
-            .state
-            .leftovers(UserId(user))
-            .into_iter()
-            .map(|it| it.entity);
+        let all = net.state.leftovers(UserId(user)).into_iter().map(|it| it.entity);
         all.filter(|it| net.state.is_active(it, net.now)).count()
     };
     assert_eq!((active(1), active(2)), (0, 3));
@@ -252,22 +197,14 @@ fn a_secret_that_a_leaver_has_seen_is_listed_until_it_is_rotated_or_confirmed() 
     let exposed = |net: &Tailnet| net.state.exposed_secrets(net.now).count();
     net.ok(op::with_key(1, oauth::client(1)));
     net.ok(op::with_key(1, oauth::client(2)));
-    net.ok(op::with_key(
-        1,
-        oauth::identity(3, oauth::trust("repo:acme/app")),
-    ));
-    let confirm = ConfirmSecret {
-        credential: format!("client:{}", oauth::prefix(1)),
-    };
+    net.ok(op::with_key(1, oauth::identity(3, oauth::trust("repo:acme/app"))));
+    let confirm = ConfirmSecret { credential: format!("client:{}", oauth::prefix(1)) };
     refusal(&net.apply(confirm.clone()));
     net.ok(op::suspend(1, true));
     net.ok(oauth::token(2, 1));
     assert_eq!(exposed(&net), 2);
     net.ok(confirm);
-    net.ok(v1::RotateClientSecret {
-        id: oauth::prefix(2),
-        secret_hash: vec![9; 32].into(),
-    });
+    net.ok(v1::RotateClientSecret { id: oauth::prefix(2), secret_hash: vec![9; 32].into() });
     assert_eq!((exposed(&net), net.state.oauth_tokens().count()), (0, 0));
 }
 
@@ -275,19 +212,13 @@ fn a_secret_that_a_leaver_has_seen_is_listed_until_it_is_rotated_or_confirmed() 
 fn the_rows_of_an_older_backup_get_the_creators_that_they_name() {
     let mut net = tailnet();
     let creator = format!("API key {:012x} of user 1 (ann)", 1);
-    net.ok(v1::CreatePreAuthKey {
-        creator,
-        ..tagged_key("prod")
-    });
+    net.ok(v1::CreatePreAuthKey { creator, ..tagged_key("prod") });
     net.ok(join(1, "prod"));
     let is_older = |row: &hydrascale_machine::Row| crate::table_name(&row.key) != Some("creators");
     let older = State::load(net.state.rows().filter(is_older)).unwrap();
     net.write(&older.adopt_older_rows());
     let restored = State::load(net.rows()).unwrap();
-    assert_eq!(
-        lineage(&restored, "node:1"),
-        ["node:1", "auth-key:1", "api-key:1", "user:1"]
-    );
+    assert_eq!(lineage(&restored, "node:1"), ["node:1", "auth-key:1", "api-key:1", "user:1"]);
     assert_eq!(restored.person_of(&Entity::AuthKey(1)), Some(UserId(1)));
 }
 
@@ -309,10 +240,7 @@ fn a_client_of_an_older_backup_gets_its_creator_from_the_audit_log() {
     net.write(&older.adopt_older_rows());
     let restored = State::load(net.rows()).unwrap();
     let [first, second] = [1, 2].map(|it| format!("client:{}", oauth::prefix(it)));
-    assert_eq!(
-        lineage(&restored, &first),
-        [first.as_str(), "api-key:1", "user:1"]
-    );
+    assert_eq!(lineage(&restored, &first), [first.as_str(), "api-key:1", "user:1"]);
     assert_eq!(lineage(&restored, &second), [second.as_str()]);
 }
 
@@ -371,15 +299,9 @@ fn a_node_that_is_logged_in_as_another_user_is_not_kept_with_the_tagged_ones() {
     net.ok(auth_key("own", 1));
     net.ok(join(1, "for bob"));
     net.ok(join(2, "own"));
-    net.ok(v1::MoveNode {
-        node_id: 2,
-        user_id: 2,
-    });
+    net.ok(v1::MoveNode { node_id: 2, user_id: 2 });
     let (_, text) = refusal(&net.apply(offboard(&["all"], &["node"])));
-    assert!(
-        text.contains("node:1") && text.contains("user-node"),
-        "{text}"
-    );
+    assert!(text.contains("node:1") && text.contains("user-node"), "{text}");
     net.ok(offboard(&["all", "user-node"], &["node"]));
     assert_eq!(Vec::from_iter(net.state.nodes().map(|it| it.id.0)), [2]);
 }
@@ -415,10 +337,8 @@ fn token_of(net: &mut Tailnet, client: usize) -> v1::caller::Credential {
 
 #[test]
 fn a_later_change_by_another_credential_does_not_hide_that_of_a_thief_or_a_leaver() {
-    let ends: [v1::command::Op; 2] = [
-        stolen("api-key:1", true).into(),
-        offboard(&["all"], &[]).into(),
-    ];
+    let ends: [v1::command::Op; 2] =
+        [stolen("api-key:1", true).into(), offboard(&["all"], &[]).into()];
     for end in ends {
         let mut net = tailnet();
         net.ok(op::api_key(2, None, &[]));
@@ -452,10 +372,7 @@ fn the_rotation_of_a_client_does_not_hide_what_a_thief_has_created_with_it() {
     net.ok(op::with_key(1, oauth::client(1)));
     let token = token_of(&mut net, 1);
     net.ok(op::with_caller(token, tagged_key("thief")));
-    net.ok(v1::RotateClientSecret {
-        id: oauth::prefix(1),
-        secret_hash: vec![9; 32].into(),
-    });
+    net.ok(v1::RotateClientSecret { id: oauth::prefix(1), secret_hash: vec![9; 32].into() });
     net.ok(stolen("api-key:1", false));
     refusal(&net.apply(join(1, "thief")));
 }
@@ -481,10 +398,7 @@ fn of_too_many_contributors_the_first_and_the_newest_stay() {
     let last = CONTRIBUTORS_MAX as u64 + 2;
     for key_id in 1..=last {
         net.ok(op::api_key(key_id, None, &[]));
-        net.ok(op::with_key(
-            key_id,
-            op::set_tags(1, &[&format!("tag:n{key_id}")]),
-        ));
+        net.ok(op::with_key(key_id, op::set_tags(1, &[&format!("tag:n{key_id}")])));
         net.ok(v1::DeleteApiKey { key_id });
     }
     let is_gone = |id: &u64| net.state.creation(&Entity::ApiKey(*id)).is_none();
@@ -499,10 +413,7 @@ fn a_node_that_the_leaver_has_moved_to_another_user_is_not_kept_with_her_approva
     net.ok(join(1, "own"));
     net.ok(join(2, "prod"));
     net.ok(op::with_key(1, op::set_tags(2, &["tag:prod", "tag:db"])));
-    let to_bob = v1::MoveNode {
-        node_id: 1,
-        user_id: 2,
-    };
+    let to_bob = v1::MoveNode { node_id: 1, user_id: 2 };
     net.ok(op::with_key(1, to_bob));
     let (_, text) = refusal(&net.apply(offboard(&["all"], &["node", "approval"])));
     assert!(text.contains("approval:1:identity"), "{text}");

@@ -30,15 +30,9 @@ fn an_approved_login_makes_a_node_and_tells_the_waiter() {
     let applied = net.ok(command);
     let id = NodeId(done_id(&applied));
     assert!(applied.change.pending_logins.contains(&auth_id));
-    assert_eq!(
-        net.state.pending_login(&auth_id).unwrap().approved_node,
-        Some(id)
-    );
+    assert_eq!(net.state.pending_login(&auth_id).unwrap().approved_node, Some(id));
     let made = node(&net, id);
-    assert_eq!(
-        (made.user_id, made.register_method),
-        (Some(user), RegisterMethod::Cli)
-    );
+    assert_eq!((made.user_id, made.register_method), (Some(user), RegisterMethod::Cli));
     assert_eq!(made.given_name, "host1");
 }
 
@@ -54,16 +48,8 @@ fn a_login_is_decided_once() {
     assert_eq!(refusal(&net.apply(reject)).0, RefusalCode::Precondition);
 
     let rejected = net.start_login(2, 2);
-    net.ok(RejectLogin {
-        auth_id: rejected.clone(),
-    });
-    assert!(
-        net.ok(RejectLogin {
-            auth_id: rejected.clone()
-        })
-        .writes
-        .is_empty()
-    );
+    net.ok(RejectLogin { auth_id: rejected.clone() });
+    assert!(net.ok(RejectLogin { auth_id: rejected.clone() }).writes.is_empty());
     let approve = net.approve(&rejected, user);
     assert_eq!(refusal(&net.apply(approve)).0, RefusalCode::LoginRejected);
 }
@@ -80,15 +66,9 @@ fn unknown_logins_and_users_are_refused() {
     let mut past = net.approve(&auth_id, user);
     past.expires_at_ms = Some(net.now.unix_ms());
     assert!(refusal(&net.apply(past)).1.contains("in the past"));
-    let bad = StartLogin {
-        auth_id: "short".into(),
-        ..login(1, 1, 1)
-    };
+    let bad = StartLogin { auth_id: "short".into(), ..login(1, 1, 1) };
     assert_eq!(refusal(&net.apply(bad)).0, RefusalCode::Invalid);
-    let twice = StartLogin {
-        auth_id,
-        ..login(1, 1, 1)
-    };
+    let twice = StartLogin { auth_id, ..login(1, 1, 1) };
     assert_eq!(refusal(&net.apply(twice)).0, RefusalCode::AlreadyExists);
 }
 
@@ -97,9 +77,7 @@ fn a_login_runs_out() {
     let mut net = Tailnet::new();
     let user = net.create_user("alice");
     let auth_id = net.start_login(1, 1);
-    let ends = net
-        .now
-        .saturating_add(std::time::Duration::from_millis(900_000));
+    let ends = net.now.saturating_add(std::time::Duration::from_millis(900_000));
     assert_eq!(net.state.next_deadline(), Some(ends));
     net.pass(900_000);
     let late = net.approve(&auth_id, user);
@@ -117,17 +95,11 @@ fn the_same_user_renews_the_node_in_place() {
     let id = approve(&mut net, &first, user);
     let before = node(&net, id);
     let second = net.start_login(1, 2);
-    assert!(
-        net.state.node_by_node_key(&before.node_key).is_some(),
-        "valid until approved"
-    );
+    assert!(net.state.node_by_node_key(&before.node_key).is_some(), "valid until approved");
     assert_eq!(approve(&mut net, &second, user), id);
     let after = node(&net, id);
     assert_eq!(after.node_key, NodeKey::from_bytes([2; 32]));
-    assert_eq!(
-        (after.ipv4, after.created_at),
-        (before.ipv4, before.created_at)
-    );
+    assert_eq!((after.ipv4, after.created_at), (before.ipv4, before.created_at));
 }
 
 #[test]
@@ -152,28 +124,15 @@ fn a_login_without_tags_takes_a_tagged_node_over() {
     let id = approve(&mut net, &first, user);
     net.ok(op::set_tags(id.0, &["tag:a", "tag:b"]));
     let json = br#"{"RequestTags":["tag:b"]}"#.to_vec();
-    net.ok(StartLogin {
-        hostinfo_json: json.into(),
-        ..login(1000, 1, 2)
-    });
+    net.ok(StartLogin { hostinfo_json: json.into(), ..login(1000, 1, 2) });
     let mut approval = net.approve(&login(1000, 1, 2).auth_id, user);
-    assert!(
-        refusal(&net.apply(approval.clone()))
-            .1
-            .contains("tagOwners")
-    );
+    assert!(refusal(&net.apply(approval.clone())).1.contains("tagOwners"));
     approval.tag_grant.get_or_insert_default().tags = vec!["tag:b".into()];
     assert_eq!(done_id(&net.ok(approval)), id.0);
-    assert_eq!(
-        (node(&net, id).tags, node(&net, id).user_id),
-        (vec!["tag:b".into()], None)
-    );
+    assert_eq!((node(&net, id).tags, node(&net, id).user_id), (vec!["tag:b".into()], None));
     let plain = net.start_login(1, 3);
     assert_eq!(approve(&mut net, &plain, user), id);
-    assert_eq!(
-        (node(&net, id).tags, node(&net, id).user_id),
-        (vec![], Some(user))
-    );
+    assert_eq!((node(&net, id).tags, node(&net, id).user_id), (vec![], Some(user)));
 }
 
 #[test]
@@ -181,10 +140,7 @@ fn tags_without_a_grant_are_refused_at_approval() {
     let mut net = Tailnet::new();
     let user = net.create_user("alice");
     let json = br#"{"RequestTags":["tag:b"]}"#.to_vec();
-    net.ok(StartLogin {
-        hostinfo_json: json.into(),
-        ..login(1000, 1, 2)
-    });
+    net.ok(StartLogin { hostinfo_json: json.into(), ..login(1000, 1, 2) });
     let command = net.approve(&login(1000, 1, 2).auth_id, user);
     let (_, message) = refusal(&net.apply(command));
     assert!(message.contains("requested tags [tag:b]"), "{message}");
@@ -206,10 +162,7 @@ fn a_node_key_that_was_taken_meanwhile_is_refused_at_approval() {
     let user = net.create_user("alice");
     let auth_id = net.start_login(1, 5);
     let key = net.auth_key(user);
-    net.ok(RegisterNode {
-        machine_key: vec![2; 32].into(),
-        ..registration(2, 5, &key)
-    });
+    net.ok(RegisterNode { machine_key: vec![2; 32].into(), ..registration(2, 5, &key) });
     let command = net.approve(&auth_id, user);
     assert_eq!(refusal(&net.apply(command)).0, RefusalCode::MachineMismatch);
 }
@@ -220,10 +173,7 @@ fn the_approval_sets_the_expiry() {
     let user = net.create_user("alice");
     let auth_id = net.start_login(1, 1);
     let at = net.now.unix_ms() + 5_000;
-    let command = ApproveLogin {
-        expires_at_ms: Some(at),
-        ..net.approve(&auth_id, user)
-    };
+    let command = ApproveLogin { expires_at_ms: Some(at), ..net.approve(&auth_id, user) };
     let id = NodeId(done_id(&net.ok(command)));
     assert_eq!(node(&net, id).expires_at, Some(Timestamp::from_unix_ms(at)));
 }
@@ -239,12 +189,7 @@ fn the_oldest_login_makes_room() {
     let applied = net.ok(login(99, 1, 1));
     assert_eq!(net.state.pending_logins().count(), MAX_LOGINS_PER_MACHINE);
     assert!(net.state.pending_login(&login(0, 1, 1).auth_id).is_none());
-    assert!(
-        applied
-            .change
-            .pending_logins
-            .contains(&login(0, 1, 1).auth_id)
-    );
+    assert!(applied.change.pending_logins.contains(&login(0, 1, 1).auth_id));
 }
 
 #[test]
@@ -253,17 +198,12 @@ fn the_whole_tailnet_keeps_a_bounded_number_of_logins() {
     let logins = (0..=MAX_PENDING_LOGINS as u64).map(|number| {
         let mut key = [7; 32];
         key[..8].copy_from_slice(&number.to_be_bytes());
-        StartLogin {
-            machine_key: key.to_vec().into(),
-            ..login(number, 1, 1)
-        }
+        StartLogin { machine_key: key.to_vec().into(), ..login(number, 1, 1) }
     });
     let commands = logins.map(|login| hydrascale_proto::state::v1::Command {
         op: Some(hydrascale_proto::state::v1::command::Op::StartLogin(login)),
     });
-    net.ok(hydrascale_proto::state::v1::Batch {
-        commands: commands.collect(),
-    });
+    net.ok(hydrascale_proto::state::v1::Batch { commands: commands.collect() });
     assert_eq!(net.state.pending_logins().count(), MAX_PENDING_LOGINS);
     assert!(net.state.pending_login(&login(0, 1, 1).auth_id).is_none());
 }
@@ -278,19 +218,12 @@ fn logout_expires_now_and_once() {
         machine_key: vec![device; 32].into(),
         node_key: vec![node_key; 32].into(),
     };
-    assert_eq!(
-        refusal(&net.apply(logout(2, 1))).0,
-        RefusalCode::MachineMismatch
-    );
+    assert_eq!(refusal(&net.apply(logout(2, 1))).0, RefusalCode::MachineMismatch);
     assert_eq!(refusal(&net.apply(logout(1, 2))).0, RefusalCode::NotFound);
     let applied = net.ok(logout(1, 1));
     assert!(applied.change.nodes[&id].expiry);
     assert_eq!(node(&net, id).expires_at, Some(net.now));
-    assert_eq!(
-        net.state.next_deadline(),
-        None,
-        "nothing is left to announce"
-    );
+    assert_eq!(net.state.next_deadline(), None, "nothing is left to announce");
     net.pass(5);
     assert!(net.ok(logout(1, 1)).writes.is_empty());
 }

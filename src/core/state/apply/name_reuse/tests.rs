@@ -24,10 +24,7 @@ fn join(net: &mut Tailnet, op: RegisterNode) {
 }
 
 fn set_option(net: &mut Tailnet, reuses_names: bool) {
-    let settings = Some(Settings {
-        reuses_names,
-        ..settings()
-    });
+    let settings = Some(Settings { reuses_names, ..settings() });
     net.ok(UpdateSettings { settings });
 }
 
@@ -88,10 +85,7 @@ fn the_name_of_a_pod_that_logs_out_goes_only_to_a_pod_of_its_owner() {
     for (user, expected) in [("ann", Some(NEW)), ("bob", None)] {
         let mut net = tailnet();
         join(&mut net, pod(3, user));
-        net.ok(LogoutNode {
-            machine_key: key(2),
-            node_key: key(2),
-        });
+        net.ok(LogoutNode { machine_key: key(2), node_key: key(2) });
         assert_eq!(holder_after(&mut net, 0), expected);
     }
 }
@@ -115,10 +109,7 @@ fn the_aliases_of_a_replaced_pod_go_to_its_successor() {
 #[test]
 fn a_name_stays_with_another_owner_an_administrator_and_a_reservation() {
     let reserve = |net: &mut Tailnet| {
-        net.ok(ReserveNames {
-            labels: vec!["pod".to_owned()],
-            ..ReserveNames::default()
-        });
+        net.ok(ReserveNames { labels: vec!["pod".to_owned()], ..ReserveNames::default() });
     };
     let changes: [fn(&mut Tailnet); 6] = [
         |net| net.tag(OLD, &["tag:a"]),
@@ -143,14 +134,8 @@ fn a_name_stays_with_another_owner_an_administrator_and_a_reservation() {
 #[test]
 fn both_nodes_must_be_ephemeral() {
     for ephemeral in [true, false] {
-        let mut net = tailnet_with(RegisterNode {
-            ephemeral,
-            ..pod(2, "ann")
-        });
-        let new = RegisterNode {
-            ephemeral: !ephemeral,
-            ..pod(3, "ann")
-        };
+        let mut net = tailnet_with(RegisterNode { ephemeral, ..pod(2, "ann") });
+        let new = RegisterNode { ephemeral: !ephemeral, ..pod(3, "ann") };
         join(&mut net, new);
         net.disconnect(OLD);
         assert_eq!(holder_after(&mut net, 100), Some(OLD));

@@ -61,10 +61,7 @@ fn a_node_that_the_preview_did_not_show_or_that_has_returned_stays() {
     net.connect(NodeId(2), 1);
     net.disconnect(NodeId(2));
     net.pass(60_000);
-    let shown = PruneNodes {
-        node_ids: vec![2],
-        ..after_a_day()
-    };
+    let shown = PruneNodes { node_ids: vec![2], ..after_a_day() };
     assert_eq!(prune(&mut net, shown), [1, 2, 3]);
 }
 
@@ -87,11 +84,7 @@ fn an_outage_or_a_leap_of_the_clock_does_not_count_unless_the_caller_says_so() {
     net.ok(ObserveNodes {});
     run(&mut net, 11);
     assert_eq!(prune(&mut net, after_a_day()), [1, 2, 3]);
-    let trusting = PruneNodes {
-        node_ids: vec![1, 2],
-        trusts_last_seen: true,
-        ..after_a_day()
-    };
+    let trusting = PruneNodes { node_ids: vec![1, 2], trusts_last_seen: true, ..after_a_day() };
     assert_eq!(prune(&mut net, trusting), [1, 3]);
     run(&mut net, 1);
     assert_eq!(prune(&mut net, after_a_day()), [1]);
@@ -134,16 +127,11 @@ fn the_cluster_prunes_only_with_the_setting_and_keeps_a_revoked_approval() {
     let mut net = tailnet();
     net.ok(RevokeNodeApproval { node_id: 3 });
     run(&mut net, 24);
-    let automatic = || PruneNodes {
-        not_seen_ms: None,
-        ..after_a_day()
-    };
+    let automatic = || PruneNodes { not_seen_ms: None, ..after_a_day() };
     assert_eq!(prune(&mut net, automatic()), [1, 2, 3]);
     let mut settings = settings();
     settings.prune_after_ms = DAY_MS.unsigned_abs();
-    net.ok(UpdateSettings {
-        settings: Some(settings),
-    });
+    net.ok(UpdateSettings { settings: Some(settings) });
     assert_eq!(prune(&mut net, automatic()), [1, 3]);
     assert_eq!(prune(&mut net, after_a_day()), [1]);
 }
@@ -151,15 +139,9 @@ fn the_cluster_prunes_only_with_the_setting_and_keeps_a_revoked_approval() {
 #[test]
 fn a_short_time_and_a_large_batch_are_refused() {
     let mut net = tailnet();
-    let short = PruneNodes {
-        not_seen_ms: Some(90 * 60_000),
-        ..after_a_day()
-    };
+    let short = PruneNodes { not_seen_ms: Some(90 * 60_000), ..after_a_day() };
     assert!(refusal(&net.apply(short)).1.contains("at least 1d"));
-    let large = PruneNodes {
-        node_ids: (0..101).collect(),
-        ..after_a_day()
-    };
+    let large = PruneNodes { node_ids: (0..101).collect(), ..after_a_day() };
     assert!(refusal(&net.apply(large)).1.contains("at most 100"));
 }
 

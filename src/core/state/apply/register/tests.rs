@@ -103,48 +103,12 @@ fn malformed_registrations_are_refused_by_field() {
     let good = registration(1, 1, &key);
     let past = Some(net.now.unix_ms());
     let cases = [
-        (
-            RegisterNode {
-                machine_key: vec![0; 32].into(),
-                ..good.clone()
-            },
-            "machine key",
-        ),
-        (
-            RegisterNode {
-                machine_key: vec![1; 31].into(),
-                ..good.clone()
-            },
-            "machine key",
-        ),
-        (
-            RegisterNode {
-                node_key: vec![0; 32].into(),
-                ..good.clone()
-            },
-            "node key",
-        ),
-        (
-            RegisterNode {
-                capver: 70_000,
-                ..good.clone()
-            },
-            "capver 70000",
-        ),
-        (
-            RegisterNode {
-                hostinfo_json: b"{".to_vec().into(),
-                ..good.clone()
-            },
-            "Hostinfo",
-        ),
-        (
-            RegisterNode {
-                requested_expiry_ms: past,
-                ..good
-            },
-            "log the node out",
-        ),
+        (RegisterNode { machine_key: vec![0; 32].into(), ..good.clone() }, "machine key"),
+        (RegisterNode { machine_key: vec![1; 31].into(), ..good.clone() }, "machine key"),
+        (RegisterNode { node_key: vec![0; 32].into(), ..good.clone() }, "node key"),
+        (RegisterNode { capver: 70_000, ..good.clone() }, "capver 70000"),
+        (RegisterNode { hostinfo_json: b"{".to_vec().into(), ..good.clone() }, "Hostinfo"),
+        (RegisterNode { requested_expiry_ms: past, ..good }, "log the node out"),
     ];
     for (command, text) in cases {
         let (code, message) = refused(&mut net, command);
@@ -158,16 +122,12 @@ fn expiry_is_the_default_or_sooner_and_never_moves_back_on_a_restart() {
     let mut net = Tailnet::new();
     let mut with_expiry = settings();
     with_expiry.node_expiry_ms = 10_000;
-    net.ok(UpdateSettings {
-        settings: Some(with_expiry),
-    });
+    net.ok(UpdateSettings { settings: Some(with_expiry) });
     let user = net.create_user("alice");
     let key = net.auth_key(user);
     let start = net.now.unix_ms();
-    let asking = |ms| RegisterNode {
-        requested_expiry_ms: Some(start + ms),
-        ..registration(1, 1, &key)
-    };
+    let asking =
+        |ms| RegisterNode { requested_expiry_ms: Some(start + ms), ..registration(1, 1, &key) };
     let at = |net: &Tailnet| net.state.node(NodeId(1)).unwrap().expires_at;
     let after = |ms| Some(Timestamp::from_unix_ms(start + ms));
     net.ok(asking(60_000));
@@ -177,19 +137,10 @@ fn expiry_is_the_default_or_sooner_and_never_moves_back_on_a_restart() {
     assert_eq!(at(&net), after(10_000));
     net.ok(asking(5_000));
     assert_eq!(at(&net), after(5_000));
-    let bare = RegisterNode {
-        auth_key: None,
-        ..asking(60_000)
-    };
+    let bare = RegisterNode { auth_key: None, ..asking(60_000) };
     let (code, message) = refused(&mut net, bare);
-    assert_eq!(
-        (code, message.as_str()),
-        (RefusalCode::Invalid, "extending key is not allowed")
-    );
-    let bare = RegisterNode {
-        auth_key: None,
-        ..asking(3_000)
-    };
+    assert_eq!((code, message.as_str()), (RefusalCode::Invalid, "extending key is not allowed"));
+    let bare = RegisterNode { auth_key: None, ..asking(3_000) };
     assert!(net.ok(bare).change.nodes[&NodeId(1)].expiry);
     assert_eq!(at(&net), after(3_000));
 }
@@ -200,16 +151,11 @@ fn a_registration_without_a_key_needs_a_known_node_key() {
     let user = net.create_user("alice");
     let key = net.auth_key(user);
     net.register(1, &key);
-    let bare = |device, node_key| RegisterNode {
-        auth_key: None,
-        ..registration(device, node_key, &key)
-    };
+    let bare =
+        |device, node_key| RegisterNode { auth_key: None, ..registration(device, node_key, &key) };
     assert!(net.ok(bare(1, 1)).writes.is_empty());
     assert_eq!(refused(&mut net, bare(1, 2)).0, RefusalCode::NotFound);
-    assert_eq!(
-        refused(&mut net, bare(2, 1)).0,
-        RefusalCode::MachineMismatch
-    );
+    assert_eq!(refused(&mut net, bare(2, 1)).0, RefusalCode::MachineMismatch);
 }
 
 #[test]
@@ -219,11 +165,7 @@ fn home_and_net_info_survive_a_registration_that_lacks_them() {
     let key = net.auth_key(user);
     let id = net.register(1, &key);
     let json = br#"{"Hostname":"host1","NetInfo":{"PreferredDERP":901}}"#.to_vec();
-    net.ok(UpdateNode {
-        node_id: id.0,
-        hostinfo_json: json.into(),
-        ..Default::default()
-    });
+    net.ok(UpdateNode { node_id: id.0, hostinfo_json: json.into(), ..Default::default() });
     net.ok(registration(1, 9, &key));
     let after = node(&net, id);
     assert_eq!(after.home_derp, Some(RegionId(901)));
@@ -236,10 +178,7 @@ fn ephemeral_comes_of_the_key_or_the_client() {
     let mut net = Tailnet::new();
     let user = net.create_user("alice");
     let key = net.auth_key(user);
-    let id = NodeId(done_id(&net.ok(RegisterNode {
-        ephemeral: true,
-        ..registration(1, 1, &key)
-    })));
+    let id = NodeId(done_id(&net.ok(RegisterNode { ephemeral: true, ..registration(1, 1, &key) })));
     assert!(node(&net, id).ephemeral);
     let ephemeral = net.create_key(CreatePreAuthKey {
         user_id: Some(user.0),
@@ -249,10 +188,7 @@ fn ephemeral_comes_of_the_key_or_the_client() {
     });
     let id = net.register(2, &ephemeral);
     assert!(node(&net, id).ephemeral);
-    net.ok(LogoutNode {
-        machine_key: vec![2; 32].into(),
-        node_key: vec![2; 32].into(),
-    });
+    net.ok(LogoutNode { machine_key: vec![2; 32].into(), node_key: vec![2; 32].into() });
     assert!(net.state.node(id).is_none());
 }
 
@@ -262,10 +198,7 @@ fn an_ephemeral_node_that_registers_again_gets_its_time_anew() {
     net.replica_up(1, 1);
     let user = net.create_user("alice");
     let key = net.auth_key(user);
-    let command = || RegisterNode {
-        ephemeral: true,
-        ..registration(1, 1, &key)
-    };
+    let command = || RegisterNode { ephemeral: true, ..registration(1, 1, &key) };
     let id = NodeId(done_id(&net.ok(command())));
     net.pass(119_000);
     net.ok(command());
@@ -281,9 +214,7 @@ fn a_full_prefix_refuses_and_names_the_remedy() {
     let mut net = Tailnet::new();
     let mut small = settings();
     small.ipv4_prefix = "10.0.0.0/30".into();
-    net.ok(UpdateSettings {
-        settings: Some(small),
-    });
+    net.ok(UpdateSettings { settings: Some(small) });
     let user = net.create_user("alice");
     let key = net.auth_key(user);
     let first = net.register(1, &key);
@@ -302,23 +233,14 @@ fn random_allocation_follows_the_entropy() {
     let mut net = Tailnet::new();
     let mut random = settings();
     random.random_allocation = true;
-    net.ok(UpdateSettings {
-        settings: Some(random),
-    });
+    net.ok(UpdateSettings { settings: Some(random) });
     let user = net.create_user("alice");
     let key = net.auth_key(user);
-    let same = |device| RegisterNode {
-        entropy: 7,
-        ..registration(device, device, &key)
-    };
+    let same = |device| RegisterNode { entropy: 7, ..registration(device, device, &key) };
     let first = arrive(&mut net, same(1));
     let second = arrive(&mut net, same(2));
     let number = |node: &Node| node.ipv4.unwrap().to_bits();
-    assert_eq!(
-        number(&second),
-        number(&first) + 1,
-        "the next free one after the same place"
-    );
+    assert_eq!(number(&second), number(&first) + 1, "the next free one after the same place");
     assert_ne!(first.ipv4.unwrap().to_string(), "100.64.0.1");
 }
 
@@ -333,11 +255,7 @@ fn a_chosen_label_survives_a_new_login_with_another_host_name() {
         ..registration(1, 1, &key)
     };
     net.ok(named("Fresh"));
-    assert_eq!(
-        node(&net, id).given_name,
-        "fresh",
-        "a derived label follows"
-    );
+    assert_eq!(node(&net, id).given_name, "fresh", "a derived label follows");
     net.ok(op::rename_node(id.0, "mine"));
     net.ok(named("Other"));
     assert_eq!(

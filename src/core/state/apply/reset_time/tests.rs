@@ -43,15 +43,11 @@ fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
     // By the wrong time these have expired already.
     expire_node(&mut net, nodes[1], 0);
     net.ok(ExpireApiKey { key_id: 2 });
-    net.ok(ExpirePreAuthKey {
-        key_id: pre_auth[1],
-        revoke: false,
-    });
+    net.ok(ExpirePreAuthKey { key_id: pre_auth[1], revoke: false });
 
     let listed = net.state.expiry_changes(net.now, real);
-    let listed = listed
-        .iter()
-        .filter(|it| it.kind != KeyKind::PreAuth || pre_auth.contains(&it.id));
+    let listed =
+        listed.iter().filter(|it| it.kind != KeyKind::PreAuth || pre_auth.contains(&it.id));
     let listed: Vec<_> = listed.map(|it| (it.kind, it.id, it.is_expired)).collect();
     let revived = [
         (KeyKind::Node, nodes[0].0, false),

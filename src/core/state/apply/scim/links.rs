@@ -190,10 +190,7 @@ impl Txn<'_> {
         if linked.is_some() && provider.enabled {
             groups.retain(|name| !directory.groups_by_policy_name.contains_key(name.clone()));
             let ids = directory.groups_by_user.get(login.user_id);
-            groups.extend(
-                ids.filter_map(|id| directory.group(*id))
-                    .flat_map(policy_names),
-            );
+            groups.extend(ids.filter_map(|id| directory.group(*id)).flat_map(policy_names));
         }
         if !provider.roles.is_empty() {
             let mut roles = provider.roles.iter();

@@ -17,20 +17,12 @@ fn put(name: &str, addresses: &[&str]) -> PutService {
 }
 
 fn decide(node: NodeId, approved: bool) -> DecideServiceHost {
-    DecideServiceHost {
-        name: "svc:web".into(),
-        node_id: node.0,
-        approved: Some(approved),
-    }
+    DecideServiceHost { name: "svc:web".into(), node_id: node.0, approved: Some(approved) }
 }
 
 fn tag(net: &mut Tailnet, node: NodeId, tag: &str) {
     let (node_id, tags) = (node.0, vec![tag.to_owned()]);
-    net.ok(SetNodeTags {
-        node_id,
-        tags,
-        keep: None,
-    });
+    net.ok(SetNodeTags { node_id, tags, keep: None });
 }
 
 fn web(net: &Tailnet) -> Service {
@@ -54,10 +46,7 @@ fn a_service_and_a_node_never_share_an_address_or_a_name() {
         (net.apply(put("svc:wpad", &[])), "is reserved"),
         (net.apply(put("svc:a", &["100.64.0.1"])), "by node 1"),
         (net.apply(put("svc:a", &["100.64.0.2"])), "svc:host2"),
-        (
-            net.apply(op::rename_node(node_id, &given_name)),
-            "svc:host2",
-        ),
+        (net.apply(op::rename_node(node_id, &given_name)), "svc:host2"),
         (net.apply(SetNodeIpv4 { node_id, address }), "svc:host2"),
     ] {
         let message = refusal(&applied).1;
@@ -95,10 +84,7 @@ fn an_update_keeps_the_addresses_and_the_decisions() {
     net.ok(put("svc:web", &["100.64.9.9"]));
     assert_eq!(web(&net).addresses[1], before.addresses[1]);
     assert_eq!(web(&net).decisions, before.decisions);
-    let again = PutService {
-        must_be_new: true,
-        ..put("svc:web", &[])
-    };
+    let again = PutService { must_be_new: true, ..put("svc:web", &[]) };
     assert_eq!(refusal(&net.apply(again)).0, RefusalCode::AlreadyExists);
 }
 
@@ -131,16 +117,11 @@ fn a_report_is_stored_without_invalid_entries_and_reloaded() {
     net.ok(ReportServices {
         node_id: node.0,
         hash: "1".into(),
-        services: ["svc:web", "nonsense", "svc:a", "svc:web"]
-            .map(entry)
-            .into(),
+        services: ["svc:web", "nonsense", "svc:a", "svc:web"].map(entry).into(),
     });
     let services = &net.state.services;
     assert_eq!(services.report(node).unwrap().services.len(), 2);
-    assert_eq!(
-        services.advertised(node, "svc:web").unwrap().ports,
-        ["tcp:80"]
-    );
+    assert_eq!(services.advertised(node, "svc:web").unwrap().ports, ["tcp:80"]);
     assert_eq!(State::load(net.rows()).unwrap(), net.state);
 }
 
@@ -163,13 +144,8 @@ fn an_online_node_keeps_its_region_when_its_home_relay_changes() {
 fn a_host_that_serves_nothing_is_ready_only_if_ports_are_not_validated() {
     let missing = |ports: &[&str]| {
         let ports = ports.iter().map(|it| (*it).to_owned()).collect();
-        let service = Service {
-            ports,
-            ..Service::default()
-        };
-        service
-            .missing_port(&AdvertisedService::default())
-            .map(str::to_owned)
+        let service = Service { ports, ..Service::default() };
+        service.missing_port(&AdvertisedService::default()).map(str::to_owned)
     };
     assert_eq!(missing(&[]).unwrap(), "any port");
     assert_eq!(missing(&["do-not-validate"]), None);
@@ -181,17 +157,8 @@ fn the_address_for_a_limited_caller_is_not_the_next_one_and_does_not_move_the_se
     net.ok(op::api_key(1, None, &["services", "tag:web"]));
     let mut service = put("svc:web", &[]);
     service.definition.as_mut().unwrap().tags = vec!["tag:web".into()];
-    net.ok(op::with_key(
-        1,
-        PutService {
-            entropy: 1_000_000,
-            ..service
-        },
-    ));
+    net.ok(op::with_key(1, PutService { entropy: 1_000_000, ..service }));
     assert_ne!(web(&net).addresses[0].to_string(), "100.64.0.1");
     let node = net.add_node(1);
-    assert_eq!(
-        net.state.node(node).unwrap().ipv4.unwrap().to_string(),
-        "100.64.0.1"
-    );
+    assert_eq!(net.state.node(node).unwrap().ipv4.unwrap().to_string(), "100.64.0.1");
 }

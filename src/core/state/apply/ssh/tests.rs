@@ -23,11 +23,7 @@ fn approved_at(net: &Tailnet, src: NodeId, dst: NodeId) -> Option<Timestamp> {
 }
 
 fn approved_as(net: &Tailnet, src: NodeId, dst: NodeId, local_user: &str) -> Option<Timestamp> {
-    net.state.ssh_approved_at(&SshLogin {
-        src,
-        dst,
-        local_user: local_user.to_owned(),
-    })
+    net.state.ssh_approved_at(&SshLogin { src, dst, local_user: local_user.to_owned() })
 }
 
 fn start(number: u64, src: NodeId, dst: NodeId, local_user: &str) -> StartSshCheck {
@@ -40,10 +36,7 @@ fn start(number: u64, src: NodeId, dst: NodeId, local_user: &str) -> StartSshChe
 }
 
 fn decide(auth_id: &str, approved: bool) -> DecideSshCheck {
-    DecideSshCheck {
-        auth_id: auth_id.to_owned(),
-        approved,
-    }
+    DecideSshCheck { auth_id: auth_id.to_owned(), approved }
 }
 
 #[test]
@@ -74,10 +67,8 @@ fn a_rejected_login_leaves_no_approval() {
 #[test]
 fn a_login_is_decided_once_and_the_same_decision_may_come_twice() {
     let (mut net, nodes) = tailnet(2);
-    for (approved, code) in [
-        (true, RefusalCode::Precondition),
-        (false, RefusalCode::LoginRejected),
-    ] {
+    for (approved, code) in [(true, RefusalCode::Precondition), (false, RefusalCode::LoginRejected)]
+    {
         let auth_id = net.start_ssh_check(nodes[0], nodes[1]);
         net.decide_ssh_check(&auth_id, approved);
         net.pass(1_000);
@@ -234,9 +225,8 @@ fn what_cannot_be_is_refused() {
 fn at_the_limit_a_new_login_is_refused_and_pending_ones_stay() {
     let (mut net, nodes) = tailnet(3);
     let other = net.start_ssh_check(nodes[1], nodes[2]);
-    let ids: Vec<String> = (0..CHECKS_PER_PAIR_MAX)
-        .map(|_| net.start_ssh_check(nodes[0], nodes[2]))
-        .collect();
+    let ids: Vec<String> =
+        (0..CHECKS_PER_PAIR_MAX).map(|_| net.start_ssh_check(nodes[0], nodes[2])).collect();
     let newcomer = start(1, nodes[0], nodes[2], "deploy");
     let refused = net.apply(newcomer.clone());
     assert_eq!(refusal(&refused).0, RefusalCode::Precondition);
@@ -280,14 +270,9 @@ fn decided_logins_make_room_for_those_that_wait() {
         .collect();
     let commands = decided.iter().flat_map(|op| {
         let decision = decide(&op.auth_id, false);
-        [
-            command(Op::StartSshCheck(op.clone())),
-            command(Op::DecideSshCheck(decision)),
-        ]
+        [command(Op::StartSshCheck(op.clone())), command(Op::DecideSshCheck(decision))]
     });
-    net.ok(Batch {
-        commands: commands.collect(),
-    });
+    net.ok(Batch { commands: commands.collect() });
     net.ok(start(5_000, nodes[0], nodes[1], "deploy"));
     assert!(net.state.ssh_check(&waiting).is_some());
     assert!(net.state.ssh_check(&decided[0].auth_id).is_none());

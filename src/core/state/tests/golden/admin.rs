@@ -10,11 +10,7 @@ pub(super) fn scenario() -> Tailnet {
     net.add_node(1);
     net.add_node(2);
     let user_id = net.create_user("ann").0;
-    let entry = v1::AuditEntry {
-        action: "apikey.create".into(),
-        count: 1,
-        ..Default::default()
-    };
+    let entry = v1::AuditEntry { action: "apikey.create".into(), count: 1, ..Default::default() };
     let op = Some(Op::CreateApiKey(v1::CreateApiKey {
         prefix: "0123456789ab".into(),
         secret_hash: vec![1; 32].into(),
@@ -28,10 +24,7 @@ pub(super) fn scenario() -> Tailnet {
         command: Some(Box::new(v1::Command { op })),
         entry: Some(entry.clone()),
     })));
-    let entries = vec![v1::AuditEntry {
-        refusal: Some("forbidden".into()),
-        ..entry
-    }];
+    let entries = vec![v1::AuditEntry { refusal: Some("forbidden".into()), ..entry }];
     net.ok(Op::RecordAudit(v1::RecordAudit { entries }));
     log_in(&mut net, "denied", None);
     log_in(&mut net, "approved", Some(user_id));
@@ -40,28 +33,15 @@ pub(super) fn scenario() -> Tailnet {
     net.ok(Op::RecordApiKeyUses(v1::RecordApiKeyUses { key_ids }));
     audited(&mut net, Op::DestroyUser(v1::DestroyUser { user_id }));
     assert_eq!(net.state.api_keys().count(), 0);
-    audited(
-        &mut net,
-        Op::SetDeviceApproval(v1::SetDeviceApproval { required: true }),
-    );
+    audited(&mut net, Op::SetDeviceApproval(v1::SetDeviceApproval { required: true }));
     audited(&mut net, op::delete_node(1));
-    audited(
-        &mut net,
-        Op::DeletePreAuthKey(v1::DeletePreAuthKey { key_id: 1 }),
-    );
-    net.ok(Op::TrimAudit(v1::TrimAudit {
-        before_ms: 0,
-        bytes_max: 500,
-        replica_id: 1,
-    }));
+    audited(&mut net, Op::DeletePreAuthKey(v1::DeletePreAuthKey { key_id: 1 }));
+    net.ok(Op::TrimAudit(v1::TrimAudit { before_ms: 0, bytes_max: 500, replica_id: 1 }));
     net
 }
 
 fn audited(net: &mut Tailnet, op: Op) {
-    let entry = v1::AuditEntry {
-        action: "object.change".into(),
-        ..Default::default()
-    };
+    let entry = v1::AuditEntry { action: "object.change".into(), ..Default::default() };
     net.ok(Op::Audited(Box::new(v1::Audited {
         caller: None,
         command: Some(Box::new(v1::Command { op: Some(op) })),
@@ -72,15 +52,9 @@ fn audited(net: &mut Tailnet, op: Op) {
 /// Runs a login, in which each step works once and only in its turn.
 fn log_in(net: &mut Tailnet, id: &str, user_id: Option<u64>) {
     let refused = |net: &mut Tailnet, op: &Op| {
-        assert_eq!(
-            refusal(&net.apply(op.clone())).0,
-            RefusalCode::LoginNotFound
-        );
+        assert_eq!(refusal(&net.apply(op.clone())).0, RefusalCode::LoginNotFound);
     };
-    let decide = Op::DecideCliLogin(v1::DecideCliLogin {
-        id: id.into(),
-        user_id,
-    });
+    let decide = Op::DecideCliLogin(v1::DecideCliLogin { id: id.into(), user_id });
     let redeem = Op::RedeemCliLogin(v1::RedeemCliLogin {
         id: id.into(),
         prefix: "ba9876543210".into(),

@@ -11,13 +11,8 @@ pub(super) fn scenario() -> Tailnet {
     net.add_node(1);
     for (replica, json) in (1..).zip([r#"{"900":{},"901":{}}"#, "[", r#"{"1":{},"2":null}"#]) {
         net.replica_up(replica, 1);
-        let source = v1::DerpSource {
-            name: "derp.yaml".into(),
-            regions_json: json.into(),
-        };
-        net.apply(v1::SetDerpSources {
-            sources: vec![source],
-        });
+        let source = v1::DerpSource { name: "derp.yaml".into(), regions_json: json.into() };
+        net.apply(v1::SetDerpSources { sources: vec![source] });
     }
     for _ in 0..2 {
         net.ok(v1::SetDerpSources::default());

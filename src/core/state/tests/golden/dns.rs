@@ -11,17 +11,10 @@ pub(super) fn scenario() -> Tailnet {
     let node = net.add_node(1);
     let name = "wiki.tn.example.org";
     for value in ["100.64.0.9", "100.64.0.8", "100.64.0.9"] {
-        net.ok(v1::AddDnsRecord {
-            name: name.into(),
-            kind: "A".into(),
-            value: value.into(),
-        });
+        net.ok(v1::AddDnsRecord { name: name.into(), kind: "A".into(), value: value.into() });
     }
     for value in [Some("100.64.0.9".to_owned()), None, None] {
-        net.apply(v1::DeleteDnsRecords {
-            name: name.into(),
-            value,
-        });
+        net.apply(v1::DeleteDnsRecords { name: name.into(), value });
     }
     for value in (0..9).chain([0]) {
         net.pass(1);
@@ -32,10 +25,7 @@ pub(super) fn scenario() -> Tailnet {
         });
     }
     while let Some(challenge) = net.state.dns_challenges_of(node).first().cloned() {
-        net.ok(v1::DeleteDnsChallenge {
-            node_id: node.0,
-            challenge: Some(challenge),
-        });
+        net.ok(v1::DeleteDnsChallenge { node_id: node.0, challenge: Some(challenge) });
     }
     aliases_and_profiles(&mut net, node);
     net

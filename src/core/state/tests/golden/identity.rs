@@ -17,12 +17,7 @@ pub(super) fn scenario() -> Tailnet {
         (Assigned, "custom:disk", ""),
     ] {
         let (kind, name, json) = (kind.into(), name.into(), json.into());
-        let updates = vec![v1::Attribute {
-            kind,
-            name,
-            json,
-            expires_at_ms: None,
-        }];
+        let updates = vec![v1::Attribute { kind, name, json, expires_at_ms: None }];
         net.apply(v1::SetNodeAttributes { node_id, updates });
     }
     let auth_id = format!("hskey-authreq-{:024x}", 1);

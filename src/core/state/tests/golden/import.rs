@@ -11,22 +11,10 @@ use crate::{ApiKey, PreAuthKey, User, node_origin, rows};
 
 pub(super) fn scenario() -> Tailnet {
     let mut net = Tailnet::new();
-    let user = User {
-        id: UserId(7),
-        name: "1st".into(),
-        ..User::default()
-    };
-    let auth_key = PreAuthKey {
-        id: 4,
-        prefix: "a".into(),
-        user_id: Some(user.id),
-        ..Default::default()
-    };
-    let api_key = ApiKey {
-        id: 2,
-        prefix: "b".into(),
-        ..Default::default()
-    };
+    let user = User { id: UserId(7), name: "1st".into(), ..User::default() };
+    let auth_key =
+        PreAuthKey { id: 4, prefix: "a".into(), user_id: Some(user.id), ..Default::default() };
+    let api_key = ApiKey { id: 2, prefix: "b".into(), ..Default::default() };
     for change in [
         Change::Policy(r#"{"acls": []}"#.into()),
         Change::from(&user),

@@ -13,21 +13,12 @@ pub(super) fn scenario() -> Tailnet {
         value: value.into(),
     };
     for (value, replaces) in [("100.64.0.9", 0), ("100.64.0.10", 0), ("100.64.0.10", 1)] {
-        net.apply(v1::SetExtraRecords {
-            records: vec![record(value)],
-            replaces,
-        });
+        net.apply(v1::SetExtraRecords { records: vec![record(value)], replaces });
     }
     labels(&mut net);
-    net.ok(v1::MoveNode {
-        node_id: 2,
-        user_id: 1,
-    });
+    net.ok(v1::MoveNode { node_id: 2, user_id: 1 });
     for text in ["no answer", ""] {
-        net.ok(v1::SetAlarm {
-            subject: "DNS provider".into(),
-            text: text.into(),
-        });
+        net.ok(v1::SetAlarm { subject: "DNS provider".into(), text: text.into() });
     }
     net
 }
@@ -35,10 +26,7 @@ pub(super) fn scenario() -> Tailnet {
 /// Registers devices whose host names give no label, and renames one.
 fn labels(net: &mut Tailnet) {
     let labels = vec!["wiki".into()];
-    net.ok(v1::ReserveNames {
-        labels,
-        ..Default::default()
-    });
+    net.ok(v1::ReserveNames { labels, ..Default::default() });
     let user = net.create_user("ann");
     let key = net.auth_key(user);
     for (device, hostinfo) in [

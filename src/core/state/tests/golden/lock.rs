@@ -19,10 +19,8 @@ pub(super) fn scenario() -> Tailnet {
     register(&mut net);
     fork(&mut net, &first);
     net.ok(op::delete_node(2));
-    let disable = |value: [u8; 32]| v1::DisableLock {
-        secret: "secret".into(),
-        value: value.to_vec().into(),
-    };
+    let disable =
+        |value: [u8; 32]| v1::DisableLock { secret: "secret".into(), value: value.to_vec().into() };
     let text = "the disablement secret is not one of this lock";
     refused(&mut net, disable([8; 32]), text);
     net.ok(disable(VALUE));
@@ -46,9 +44,7 @@ fn a_webhook_learns_when_a_node_lacks_gets_and_loses_its_signature() {
 }
 
 fn enable(net: &mut Tailnet, first: &Update) {
-    let enable = v1::EnableLock {
-        genesis_hash: first.hash().0.to_vec().into(),
-    };
+    let enable = v1::EnableLock { genesis_hash: first.hash().0.to_vec().into() };
     let text = "Tailnet Lock is not enabled: run `tailscale lock init`";
     refused(net, sign(1, 1), text);
     net.ok(begin(&genesis(&[1], VALUE)));
@@ -75,10 +71,7 @@ fn register(net: &mut Tailnet) {
             signature: signature.bytes().clone(),
         })
     };
-    net.ok(v1::RegisterNode {
-        lock: values(3),
-        ..registration(2, 2, &auth_key)
-    });
+    net.ok(v1::RegisterNode { lock: values(3), ..registration(2, 2, &auth_key) });
     for (signer, writes) in [(2, 1), (1, 0)] {
         let lock = values(signer);
         let applied = net.ok(v1::SetNodeLock { node_id: 2, lock });
@@ -103,17 +96,12 @@ fn fork(net: &mut Tailnet, first: &Update) {
 }
 
 pub(super) fn begin(genesis: &Update) -> v1::BeginLock {
-    v1::BeginLock {
-        node_id: 1,
-        genesis: genesis.bytes().clone(),
-    }
+    v1::BeginLock { node_id: 1, genesis: genesis.bytes().clone() }
 }
 
 pub(super) fn sign(signer: u8, node_key: u8) -> v1::SignNodes {
     let signature = direct(signer, NodeKey::from_bytes([node_key; 32]), 9);
-    v1::SignNodes {
-        signatures: vec![signature.bytes().clone()],
-    }
+    v1::SignNodes { signatures: vec![signature.bytes().clone()] }
 }
 
 fn refused(net: &mut Tailnet, op: impl Into<Op>, text: &str) {

@@ -25,10 +25,7 @@ pub(super) fn scenario() -> Tailnet {
         lifetime_ms: Some(1000),
         ..Default::default()
     });
-    net.ok(v1::ExpirePreAuthKey {
-        key_id: key.id,
-        revoke: true,
-    });
+    net.ok(v1::ExpirePreAuthKey { key_id: key.id, revoke: true });
     use_imported_client(&mut net);
     net
 }
@@ -40,14 +37,8 @@ fn use_imported_client(net: &mut Tailnet) {
         imported_hash: "slow".into(),
         ..Default::default()
     }));
-    let steps = vec![v1::ImportStep {
-        change,
-        ..Default::default()
-    }];
+    let steps = vec![v1::ImportStep { change, ..Default::default() }];
     net.ok(v1::command::Op::ImportRows(v1::ImportRows { steps }));
-    assert_eq!(
-        refusal(&net.apply(secret_hash(3, "other"))).0,
-        RefusalCode::NotFound
-    );
+    assert_eq!(refusal(&net.apply(secret_hash(3, "other"))).0, RefusalCode::NotFound);
     net.ok(secret_hash(3, "slow"));
 }

@@ -13,10 +13,7 @@ pub(super) fn scenario() -> Tailnet {
         ..Default::default()
     });
     net.ok(op::set_policy("{}"));
-    net.ok(v1::SetPolicyReferences {
-        policy_version: 1,
-        references,
-    });
+    net.ok(v1::SetPolicyReferences { policy_version: 1, references });
     net.ok(op::set_role(1, UserRole::Admin));
     net.ok(op::api_key(1, Some(1), &[]));
     net.ok(op::with_key(
@@ -43,31 +40,18 @@ pub(super) fn scenario() -> Tailnet {
     net.ok(op::with_key(1, oauth::client(1)));
     net.ok(op::with_key(
         1,
-        v1::RotateClientSecret {
-            id: oauth::prefix(1),
-            secret_hash: vec![9; 32].into(),
-        },
+        v1::RotateClientSecret { id: oauth::prefix(1), secret_hash: vec![9; 32].into() },
     ));
-    net.ok(v1::RecordJoinToken {
-        id: "a".into(),
-        lifetime_ms: 1000,
-    });
-    net.ok(v1::RevokeStolen {
-        credential: "api-key:2".into(),
-        with_nodes: true,
-    });
+    net.ok(v1::RecordJoinToken { id: "a".into(), lifetime_ms: 1000 });
+    net.ok(v1::RevokeStolen { credential: "api-key:2".into(), with_nodes: true });
     net.ok(v1::OffboardUser {
         user_id: 1,
         end: op::owned(&["all"]),
         hand_over: op::owned(&["client"]),
         successor_id: Some(2),
     });
-    net.ok(v1::ConfirmSecret {
-        credential: format!("client:{}", oauth::prefix(1)),
-    });
+    net.ok(v1::ConfirmSecret { credential: format!("client:{}", oauth::prefix(1)) });
     net.ok(v1::DestroyUser { user_id: 1 });
-    net.ok(v1::ReleaseName {
-        name: "user:ann".into(),
-    });
+    net.ok(v1::ReleaseName { name: "user:ann".into() });
     net
 }

@@ -17,11 +17,7 @@ pub(super) fn scenario() -> Tailnet {
     assert_eq!(primary(&net), Some(1), "no router is better");
     probed(&mut net, &[], &[3]);
     probed(&mut net, &[], &[1, 2]);
-    assert_eq!(
-        primary(&net),
-        Some(3),
-        "a recovered router takes nothing back"
-    );
+    assert_eq!(primary(&net), Some(3), "a recovered router takes nothing back");
     net.ok(op::set_expiry(3, Some(net.now.unix_ms() + 1000)));
     net.tick_after(1000);
     assert_eq!(primary(&net), Some(1), "an expired router is replaced");
@@ -52,18 +48,11 @@ fn three_routers() -> Tailnet {
 
 fn approve(net: &mut Tailnet, node_id: u64, routes: &[&str]) {
     let routes = routes.iter().map(ToString::to_string).collect();
-    net.ok(v1::SetApprovedRoutes {
-        node_id,
-        routes,
-        keep: None,
-    });
+    net.ok(v1::SetApprovedRoutes { node_id, routes, keep: None });
 }
 
 fn probed(net: &mut Tailnet, failing: &[u64], healthy: &[u64]) {
-    net.ok(v1::SetRouterHealth {
-        failing: failing.to_vec(),
-        healthy: healthy.to_vec(),
-    });
+    net.ok(v1::SetRouterHealth { failing: failing.to_vec(), healthy: healthy.to_vec() });
 }
 
 fn disconnect(net: &mut Tailnet, id: u64) {
@@ -74,9 +63,7 @@ fn disconnect(net: &mut Tailnet, id: u64) {
 }
 
 fn primary(net: &Tailnet) -> Option<u64> {
-    net.state
-        .primary_router(SUBNET.parse().unwrap())
-        .map(|id| id.0)
+    net.state.primary_router(SUBNET.parse().unwrap()).map(|id| id.0)
 }
 
 #[test]

@@ -10,11 +10,7 @@ pub(super) fn scenario() -> Tailnet {
     let (node_id, name) = (net.add_node(1).0, || "svc:web".to_owned());
     let ports = || vec!["tcp:80".to_owned()];
     let tags = vec!["tag:web".to_owned()];
-    net.ok(v1::SetNodeTags {
-        node_id,
-        tags,
-        keep: None,
-    });
+    net.ok(v1::SetNodeTags { node_id, tags, keep: None });
     net.ok(v1::PutService {
         definition: Some(v1::ServiceDefinition {
             name: name(),
@@ -23,21 +19,9 @@ pub(super) fn scenario() -> Tailnet {
         }),
         ..Default::default()
     });
-    let advertised = v1::AdvertisedService {
-        name: name(),
-        ports: ports(),
-        active: true,
-    };
-    net.ok(v1::ReportServices {
-        node_id,
-        hash: "a".to_owned(),
-        services: vec![advertised],
-    });
-    net.ok(v1::DecideServiceHost {
-        name: name(),
-        node_id,
-        approved: Some(true),
-    });
+    let advertised = v1::AdvertisedService { name: name(), ports: ports(), active: true };
+    net.ok(v1::ReportServices { node_id, hash: "a".to_owned(), services: vec![advertised] });
+    net.ok(v1::DecideServiceHost { name: name(), node_id, approved: Some(true) });
     net.add_node(2);
     net.ok(op::delete_node(node_id));
     net.ok(v1::DeleteService { name: name() });

@@ -8,10 +8,7 @@ use hydrascale_types::UserId;
 use crate::testing::{Tailnet, done_id, refusal};
 
 fn profile() -> v1::SyncUser {
-    v1::SyncUser {
-        provider_id: "https://id.example/ann".into(),
-        ..Default::default()
-    }
+    v1::SyncUser { provider_id: "https://id.example/ann".into(), ..Default::default() }
 }
 
 fn start(id: &'static str) -> v1::StartSignIn {
@@ -24,18 +21,11 @@ fn start(id: &'static str) -> v1::StartSignIn {
 }
 
 fn finish(id: &str, decision: Option<Decision>) -> v1::FinishSignIn {
-    v1::FinishSignIn {
-        id: id.into(),
-        user: Some(profile()),
-        decision,
-    }
+    v1::FinishSignIn { id: id.into(), user: Some(profile()), decision }
 }
 
 fn refresh(net: &Tailnet, user: UserId, answer: Answer) -> v1::RefreshUser {
-    v1::RefreshUser {
-        read: net.state.refresh_token(user).cloned(),
-        answer: Some(answer),
-    }
+    v1::RefreshUser { read: net.state.refresh_token(user).cloned(), answer: Some(answer) }
 }
 
 /// Confirms sign-ins once each, and applies only those refreshes that no login has overtaken.
@@ -68,11 +58,7 @@ pub(super) fn scenario() -> Tailnet {
 
     net.ok(start("c"));
     net.ok(refresh(&net, user, Answer::RotatedToken("next".into())));
-    net.ok(refresh(
-        &net,
-        user,
-        Answer::Denial(RefreshDenial::Token.into()),
-    ));
+    net.ok(refresh(&net, user, Answer::Denial(RefreshDenial::Token.into())));
     refusal(&net.apply(finish("c", None)));
     net.tick_after(15 * 60_000);
     assert!(net.state.sign_ins.is_empty());

@@ -30,11 +30,7 @@ pub(super) fn scenario() -> Tailnet {
     net.ok(v1::ApproveNode { node_id: 1 });
     let login = net.start_login(3, 3);
     for (by, suspended) in [(3, true), (1, true), (3, false), (1, false)] {
-        net.ok(v1::SetUserSuspended {
-            user_id: 1,
-            by,
-            suspended,
-        });
+        net.ok(v1::SetUserSuspended { user_id: 1, by, suspended });
         net.apply(net.approve(&login, UserId(1)));
     }
     net.ok(v1::CreateUser {
@@ -42,9 +38,6 @@ pub(super) fn scenario() -> Tailnet {
         provider_id: "https://idp/a/b".into(),
         ..Default::default()
     });
-    net.ok(v1::SyncUser {
-        provider_id: "https://idp/a%2Fb".into(),
-        ..Default::default()
-    });
+    net.ok(v1::SyncUser { provider_id: "https://idp/a%2Fb".into(), ..Default::default() });
     net
 }

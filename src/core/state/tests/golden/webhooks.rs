@@ -23,11 +23,7 @@ pub(super) fn scenario() -> Tailnet {
     net.ok(op::delete_node(node.0));
     net.ok(v1::SetPolicy::default());
     net.ok(v1::TestWebhook { id });
-    net.ok(v1::DequeueEvents {
-        webhook_id: id,
-        last_number: 2,
-        dropped: true,
-    });
+    net.ok(v1::DequeueEvents { webhook_id: id, last_number: 2, dropped: true });
     net.ok(v1::DeleteWebhook { id });
     net.add_node(2);
     net

@@ -75,10 +75,8 @@ fn any_step() -> impl Strategy<Value = Step> {
         2 => any::<bool>().prop_map(Change::Approval),
         1 => Just(Change::Delete),
     ];
-    let limit = proptest::option::of(subsequence(
-        &["user:1", "user:2", "tag:ci", "tag:web"][..],
-        1..=3,
-    ));
+    let limit =
+        proptest::option::of(subsequence(&["user:1", "user:2", "tag:ci", "tag:web"][..], 1..=3));
     prop_oneof![
         6 => login.prop_map(Step::Login),
         1 => (1..4u64).prop_map(Step::Logout),
@@ -100,20 +98,17 @@ fn owners(node: &Node) -> BTreeSet<String> {
 
 fn operation(node_id: u64, change: &Change) -> Op {
     match *change {
-        Change::Tags(ref tags) => Op::SetNodeTags(v1::SetNodeTags {
-            node_id,
-            tags: strings(tags),
-            keep: None,
-        }),
+        Change::Tags(ref tags) => {
+            Op::SetNodeTags(v1::SetNodeTags { node_id, tags: strings(tags), keep: None })
+        }
         Change::Route => Op::SetApprovedRoutes(v1::SetApprovedRoutes {
             node_id,
             routes: strings(&["10.0.0.0/8"]),
             keep: None,
         }),
-        Change::Address(host) => Op::SetNodeIpv4(v1::SetNodeIpv4 {
-            node_id,
-            address: 0x6440_0000 + host,
-        }),
+        Change::Address(host) => {
+            Op::SetNodeIpv4(v1::SetNodeIpv4 { node_id, address: 0x6440_0000 + host })
+        }
         Change::Expiry(expires_at_ms) => op::set_expiry(node_id, expires_at_ms),
         Change::Approval(true) => Op::ApproveNode(v1::ApproveNode { node_id }),
         Change::Approval(false) => Op::RevokeNodeApproval(v1::RevokeNodeApproval { node_id }),
@@ -150,20 +145,13 @@ impl Model {
             }
             Step::Suspend(user_id, suspended) => {
                 let by = v1::SuspendedBy::Admin.into();
-                self.net.ok(v1::SetUserSuspended {
-                    user_id,
-                    by,
-                    suspended,
-                });
+                self.net.ok(v1::SetUserSuspended { user_id, by, suspended });
             }
             Step::DeviceApproval(required) => drop(self.net.ok(v1::SetDeviceApproval { required })),
         }
         for id in self.expired.union(&self.revoked) {
             let node = self.net.state.node(*id);
-            assert!(
-                !node.is_some_and(|node| node.has_access(self.net.now)),
-                "node {id} is back"
-            );
+            assert!(!node.is_some_and(|node| node.has_access(self.net.now)), "node {id} is back");
         }
     }
 
@@ -187,10 +175,7 @@ impl Model {
         let request = v1::RegisterNode {
             node_key: node_key.as_bytes().to_vec().into(),
             hostinfo_json: format!(r#"{{"RequestTags":{:?}}}"#, login.wanted).into(),
-            tag_grant: Some(v1::TagGrant {
-                tags: strings(granted),
-                policy_version: 0,
-            }),
+            tag_grant: Some(v1::TagGrant { tags: strings(granted), policy_version: 0 }),
             ..registration(login.device, 0, &key)
         };
         if login.key.is_some() {
@@ -216,10 +201,7 @@ impl Model {
         let current = nodes.next().filter(|_| login.keeps_node_key);
         let fresh = NodeKey::from_bytes([u8::try_from(self.net.index).unwrap(); 32]);
         let (granted, mut entitled) = match login.key.as_deref().unwrap_or_default() {
-            [] => (
-                OWNED[usize::from(login.user == 2)],
-                vec![format!("user:{}", login.user)],
-            ),
+            [] => (OWNED[usize::from(login.user == 2)], vec![format!("user:{}", login.user)]),
             tags => (&[][..], strings(tags)),
         };
         entitled.extend(strings(granted));
@@ -239,14 +221,8 @@ impl Model {
             return assert!(new.approved_routes.is_empty());
         };
         let keeps_owners = owners(old).is_subset(&owners(new));
-        assert!(
-            keeps_owners || new.approved_routes.is_empty(),
-            "a route of the former owner"
-        );
-        assert!(
-            keeps_owners || !old.owner_suspended,
-            "an escape from a suspension"
-        );
+        assert!(keeps_owners || new.approved_routes.is_empty(), "a route of the former owner");
+        assert!(keeps_owners || !old.owner_suspended, "an escape from a suspension");
         let was_cut_off = self.expired.remove(&id) || self.revoked.contains(&id);
         let keeps_address = new.ipv4 == old.ipv4 || new.ipv6 == old.ipv6;
         assert!(
@@ -282,10 +258,7 @@ impl Model {
         if let Some(new) = self.net.state.node(id) {
             assert!(is_own(new) && new.owner_suspended == old.owner_suspended);
             assert!(owners(old).is_subset(&owners(new)) || new.approved_routes.is_empty());
-            assert!(
-                old.expires_at
-                    .is_none_or(|at| new.expires_at.is_some_and(|new| new <= at))
-            );
+            assert!(old.expires_at.is_none_or(|at| new.expires_at.is_some_and(|new| new <= at)));
         }
     }
 }

@@ -204,10 +204,7 @@ impl<'a> Members<'a> {
         let mut found: Vec<(&'static str, Tree<'a>)> =
             Vec::with_capacity(members.len().min(fields.len()));
         for (Key(name), value) in members {
-            let Some(&field) = fields
-                .iter()
-                .find(|field| field.eq_ignore_ascii_case(&name))
-            else {
+            let Some(&field) = fields.iter().find(|field| field.eq_ignore_ascii_case(&name)) else {
                 continue;
             };
             found.retain(|(known, _)| *known != field);
@@ -215,10 +212,7 @@ impl<'a> Members<'a> {
                 found.push((field, value));
             }
         }
-        Self {
-            members: found.into_iter(),
-            pending: None,
-        }
+        Self { members: found.into_iter(), pending: None }
     }
 }
 
@@ -244,8 +238,7 @@ impl<'de> MapAccess<'de> for Members<'de> {
             .pending
             .take()
             .ok_or_else(|| Self::Error::custom("value requested before its key"))?;
-        seed.deserialize(value)
-            .map_err(|error| Self::Error::custom(format!("{name}: {error}")))
+        seed.deserialize(value).map_err(|error| Self::Error::custom(format!("{name}: {error}")))
     }
 }
 

@@ -10,10 +10,7 @@ fn an_unknown_or_wrong_key_is_refused() {
     let key = net.auth_key(user);
     let mut wrong = key.clone();
     wrong.proof.secret_hash = vec![0; 32].into();
-    let invalid = (
-        RefusalCode::AuthKeyInvalid,
-        "invalid pre auth key".to_owned(),
-    );
+    let invalid = (RefusalCode::AuthKeyInvalid, "invalid pre auth key".to_owned());
     assert_eq!(refused(&mut net, registration(1, 1, &wrong)), invalid);
     net.ok(DeletePreAuthKey { key_id: key.id });
     assert_eq!(refused(&mut net, registration(1, 1, &key)), invalid);
@@ -24,15 +21,9 @@ fn ended_keys_say_how_they_ended() {
     let mut net = Tailnet::new();
     let user = net.create_user("alice");
     let key = net.auth_key(user);
-    let forever = net.create_key(CreatePreAuthKey {
-        user_id: Some(user.0),
-        ..Default::default()
-    });
+    let forever = net.create_key(CreatePreAuthKey { user_id: Some(user.0), ..Default::default() });
     let revoked = net.auth_key(user);
-    net.ok(ExpirePreAuthKey {
-        key_id: revoked.id,
-        revoke: true,
-    });
+    net.ok(ExpirePreAuthKey { key_id: revoked.id, revoke: true });
     net.pass(86_400_000);
     let expired = (RefusalCode::AuthKeyExpired, "authkey expired".to_owned());
     assert_eq!(refused(&mut net, registration(1, 1, &key)), expired);
@@ -54,11 +45,7 @@ fn a_one_time_key_lets_in_one_device() {
     let used = (RefusalCode::AuthKeyUsed, "authkey already used".to_owned());
     assert_eq!(refused(&mut net, registration(2, 2, &key)), used);
     net.pass(60_000);
-    assert_eq!(
-        refused(&mut net, registration(1, 9, &key)),
-        used,
-        "rotation needs a valid key"
-    );
+    assert_eq!(refused(&mut net, registration(1, 9, &key)), used, "rotation needs a valid key");
 }
 
 #[test]
@@ -74,11 +61,7 @@ fn a_forced_login_with_a_one_time_key_is_not_refused_as_already_used() {
     assert_eq!(node(&net, id).node_key, NodeKey::from_bytes([9; 32]));
     net.pass(40_000);
     let (code, _) = refused(&mut net, registration(1, 10, &key));
-    assert_eq!(
-        code,
-        RefusalCode::AuthKeyUsed,
-        "a repetition extends nothing"
-    );
+    assert_eq!(code, RefusalCode::AuthKeyUsed, "a repetition extends nothing");
 }
 
 #[test]
@@ -145,14 +128,8 @@ fn an_expired_node_needs_a_valid_key() {
     let id = net.register(1, &spent);
     let now = Some(net.now.unix_ms());
     net.ok(op::set_expiry(id.0, now));
-    assert_eq!(
-        refused(&mut net, registration(1, 1, &spent)).0,
-        RefusalCode::AuthKeyUsed
-    );
-    let bare = RegisterNode {
-        auth_key: None,
-        ..registration(1, 1, &spent)
-    };
+    assert_eq!(refused(&mut net, registration(1, 1, &spent)).0, RefusalCode::AuthKeyUsed);
+    let bare = RegisterNode { auth_key: None, ..registration(1, 1, &spent) };
     assert_eq!(refused(&mut net, bare).0, RefusalCode::NodeExpired);
     let key = net.auth_key(user);
     assert_eq!(done_id(&net.ok(registration(1, 1, &key))), id.0);
@@ -167,21 +144,12 @@ fn another_users_key_makes_a_second_node_of_the_device() {
     let (key_a, key_b) = (net.auth_key(alice), net.auth_key(bob));
     let first = net.register(1, &key_a);
     let (code, message) = refused(&mut net, registration(1, 1, &key_b));
-    assert_eq!(
-        code,
-        RefusalCode::NodeExpired,
-        "the client makes a new key and comes back"
-    );
+    assert_eq!(code, RefusalCode::NodeExpired, "the client makes a new key and comes back");
     assert!(message.contains("new node key"), "{message}");
     let second = arrive(&mut net, registration(1, 2, &key_b)).id;
     assert_ne!(first, second);
     let machine = MachineKey::from_bytes([1; 32]);
     assert_eq!(net.state.nodes_by_machine(machine).count(), 2);
-    let owned = |user| {
-        net.state
-            .node_by_machine_and_user(machine, Some(user))
-            .unwrap()
-            .id
-    };
+    let owned = |user| net.state.node_by_machine_and_user(machine, Some(user)).unwrap().id;
     assert_eq!((owned(alice), owned(bob)), (first, second));
 }

@@ -15,11 +15,7 @@ fn blue_router() -> (Tailnet, Key, Node) {
     let key = tagged_key(&mut net, "tag:blue");
     let node_id = net.register(1, &key).0;
     let routes = vec!["10.0.0.0/8".to_owned()];
-    net.ok(SetApprovedRoutes {
-        node_id,
-        routes,
-        keep: None,
-    });
+    net.ok(SetApprovedRoutes { node_id, routes, keep: None });
     let given_name = "database".to_owned();
     net.ok(op::rename_node(node_id, &given_name));
     let updates = vec![Attribute {
@@ -35,10 +31,7 @@ fn blue_router() -> (Tailnet, Key, Node) {
 }
 
 fn log_out(net: &mut Tailnet) {
-    net.ok(LogoutNode {
-        machine_key: vec![1; 32].into(),
-        node_key: vec![1; 32].into(),
-    });
+    net.ok(LogoutNode { machine_key: vec![1; 32].into(), node_key: vec![1; 32].into() });
 }
 
 fn expire(net: &mut Tailnet) {
@@ -57,10 +50,7 @@ fn a_logout_and_the_key_of_a_person_end_the_tag_and_its_routes() {
     let key = one_time_key(&mut net, UserId(1));
     let new = arrive(&mut net, registration(1, 2, &key));
     assert_eq!((new.user_id, new.tags.len()), (Some(UserId(1)), 0));
-    assert_eq!(
-        (new.id, new.ipv4, &new.given_name),
-        (old.id, old.ipv4, &old.given_name)
-    );
+    assert_eq!((new.id, new.ipv4, &new.given_name), (old.id, old.ipv4, &old.given_name));
     assert_has_no_grants(&new);
 }
 
@@ -94,24 +84,14 @@ fn a_login_that_is_entitled_to_the_tags_keeps_everything() {
     let (mut net, key, old) = blue_router();
     expire(&mut net);
     let new = arrive(&mut net, registration(1, 2, &key));
-    assert_eq!(
-        Node {
-            node_key: old.node_key,
-            ..new
-        },
-        old
-    );
+    assert_eq!(Node { node_key: old.node_key, ..new }, old);
 }
 
 #[test]
 fn a_container_that_restarts_with_a_rotated_key_keeps_the_tags_of_an_administrator() {
     let (mut net, _, _) = blue_router();
     let tags = vec!["tag:red".to_owned()];
-    net.ok(SetNodeTags {
-        node_id: 1,
-        tags,
-        keep: None,
-    });
+    net.ok(SetNodeTags { node_id: 1, tags, keep: None });
     let rotated = tagged_key(&mut net, "tag:blue");
     let restarted = arrive(&mut net, registration(1, 1, &rotated));
     assert!(restarted.tags == ["tag:red"] && !restarted.approved_routes.is_empty());

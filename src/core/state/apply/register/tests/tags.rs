@@ -8,15 +8,10 @@ fn a_tagged_key_makes_a_node_that_its_tags_own_and_that_never_expires() {
     let mut net = Tailnet::new();
     let mut with_expiry = settings();
     with_expiry.node_expiry_ms = 1_000;
-    net.ok(UpdateSettings {
-        settings: Some(with_expiry),
-    });
+    net.ok(UpdateSettings { settings: Some(with_expiry) });
     let key = tagged_key(&mut net, "tag:web");
     let tagged = arrive(&mut net, registration(1, 1, &key));
-    assert_eq!(
-        (tagged.user_id, tagged.tags),
-        (None, vec!["tag:web".to_owned()])
-    );
+    assert_eq!((tagged.user_id, tagged.tags), (None, vec!["tag:web".to_owned()]));
     assert_eq!(tagged.expires_at, None);
 }
 
@@ -27,16 +22,9 @@ fn a_tagged_key_takes_over_the_devices_only_node() {
     let key = net.auth_key(user);
     let id = net.register(1, &key);
     let tagged = tagged_key(&mut net, "tag:web");
-    net.ok(ExpirePreAuthKey {
-        key_id: tagged.id,
-        revoke: false,
-    });
+    net.ok(ExpirePreAuthKey { key_id: tagged.id, revoke: false });
     let code = refused(&mut net, registration(1, 1, &tagged)).0;
-    assert_eq!(
-        code,
-        RefusalCode::AuthKeyExpired,
-        "a change of owner needs a valid key"
-    );
+    assert_eq!(code, RefusalCode::AuthKeyExpired, "a change of owner needs a valid key");
     let tagged = tagged_key(&mut net, "tag:web");
     let applied = net.ok(registration(1, 1, &tagged));
     assert_eq!(done_id(&applied), id.0);
@@ -74,9 +62,7 @@ fn requested_tags_must_be_the_keys() {
     let mut net = Tailnet::new();
     let key = tagged_key(&mut net, "tag:web");
     let with = |tag: &str| RegisterNode {
-        hostinfo_json: format!(r#"{{"RequestTags":["{tag}"]}}"#)
-            .into_bytes()
-            .into(),
+        hostinfo_json: format!(r#"{{"RequestTags":["{tag}"]}}"#).into_bytes().into(),
         ..registration(1, 1, &key)
     };
     let (code, message) = refused(&mut net, with("tag:db"));
@@ -130,19 +116,13 @@ fn a_node_that_logs_in_again_with_its_users_key_takes_the_tags_it_asks_for() {
          the user for each"
     );
     let granted = RegisterNode {
-        tag_grant: Some(TagGrant {
-            tags: vec!["tag:db".into()],
-            policy_version: 1,
-        }),
+        tag_grant: Some(TagGrant { tags: vec!["tag:db".into()], policy_version: 1 }),
         ..asking.clone()
     };
     let node = arrive(&mut net, granted);
     assert_eq!((node.id, node.user_id), (id, None));
     assert_eq!(node.tags, ["tag:db"]);
     // Tags that the node already has need the same permission.
-    let again = RegisterNode {
-        node_key: vec![3; 32].into(),
-        ..asking
-    };
+    let again = RegisterNode { node_key: vec![3; 32].into(), ..asking };
     assert_eq!(refused(&mut net, again).1, message);
 }
