@@ -190,7 +190,7 @@ impl Timing {
             removed_leader_step_down: StepDownPolicy::After(ms(1000)),
             // Not multiplied: during this wait the leader purges nothing, and a replica that is
             // reachable again gets no entries.
-            backoff: "100ms 200ms ...200ms".to_owned(),
+            backoff: Some("100ms 200ms ...200ms".to_owned()),
             broadcast_submitted_on_append: Some(true),
             ..Config::default()
         };

@@ -114,7 +114,7 @@ impl Core {
         let request = VoteRequest {
             vote,
             last_log_id: Some(LogId::new(vote.leader_id, 0)),
-            leadership_transfer: true,
+            leadership_transfer_from: Some(metrics.vote),
         };
         // A disk that hangs does not store the vote.
         let _ = timeout(self.timing.transfer(), self.raft.vote(request)).await;

@@ -122,7 +122,7 @@ impl Core {
                 && last_response.is_some_and(|at| at.elapsed() < self.timing.election())
         };
         let membership = metrics.membership_config.membership();
-        membership.learner_ids().filter(follows).collect()
+        membership.non_write_voter_ids().filter(follows).collect()
     }
 
     /// Returns true if the log contains this cluster's identity and authority. A restored state may

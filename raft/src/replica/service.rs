@@ -7,9 +7,8 @@ use std::time::{Duration, Instant};
 use futures::{Stream, StreamExt, stream};
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_rpc::peer_server::Peer;
-use openraft::alias::LogIdOf;
 use openraft::errors::Fatal;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
@@ -123,10 +122,8 @@ impl Peer for PeerService {
         request: Request<pb::AppendRequest>,
     ) -> Result<Response<pb::AppendReply>, Status> {
         let append = self.open(request, append_from_proto)?;
-        let (previous, last) = log_range(&append);
         let answer = self.core.raft.append_entries(append).await;
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
-        let answer = answer.into_stream_result(previous, last);
         note_contact(&self.core, &answer);
         Ok(Response::new(append_reply_to_proto(&answer)))
     }
@@ -135,7 +132,8 @@ impl Peer for PeerService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteReply>, Status> {
-        let vote = self.open(request, vote_request_from_proto)?;
+        let own_vote = self.core.metrics().vote;
+        let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
         let answer = self.core.raft.vote(vote).await;
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
         #[cfg(any(test, feature = "testing"))]
@@ -149,7 +147,8 @@ impl Peer for PeerService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteReply>, Status> {
-        let vote = self.open(request, vote_request_from_proto)?;
+        let own_vote = self.core.metrics().vote;
+        let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
         let answer = self.core.raft.pre_vote(vote).await;
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(vote_reply_to_proto(&answer)))
@@ -360,18 +359,11 @@ fn decoded(
 
 /// Records contact with the leader: a leader whose vote is accepted is alive, even if the logs do
 /// not match yet.
-fn note_contact(core: &Core, answer: &StreamAppendResult<TypeConfig>) {
+fn note_contact(core: &Core, answer: &AppendResult<TypeConfig>) {
     match answer {
-        Ok(_) | Err(openraft::raft::StreamAppendError::Conflict(_)) => core.contact.renew(),
-        Err(openraft::raft::StreamAppendError::HigherVote(_)) => {}
+        Ok(_) | Err(openraft::raft::AppendError::Conflict { .. }) => core.contact.renew(),
+        Err(openraft::raft::AppendError::HigherVote(_)) => {}
     }
-}
-
-type LogRange = (Option<LogIdOf<TypeConfig>>, Option<LogIdOf<TypeConfig>>);
-
-fn log_range(append: &AppendEntriesRequest<TypeConfig>) -> LogRange {
-    let last = append.entries.last().map(|entry| entry.log_id);
-    (append.prev_log_id, last.or(append.prev_log_id))
 }
 
 fn unavailable(fatal: &Fatal<TypeConfig>) -> Status {

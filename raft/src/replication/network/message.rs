@@ -2,8 +2,8 @@
 
 use hydrascale_proto::raft::v1 as pb;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use crate::log::codec::{
@@ -43,15 +43,15 @@ pub(crate) fn append_from_proto(
     })
 }
 
-pub(crate) fn append_reply_to_proto(result: &StreamAppendResult<TypeConfig>) -> pb::AppendReply {
+pub(crate) fn append_reply_to_proto(result: &AppendResult<TypeConfig>) -> pb::AppendReply {
     let result = match result {
         Ok(matched) => pb::append_reply::Result::Matched(pb::Matched {
             log_id: matched.as_ref().map(log_id_to_proto),
         }),
-        Err(StreamAppendError::Conflict(conflict)) => {
+        Err(AppendError::Conflict { log_id: conflict, .. }) => {
             pb::append_reply::Result::Conflict(log_id_to_proto(conflict))
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             pb::append_reply::Result::HigherVote(vote_to_proto(vote))
         }
     };
@@ -60,14 +60,14 @@ pub(crate) fn append_reply_to_proto(result: &StreamAppendResult<TypeConfig>) -> 
 
 pub(crate) fn append_reply_from_proto(
     reply: pb::AppendReply,
-) -> Result<StreamAppendResult<TypeConfig>, CodecError> {
+) -> Result<AppendResult<TypeConfig>, CodecError> {
     match reply.result.ok_or(CodecError::Missing("append_reply.result"))? {
         pb::append_reply::Result::Matched(matched) => Ok(Ok(matched.log_id.map(log_id_from_proto))),
         pb::append_reply::Result::Conflict(conflict) => {
-            Ok(Err(StreamAppendError::Conflict(log_id_from_proto(conflict))))
+            Ok(Err(AppendError::Conflict { log_id: log_id_from_proto(conflict), hint: None }))
         }
         pb::append_reply::Result::HigherVote(vote) => {
-            Ok(Err(StreamAppendError::HigherVote(vote_from_proto(vote))))
+            Ok(Err(AppendError::HigherVote(vote_from_proto(vote))))
         }
     }
 }
@@ -76,16 +76,19 @@ pub(crate) fn vote_request_to_proto(request: &VoteRequest<TypeConfig>) -> pb::Vo
     pb::VoteRequest {
         vote: Some(vote_to_proto(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(log_id_to_proto),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// The message does not name the leader that started a transfer, so the transfer is attributed to
+/// the leader that this replica follows: the one in `own_vote`.
 pub(crate) fn vote_request_from_proto(
     request: pb::VoteRequest,
+    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, CodecError> {
     let vote = required_vote(request.vote, "vote_request.vote")?;
     let mut parsed = VoteRequest::new(vote, request.last_log_id.map(log_id_from_proto));
-    parsed.leadership_transfer = request.leadership_transfer;
+    parsed.leadership_transfer_from = request.leadership_transfer.then_some(own_vote);
     Ok(parsed)
 }
 
@@ -201,7 +204,8 @@ mod tests {
                 prop_assert_eq!(again.to_string(), request.to_string());
             }
             let _ = pb::AppendReply::decode(bytes.as_slice()).map(append_reply_from_proto);
-            let _ = pb::VoteRequest::decode(bytes.as_slice()).map(vote_request_from_proto);
+            let _ = pb::VoteRequest::decode(bytes.as_slice())
+                .map(|request| vote_request_from_proto(request, Vote::new(1, 1)));
             let _ = pb::VoteReply::decode(bytes.as_slice()).map(vote_reply_from_proto);
             let _ = pb::TransferLeaderRequest::decode(bytes.as_slice()).map(transfer_from_proto);
             let _ = pb::TransferLeaderReply::decode(bytes.as_slice()).map(transfer_reply_from_proto);

@@ -11,7 +11,7 @@ use hydrascale_proto::raft::v1 as pb;
 use openraft::RPCTypes;
 use openraft::base::BoxStream;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tonic::Streaming;
@@ -28,7 +28,7 @@ impl PeerNetwork {
     pub(super) async fn pipeline<'s, S>(
         &'s mut self,
         mut input: S,
-    ) -> Result<BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>, RPCError<C>>
+    ) -> Result<BoxStream<'s, Result<AppendResult<C>, RPCError<C>>>, RPCError<C>>
     where
         S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
     {
@@ -122,7 +122,7 @@ struct AppendResponses<'s> {
 }
 
 impl AppendResponses<'_> {
-    async fn next(mut self) -> Option<(Result<StreamAppendResult<C>, RPCError<C>>, Self)> {
+    async fn next(mut self) -> Option<(Result<AppendResult<C>, RPCError<C>>, Self)> {
         if self.ended {
             return None;
         }
