@@ -8,15 +8,19 @@
 //!
 //! | level | features |
 //! |---|---|
-//! | 3 | all commands, snapshots and messages of this version |
+//! | 3 | all commands, snapshots and messages of version 0.1.0 |
 //! | 4 | the same; it excludes programs that expect a text in a stored refusal |
+//! | 5 | everything that version 0.2.0 adds |
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 /// Feature levels that this program supports.
-pub const FEATURE_LEVELS: Levels = Levels { min: 3, max: 4 };
+pub const FEATURE_LEVELS: Levels = Levels { min: 3, max: LEVEL_0_2 };
+
+/// Feature level of version 0.2.0. Below it, replicas store and send only what 0.1.0 can read.
+pub const LEVEL_0_2: u32 = 5;
 
 /// Range of feature levels, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

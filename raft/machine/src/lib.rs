@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-pub use self::levels::{FEATURE_LEVELS, LevelError, Levels};
+pub use self::levels::{FEATURE_LEVELS, LEVEL_0_2, LevelError, Levels};
 #[cfg(feature = "planted-bugs")]
 pub use self::planted::plant;
 pub use self::planted::{Bug, PLANTED_BUG, UnknownBug, chosen_bug, is_planted};
