@@ -2,7 +2,6 @@
 
 use hydrascale_proto::state::v1::SetAlarm;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 
 use super::handle::Cluster;
 
@@ -47,7 +46,7 @@ impl Cluster {
             .alarms()
             .find(|(subject, _)| subject.strip_prefix(prefix).is_some_and(is_removed));
         if let Some((subject, _)) = orphan
-            && status.role == Role::Leader
+            && self.leads()
         {
             self.clear_alarm(subject).await;
         }

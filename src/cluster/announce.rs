@@ -8,7 +8,6 @@ use std::time::Duration;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 use hydrascale_types::ReplicaId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{oneshot, watch};
@@ -202,7 +201,8 @@ async fn attempt(
 
 async fn create_tailnet(cluster: &Cluster, announcement: &Announcement) -> Result<(), Failure> {
     // Only the leader creates the tailnet: a joining replica that has not caught up must not try.
-    if cluster.status().role != Role::Leader {
+    // The role decides, because a cluster that yields its URL to another one also needs a tailnet.
+    if !cluster.status().is_leader() {
         return Err(Failure::Retry(ProposeError::Unavailable {
             reason: "there is no tailnet yet".to_owned(),
         }));

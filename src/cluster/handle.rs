@@ -76,6 +76,20 @@ pub(super) struct ThisReplica {
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<String>>,
     pub(super) rivals: Rivals,
+    /// Term in which this replica leads.
+    pub(super) leadership: Reloadable<Option<u64>>,
+}
+
+impl ThisReplica {
+    pub(super) fn outage(&self, consensus: &dyn Consensus) -> Option<Outage> {
+        let yields = self.rivals.yields().map(|reason| Outage {
+            reason,
+            duration: Duration::ZERO,
+            scope: Scope::Own,
+            refuses_requests: false,
+        });
+        yields.or_else(|| consensus.outage())
+    }
 }
 
 /// Guard of a map stream that runs on this replica.
@@ -99,7 +113,7 @@ impl Cluster {
         incarnation: u64,
     ) -> Self {
         let mut tasks = JoinSet::new();
-        let replica = ThisReplica {
+        let replica = Arc::new(ThisReplica {
             id: replica,
             incarnation,
             metrics: ClusterMetrics::default(),
@@ -112,9 +126,11 @@ impl Cluster {
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
             rivals: Rivals::default(),
-        };
+            leadership: Reloadable::default(),
+        });
+        tasks.spawn(Arc::clone(&replica).watch_leadership(Arc::clone(&consensus)));
         let (view, further) = (Arc::clone(&machine.first), Some(Further::new(machine)));
-        Self::of_tailnet((consensus, view), further, Arc::new(replica), tasks)
+        Self::of_tailnet((consensus, view), further, replica, tasks)
     }
 
     /// Creates the handle that proposes to `consensus` and reads `view`, with queues of its own.
@@ -178,19 +194,7 @@ impl Cluster {
     /// Returns the outage if a write through this replica does not commit now, or commits in a
     /// cluster that must leave its URL to another one.
     pub fn outage(&self) -> Option<Outage> {
-        let yields = self.inner.replica.rivals.yields().map(|reason| Outage {
-            reason,
-            duration: Duration::ZERO,
-            scope: Scope::Own,
-            refuses_requests: false,
-        });
-        yields.or_else(|| self.inner.consensus.outage())
-    }
-
-    /// Returns true if this replica leads and has no outage. Only then may it act for the cluster
-    /// outside of it: a leader whose disk hangs does not learn that it was replaced.
-    pub fn leads(&self) -> bool {
-        self.status().is_leader() && self.outage().is_none()
+        self.inner.replica.outage(&*self.inner.consensus)
     }
 
     /// Returns true while proposals and linearizable reads fail at once: this replica has no

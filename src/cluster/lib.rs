@@ -32,6 +32,7 @@ pub mod imported_hash;
 mod imported_secrets;
 mod join_settings;
 mod key_uses;
+mod leadership;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, reason = "helpers of tests")]
 mod local;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
@@ -21,25 +20,23 @@ const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts the membership task; it acts only while this replica leads.
 pub fn spawn_membership_task(cluster: Cluster, tasks: &mut JoinSet<()>) {
-    tasks.spawn(async move {
-        let mut transfer_due = Instant::now();
-        let mut ticks = ticks(CHECK_INTERVAL);
-        loop {
-            ticks.tick().await;
-            let status = cluster.status();
-            if status.role != Role::Leader {
-                continue;
-            }
-            for id in status.removed {
-                delete_removed_replica(&cluster, id).await;
-            }
-            if cluster.is_drained() && Instant::now() >= transfer_due {
-                transfer_due = Instant::now() + TRANSFER_INTERVAL;
-                let transferred = cluster.transfer_leadership(None).await;
-                log_failure("leadership transfer", transferred.map(drop));
-            }
+    tasks.spawn(async move { cluster.while_leading("membership", || run(&cluster)).await });
+}
+
+async fn run(cluster: &Cluster) {
+    let mut transfer_due = Instant::now();
+    let mut ticks = ticks(CHECK_INTERVAL);
+    loop {
+        ticks.tick().await;
+        for id in cluster.status().removed {
+            delete_removed_replica(cluster, id).await;
         }
-    });
+        if cluster.is_drained() && Instant::now() >= transfer_due {
+            transfer_due = Instant::now() + TRANSFER_INTERVAL;
+            let transferred = cluster.transfer_leadership(None).await;
+            log_failure("leadership transfer", transferred.map(drop));
+        }
+    }
 }
 
 /// Deletes the row of a replica that has left the membership, which ends its map stream records and

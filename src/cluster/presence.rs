@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::{Role, Status};
+use hydrascale_raft::Status;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
@@ -22,27 +22,34 @@ const DOWN_AFTER: Duration = Duration::from_secs(10);
 /// that they never stay online beyond it.
 const DOWN_AFTER_MAX: Duration = Duration::from_secs(20);
 
-/// Starts the presence task; it acts only while this replica leads. On every replica, its ticks also
-/// record the history.
+/// Starts the presence task of the leader, and the recording of the history on every replica.
 pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut JoinSet<()>) {
+    tasks.spawn(record_history(cluster.clone(), timing_multiplier));
     tasks.spawn(async move {
-        let mut ticks = ticks(CHECK_INTERVAL);
-        loop {
-            ticks.tick().await;
-            let status = cluster.status();
-            cluster.record_history(&status, timing_multiplier);
-            if status.role != Role::Leader {
-                continue;
-            }
-            for (id, silence) in failed(&status, down_after(timing_multiplier)) {
-                declare_down(&cluster, id, silence).await;
-            }
-            if cluster.state().next_deadline().is_some_and(|deadline| deadline <= cluster.now()) {
-                log_failure("tick", cluster.propose(Op::Tick(pb::Tick {})).await.map(drop));
-            }
-            cluster.tick_further().await;
-        }
+        cluster.while_leading("presence", || run(&cluster, down_after(timing_multiplier))).await;
     });
+}
+
+async fn record_history(cluster: Cluster, timing_multiplier: u32) {
+    let mut ticks = ticks(CHECK_INTERVAL);
+    loop {
+        ticks.tick().await;
+        cluster.record_history(&cluster.status(), timing_multiplier);
+    }
+}
+
+async fn run(cluster: &Cluster, down_after: Duration) {
+    let mut ticks = ticks(CHECK_INTERVAL);
+    loop {
+        ticks.tick().await;
+        for (id, silence) in failed(&cluster.status(), down_after) {
+            declare_down(cluster, id, silence).await;
+        }
+        if cluster.state().next_deadline().is_some_and(|deadline| deadline <= cluster.now()) {
+            log_failure("tick", cluster.propose(Op::Tick(pb::Tick {})).await.map(drop));
+        }
+        cluster.tick_further().await;
+    }
 }
 
 fn down_after(timing_multiplier: u32) -> Duration {

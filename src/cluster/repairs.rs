@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::{Repair, RepairKind, Role};
+use hydrascale_raft::{Repair, RepairKind};
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{AUDIT_REPAIR_ACTION, AUDIT_TRIM_ACTION, State};
 use hydrascale_types::Timestamp;
@@ -27,12 +27,12 @@ const DAMAGE_ALARM: &str = "store of replica ";
 const SECRET_ALARM: &str = "rejoin secret";
 const REPEATED_ALARM: &str = "repeated repairs";
 
-/// Starts the task that reports this replica's damage and, on the leader, all repairs.
+/// Starts the tasks that report this replica's damage and, on the leader, all repairs.
 pub fn spawn_repair_reports(cluster: Cluster, tasks: &mut JoinSet<()>) {
+    let leader = cluster.clone();
+    tasks.spawn(async move { leader.while_leading("repairs", || follow_repairs(&leader)).await });
     tasks.spawn(async move {
         let mut ticks = ticks(CHECK_INTERVAL);
-        // Number of the newest repair that is known to be in the audit log.
-        let mut recorded = 0;
         loop {
             ticks.tick().await;
             let damage = cluster.damage_text();
@@ -41,11 +41,18 @@ pub fn spawn_repair_reports(cluster: Cluster, tasks: &mut JoinSet<()>) {
             {
                 cluster.set_replica_alarm(DAMAGE_ALARM, damage.as_deref()).await;
             }
-            if cluster.status().role == Role::Leader {
-                cluster.report_repairs(&mut recorded).await;
-            }
         }
     });
+}
+
+async fn follow_repairs(cluster: &Cluster) {
+    let mut ticks = ticks(CHECK_INTERVAL);
+    // Number of the newest repair that is known to be in the audit log.
+    let mut recorded = 0;
+    loop {
+        ticks.tick().await;
+        cluster.report_repairs(&mut recorded).await;
+    }
 }
 
 impl Cluster {

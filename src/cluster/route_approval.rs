@@ -13,7 +13,6 @@ use futures::future::join_all;
 use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{AUDIT_WITHDRAWAL_ACTION, Node, NodeChange, State};
 use hydrascale_types::NodeId;
@@ -25,7 +24,7 @@ use super::error::ProposeError;
 use super::handle::Cluster;
 use super::view::AppliedChange;
 
-/// Interval at which the leader role is checked and failed proposals are retried.
+/// Interval at which failed proposals are retried.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of proposals in flight: a small part of the queue, so that a new policy for
 /// thousands of subnet routers leaves room for other proposals. The rest follows as these complete.
@@ -33,12 +32,13 @@ const IN_FLIGHT_MAX: usize = 256;
 
 /// Starts the route approval task; it acts only while this replica leads.
 pub fn spawn_route_approval(cluster: Cluster, tasks: &mut JoinSet<()>) {
-    tasks.spawn(RouteApprover::new(cluster).run());
+    tasks.spawn(async move {
+        cluster.while_leading("route_approval", || RouteApprover::new(cluster.clone()).run()).await;
+    });
 }
 
 struct RouteApprover {
     cluster: Cluster,
-    leads: bool,
     /// Automatic approvals of the policy; `None` if the policy, the settings or the users have
     /// changed since it was read.
     permissions: Option<Permissions>,
@@ -48,7 +48,7 @@ struct RouteApprover {
 
 impl RouteApprover {
     const fn new(cluster: Cluster) -> Self {
-        Self { cluster, leads: false, permissions: None, due: BTreeSet::new() }
+        Self { cluster, permissions: None, due: BTreeSet::new() }
     }
 
     async fn run(mut self) {
@@ -61,21 +61,12 @@ impl RouteApprover {
                     Err(RecvError::Lagged(_)) => self.permissions = None,
                     Err(RecvError::Closed) => return,
                 },
-                _ = ticks.tick() => self.check_leadership(),
+                _ = ticks.tick() => {}
             }
             // Nodes that register in a burst are handled together.
-            if self.leads && changes.is_empty() {
+            if changes.is_empty() {
                 self.approve().await;
             }
-        }
-    }
-
-    fn check_leadership(&mut self) {
-        let leads = self.cluster.status().role == Role::Leader;
-        if leads != self.leads {
-            tracing::debug!(leads, "route approval task started or stopped");
-            self.leads = leads;
-            self.permissions = None;
         }
     }
 

@@ -14,7 +14,6 @@ use hydrascale_config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, Ser
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{SourceRegions, State};
 use hydrascale_types::RegionId;
@@ -96,7 +95,7 @@ pub(super) async fn check(config: &Config) -> Vec<String> {
 
 /// Returns true if this replica leads a cluster that has a tailnet, and its sources are not outvoted.
 fn is_responsible(cluster: &Cluster) -> bool {
-    cluster.status().role == Role::Leader
+    cluster.leads()
         && cluster.state().tailnet().is_some()
         && !cluster.is_outvoted(&["derp.urls", "derp.paths"])
 }

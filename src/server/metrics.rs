@@ -19,7 +19,7 @@ use hydrascale_identity::federation::Issuers;
 use hydrascale_identity::oidc::OidcMetrics;
 use hydrascale_identity::scim::ScimMetrics;
 use hydrascale_maps::map_stream::MapStreams;
-use hydrascale_raft::{Replica, Role, Status};
+use hydrascale_raft::{Replica, Status};
 use hydrascale_relay::derp::RelayMetrics;
 use hydrascale_relay::stun::StunMetrics;
 use hydrascale_webhooks::WebhookMetrics;
@@ -238,7 +238,7 @@ fn collect_status(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
     scrape.gauge("raft_last_log_index", help, status.last_log_index)?;
     scrape.gauge("raft_term", "Raft term", status.term)?;
     let help = "1 if this replica is the leader, else 0";
-    scrape.gauge("raft_is_leader", help, u64::from(status.role == Role::Leader))?;
+    scrape.gauge("raft_is_leader", help, u64::from(status.is_leader()))?;
     let help = "1 if this replica knows the leader, else 0";
     scrape.gauge("raft_has_leader", help, u64::from(status.leader.is_some()))?;
     let help = "1 if a write through this replica commits, else 0";

@@ -10,7 +10,6 @@ use hydrascale_cluster::Cluster;
 use hydrascale_config::ProbeConfig;
 use hydrascale_proto::state::v1::SetRouterHealth;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::Role;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::Node;
 use hydrascale_types::NodeId;
@@ -31,12 +30,14 @@ pub struct Prober {
 impl Prober {
     /// Probes at the configured interval while this replica leads.
     pub async fn run(self) {
+        self.cluster.while_leading("probes", || self.run_rounds()).await;
+    }
+
+    async fn run_rounds(&self) {
         let mut ticks = ticks(self.config.interval);
         loop {
             ticks.tick().await;
-            if self.cluster.status().role == Role::Leader {
-                self.round().await;
-            }
+            self.round().await;
         }
     }
 

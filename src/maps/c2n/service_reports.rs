@@ -12,8 +12,6 @@ use futures::stream::FuturesUnordered;
 use hydrascale_cluster::{AppliedChange, AuditEvent, Cluster, ProposeError};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AdvertisedService, ReportServices};
-use hydrascale_raft::Role;
-use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{Node, State};
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{self, VipService, VipServicesResponse};
@@ -26,8 +24,6 @@ use super::exchange::{AskError, C2n};
 const REQUEST: &str = "GET /vip-services";
 /// Time that a client has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Interval at which the leader role is checked.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Shortest and longest pause between two requests to a node. The pause grows while the node's hash
 /// stays the same.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
@@ -56,50 +52,40 @@ enum ReportError {
 impl ServiceReporter {
     /// Keeps the reports current while this replica leads.
     pub async fn run(self) {
+        self.cluster.while_leading("service_reports", || self.follow_changes()).await;
+    }
+
+    async fn follow_changes(&self) {
         let mut changes = self.cluster.subscribe();
-        let mut ticks = ticks(CHECK_INTERVAL);
         let (mut asked, mut requests) = (BTreeSet::new(), FuturesUnordered::new());
-        let mut has_led = false;
+        // `None` stands for all nodes.
+        let mut due: Option<Vec<NodeId>> = None;
         loop {
-            // `None` stands for all nodes.
-            let due: Option<Vec<NodeId>> = tokio::select! {
+            let state = self.cluster.state();
+            for id in due.unwrap_or_else(|| state.nodes().map(|node| node.id).collect()) {
+                if outdated(&state, id).is_some() && asked.insert(id) {
+                    requests.push(self.follow(id));
+                }
+            }
+            drop(state);
+            due = tokio::select! {
                 received = changes.recv() => match received {
                     Ok(applied) => changed_nodes(&applied.change),
                     Err(RecvError::Lagged(_)) => None,
                     Err(RecvError::Closed) => return,
                 },
-                _ = ticks.tick() => {
-                    let had_led = std::mem::replace(&mut has_led, self.leads());
-                    had_led.then(Vec::new)
-                }
                 Some(id) = requests.next() => {
                     asked.remove(&id);
                     Some(vec![id])
                 }
             };
-            if !has_led || due.as_ref().is_some_and(Vec::is_empty) {
-                continue;
-            }
-            has_led = self.leads();
-            let state = self.cluster.state();
-            for id in due.unwrap_or_else(|| state.nodes().map(|node| node.id).collect()) {
-                if has_led && outdated(&state, id).is_some() && asked.insert(id) {
-                    requests.push(self.follow(id));
-                }
-            }
         }
-    }
-
-    fn leads(&self) -> bool {
-        self.cluster.status().role == Role::Leader
     }
 
     /// Asks a node until its report is current; returns its ID.
     async fn follow(&self, id: NodeId) -> NodeId {
         let (mut pause, mut hash) = (PAUSE_MIN, None);
-        while self.leads()
-            && let Some(node) = outdated(&self.cluster.state(), id).cloned()
-        {
+        while let Some(node) = outdated(&self.cluster.state(), id).cloned() {
             if let Err(error) = self.renew(&node).await {
                 tracing::debug!(node.id = id.0, %error, "services of a node not stored; retrying");
             }
