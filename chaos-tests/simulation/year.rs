@@ -1,16 +1,17 @@
 //! A year of steady churn on the injected clock: every table levels off, and retention works.
 //!
-//! The commands run on the real state under all invariants. The leader's ticks and deletions come
-//! from the functions that its tasks use.
+//! The commands run on the real state under all invariants. The leader's jobs are the real ones.
 
 mod churn;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hydrascale_cluster::{JOBS, JobInput};
+use hydrascale_config::{AuditRetention, Config, Environment};
 use hydrascale_invariants::{TableSize, table_sizes};
+use hydrascale_proto::state::v1::Tick;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{DeletePreAuthKey, Tick};
 use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::json;
 
@@ -60,13 +61,14 @@ struct Year {
 /// Runs a year with a round of churn after each `pause`, and at most one sample per day.
 fn run(pause: Duration, has_retention: bool) -> Year {
     let (mut tailnet, mut samples) = (Churn::default(), Vec::new());
+    let config = config();
     let rounds = (DAY * DAYS).as_secs() / pause.as_secs();
     let rounds_per_sample = (DAY.as_secs() / pause.as_secs()).max(1);
     let result = tailnet.set_up().and_then(|()| {
         (1..=rounds).try_for_each(|round| {
             pass(&mut tailnet, pause)?;
             if has_retention {
-                delete_old_rows(&mut tailnet)?;
+                run_jobs(&mut tailnet, &config)?;
                 check_retention(&tailnet)?;
             }
             tailnet.churn(round, pause)?;
@@ -95,17 +97,29 @@ fn pass(tailnet: &mut Churn, time: Duration) -> Done<()> {
     Ok(())
 }
 
-fn delete_old_rows(tailnet: &mut Churn) -> Done<()> {
-    let now = tailnet.now;
-    let [revoked, expired] =
-        [REVOKED_RETENTION, EXPIRED_RETENTION].map(|it| Some(now.saturating_sub(it)));
-    for key_id in tailnet.state().pre_auth_keys_to_delete(revoked, expired) {
-        tailnet.apply(Op::DeletePreAuthKey(DeletePreAuthKey { key_id }))?;
-    }
-    while let Some(op) =
-        tailnet.state().audit_log().trim_command(AUDIT_AGE_MAX, AUDIT_BYTES_MAX, ReplicaId(1), now)
-    {
-        tailnet.apply(Op::TrimAudit(op))?;
+fn config() -> Config {
+    let text = "server_url: http://hs.test\nprefixes: {v4: 100.64.0.0/10}\n\
+                dns: {base_domain: tn.test, override_local_dns: false}";
+    let mut config = Config::from_text(&Environment::default(), "/c.yaml".as_ref(), text)
+        .expect("the configuration is valid");
+    config.audit.retention = AuditRetention { age_max: AUDIT_AGE_MAX, bytes_max: AUDIT_BYTES_MAX };
+    config
+}
+
+/// Runs each job of the leader, and checks that it has nothing left to do.
+fn run_jobs(tailnet: &mut Churn, config: &Config) -> Done<()> {
+    let (leader, now) = (ReplicaId(1), tailnet.now);
+    for job in JOBS {
+        let due =
+            |tailnet: &Churn| (job.due)(&JobInput { state: tailnet.state(), config, leader, now });
+        for _ in 0..job.rounds_max {
+            for op in due(tailnet) {
+                tailnet.apply(op)?;
+            }
+        }
+        if let Some(op) = due(tailnet).first() {
+            return Err(format!("job {} still proposes {op:?} at {now}", job.name));
+        }
     }
     Ok(())
 }

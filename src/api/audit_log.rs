@@ -1,7 +1,5 @@
-//! Audit log outside the state machine: retention, and export to syslog. `cluster` proposes the
-//! records.
+//! Export of the audit log to syslog. `cluster` proposes and deletes the records.
 
-pub mod retention;
 pub mod syslog;
 #[cfg(test)]
 mod tests;

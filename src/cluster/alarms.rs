@@ -2,6 +2,7 @@
 
 use hydrascale_proto::state::v1::SetAlarm;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
 
 use super::handle::Cluster;
 
@@ -13,20 +14,12 @@ impl Cluster {
     /// nothing if the alarm already has this text. There is one attempt, so callers repeat the call
     /// at each failure.
     pub async fn raise_alarm(&self, subject: &str, text: &str) {
-        let text = text.replace(char::is_control, " ");
-        let text: String = text.chars().take(TEXT_CHARS_MAX).collect();
-        if !self.state().alarms().any(|alarm| alarm == (subject, &text)) {
-            tracing::warn!(subject, text, "alarm raised");
-            self.set_alarm(subject, text).await;
-        }
+        self.set_alarm(subject, Some(text)).await;
     }
 
     /// Removes the alarm about `subject`, if there is one.
     pub async fn clear_alarm(&self, subject: &str) {
-        if self.state().alarms().any(|(raised, _)| raised == subject) {
-            tracing::info!(subject, "alarm cleared");
-            self.set_alarm(subject, String::new()).await;
-        }
+        self.set_alarm(subject, None).await;
     }
 
     /// Raises or clears the alarm of this replica whose subject is `prefix` and its id. The leader
@@ -52,11 +45,32 @@ impl Cluster {
         }
     }
 
-    async fn set_alarm(&self, subject: &str, text: String) {
-        let op = Op::SetAlarm(SetAlarm { subject: subject.to_owned(), text });
-        if let Err(error) = self.propose(op).await {
+    async fn set_alarm(&self, subject: &str, text: Option<&str>) {
+        let Some(op) = command(&self.state(), subject, text) else {
+            return;
+        };
+        log(&op);
+        if let Err(error) = self.propose(Op::SetAlarm(op)).await {
             tracing::debug!(subject, %error, "alarm not stored");
         }
+    }
+}
+
+/// Returns the command that raises or clears an alarm; `None` if the state needs no change.
+pub(super) fn command(state: &State, subject: &str, text: Option<&str>) -> Option<SetAlarm> {
+    let line = text.unwrap_or_default().replace(char::is_control, " ");
+    let text: String = line.chars().take(TEXT_CHARS_MAX).collect();
+    let stored = state.alarms().find(|(raised, _)| *raised == subject).map_or("", |(_, text)| text);
+    (stored != text).then(|| SetAlarm { subject: subject.to_owned(), text })
+}
+
+/// Logs that an alarm is raised or cleared.
+pub(super) fn log(op: &SetAlarm) {
+    let SetAlarm { subject, text } = op;
+    if text.is_empty() {
+        tracing::info!(subject, "alarm cleared");
+    } else {
+        tracing::warn!(subject, text, "alarm raised");
     }
 }
 

@@ -15,8 +15,8 @@ impl Cluster {
     /// Returns true if this replica is the Raft leader and has no outage. The role is not enough: a
     /// leader whose disk hangs does not learn that it was replaced.
     ///
-    /// Use it right before an effect outside the cluster. For other work, use
-    /// [`Self::while_leading`].
+    /// Use it right before an effect outside the cluster. For other work, add a
+    /// [job](crate::JOBS) or use [`Self::while_leading`].
     pub fn leads(&self) -> bool {
         self.inner.replica.leading_term(&*self.inner.consensus).is_some()
     }

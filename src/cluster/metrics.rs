@@ -35,6 +35,8 @@ hydrascale_net::metrics! {
             "Node reports and ends of map streams that had to be proposed again";
         commands: Family<[(&'static str, &'static str); 2], Counter> = "commands",
             "Commands that this replica sent to the log, by their result";
+        job_runs: Family<[(&'static str, &'static str); 2], Counter> = "job_runs",
+            "Runs of the leader's jobs that proposed commands, by their result";
     }
 }
 
@@ -46,14 +48,12 @@ impl ClusterMetrics {
 
     /// Counts a command that was sent to the log.
     pub(super) fn command_ended(&self, command: &'static str, error: Option<&ProposeError>) {
-        let result = match error {
-            None => "applied",
-            Some(ProposeError::Refused(_)) => "refused",
-            Some(ProposeError::Unavailable { .. }) => "unavailable",
-            Some(ProposeError::Unknown { .. }) => "unknown",
-        };
-        let labels = [("command", command), ("result", result)];
-        self.commands.get_or_create(&labels).inc();
+        self.commands.get_or_create(&[("command", command), ("result", result_label(error))]).inc();
+    }
+
+    /// Counts a run of a job. The label is `name`, because Prometheus sets `job` itself.
+    pub(super) fn job_ended(&self, name: &'static str, error: Option<&ProposeError>) {
+        self.job_runs.get_or_create(&[("name", name), ("result", result_label(error))]).inc();
     }
 
     pub(super) fn soft_retry(&self) {
@@ -68,5 +68,14 @@ impl ClusterMetrics {
     /// Returns the number of reports that had to be proposed again.
     pub fn soft_retries(&self) -> u64 {
         self.soft_retries.get()
+    }
+}
+
+const fn result_label(error: Option<&ProposeError>) -> &'static str {
+    match error {
+        None => "applied",
+        Some(ProposeError::Refused(_)) => "refused",
+        Some(ProposeError::Unavailable { .. }) => "unavailable",
+        Some(ProposeError::Unknown { .. }) => "unknown",
     }
 }

@@ -2,9 +2,7 @@
 
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_policy::{Owner, ParsedPolicy, references};
-use hydrascale_proto::state::v1::{
-    AddressPools, Done, PolicyReferences, SetPolicy, SetPolicyReferences,
-};
+use hydrascale_proto::state::v1::{AddressPools, Done, PolicyReferences, SetPolicy};
 use hydrascale_raft::COMMAND_BYTES_MAX;
 use hydrascale_state::State;
 use prost::Message;
@@ -18,7 +16,7 @@ const METADATA_BYTES: usize = 4096;
 
 impl Cluster {
     /// Sets a policy that has been validated, together with the names to which it refers. If both do
-    /// not fit into one entry, [`Self::complete_policy`] follows.
+    /// not fit into one entry, a job of the leader stores the names.
     ///
     /// # Errors
     /// As [`Self::propose`].
@@ -27,24 +25,6 @@ impl Cluster {
         let room = COMMAND_BYTES_MAX.saturating_sub(op.text.len() + METADATA_BYTES);
         let references = references.filter(|it| it.encoded_len() <= room);
         self.propose(SetPolicy { references, ..op }.into()).await
-    }
-
-    /// Stores the names to which the policy in force refers, if it was set without them: by an import,
-    /// or before an older backup was made.
-    ///
-    /// # Errors
-    /// As [`Self::propose`].
-    pub async fn complete_policy(&self) -> Result<(), ProposeError> {
-        let state = self.state();
-        let Some(policy) = state.policy().filter(|_| !state.has_policy_references()) else {
-            return Ok(());
-        };
-        let Some(references) = self.references(policy.text.clone()).await else {
-            return Ok(());
-        };
-        let op =
-            SetPolicyReferences { policy_version: policy.version, references: Some(references) };
-        self.propose(op.into()).await.map(drop)
     }
 
     /// Returns `None` while the runtime is shutting down.

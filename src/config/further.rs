@@ -1,5 +1,5 @@
-//! Configuration of a further tailnet. It has the defaults, and takes from the file only what
-//! describes the replicas and how they reach the identity providers.
+//! Configuration of a tailnet's services. An additional tailnet has the defaults, and takes from the
+//! file only what describes the replicas and how they reach the identity providers.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,16 +8,18 @@ use hydrascale_net::tailnet_path::tailnet_url;
 use hydrascale_netmap::dns::DnsConfig;
 use hydrascale_netmap::{FeatureConfig, NetmapConfig};
 use hydrascale_proto::state::v1::{TailnetEntry, TailnetProvider};
+use hydrascale_state::State;
+use ipnet::IpNet;
 
-use super::Config;
 use super::oidc::{OidcConfig, ProviderConfig, ROLES};
 use super::scim::{ScimConfig, ScimToken};
 use super::tailnet::EXPIRY_WARNING;
+use super::{Config, PolicyMode, ProbeConfig};
 
-/// What a replica needs to serve a further tailnet.
+/// What a replica needs to serve a tailnet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct FurtherTailnetConfig {
-    /// `SERVER_URL/t/NAME`.
+pub struct ServiceConfig {
+    /// `SERVER_URL`, or `SERVER_URL/t/NAME` for an additional tailnet.
     pub url: String,
     /// Configuration of its netmaps.
     pub netmap: NetmapConfig,
@@ -25,11 +27,33 @@ pub struct FurtherTailnetConfig {
     pub oidc: OidcConfig,
     /// Public addresses of its ingresses.
     pub funnel_addresses: BTreeSet<IpAddr>,
+    /// Probes of its routers and service hosts.
+    pub probes: ProbeConfig,
+    /// Source of its policy.
+    pub policy_mode: PolicyMode,
+    /// Private networks that its webhooks may reach.
+    pub webhook_networks: Vec<IpNet>,
 }
 
 impl Config {
+    /// Returns the configuration of the tailnet that has this state.
+    pub fn of_tailnet(&self, state: &State) -> ServiceConfig {
+        match state.entry() {
+            Some(entry) => self.of_further_tailnet(entry),
+            None => ServiceConfig {
+                url: self.server_url.as_str().to_owned(),
+                netmap: self.netmap(),
+                oidc: self.oidc.clone(),
+                funnel_addresses: self.funnel_addresses.clone(),
+                probes: self.probes,
+                policy_mode: self.policy.mode,
+                webhook_networks: self.webhooks.allowed_networks.clone(),
+            },
+        }
+    }
+
     /// Returns the configuration of a further tailnet.
-    pub fn of_further_tailnet(&self, entry: &TailnetEntry) -> FurtherTailnetConfig {
+    pub fn of_further_tailnet(&self, entry: &TailnetEntry) -> ServiceConfig {
         let selected = |provider: &ProviderConfig| {
             let rules = entry.providers.iter().find(|it| it.name == provider.name)?;
             Some(with_rules(provider, rules))
@@ -53,7 +77,7 @@ impl Config {
             lists_replicas: self.cluster.dial_plan,
             needs_acme: self.acme.is_some(),
         };
-        FurtherTailnetConfig {
+        ServiceConfig {
             url: tailnet_url(self.server_url.as_str(), &entry.name),
             netmap,
             oidc: OidcConfig { providers },
@@ -62,6 +86,10 @@ impl Config {
                 .iter()
                 .filter_map(|it| it.parse().ok())
                 .collect(),
+            probes: self.probes,
+            policy_mode: PolicyMode::Database,
+            // `webhooks.allowed_networks` are the operator's networks.
+            webhook_networks: Vec::new(),
         }
     }
 }

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::OptionFuture;
-use hydrascale_api::audit_log::retention;
 use hydrascale_api::audit_log::syslog::Exporter;
 use hydrascale_cluster::{
-    Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
-    spawn_membership_task, spawn_name_reuse, spawn_presence, spawn_pruning, spawn_repair_reports,
-    spawn_route_approval, spawn_silent_relays,
+    Announcement, AnnouncementRefused, Cluster, JoinSettings, run_jobs, spawn_announcer,
+    spawn_membership_task, spawn_presence, spawn_repair_reports, spawn_route_approval,
+    spawn_silent_relays,
 };
 use hydrascale_config::Config;
 use hydrascale_net::reloadable::Reloadable;
@@ -22,7 +21,7 @@ use tokio::task::JoinSet;
 
 use super::error::ServeError;
 use super::reload::Reloader;
-use super::{boot, noise_key, policy_alarm, relay, reserved_names};
+use super::{boot, noise_key, relay};
 
 /// Starts the tasks that keep the cluster's records of this replica and its nodes up to date.
 pub(super) fn spawn_cluster_tasks(
@@ -72,14 +71,8 @@ pub(super) fn spawn_cluster_tasks(
     let announcement_refused = spawn_announcer(cluster.clone(), announcement, cert_name, tasks);
     spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
     spawn_route_approval(cluster.clone(), tasks);
-    spawn_pruning(cluster.clone(), tasks);
-    spawn_name_reuse(cluster.clone(), tasks);
-    let retention = reloader.select(|config| config.tailnet.clone());
-    super::key_retention::spawn(retention, cluster.clone(), tasks);
-    spawn_audit_tasks(reloader, cluster, tasks);
-    policy_alarm::spawn(cluster.clone(), tasks);
-    let places = reloader.select(reserved_names::Places::of);
-    reserved_names::spawn(places, cluster.clone(), tasks);
+    tasks.spawn(run_jobs(cluster.clone(), reloader.config()));
+    spawn_audit_export(reloader, cluster, tasks);
     spawn_membership_task(cluster.clone(), tasks);
     spawn_repair_reports(cluster.clone(), tasks);
     spawn_silent_relays(cluster.clone(), config.cluster.timing_multiplier, tasks);
@@ -89,9 +82,7 @@ pub(super) fn spawn_cluster_tasks(
     Ok(announcement_refused)
 }
 
-fn spawn_audit_tasks(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
-    let limits = reloader.select(|config| config.audit.retention);
-    tasks.spawn(retention::run(limits, cluster.clone()));
+fn spawn_audit_export(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
     let config = reloader.config().get();
     let exporter = Exporter {
         cluster: cluster.clone(),

@@ -1,7 +1,6 @@
 //! Further tailnets on this replica. One has tasks only while it is in use: while it has clients or
 //! requests here, or while this replica leads and the tailnet has work.
 
-mod retention;
 mod services;
 
 use std::collections::BTreeMap;
@@ -13,7 +12,7 @@ use futures::future::{BoxFuture, Shared, join_all};
 use hydrascale_acme::dns_challenge::FurtherZones;
 use hydrascale_api::OpenRoutes;
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
-use hydrascale_config::{Config, FurtherTailnetConfig};
+use hydrascale_config::{Config, ServiceConfig};
 use hydrascale_control::ControlLease;
 use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_net::tasks::joined;
@@ -52,7 +51,7 @@ struct Running {
     services: Starting,
     /// Inputs from which `config` was last computed.
     sources: (Arc<Config>, Arc<TailnetEntry>),
-    config: FurtherTailnetConfig,
+    config: ServiceConfig,
     used_at: Instant,
     /// Retires the services.
     _guard: DropGuard,
@@ -103,7 +102,6 @@ impl FurtherTailnets {
             open(&weak, id).map(|services| services.map(|it| -> ControlLease { it })).boxed()
         });
         tasks.spawn(Arc::clone(&this).run());
-        tasks.spawn(retention::run(this.cluster().clone()));
         this
     }
 

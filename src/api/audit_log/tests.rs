@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use hydrascale_api_types::audit::{AuditRecord, Verifier, VerifyError};
-use hydrascale_config::{AuditRetention, SyslogAddress};
+use hydrascale_config::SyslogAddress;
 use serde_json::{Value, json};
 use tokio::net::UnixDatagram;
 
-use super::retention;
 use super::syslog::Exporter;
 use crate::testing::TestTailnet;
 
@@ -60,10 +59,16 @@ async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported(
     assert_eq!(records.remove(2).chain, "refusals");
     assert_eq!(verify(&records), Err(VerifyError::Removed(2, 4)));
 
-    let limits = AuditRetention { age_max: Duration::from_secs(1), bytes_max: u64::MAX };
     tailnet.control.advance(Duration::from_secs(7200));
     tailnet.user("carol").await;
-    retention::trim(&tailnet.cluster, limits, tailnet.control.now()).await;
+    let cluster = &tailnet.cluster;
+    let trim = || {
+        let (age_max, leader) = (Duration::from_secs(1), cluster.replica_id());
+        cluster.state().audit_log().trim_command(age_max, u64::MAX, leader, cluster.now())
+    };
+    while let Some(op) = trim() {
+        cluster.ok(op).await;
+    }
     let records = export(&tailnet).await;
     let ids: Vec<&str> = records.iter().map(|record| &*record.id).collect();
     assert_eq!((ids, verify(&records)), (vec!["3", "6", "7"], Ok(3)));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_cluster::testing::op;
-use hydrascale_proto::state::v1::{ObserveNodes, RevokeNodeApproval};
+use hydrascale_proto::state::v1::{DeletePreAuthKey, ObserveNodes, RevokeNodeApproval};
 use serde_json::{Value, json};
 
 use super::permissions::{call, start};
@@ -83,4 +83,28 @@ async fn a_short_time_no_nodes_and_too_many_nodes_are_refused() {
         let (status, error) = tailnet.call("POST", "/node/prune", Some(body)).await;
         assert!(status == 400 && error.to_string().contains(text), "{error}");
     }
+}
+
+#[tokio::test]
+async fn revoked_expired_and_used_keys_are_not_kept_for_ever() {
+    let mut tailnet = TestTailnet::new().await;
+    for lifetime_ms in [60_000, 5_000, 60_000] {
+        let key = json!({"aclTags": ["tag:a"], "lifetimeMs": lifetime_ms});
+        tailnet.ok("POST", "/preauthkey", key).await;
+    }
+    let revoked = "/api/v2/tailnet/-/keys/1";
+    tailnet.ok("DELETE", revoked, json!({})).await;
+    tailnet.node("ann", "laptop", &[]).await;
+    let state = tailnet.cluster.state();
+    let after = |seconds| Some(tailnet.after(Duration::from_secs(seconds)));
+    let due = |revoked, expired| state.pre_auth_keys_to_delete(revoked, expired);
+    assert_eq!(due(after(0), after(0)), [0; 0]);
+    assert_eq!(due(after(1), None), [1]);
+    assert_eq!(due(None, after(1)), [4]);
+    assert_eq!(due(after(6), after(6)), [1, 2, 4]);
+    for key_id in [1, 2, 4] {
+        tailnet.propose(DeletePreAuthKey { key_id }).await;
+    }
+    let state = tailnet.cluster.state();
+    assert_eq!((state.pre_auth_keys().count(), state.node_count()), (1, 1));
 }

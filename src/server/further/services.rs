@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use hydrascale_acme::dns_challenge::FunnelNames;
 use hydrascale_api::ApiState;
-use hydrascale_cluster::{Cluster, spawn_pruning, spawn_route_approval};
-use hydrascale_config::{Config, FurtherTailnetConfig, ProbeConfig};
+use hydrascale_cluster::{Cluster, run_jobs, spawn_route_approval};
+use hydrascale_config::{Config, ProbeConfig, ServiceConfig};
 use hydrascale_console::Console;
 use hydrascale_control::{Control, ControlOptions};
 use hydrascale_identity::oidc::Sso;
@@ -21,9 +21,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::client_services::spawn_prober;
+use crate::dns_challenges;
 use crate::http_metrics::HttpMetrics;
-use crate::reserved_names::{self, Places};
-use crate::{dns_challenges, policy_alarm};
 
 /// Parts of the first tailnet, from which those of the others are made.
 pub(crate) struct FirstTailnet {
@@ -38,7 +37,7 @@ pub(crate) struct FirstTailnet {
 
 pub(super) struct Services {
     first: Arc<FirstTailnet>,
-    config: FurtherTailnetConfig,
+    config: ServiceConfig,
     cluster: Cluster,
     streams: MapStreams,
     control: Control,
@@ -60,7 +59,7 @@ impl Services {
     pub(super) fn start(
         first: Arc<FirstTailnet>,
         id: TailnetId,
-        config: FurtherTailnetConfig,
+        config: ServiceConfig,
         (retired, failed): (CancellationToken, Arc<Notify>),
     ) -> Option<Arc<Self>> {
         let (cluster, mut tasks) = (first.api.cluster.open(id)?, JoinSet::new());
@@ -115,13 +114,7 @@ impl Services {
         let (cluster, streams) = (self.cluster.clone(), self.streams.clone());
         let (control, sso) = (self.control.clone(), Arc::clone(&self.sso));
         spawn_route_approval(cluster.clone(), &mut tasks);
-        spawn_pruning(cluster.clone(), &mut tasks);
-        policy_alarm::spawn(cluster.clone(), &mut tasks);
-        reserved_names::spawn(
-            Places::of_further_tailnet(&self.config).into(),
-            cluster.clone(),
-            &mut tasks,
-        );
+        tasks.spawn(run_jobs(cluster.clone(), self.first.config.clone()));
         spawn_prober(self.first.probes.clone(), &cluster, &streams, &mut tasks);
         tasks.spawn(Arc::clone(&sso).run());
         let (id, tasks) = (cluster.state().id(), Tasks::new("a further tailnet", tasks));
@@ -148,7 +141,7 @@ impl Services {
     }
 
     fn build_router(&self) -> Router {
-        let (first, FurtherTailnetConfig { url, oidc, .. }) = (&self.first, &self.config);
+        let (first, ServiceConfig { url, oidc, .. }) = (&self.first, &self.config);
         let api = first.api.for_tailnet(
             (&self.cluster, &self.streams),
             &self.webhooks,

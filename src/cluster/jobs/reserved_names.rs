@@ -1,46 +1,43 @@
 //! Tells the registry of names what the state machine cannot find out itself: the names and addresses
-//! to which the configuration refers, and those of a policy that was set without them.
+//! to which the configuration refers.
 //!
 //! Only the leader proposes them, so that replicas with different configurations do not overwrite
 //! each other.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use hydrascale_cluster::{AppliedChange, Cluster};
-use hydrascale_config::{Config, FurtherTailnetConfig};
-use hydrascale_net::reloadable::Reloadable;
+use hydrascale_config::Config;
 use hydrascale_netmap::dns::{DnsConfig, configured_records};
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb, ReserveNames};
-use hydrascale_raft::Role;
-use hydrascale_runtime::timers::next_tick;
-use hydrascale_state::{ALIAS, EXTRA_RECORDS_MAX, Name, State};
-use tokio::task::JoinSet;
-use tokio::time::timeout_at;
+use hydrascale_state::{ALIAS, Change, EXTRA_RECORDS_MAX, Name, State};
 
-/// Interval at which the names are compared without a change: this replica may have become leader.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+use super::JobInput;
+
+/// Reserves the names and addresses that the configuration uses, and releases the others.
+pub(super) fn reserve(input: &JobInput<'_>) -> Vec<Op> {
+    let names = Places::of(input.config, input.state).names(input.state);
+    Vec::from_iter((names != input.state.configured_names()).then(|| names.into()))
+}
+
+/// Returns true for a new policy, other relays or records, and the creation of the tailnet.
+pub(super) const fn depends_on(change: &Change) -> bool {
+    change.policy || change.derp_map || change.settings || change.extra_records
+}
 
 /// Parts of the configuration that can refer to a name or an address of the tailnet.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Places {
+struct Places {
     dns: DnsConfig,
     /// URLs of this server and of identity providers.
     hosts: Vec<String>,
 }
 
 impl Places {
-    pub(super) fn of(config: &Config) -> Self {
-        let issuers = config.oidc.providers.iter().map(|it| it.issuer.clone());
-        Self {
-            dns: config.dns.clone(),
-            hosts: issuers.chain([config.server_url.to_string()]).collect(),
-        }
-    }
-
-    pub(super) fn of_further_tailnet(config: &FurtherTailnetConfig) -> Self {
-        let issuers = config.oidc.providers.iter().map(|it| it.issuer.clone());
-        Self { dns: config.netmap.dns.clone(), hosts: issuers.collect() }
+    fn of(file: &Config, state: &State) -> Self {
+        let config = file.of_tailnet(state);
+        let issuers = config.oidc.providers.iter().map(|provider| provider.issuer.clone());
+        let server = state.is_first().then_some(config.url);
+        Self { dns: config.netmap.dns, hosts: issuers.chain(server).collect() }
     }
 
     /// Returns the names of these places, and of the relays and the federated identities in a state.
@@ -85,57 +82,26 @@ fn aliases(dns: &DnsConfig, state: &State) -> Vec<pb::ExtraRecord> {
     aliases.take(EXTRA_RECORDS_MAX).collect()
 }
 
-/// Starts the task that keeps the names up to date while this replica is the leader.
-pub(super) fn spawn(places: Reloadable<Places>, cluster: Cluster, tasks: &mut JoinSet<()>) {
-    tasks.spawn(async move {
-        loop {
-            let mut changes = cluster.subscribe();
-            reserve(&places.get(), &cluster).await;
-            let changed = async {
-                while changes.recv().await.is_ok_and(|applied| !concerns_names(&applied.change)) {}
-            };
-            // Both outcomes lead to the next comparison.
-            let _ = timeout_at(next_tick(CHECK_INTERVAL).deadline(), changed).await;
-        }
-    });
-}
-
-/// Returns true for a new policy, other relays or records, and the creation of the tailnet.
-fn concerns_names(change: &AppliedChange) -> bool {
-    match change {
-        AppliedChange::Change(change) => {
-            change.policy || change.derp_map || change.settings || change.extra_records
-        }
-        AppliedChange::Reset => true,
-    }
-}
-
-async fn reserve(places: &Places, cluster: &Cluster) {
-    if cluster.status().role != Role::Leader {
-        return;
-    }
-    if let Err(error) = cluster.complete_policy().await {
-        tracing::debug!(%error, "cannot store the names that the policy uses, retrying");
-    }
-    let state = cluster.state();
-    let names = places.names(&state);
-    if state.configured_names() == names
-        || cluster.is_outvoted(&["dns.extra_records", "dns.extra_records_path", "dns.base_domain"])
-    {
-        return;
-    }
-    if let Err(error) = cluster.propose(names.into()).await {
-        tracing::debug!(%error, "cannot reserve the names that the configuration uses, retrying");
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use hydrascale_netmap::dns::ExtraRecord;
-    use hydrascale_state::testing::op;
+    use hydrascale_state::testing::{proof_of, registration_with};
 
     use super::*;
-    use hydrascale_api::testing::TestTailnet;
+    use crate::Cluster;
+    use crate::testing::{Start as _, Tailnet};
+
+    async fn with_node(hostname: &str) -> Cluster {
+        let node = pb::RegisterNode {
+            hostinfo_json: format!(r#"{{"Hostname":"{hostname}"}}"#).into(),
+            ..registration_with(1, 1, proof_of("ann"))
+        };
+        Tailnet::builder().user("ann").with(node).start().await.0
+    }
+
+    async fn reserve(places: &Places, cluster: &Cluster) {
+        cluster.ok(places.names(&cluster.state())).await;
+    }
 
     fn dns(names: &[&str]) -> Places {
         let record = |name: &&str| ExtraRecord {
@@ -155,7 +121,7 @@ mod tests {
 
     #[tokio::test]
     async fn names_below_the_base_domain_and_addresses_are_reserved_while_they_are_configured() {
-        let cluster = TestTailnet::new().await.cluster;
+        let cluster = with_node("laptop").await;
         let names = ["wiki.tn.example.org", "git.example.org", "a.b.tn.example.org"];
         reserve(&dns(&names), &cluster).await;
         let names = cluster.state().configured_names();
@@ -168,7 +134,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_name_above_a_configured_search_domain_is_reserved() {
-        let cluster = TestTailnet::new().await.cluster;
+        let cluster = with_node("laptop").await;
         let mut places = dns(&[]);
         places.dns.search_domains = vec!["eu.corp.tn.example.org".to_owned()];
         reserve(&places, &cluster).await;
@@ -177,36 +143,25 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_took_the_name_of_a_record_first_is_in_the_cluster_status() {
-        let mut tailnet = TestTailnet::new().await;
-        tailnet.node("mallory", "wiki", &[]).await;
-        reserve(&dns(&["wiki.tn.example.org"]), &tailnet.cluster).await;
-        let warnings = tailnet.cluster.report().warnings.join("\n");
+        let cluster = with_node("wiki").await;
+        reserve(&dns(&["wiki.tn.example.org"]), &cluster).await;
+        let warnings = cluster.report().warnings.join("\n");
         assert!(warnings.contains("nodes rename -i 1"), "{warnings}");
     }
 
     #[tokio::test]
     async fn a_configured_alias_takes_effect_and_its_target_keeps_its_name() {
-        let mut tailnet = TestTailnet::new().await;
-        tailnet.node("ann", "web", &[]).await;
+        let cluster = with_node("web").await;
         let mut places = dns(&[]);
         places.dns.extra_records.push(ExtraRecord {
             name: "git.example.org".to_owned(),
             kind: ALIAS.to_owned(),
             value: "Web.tn.example.org.".to_owned(),
         });
-        reserve(&places, &tailnet.cluster).await;
-        let state = tailnet.cluster.state();
+        reserve(&places, &cluster).await;
+        let state = cluster.state();
         assert!(state.dns_aliases().map(|it| &it.value).eq(["web"]));
         assert_eq!(state.reserved_because("web"), None);
         assert_eq!(state.configured_names(), places.names(&state));
-    }
-
-    #[tokio::test]
-    async fn a_policy_that_was_imported_gets_its_references() {
-        let cluster = TestTailnet::new().await.cluster;
-        cluster.ok(op::set_policy(r#"{"hosts": {"db": "100.64.0.1"}}"#)).await;
-        reserve(&dns(&[]), &cluster).await;
-        let address = "address:100.64.0.1".parse().unwrap();
-        assert!(cluster.state().references_to(&address).policy);
     }
 }

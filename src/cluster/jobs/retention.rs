@@ -1,0 +1,29 @@
+//! Jobs that delete old pre-auth keys and audit records.
+
+use hydrascale_config::AuditRetention;
+use hydrascale_proto::state::v1::DeletePreAuthKey;
+use hydrascale_proto::state::v1::command::Op;
+
+use super::JobInput;
+
+/// Maximum number of keys that one run deletes in an additional tailnet, because others wait for it.
+const KEYS_MAX: usize = 1000;
+
+/// Deletes the pre-auth keys that were revoked, used or expired long enough ago.
+pub(super) fn delete_keys(input: &JobInput<'_>) -> Vec<Op> {
+    let retention = input.config.retention(input.state);
+    let [revoked, expired] = [retention.revoked_keys, retention.expired_keys]
+        .map(|period| Some(input.now.saturating_sub(period?)));
+    let mut keys = input.state.pre_auth_keys_to_delete(revoked, expired);
+    if !input.state.is_first() {
+        keys.truncate(KEYS_MAX);
+    }
+    keys.into_iter().map(|key_id| DeletePreAuthKey { key_id }.into()).collect()
+}
+
+/// Deletes one batch of the audit records that exceed the maximum age or size.
+pub(super) fn trim_audit(input: &JobInput<'_>) -> Vec<Op> {
+    let AuditRetention { age_max, bytes_max } = input.config.retention(input.state).audit;
+    let op = input.state.audit_log().trim_command(age_max, bytes_max, input.leader, input.now);
+    Vec::from_iter(op.map(Op::TrimAudit))
+}

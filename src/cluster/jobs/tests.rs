@@ -1,0 +1,160 @@
+//! The jobs under their runner, on an in-memory cluster with a paused clock.
+
+use hydrascale_config::Environment;
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::{auth_key, settings};
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
+use tokio::time::sleep;
+
+use super::runner::RETRY_DELAY;
+use super::*;
+use crate::testing::{Start as _, Tailnet, op};
+use crate::{AuditEvent, Cluster};
+
+const MOMENT: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_mins(1);
+const DAY: Duration = Duration::from_hours(24);
+
+/// Starts the runner with these additional lines in the configuration file.
+async fn start(cluster: &Cluster, lines: &str) {
+    let text = format!(
+        "server_url: http://hs.test\nprefixes: {{v4: 100.64.0.0/10}}\n\
+         dns: {{base_domain: tn.test, override_local_dns: false}}\n{lines}"
+    );
+    let config = Config::from_text(&Environment::default(), "/c.yaml".as_ref(), &text).unwrap();
+    tokio::spawn(run_jobs(cluster.clone(), config.into()));
+    sleep(MOMENT).await;
+}
+
+/// Adds a user, a key that expires after a minute, and an audit record.
+async fn add_key(cluster: &Cluster) {
+    cluster.ok(op::create_user("ann")).await;
+    let key = pb::CreatePreAuthKey {
+        expires_at_ms: Some(cluster.now().saturating_add(MINUTE).unix_ms()),
+        ..auth_key(&cluster.state().id().to_string(), 1)
+    };
+    let event = AuditEvent {
+        actor: "ann".to_owned(),
+        source: None,
+        action: "preauthkey.create".to_owned(),
+        target: String::new(),
+    };
+    cluster.propose_audited(key.into(), event).await.unwrap();
+}
+
+fn key_count(cluster: &Cluster) -> usize {
+    cluster.state().pre_auth_keys().count()
+}
+
+fn metrics(cluster: &Cluster) -> String {
+    let (mut registry, mut text) = (Registry::default(), String::new());
+    cluster.metrics().register(&mut registry);
+    encode(&mut text, &registry).unwrap();
+    text
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_tailnet_has_its_own_retention_also_while_it_is_idle() {
+    let (first, control) = Tailnet::builder().start().await;
+    let idle = first.create_tailnet("acme").await;
+    add_key(&first).await;
+    add_key(&idle).await;
+    start(&first, "preauth_keys: {expired_retention: 24h}\naudit: {max_age: 240h}").await;
+    let has_record = |cluster: &Cluster| {
+        let state = cluster.state();
+        let mut entries = state.audit_log().after(0).filter_map(|record| record.entry.as_ref());
+        entries.any(|entry| entry.actor == "ann")
+    };
+    for (days, keys, records) in [
+        (0, [1, 1], [true, true]),
+        (2, [0, 1], [true, true]),
+        (30, [0, 0], [false, true]),
+        (365, [0, 0], [false, false]),
+    ] {
+        control.advance(days * DAY);
+        sleep(MINUTE).await;
+        assert_eq!([&first, &idle].map(key_count), keys, "{days}");
+        assert_eq!([&first, &idle].map(has_record), records, "{days}");
+    }
+    assert!(metrics(&first).contains(r#"job_runs_total{name="delete_keys",result="applied"} 2"#));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_runs_no_job() {
+    let (cluster, control) = Tailnet::builder().start().await;
+    control.join(ReplicaId(2)).await.unwrap();
+    add_key(&cluster).await;
+    start(&cluster, "").await;
+    control.advance(40 * DAY);
+    for (leader, keys) in [(2, 1), (1, 0)] {
+        cluster.transfer_leadership(Some(ReplicaId(leader))).await.unwrap();
+        sleep(2 * MINUTE).await;
+        assert_eq!(key_count(&cluster), keys);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_fails_is_repeated_before_its_interval() {
+    let (cluster, control) = Tailnet::builder().start().await;
+    add_key(&cluster).await;
+    let expires_at_ms = Some(cluster.now().saturating_add(MINUTE).unix_ms());
+    cluster.ok(pb::CreatePreAuthKey { expires_at_ms, ..auth_key("second", 1) }).await;
+    start(&cluster, "").await;
+    control.advance(40 * DAY);
+    control.set_discard_outcomes(true);
+    sleep(MINUTE).await;
+    assert!(metrics(&cluster).contains(r#"{name="delete_keys",result="unknown"} 1"#));
+    assert_eq!(key_count(&cluster), 1);
+    control.set_discard_outcomes(false);
+    sleep(RETRY_DELAY).await;
+    assert_eq!(key_count(&cluster), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_prunes_after_a_day_of_its_own_time_and_writes_once_an_hour() {
+    let settings = Some(pb::Settings { prune_after_ms: 86_400_000, ..settings() });
+    let tailnet = Tailnet::builder().user("ann").nodes(2);
+    let (cluster, control) = tailnet.with(pb::UpdateSettings { settings }).start().await;
+    cluster.ok(op::open_stream(1, 1, 1)).await;
+    start(&cluster, "").await;
+    let run = async |hours| {
+        for _ in 0..6 * hours {
+            control.advance(10 * MINUTE);
+            // A jump, because the shorter timers would otherwise fire thousands of times.
+            tokio::time::advance(10 * MINUTE - MOMENT).await;
+            sleep(MOMENT).await;
+        }
+    };
+    let index = cluster.applied_index();
+    run(12).await;
+    assert_eq!(cluster.applied_index(), index + 12);
+    control.advance(Duration::from_hours(1000));
+    run(12).await;
+    assert_eq!(cluster.state().node_count(), 2);
+    run(2).await;
+    assert_eq!(Vec::from_iter(cluster.state().nodes().map(|node| node.id.0)), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_with_a_hidden_character_is_in_the_status_until_it_is_corrected() {
+    let (cluster, _control) = Tailnet::builder().start().await;
+    start(&cluster, "").await;
+    for (text, is_raised) in [("{} // a\rb", true), ("{} // a\r\n", false)] {
+        cluster.ok(op::set_policy(text)).await;
+        sleep(MOMENT).await;
+        let warnings = cluster.report().warnings.concat();
+        assert_eq!(warnings.contains("U+000D"), is_raised, "{warnings}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_imported_policy_gets_its_references_in_any_tailnet() {
+    let (first, _control) = Tailnet::builder().start().await;
+    for cluster in [first.create_tailnet("acme").await, first.clone()] {
+        cluster.ok(op::set_policy(r#"{"hosts": {"db": "100.64.0.1"}}"#)).await;
+        start(&cluster, "").await;
+        let address = "address:100.64.0.1".parse().unwrap();
+        assert!(cluster.state().references_to(&address).policy);
+    }
+}
