@@ -20,6 +20,9 @@ use crate::series::write_results;
 
 const DAYS: u32 = 365;
 const DAY: Duration = Duration::from_hours(24);
+/// Each run after a long pause adds an observed period to the tailnet's row. With this many, even a
+/// year of few rounds reaches the limit of these periods before its last quarter.
+const JOB_RUNS_PER_ROUND: u32 = 3;
 
 /// Defaults of `preauth_keys.revoked_retention` and `preauth_keys.expired_retention`.
 const REVOKED_RETENTION: Duration = DAY.saturating_mul(7);
@@ -66,10 +69,12 @@ fn run(pause: Duration, has_retention: bool) -> Year {
     let rounds_per_sample = (DAY.as_secs() / pause.as_secs()).max(1);
     let result = tailnet.set_up().and_then(|()| {
         (1..=rounds).try_for_each(|round| {
-            pass(&mut tailnet, pause)?;
-            if has_retention {
-                run_jobs(&mut tailnet, &config)?;
-                check_retention(&tailnet)?;
+            for _ in 0..JOB_RUNS_PER_ROUND {
+                pass(&mut tailnet, pause / JOB_RUNS_PER_ROUND)?;
+                if has_retention {
+                    run_jobs(&mut tailnet, &config)?;
+                    check_retention(&tailnet)?;
+                }
             }
             tailnet.churn(round, pause)?;
             if round.is_multiple_of(rounds_per_sample) {

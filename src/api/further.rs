@@ -8,13 +8,10 @@ use std::time::Duration;
 use axum::http::Extensions;
 use futures::future::BoxFuture;
 use hydrascale_api_types::Route;
-use hydrascale_cluster::{AuditEvent, Cluster, ProposeError, with_caller};
-use hydrascale_config::{OidcConfig, PolicyMode};
-use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_cluster::{AuditEvent, ProposeError, with_caller};
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::rights::Rights;
-use hydrascale_webhooks::WebhookOptions;
 use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep_until};
@@ -48,14 +45,9 @@ pub(super) struct Further {
 }
 
 impl ApiState {
-    /// Creates the state for a further tailnet. The limits of callers are shared.
-    pub fn for_tailnet(
-        &self,
-        (cluster, streams): (&Cluster, &MapStreams),
-        webhooks: &WebhookOptions,
-        (oidc, url): (OidcConfig, &str),
-    ) -> Self {
-        let (first, id) = (self.cluster.clone(), cluster.state().id());
+    /// Makes `own` the state of an additional tailnet. It shares the first one's limits of callers.
+    pub fn for_tailnet(&self, own: Self) -> Self {
+        let (first, id) = (self.cluster.clone(), own.cluster.state().id());
         let delete = move |caller: String| -> BoxFuture<'static, _> {
             let event = AuditEvent {
                 actor: format!("{caller} of tailnet {id}"),
@@ -78,8 +70,7 @@ impl ApiState {
             further: Some(Arc::new(further)),
             clock: self.clock.clone(),
             limits: Arc::clone(&self.limits),
-            ..Self::remote(cluster, streams, PolicyMode::Database.into(), webhooks)
-                .with_oidc(oidc.into(), url)
+            ..own
         }
     }
 

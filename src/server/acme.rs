@@ -96,7 +96,8 @@ impl Acme {
     pub(super) fn spawn_listener(
         &self,
         config: &Config,
-        (control, acceptor): (&Control, &Acceptor),
+        control: &Control,
+        acceptor: &Acceptor,
         tasks: &mut JoinSet<()>,
     ) {
         let addr = config.acme.as_ref().and_then(|acme| acme.listen);
@@ -104,7 +105,8 @@ impl Acme {
             let routes = redirect_routes(Arc::clone(&self.responder), config.server_url.clone());
             let errors = self.listener_error.clone();
             tasks.spawn(listen(
-                (addr, acceptor.clone()),
+                addr,
+                acceptor.clone(),
                 self.cluster.clone(),
                 control.clone(),
                 routes,
@@ -155,7 +157,8 @@ async fn announce(
 
 /// Serves `routes` while ACME is on. An address that is in use does not stop the replica.
 async fn listen(
-    (addr, acceptor): (SocketAddr, Acceptor),
+    addr: SocketAddr,
+    acceptor: Acceptor,
     cluster: Cluster,
     control: Control,
     routes: Router,

@@ -6,9 +6,8 @@ use futures::FutureExt;
 use futures::future::OptionFuture;
 use hydrascale_api::audit_log::syslog::Exporter;
 use hydrascale_cluster::{
-    Announcement, AnnouncementRefused, Cluster, JoinSettings, run_jobs, spawn_announcer,
-    spawn_membership_task, spawn_presence, spawn_repair_reports, spawn_route_approval,
-    spawn_silent_relays,
+    Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer,
+    spawn_membership_task, spawn_presence, spawn_repair_reports, spawn_silent_relays,
 };
 use hydrascale_config::Config;
 use hydrascale_net::reloadable::Reloadable;
@@ -70,8 +69,6 @@ pub(super) fn spawn_cluster_tasks(
     let cert_name = relay::cert_name(config, relay);
     let announcement_refused = spawn_announcer(cluster.clone(), announcement, cert_name, tasks);
     spawn_presence(cluster.clone(), config.cluster.timing_multiplier, tasks);
-    spawn_route_approval(cluster.clone(), tasks);
-    tasks.spawn(run_jobs(cluster.clone(), reloader.config()));
     spawn_audit_export(reloader, cluster, tasks);
     spawn_membership_task(cluster.clone(), tasks);
     spawn_repair_reports(cluster.clone(), tasks);

@@ -1,21 +1,19 @@
 //! Further tailnets on this replica. One has tasks only while it is in use: while it has clients or
 //! requests here, or while this replica leads and the tailnet has work.
 
-mod services;
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, Shared, join_all};
+use futures::future::{self, BoxFuture, join_all};
 use hydrascale_acme::dns_challenge::FurtherZones;
 use hydrascale_api::OpenRoutes;
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
 use hydrascale_config::{Config, ServiceConfig};
 use hydrascale_control::ControlLease;
 use hydrascale_net::blocking::spawn_blocking;
-use hydrascale_net::tasks::joined;
+use hydrascale_net::tasks::{Tasks, joined};
 use hydrascale_proto::state::v1::TailnetEntry;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::is_in_domain;
@@ -26,8 +24,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-pub(super) use self::services::FirstTailnet;
-use self::services::Services;
+use super::tailnet_services::{Shared, TailnetServices};
 
 /// Interval at which tailnets are started and stopped without a change or a request.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -37,11 +34,13 @@ const LINGER: Duration = Duration::from_secs(75);
 /// Maximum number of tailnets that a new leader starts in one check.
 const STARTS_MAX: usize = 128;
 
-type Starting = Shared<BoxFuture<'static, Option<Arc<Services>>>>;
+type Starting = future::Shared<BoxFuture<'static, Option<Arc<TailnetServices>>>>;
 
 /// Running further tailnets.
 pub(super) struct FurtherTailnets {
-    first: Arc<FirstTailnet>,
+    shared: Arc<Shared>,
+    /// Handle of the first tailnet, which opens the others.
+    cluster: Cluster,
     running: Mutex<BTreeMap<TailnetId, Running>>,
     /// Notified when a task of a tailnet has ended, which only a fault causes.
     failed: Arc<Notify>,
@@ -49,8 +48,9 @@ pub(super) struct FurtherTailnets {
 
 struct Running {
     services: Starting,
-    /// Inputs from which `config` was last computed.
-    sources: (Arc<Config>, Arc<TailnetEntry>),
+    /// File and entry with which `config` was last compared.
+    file: Arc<Config>,
+    entry: Arc<TailnetEntry>,
     config: ServiceConfig,
     used_at: Instant,
     /// Retires the services.
@@ -58,15 +58,17 @@ struct Running {
 }
 
 impl Running {
-    fn started(&self) -> Option<&Arc<Services>> {
+    fn started(&self) -> Option<&Arc<TailnetServices>> {
         self.services.peek()?.as_ref()
     }
 
     /// Returns false if the services need another configuration, or their tailnet was deleted meanwhile.
     fn follow(&mut self, file: &Arc<Config>, entry: &Arc<TailnetEntry>) -> bool {
-        let (old_file, old_entry) =
-            std::mem::replace(&mut self.sources, (Arc::clone(file), Arc::clone(entry)));
+        let old_file = std::mem::replace(&mut self.file, Arc::clone(file));
+        let old_entry = std::mem::replace(&mut self.entry, Arc::clone(entry));
         let is_same = Arc::ptr_eq(&old_file, file) && Arc::ptr_eq(&old_entry, entry);
+        // Other probes are no reason for clients to reconnect.
+        self.config.probes = file.probes;
         is_same
             || old_entry.deleted_at_ms == entry.deleted_at_ms
                 && self.config == file.of_further_tailnet(entry)
@@ -91,14 +93,18 @@ pub(super) fn check_base_domain(config: &Config, cluster: &Cluster) -> Result<()
 
 impl FurtherTailnets {
     /// Lets the sessions of the first tailnet reach the others, and starts the tasks for all of them.
-    pub(super) fn spawn(first: FirstTailnet, tasks: &mut JoinSet<()>) -> Arc<Self> {
+    pub(super) fn spawn(first: &Arc<TailnetServices>, tasks: &mut JoinSet<()>) -> Arc<Self> {
         let this = Arc::new(Self {
-            first: Arc::new(first),
+            shared: Arc::new(Shared {
+                first: Some(Arc::clone(first)),
+                ..Shared::clone(&first.shared)
+            }),
+            cluster: first.cluster.clone(),
             running: Mutex::default(),
             failed: Arc::default(),
         });
         let weak = Arc::downgrade(&this);
-        this.first.control.0.serve_further_tailnets(move |id| {
+        first.control.serve_further_tailnets(move |id| {
             open(&weak, id).map(|services| services.map(|it| -> ControlLease { it })).boxed()
         });
         tasks.spawn(Arc::clone(&this).run());
@@ -108,12 +114,14 @@ impl FurtherTailnets {
     /// Returns the source of the tailnets' HTTP routes.
     pub(super) fn routes(self: &Arc<Self>) -> OpenRoutes {
         let weak = Arc::downgrade(self);
-        Arc::new(move |id| open(&weak, id).map(|services| Some(services?.router())).boxed())
+        Arc::new(move |id| {
+            open(&weak, id).map(|services| Some(services?.http().routes.clone())).boxed()
+        })
     }
 
     /// Returns the source of the tailnets' DNS zones.
     pub(super) fn zones(self: &Arc<Self>) -> FurtherZones {
-        let (weak, cluster) = (Arc::downgrade(self), self.cluster().clone());
+        let (weak, cluster) = (Arc::downgrade(self), self.cluster.clone());
         Arc::new(move |name| {
             let state = cluster.state();
             let entry = state.further_tailnets().overlapping(name);
@@ -133,14 +141,10 @@ impl FurtherTailnets {
         join_all(all.iter().map(|it| it.sso.stop_refreshing())).await;
     }
 
-    fn cluster(&self) -> &Cluster {
-        &self.first.api.cluster
-    }
-
     /// Starts a tailnet unless it runs with its current configuration, and notes its use.
     fn start(&self, id: TailnetId) -> Option<Starting> {
         let mut running = self.running.lock();
-        let (file, state) = (self.first.config.get(), self.cluster().state());
+        let (file, state) = (self.shared.config.get(), self.cluster.state());
         let entry = state.further_tailnets().get(id)?;
         if let Some(current) = running.get_mut(&id)
             && current.follow(&file, entry)
@@ -149,14 +153,11 @@ impl FurtherTailnets {
             return Some(current.services.clone());
         }
         let (config, retired) = (file.of_further_tailnet(entry), CancellationToken::new());
-        let (first, failed) = (Arc::clone(&self.first), Arc::clone(&self.failed));
-        let (own, token) = (config.clone(), retired.clone());
-        // On a blocking thread, because it compiles the policy.
-        let starting = spawn_blocking(move || Services::start(first, id, own, (token, failed)));
-        let services = starting.map(|it| joined(it).flatten()).boxed().shared();
+        let services = self.spawn_services(id, config.clone(), retired.clone());
         let new = Running {
             services: services.clone(),
-            sources: (file, Arc::clone(entry)),
+            file,
+            entry: Arc::clone(entry),
             config,
             used_at: Instant::now(),
             _guard: retired.drop_guard(),
@@ -165,9 +166,33 @@ impl FurtherTailnets {
         Some(services)
     }
 
+    /// Starts the services on a blocking thread. Their tasks run until `retired` is cancelled.
+    fn spawn_services(
+        &self,
+        id: TailnetId,
+        config: ServiceConfig,
+        retired: CancellationToken,
+    ) -> Starting {
+        let (shared, failed) = (Arc::clone(&self.shared), Arc::clone(&self.failed));
+        let first = self.cluster.clone();
+        let starting = spawn_blocking(move || {
+            let mut tasks = JoinSet::new();
+            let services = TailnetServices::start(
+                shared,
+                first.open(id)?,
+                config,
+                retired.clone(),
+                &mut tasks,
+            );
+            supervise(&services, Tasks::new("an additional tailnet", tasks), retired, failed);
+            Some(services)
+        });
+        starting.map(|result| joined(result).flatten()).boxed().shared()
+    }
+
     /// Follows the changes and the leadership. Returns only after a fault.
     async fn run(self: Arc<Self>) {
-        let (mut changes, mut ticks) = (self.cluster().subscribe_further(), ticks(CHECK_INTERVAL));
+        let (mut changes, mut ticks) = (self.cluster.subscribe_further(), ticks(CHECK_INTERVAL));
         loop {
             tokio::select! {
                 biased;
@@ -194,9 +219,9 @@ impl FurtherTailnets {
         let is_due = match used_at {
             Some(at) => {
                 !change.tailnets.is_empty()
-                    || has_work && at.elapsed() > CHECK_INTERVAL && self.cluster().leads()
+                    || has_work && at.elapsed() > CHECK_INTERVAL && self.cluster.leads()
             }
-            None => has_work && self.cluster().leads(),
+            None => has_work && self.cluster.leads(),
         };
         if is_due {
             self.start(id);
@@ -206,7 +231,7 @@ impl FurtherTailnets {
     /// Stops the tailnets that are unused or outdated, and starts those that have work for the leader.
     fn check(&self) {
         let (all, file, me) =
-            (self.cluster().tailnets(), self.first.config.get(), self.cluster().replica_id());
+            (self.cluster.tailnets(), self.shared.config.get(), self.cluster.replica_id());
         self.running.lock().retain(|id, running| {
             // A start that nobody awaits has no result until it is polled.
             let _ = running.services.clone().now_or_never();
@@ -219,7 +244,7 @@ impl FurtherTailnets {
             running.used_at.elapsed() < LINGER
                 && entry.is_none_or(|entry| running.follow(&file, entry))
         });
-        if all.is_single() || !self.cluster().leads() {
+        if all.is_single() || !self.cluster.leads() {
             return;
         }
         let room = self.running.lock().len() + STARTS_MAX;
@@ -234,10 +259,35 @@ impl FurtherTailnets {
     }
 }
 
+/// Keeps `tasks` running until `retired` is cancelled, and notifies `failed` if one ends earlier. It
+/// holds no reference to `services`, because each reference counts as a use.
+fn supervise(
+    services: &TailnetServices,
+    tasks: Tasks,
+    retired: CancellationToken,
+    failed: Arc<Notify>,
+) {
+    let id = services.cluster.state().id();
+    let (sso, ended) = (Arc::clone(&services.sso), services.ended());
+    tokio::spawn(async move {
+        let fault = tokio::select! {
+            biased;
+            // A refresh that is dropped could lose a rotated token.
+            () = retired.cancelled() => return sso.stop_refreshing().await,
+            fault = tasks.ended() => fault,
+            fault = ended => fault,
+        };
+        if !retired.is_cancelled() {
+            tracing::error!(tailnet.id = id.0, fault, "task of a tailnet ended");
+            failed.notify_one();
+        }
+    });
+}
+
 fn open(
     tailnets: &Weak<FurtherTailnets>,
     id: TailnetId,
-) -> impl Future<Output = Option<Arc<Services>>> + use<> {
+) -> impl Future<Output = Option<Arc<TailnetServices>>> + use<> {
     let starting = tailnets.upgrade().and_then(|it| it.start(id));
     async move { starting?.await }
 }

@@ -16,7 +16,8 @@ const BIND_INTERVAL: Duration = Duration::from_secs(2);
 /// Serves `router` as soon as the address is free. An address in use does not stop the replica:
 /// replicas on one host have the same default.
 pub(super) async fn listen(
-    (addr, acceptor): (SocketAddr, Acceptor),
+    addr: SocketAddr,
+    acceptor: Acceptor,
     control: Control,
     transport: Transport,
     router: Router,

@@ -45,8 +45,8 @@ mod sealing_source;
 mod socket_authority;
 mod storage;
 mod systemd;
+mod tailnet_services;
 mod tls;
-mod webhooks;
 
 use std::sync::Arc;
 
@@ -127,7 +127,7 @@ pub async fn serve(
         None => Listeners::bind(&config).await?,
     };
     let reload = Reload { client_tls, policy_file, requested: reload };
-    let starting = RunningReplica::start(&config, (replica, machine), listeners, reload);
+    let starting = RunningReplica::start(&config, replica, machine, listeners, reload);
     let mut running = Box::pin(starting).await?;
     systemd::notify_ready("serving");
     let outcome = running.run(&stop).await;

@@ -46,7 +46,8 @@ const KEY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The relay's key or certificate cannot be used.
 pub(super) fn start(
     config: &Config,
-    (listener, acceptor): (Option<RelayListener>, Acceptor),
+    listener: Option<RelayListener>,
+    acceptor: Acceptor,
     cluster: &Cluster,
     bootstrap: Arc<dyn BootstrapDns>,
     tasks: &mut JoinSet<()>,
@@ -166,7 +167,8 @@ pub(super) fn share_port(config: &Config, relay: RelayHandle, transport: Transpo
 /// Noise key. Call it before the relay is announced, so that a restart does not change the DERP map.
 pub(super) fn spawn_shared_certificate(
     config: &Config,
-    (cluster, keyring): (Cluster, Keyring),
+    cluster: Cluster,
+    keyring: Keyring,
     relay: RelayHandle,
     tasks: &mut JoinSet<()>,
 ) {

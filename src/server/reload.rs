@@ -14,28 +14,28 @@ use tokio::task::spawn_blocking;
 use super::further::{NestedDomain, check_base_domain};
 use super::tls::check_tls;
 
-type Apply = Box<dyn Fn(&Config) + Send + Sync>;
+type Apply<C> = Box<dyn Fn(&C) + Send + Sync>;
 
-/// Passes the configuration to the parts of a replica, at their start and after each reload.
-pub(super) struct Reloader {
-    config: Reloadable<Config>,
-    parts: Vec<Apply>,
+/// Passes a configuration to the parts that use it, at their start and after each reload.
+pub(super) struct Reloader<C = Config> {
+    config: Reloadable<C>,
+    parts: Vec<Apply<C>>,
 }
 
-impl Reloader {
-    pub(super) fn new(config: Config) -> Self {
+impl<C> Reloader<C> {
+    pub(super) fn new(config: C) -> Self {
         Self { config: config.into(), parts: Vec::new() }
     }
 
     /// Returns the whole configuration.
-    pub(super) fn config(&self) -> Reloadable<Config> {
+    pub(super) fn config(&self) -> Reloadable<C> {
         self.config.clone()
     }
 
     /// Returns a part of the configuration, which changes only if a reload changes that part.
     pub(super) fn select<T: PartialEq + Send + Sync + 'static>(
         &mut self,
-        select: impl Fn(&Config) -> T + Send + Sync + 'static,
+        select: impl Fn(&C) -> T + Send + Sync + 'static,
     ) -> Reloadable<T> {
         let value = Reloadable::from(select(&self.config.get()));
         let shared = value.clone();
@@ -44,11 +44,19 @@ impl Reloader {
     }
 
     /// Calls `apply` now and after each reload.
-    pub(super) fn apply(&mut self, apply: impl Fn(&Config) + Send + Sync + 'static) {
+    pub(super) fn apply(&mut self, apply: impl Fn(&C) + Send + Sync + 'static) {
         apply(&self.config.get());
         self.parts.push(Box::new(apply));
     }
 
+    /// Passes a new configuration to all parts.
+    pub(super) fn replace(&self, config: C) {
+        self.parts.iter().for_each(|apply| apply(&config));
+        self.config.replace(config);
+    }
+}
+
+impl Reloader {
     /// Reloads on each request and then notifies `files`, also after a failure: the other files
     /// do not depend on the configuration file.
     pub(super) async fn run(self, cluster: Cluster, requested: Arc<Notify>, files: Arc<Notify>) {
@@ -58,8 +66,7 @@ impl Reloader {
             let Some(config) = joined(spawn_blocking(move || reload(&old, &cluster)).await) else {
                 return;
             };
-            self.parts.iter().for_each(|apply| apply(&config));
-            self.config.replace(config);
+            self.replace(config);
             files.notify_one();
         }
     }

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::acceptors::Acceptors;
 use super::acme::Acme;
 use super::boot::BootError;
-use super::client_services::{ClientServices, serve_clients};
+use super::client_services::{ClientServices, Frontend};
 use super::cluster_tasks::spawn_cluster_tasks;
 use super::error::ServeError;
 use super::listeners::Listeners;
@@ -79,7 +79,8 @@ impl RunningReplica {
     /// See [`ServeError`].
     pub(super) async fn start(
         config: &Config,
-        (replica, machine): (Replica, Arc<Machine>),
+        replica: Replica,
+        machine: Arc<Machine>,
         listeners: Listeners,
         reload: Reload,
     ) -> Result<Self, ServeError> {
@@ -95,12 +96,18 @@ impl RunningReplica {
         let mut tasks = JoinSet::new();
         let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
         let acceptors = Acceptors::new(&mut reloader, capacity::connection_limits());
-        let relay_listener = (listeners.relay, acceptors.relay.clone());
-        let relay = relay::start(config, relay_listener, &cluster, names.clone(), &mut tasks)?;
+        let acceptor = acceptors.relay.clone();
+        let relay =
+            relay::start(config, listeners.relay, acceptor, &cluster, names.clone(), &mut tasks)?;
         let (handle, keyring) = (relay.handle(), replica.keyring().clone());
         let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
-        let secrets = (cluster.clone(), keyring.clone());
-        relay::spawn_shared_certificate(config, secrets, handle, &mut tasks);
+        relay::spawn_shared_certificate(
+            config,
+            cluster.clone(),
+            keyring.clone(),
+            handle,
+            &mut tasks,
+        );
         let keys = keyring.keys();
         let acme = Acme::spawn(config, &cluster, &keyring, relay.handle(), &mut tasks);
         let announcement_refused =
@@ -110,17 +117,24 @@ impl RunningReplica {
             derp_sources::spawn(reloader.config(), &cluster, &mut tasks);
         let backups = backups::spawn(&mut reloader, &cluster, &mut tasks);
         rivals::start(config, &replica, &cluster, &mut tasks).await;
-        let sources = (names, keyring.clone());
-        let clients = serve_clients(
+        let clients = ClientServices::start(
             &mut reloader,
-            (listeners.clients, &acceptors),
-            (tls, &acme, relay.handle()),
             &cluster,
-            sources,
+            &acceptors,
+            names,
+            keyring.clone(),
             &mut tasks,
-        )?;
-        let (c2n, history) = (clients.streams.c2n(), cluster.history());
-        mesh::spawn(&replica, relay.handle(), c2n, history, &mut tasks);
+        );
+        let frontend = Frontend {
+            listeners: listeners.clients,
+            acceptors: &acceptors,
+            tls,
+            acme: &acme,
+            relay: relay.handle(),
+        };
+        clients.serve(config, frontend, &mut tasks)?;
+        let first = &clients.first;
+        mesh::spawn(&replica, relay.handle(), first.streams.c2n(), cluster.history(), &mut tasks);
         if let Some(listener) = listeners.metrics {
             let sources = MetricsSources {
                 cluster: cluster.clone(),
@@ -129,20 +143,20 @@ impl RunningReplica {
                 derp_sources,
                 acme: acme.metrics,
                 stun: stun.metrics(),
-                streams: clients.streams.clone(),
+                streams: first.streams.clone(),
                 grpc: clients.grpc_metrics.clone(),
-                http: clients.http_metrics.clone(),
-                scim: clients.scim_metrics.clone(),
-                webhooks: clients.webhook_metrics.clone(),
-                api: Arc::clone(&clients.api_limits),
-                issuers: Arc::clone(&clients.issuers),
-                control: clients.metrics.clone(),
-                oidc: clients.sso.metrics().clone(),
-                dns: clients.dns_metrics.clone(),
+                http: first.shared.http_metrics.clone(),
+                scim: first.shared.scim_metrics.clone(),
+                webhooks: first.webhook_metrics.clone(),
+                api: Arc::clone(&first.http().api.limits),
+                issuers: Arc::clone(&first.http().api.issuers),
+                control: first.shared.control_metrics.clone(),
+                oidc: first.sso.metrics().clone(),
+                dns: config.dns.certificates.then(|| first.dns_metrics.clone()),
                 backups,
                 budgets: [acceptors.client.budget, acceptors.relay.budget],
             };
-            let pages = crate::debug::router(&cluster, &clients.streams, reloader.config());
+            let pages = crate::debug::router(&cluster, &first.streams, reloader.config());
             let router =
                 hydrascale_control::with_security_headers(metrics_router(sources).merge(pages));
             tasks.spawn(http::serve(listener, router));
@@ -170,7 +184,6 @@ impl RunningReplica {
     /// # Errors
     /// The failure that ended the replica.
     pub(super) async fn run(&mut self, stop: &CancellationToken) -> Result<(), ServeError> {
-        let first_ended_task = first_ended_task(&self.tasks, &self.cluster, &self.clients);
         tokio::select! {
             // In this order, a specific error wins over the end of the task that reported it.
             biased;
@@ -181,7 +194,8 @@ impl RunningReplica {
             }
             Ok(refused) = &mut self.policy_refused => Err(refused.into()),
             Ok(sealed) = &mut self.unseal_failed => Err(BootError::from(sealed).into()),
-            reason = first_ended_task => Err(ServeError::Fatal(reason)),
+            reason = self.tasks.ended() => Err(ServeError::Fatal(reason)),
+            reason = self.clients.first.ended() => Err(ServeError::Fatal(reason)),
             reason = self.relay.ended() => Err(ServeError::Fatal(reason)),
             () = self.stun.ended() => Err(ServeError::Fatal("stun server task ended".to_owned())),
         }
@@ -206,9 +220,13 @@ impl RunningReplica {
     pub(super) async fn drain(self) {
         tracing::info!("draining replica");
         self.relay.handle().set_quiet(true);
-        let clients = tokio::time::timeout(CLIENT_DRAIN_TIMEOUT, self.clients.control.shut_down());
+        let clients =
+            tokio::time::timeout(CLIENT_DRAIN_TIMEOUT, self.clients.first.control.shut_down());
         let refresh = async {
-            tokio::join!(self.clients.sso.stop_refreshing(), self.clients.further.stop_refreshing())
+            tokio::join!(
+                self.clients.first.sso.stop_refreshing(),
+                self.clients.further.stop_refreshing()
+            )
         };
         let refresh = tokio::time::timeout(CLIENT_DRAIN_TIMEOUT, refresh);
         let (left, _, ()) = tokio::join!(clients, refresh, self.relay.drain(RELAY_DRAIN_DURATION));
@@ -235,17 +253,6 @@ async fn announcement_error(
     }
     replica.refuse_folder();
     ServeError::Ended(replica.fatal().await)
-}
-
-/// Waits until a task ends that should run as long as the replica, and returns the reason. A
-/// replica that has lost one must not appear healthy.
-async fn first_ended_task(tasks: &Tasks, cluster: &Cluster, clients: &ClientServices) -> String {
-    tokio::select! {
-        reason = tasks.ended() => reason,
-        reason = cluster.ended() => reason,
-        reason = clients.streams.ended() => reason,
-        reason = clients.control.ended() => reason,
-    }
 }
 
 /// Starts the tasks that read files again: the additional DNS records and the certificates at an

@@ -4,6 +4,7 @@ use axum::http::Method;
 use hydrascale_api_types::Route;
 use hydrascale_cluster::Cluster;
 use hydrascale_cluster::testing::op;
+use hydrascale_config::PolicyMode;
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::secret::SecretText;
@@ -39,11 +40,12 @@ impl World {
                 NetmapConfig::default().into(),
                 std::future::pending(),
             );
-            let own = api.for_tailnet(
-                (&cluster, &streams),
+            let own = api.for_tailnet(ApiState::remote(
+                &cluster,
+                &streams,
+                PolicyMode::Database.into(),
                 &WebhookOptions::for_tests(),
-                (Default::default(), ""),
-            );
+            ));
             let quotas =
                 vec![pb::QuotaValue { quota: pb::Quota::ChangesPerSecond.into(), max: 1_000_000 }];
             first

@@ -27,12 +27,12 @@ async fn start(cluster: &Cluster, lines: &str) {
     sleep(MOMENT).await;
 }
 
-/// Adds a user, a key that expires after a minute, and an audit record.
+/// Adds a key that expires after a minute, with an audit record by `ann`.
 async fn add_key(cluster: &Cluster) {
-    cluster.ok(op::create_user("ann")).await;
+    let user_id = cluster.ok(op::create_user("ann")).await.id;
     let key = pb::CreatePreAuthKey {
         expires_at_ms: Some(cluster.now().saturating_add(MINUTE).unix_ms()),
-        ..auth_key(&cluster.state().id().to_string(), 1)
+        ..auth_key(&cluster.state().id().to_string(), user_id)
     };
     let event = AuditEvent {
         actor: "ann".to_owned(),
@@ -40,7 +40,10 @@ async fn add_key(cluster: &Cluster) {
         action: "preauthkey.create".to_owned(),
         target: String::new(),
     };
-    cluster.propose_audited(key.into(), event).await.unwrap();
+    cluster.propose_audited(key.into(), event.clone()).await.unwrap();
+    // Retention keeps the newest record.
+    let newest = AuditEvent { actor: "bob".to_owned(), ..event };
+    cluster.propose_audited(op::create_user("bob"), newest).await.unwrap();
 }
 
 fn key_count(cluster: &Cluster) -> usize {
