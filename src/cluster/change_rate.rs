@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::Quota;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::State;
+use hydrascale_state::{Queue, State};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::error::ProposeError;
 use super::metrics::{ClusterMetrics, Limit};
-use super::proposals::Class;
 
 /// Time whose changes can be made at once after a pause.
 const BURST: Duration = Duration::from_secs(2);
@@ -33,10 +32,10 @@ impl ChangeRate {
         state: &State,
         metrics: &ClusterMetrics,
     ) -> Result<(), ProposeError> {
-        let (used_until, rate) = match (Class::of(op), state.quota(Quota::ChangesPerSecond)) {
-            (Class::Report, _) | (_, None) => return Ok(()),
-            (Class::Administration, Some(rate)) => (&self.administration, rate),
-            (Class::Registration, Some(rate)) => (&self.registrations, rate),
+        let (used_until, rate) = match (Queue::of(op), state.quota(Quota::ChangesPerSecond)) {
+            (Queue::Report, _) | (_, None) => return Ok(()),
+            (Queue::Admin, Some(rate)) => (&self.administration, rate),
+            (Queue::Registration, Some(rate)) => (&self.registrations, rate),
         };
         let Some(wait) = take(&mut used_until.lock(), rate) else {
             metrics.limit_hit(Limit::ChangesPerSecond);

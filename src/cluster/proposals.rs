@@ -1,5 +1,5 @@
 //! Batches proposals: while earlier entries are in flight, new proposals queue up and share one log
-//! entry. Each [`Class`] has its own queue, so that a revocation never waits for a storm of clients.
+//! entry. Each [`Queue`] is batched separately, so that a revocation never waits for a storm of clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
 use hydrascale_raft::{COMMAND_BYTES_MAX, FEATURE_LEVELS};
-use hydrascale_state::{decode_outcome, required_level};
+use hydrascale_state::{Queue, decode_outcome, required_level};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -52,30 +52,6 @@ const ROUND_WAIT_MAX: Duration = Duration::from_millis(20);
 /// Interval at which they are counted meanwhile.
 const ROUND_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Kind of proposals that share a queue.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Class {
-    /// Changes by administrators and by the cluster itself, and logouts.
-    Administration,
-    /// Registrations, for which clients wait.
-    Registration,
-    /// Paths and presence of nodes, for which no request waits.
-    Report,
-}
-
-impl Class {
-    pub(super) fn of(op: &Op) -> Self {
-        let op = inner_op(op);
-        if matches!(op, Op::RegisterNode(_) | Op::StartLogin(_)) {
-            Self::Registration
-        } else if matches!(op, Op::UpdateNode(_) | Op::OpenMapStream(_) | Op::CloseMapStream(_)) {
-            Self::Report
-        } else {
-            Self::Administration
-        }
-    }
-}
-
 struct QueuedProposal {
     op: Op,
     /// Size that it adds to an entry.
@@ -104,16 +80,16 @@ impl Proposals {
         metrics: ClusterMetrics,
         tasks: &mut JoinSet<()>,
     ) -> Self {
-        let mut spawn = |class| {
+        let mut spawn = |kind| {
             let (queue, incoming) = mpsc::channel(QUEUE_DEPTH);
-            let batcher = Batcher::new(class, incoming, metrics.clone());
+            let batcher = Batcher::new(kind, incoming, metrics.clone());
             tasks.spawn(batcher.run(Arc::clone(&consensus)));
             queue
         };
         Self {
-            administration: spawn(Class::Administration),
-            registrations: spawn(Class::Registration),
-            reports: spawn(Class::Report),
+            administration: spawn(Queue::Admin),
+            registrations: spawn(Queue::Registration),
+            reports: spawn(Queue::Report),
             metrics,
         }
     }
@@ -128,10 +104,10 @@ impl Proposals {
 
     pub(super) async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
         let bytes = self.check_size(&op)?;
-        let queue = match Class::of(&op) {
-            Class::Administration => &self.administration,
-            Class::Registration => &self.registrations,
-            Class::Report => &self.reports,
+        let queue = match Queue::of(&op) {
+            Queue::Admin => &self.administration,
+            Queue::Registration => &self.registrations,
+            Queue::Report => &self.reports,
         };
         let (done, answer) = oneshot::channel();
         let queued = QueuedProposal {
@@ -174,7 +150,7 @@ const STOPPING: &str = "this replica is shutting down";
 
 /// Takes queued proposals in order and sends them in batches.
 struct Batcher {
-    class: Class,
+    kind: Queue,
     incoming: mpsc::Receiver<QueuedProposal>,
     /// Proposal that did not fit into the last batch.
     next: Option<QueuedProposal>,
@@ -187,13 +163,9 @@ struct Batcher {
 }
 
 impl Batcher {
-    fn new(
-        class: Class,
-        incoming: mpsc::Receiver<QueuedProposal>,
-        metrics: ClusterMetrics,
-    ) -> Self {
+    fn new(kind: Queue, incoming: mpsc::Receiver<QueuedProposal>, metrics: ClusterMetrics) -> Self {
         Self {
-            class,
+            kind,
             incoming,
             next: None,
             round: 0,
@@ -248,9 +220,9 @@ impl Batcher {
     /// Waits for proposals that can share the entry of the one that was queued at `queued_at`. Each
     /// entry costs every replica messages and a sync, whatever its size.
     async fn gather(&mut self, queued_at: Instant, in_flight: &mut JoinSet<usize>) {
-        match self.class {
-            Class::Administration => self.await_commits(queued_at + GATHER_MAX, in_flight).await,
-            Class::Registration => {
+        match self.kind {
+            Queue::Admin => self.await_commits(queued_at + GATHER_MAX, in_flight).await,
+            Queue::Registration => {
                 self.await_commits(queued_at + REGISTRATION_GATHER_MAX, in_flight).await;
                 while self.queued() < self.round.min(BATCH_OPS_MAX)
                     && self.committed_at.elapsed() < ROUND_WAIT_MAX
@@ -259,7 +231,7 @@ impl Batcher {
                 }
             }
             // A report that has waited for the last entry, but did not fit, does not wait again.
-            Class::Report
+            Queue::Report
                 if self.queued() < BATCH_OPS_MAX
                     && queued_at + REPORT_INTERVAL >= self.quiet_until =>
             {
@@ -267,7 +239,7 @@ impl Batcher {
                 sleep_until(due).await;
                 self.quiet_until = due + REPORT_INTERVAL;
             }
-            Class::Report => {}
+            Queue::Report => {}
         }
     }
 

@@ -233,7 +233,7 @@ async fn a_change_of_another_feature_level_shares_no_entry() {
         assert!(queue.try_send(queued).is_ok());
         answer
     });
-    let mut batcher = Batcher::new(Class::Administration, incoming, ClusterMetrics::default());
+    let mut batcher = Batcher::new(Queue::Admin, incoming, ClusterMetrics::default());
     for expected in [2, 2, 1] {
         let first = batcher.next_queued().await.unwrap();
         assert_eq!(batcher.collect_batch(first).len(), expected);

@@ -20,6 +20,7 @@ mod authorization;
 mod batch;
 mod caller;
 mod cli_logins;
+mod commands;
 mod creators;
 mod deadlines;
 mod decisions;
@@ -62,7 +63,6 @@ mod result;
 mod routers;
 mod routes;
 mod scim;
-mod scopes;
 mod secret_hash;
 mod services;
 mod settings;
@@ -76,8 +76,12 @@ mod webhooks;
 use hydrascale_machine::{Bug, FEATURE_LEVELS, RowWrite, is_planted};
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{Audited, Command, Done, Outcome, Refusal, RefusalCode, outcome};
+use hydrascale_proto::state::v1::{
+    Audited, Command, Done, Outcome, Refusal, RefusalCode, Tick, outcome,
+};
 
+use self::commands::Phase;
+pub use self::commands::{Queue, required_level};
 pub use self::extra_records::EXTRA_RECORDS_MAX;
 pub use self::further_tailnets::tailnet_not_found;
 pub use self::import::IMPORTED_ID_MAX;
@@ -222,15 +226,15 @@ impl Txn<'_> {
         }
     }
 
-    fn audited(&mut self, audited: &Audited, position: u32) -> OpResult {
+    fn audited(&mut self, audited: &Audited) -> OpResult {
         let op = audited.command.as_ref().and_then(|inner| inner.op.as_ref());
         let (Some(op), Some(entry)) = (op, &audited.entry) else {
             return Err(refuse(RefusalCode::Invalid, reason::audited_command_incomplete()));
         };
         let before = self.state.clone();
         let done = match &audited.caller {
-            Some(caller) => self.dispatch_as((caller, &entry.actor), op, position),
-            None => self.dispatch(op, position),
+            Some(caller) => self.dispatch_as((caller, &entry.actor), op),
+            None => self.dispatch(op),
         }?;
         // `tailscale up --client-id` creates a key for each join.
         let credential = audited.caller.as_ref().and_then(|it| it.credential.as_ref());
@@ -239,140 +243,17 @@ impl Txn<'_> {
         self.audit(entry, &before, done, is_of_joins)
     }
 
-    fn dispatch(&mut self, op: &Op, position: u32) -> OpResult {
+    /// Runs an operation if the command table allows it in this tailnet at this time.
+    fn dispatch(&mut self, op: &Op) -> OpResult {
         isolation::check_operation(&self.state, op)?;
-        match op {
-            Op::InitTailnet(op) => self.init_tailnet(op),
-            Op::Batch(_) => Err(refuse(RefusalCode::Invalid, reason::batch_nested())),
-            Op::Audited(op) => self.audited(op, position),
-            Op::RecordAudit(op) => self.record_audit(op),
-            Op::TrimAudit(op) => self.trim_audit(op),
-            Op::Tick(_) => Ok(Done::default()),
-            Op::ReplicaUp(op) => self.replica_up(op),
-            Op::SetDerpSources(op) => self.set_derp_sources(op),
-            Op::ReplicaDown(op) => self.replica_down(op),
-            Op::RemoveReplica(op) => self.remove_replica(op),
-            Op::DrainReplica(op) => self.drain_replica(op),
-            Op::ReplicaStopping(op) => self.replica_stopping(op),
-            Op::SetRelaySilent(op) => self.set_relay_silent(op),
-            Op::SetAcmeMode(op) => self.set_acme_mode(op),
-            Op::ImportRows(op) => self.import_rows(op),
-            _ if self.state.tailnet.is_none() => {
-                Err(refuse(RefusalCode::Precondition, reason::tailnet_not_initialised()))
-            }
-            Op::CreateTailnet(op) => self.create_tailnet(op),
-            Op::UpdateTailnet(op) => self.update_tailnet(op),
-            Op::DeleteTailnet(op) => self.delete_tailnet(op),
-            Op::UpdateSettings(op) => self.update_settings(op),
-            Op::ResealNoiseKey(op) => self.reseal_noise_key(op),
-            Op::SetExtraRecords(op) => self.set_extra_records(op),
-            Op::AddDnsRecord(op) => self.add_dns_record(op),
-            Op::DeleteDnsRecords(op) => self.delete_dns_records(op),
-            Op::AddDnsChallenge(op) => self.add_dns_challenge(op),
-            Op::DeleteDnsChallenge(op) => self.delete_dns_challenge(op),
-            Op::ConfigureAcme(op) => self.configure_acme(op),
-            Op::ResetTime(op) => self.reset_time(op),
-            Op::RenewAcmeCertificate(_) => self.renew_acme_certificate(),
-            Op::SetAcmeProgress(op) => self.set_acme_progress(op),
-            Op::ReserveNames(op) => self.reserve_names(op),
-            Op::ReleaseName(op) => self.release_name(op),
-            Op::SetAlarm(op) => self.set_alarm(op),
-            Op::RecordRefusedClient(op) => self.record_refused_client(op),
-            Op::SetFunnelRecords(op) => self.set_funnel_records(op),
-            Op::BackfillAddresses(op) => self.backfill_addresses(op),
-            Op::CreateUser(op) => self.create_user(op),
-            Op::RenameUser(op) => self.rename_user(op),
-            Op::DestroyUser(op) => self.destroy_user(op),
-            Op::SetUserRole(op) => self.set_user_role(op),
-            Op::PutScimUser(op) => self.put_scim_user(op),
-            Op::PutScimGroup(op) => self.put_scim_group(op),
-            Op::DeleteScimGroup(op) => self.delete_scim_group(op),
-            Op::SyncUser(op) => self.sync_user(op),
-            Op::SetUserSuspended(op) => self.set_user_suspended(op),
-            Op::LinkUsers(op) => self.link_users(op),
-            Op::RecordRefreshRound(op) => self.record_refresh_round(op),
-            Op::SetDeviceApproval(op) => self.set_device_approval(op),
-            Op::PutRequestableGroup(op) => self.put_requestable_group(op),
-            Op::DeleteRequestableGroup(op) => self.delete_requestable_group(op),
-            Op::RequestAccess(op) => self.request_access(op),
-            Op::DecideAccess(op) => self.decide_access(op),
-            Op::GrantAccess(op) => self.grant_access(op),
-            Op::OverrideDns(op) => self.override_dns(op),
-            Op::PatchSplitDns(op) => self.patch_split_dns(op),
-            Op::PutDnsProfile(op) => self.put_dns_profile(op),
-            Op::DeleteDnsProfile(op) => self.delete_dns_profile(op),
-            Op::OverrideSettings(op) => self.override_settings(op),
-            Op::SetNodeIpv4(op) => self.set_node_ipv4(op),
-            Op::RevokeNodeApproval(op) => self.revoke_node_approval(op),
-            Op::ApproveNode(op) => self.approve_node(op),
-            Op::CreatePreAuthKey(op) => self.create_pre_auth_key(op),
-            Op::ExpirePreAuthKey(op) => self.expire_pre_auth_key(op),
-            Op::DeletePreAuthKey(op) => self.delete_pre_auth_key(op),
-            Op::CreateApiKey(op) => self.create_api_key(op),
-            Op::ExpireApiKey(op) => self.expire_api_key(op),
-            Op::DeleteApiKey(op) => self.delete_api_key(op),
-            Op::RecordApiKeyUses(op) => self.record_api_key_uses(op),
-            Op::StartCliLogin(op) => self.start_cli_login(op),
-            Op::DecideCliLogin(op) => self.decide_cli_login(op),
-            Op::RedeemCliLogin(op) => self.redeem_cli_login(op),
-            Op::CreateOauthClient(op) => self.create_oauth_client(op),
-            Op::UpdateOauthClient(op) => self.update_oauth_client(op),
-            Op::DeleteOauthClient(op) => self.delete_oauth_client(op),
-            Op::CreateOauthToken(op) => self.create_oauth_token(op),
-            Op::RotateClientSecret(op) => self.rotate_client_secret(op),
-            Op::RedeemSignInLink(op) => self.redeem_sign_in_link(op),
-            Op::RecordJoinToken(op) => self.record_join_token(op),
-            Op::RevokeStolen(op) => self.revoke_stolen(op),
-            Op::OffboardUser(op) => self.offboard_user(op),
-            Op::ConfirmSecret(op) => self.confirm_secret(op),
-            Op::SetSecretHash(op) => self.set_secret_hash(op),
-            Op::RegisterNode(op) => self.register_node(op),
-            Op::StartLogin(op) => self.start_login(op),
-            Op::ApproveLogin(op) => self.approve_login(op),
-            Op::RejectLogin(op) => self.reject_login(op),
-            Op::StartSignIn(op) => self.start_sign_in(op),
-            Op::FinishSignIn(op) => self.finish_sign_in(op),
-            Op::RefreshUser(op) => self.refresh_user(op),
-            Op::DecideGrace(op) => self.decide_grace(op),
-            Op::LogoutNode(op) => self.logout_node(op),
-            Op::BeginLock(op) => self.begin_lock(op),
-            Op::SignNodes(op) => self.sign_nodes(op),
-            Op::EnableLock(op) => self.enable_lock(op),
-            Op::UpdateLock(op) => self.update_lock(op),
-            Op::DisableLock(op) => self.disable_lock(op),
-            Op::SetNodeLock(op) => self.set_node_lock(op.node_id, op.lock.as_ref()),
-            Op::PutService(op) => self.put_service(op),
-            Op::DeleteService(op) => self.delete_service(op),
-            Op::DecideServiceHost(op) => self.decide_service_host(op),
-            Op::ReportServices(op) => self.report_services(op),
-            Op::CreateWebhook(op) => self.create_webhook(op),
-            Op::UpdateWebhook(op) => self.update_webhook(op),
-            Op::DeleteWebhook(op) => self.delete_webhook(op),
-            Op::TestWebhook(op) => self.test_webhook(op),
-            Op::DequeueEvents(op) => self.dequeue_events(op),
-            Op::StartSshCheck(op) => self.start_ssh_check(op),
-            Op::DecideSshCheck(op) => self.decide_ssh_check(op),
-            Op::StartWebClientCheck(op) => self.start_web_client_check(op),
-            Op::SetNodeAttributes(op) => self.set_node_attributes(op),
-            Op::InitTokenKey(op) => self.init_token_key(op),
-            Op::RetireTokenKey(op) => self.retire_token_key(op),
-            Op::DeleteNode(op) => self.delete_node(op),
-            Op::PruneNodes(op) => self.prune_nodes(op),
-            Op::ObserveNodes(_) => self.observe_nodes(),
-            Op::RenameNode(op) => self.rename_node(op),
-            Op::ReuseNames(op) => self.reuse_names(op),
-            Op::MoveNode(op) => self.move_node(op),
-            Op::SetNodeExpiry(op) => self.set_node_expiry(op),
-            Op::SetNodeTags(op) => self.set_node_tags(op),
-            Op::SetApprovedRoutes(op) => self.set_approved_routes(op),
-            Op::ApproveRoutes(op) => self.approve_routes(op),
-            Op::SetLearnedRoutes(op) => self.set_learned_routes(op),
-            Op::SetRouterHealth(op) => self.set_router_health(op),
-            Op::UpdateNode(op) => self.update_node(op),
-            Op::OpenMapStream(op) => self.open_map_stream(op, position),
-            Op::CloseMapStream(op) => self.close_map_stream(op),
-            Op::SetPolicy(op) => self.set_policy(op),
-            Op::SetPolicyReferences(op) => self.set_policy_references(op),
+        if self.state.tailnet.is_none() && Phase::of(op) != Phase::Always {
+            return Err(refuse(RefusalCode::Precondition, reason::tailnet_not_initialised()));
         }
+        self.call_handler(op)
+    }
+
+    /// Does nothing: every command processes the deadlines that are due.
+    fn tick(&self, _: &Tick) -> OpResult {
+        Ok(Done::default())
     }
 }

@@ -36,7 +36,6 @@ mod imported_users;
 mod index;
 mod label_numbers;
 mod learned_routes;
-mod level;
 mod lifetimes;
 mod load;
 mod load_error;
@@ -88,8 +87,8 @@ mod unique;
 pub use self::access::is_listed;
 pub use self::apply::{
     Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, ExpiryChange, IMPORTED_ID_MAX, KeyKind,
-    LINKS_MAX, POLICY_BYTES_MAX, decode_outcome, encode_outcome, is_policy_changed,
-    login_not_found, tailnet_not_found,
+    LINKS_MAX, POLICY_BYTES_MAX, Queue, decode_outcome, encode_outcome, is_policy_changed,
+    login_not_found, required_level, tailnet_not_found,
 };
 pub use self::attributes::{AttributeError, AttributeKind, NodeAttributes};
 pub use self::audit::{
@@ -109,7 +108,6 @@ pub use self::event_types::{event_name, subscribed_kinds, subscription_names};
 pub use self::further_tailnets::{FIRST_TAILNET_NAME, FurtherTailnets, is_in_domain, removal_time};
 pub use self::hostinfo::{HostinfoSummary, MAX_HOSTINFO_BYTES};
 pub use self::learned_routes::{LEARNED_DOMAINS_MAX, LearnedRoutes};
-pub use self::level::required_level;
 pub use self::lifetimes::{LifetimeLimit, MaxLifetimes, lifetime_text};
 pub use self::load::{DecodedRow, Loader};
 pub use self::load_error::LoadError;

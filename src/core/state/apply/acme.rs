@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
-    AcmeRow, ConfigureAcme, RefusalCode, SetAcmeMode, SetAcmeProgress,
+    AcmeRow, ConfigureAcme, RefusalCode, RenewAcmeCertificate, SetAcmeMode, SetAcmeProgress,
 };
 use prost::Message;
 
@@ -33,7 +33,7 @@ impl Txn<'_> {
         self.change_acme(|row| row.replicas = replicas)
     }
 
-    pub(super) fn renew_acme_certificate(&mut self) -> OpResult {
+    pub(super) fn renew_acme_certificate(&mut self, _: &RenewAcmeCertificate) -> OpResult {
         if self.state.acme_settings().is_none() {
             return Err(refuse(RefusalCode::Precondition, reason::acme_off()));
         }

@@ -3,11 +3,12 @@
 //! After a savepoint every change of a map copies a path of its tree. The operations that come in
 //! storms therefore share one savepoint if they can.
 
-use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{BatchOutcome, Command, Outcome, outcome};
+use hydrascale_proto::state::v1::{Batch, BatchOutcome, Command, Outcome, outcome};
 
+use super::commands::SavepointUse;
+use super::result::{OpResult, invalid};
 use super::txn::Txn;
-use crate::State;
+use crate::{State, reason};
 
 impl Txn<'_> {
     pub(super) fn batch(&mut self, commands: &[Command]) -> BatchOutcome {
@@ -23,6 +24,11 @@ impl Txn<'_> {
             }
         };
         BatchOutcome { outcomes }
+    }
+
+    /// Refuses a batch inside another command.
+    pub(super) fn nested_batch(&self, _: &Batch) -> OpResult {
+        Err(invalid(reason::batch_nested()))
     }
 
     fn run_separately(&mut self, commands: &[Command]) -> Vec<Outcome> {
@@ -41,7 +47,8 @@ impl Txn<'_> {
         }
         let mut outcomes = Vec::with_capacity(commands.len());
         for (position, command) in (0..).zip(commands) {
-            let op = command.op.as_ref().filter(|op| is_of_client(op))?;
+            let op =
+                command.op.as_ref().filter(|op| SavepointUse::of(op) == SavepointUse::Shared)?;
             let done = self.dispatch_in_bounds(op, position).ok()?;
             self.process_deadlines();
             outcomes.push(Outcome { result: Some(outcome::Result::Done(done)) });
@@ -52,15 +59,6 @@ impl Txn<'_> {
         });
         (!has_router && !self.change.signatures).then_some(outcomes)
     }
-}
-
-/// Returns true for the frequent operations of clients. None of them approves routes or creates a
-/// webhook.
-const fn is_of_client(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::RegisterNode(_) | Op::UpdateNode(_) | Op::OpenMapStream(_) | Op::CloseMapStream(_)
-    )
 }
 
 #[cfg(test)]
@@ -76,7 +74,8 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{Batch, SetApprovedRoutes};
+    use hydrascale_proto::state::v1::SetApprovedRoutes;
+    use hydrascale_proto::state::v1::command::Op;
 
     use super::*;
     use crate::ApplyContext;

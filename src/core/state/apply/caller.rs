@@ -12,9 +12,10 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Interface, Refusal, RefusalCode};
 use hydrascale_types::{NodeId, UserId};
 
+use super::commands::Right;
+use super::decisions;
 use super::result::{OpResult, forbidden, refuse};
 use super::txn::Txn;
-use super::{decisions, scopes};
 use crate::reason::{self, Reason};
 use crate::rights::{Area, Rights};
 use crate::{Authority, Entity, State};
@@ -36,16 +37,17 @@ impl Txn<'_> {
         &mut self,
         (caller, actor): (&v1::Caller, &str),
         op: &Op,
-        position: u32,
     ) -> OpResult {
         let before = self.state.clone();
         let mut caller = self.identify(caller, actor)?;
-        if let Err(refusal) = require(&caller.authority, scopes::needed_by(op)) {
+        let right = Right::of(op, self.ctx.level);
+        if let Err(refusal) = require(&caller.authority, right.rights()) {
             let own = caller.authority.over_own_nodes();
-            caller.authority = own.filter(|_| scopes::is_for_owners(op)).ok_or(refusal)?;
+            caller.authority =
+                own.filter(|_| matches!(right, Right::OwnNodesOr(_))).ok_or(refusal)?;
         }
         let outer = self.caller.replace(caller);
-        let result = self.dispatch(op, position);
+        let result = self.dispatch(op);
         let caller = std::mem::replace(&mut self.caller, outer);
         let done = result?;
         if let Some(caller) = caller.filter(|it| it.entity.is_some()) {

@@ -4,6 +4,7 @@ use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 
+use super::commands::{Phase, Place};
 use super::result::{OpResult, forbidden, refuse};
 use super::txn::Txn;
 use crate::{QUOTAS, State, reason};
@@ -12,14 +13,15 @@ impl Txn<'_> {
     /// Runs an operation. It is refused if it has taken the key of a node of another tailnet or an
     /// ID outside the tailnet's range, or has raised a usage above its quota.
     pub(super) fn dispatch_in_bounds(&mut self, op: &Op, position: u32) -> OpResult {
+        self.position = position;
         let is_alone =
             self.state.is_first() && self.state.tailnet().is_none_or(|it| it.last_tailnet_id == 0);
         if is_alone && !matches!(inner(op), Op::CreateTailnet(_)) {
-            return self.dispatch(op, position);
+            return self.dispatch(op);
         }
         let before = QUOTAS.map(|(quota, ..)| self.state.usage(quota));
         self.has_foreign_key = false;
-        let done = self.dispatch(op, position)?;
+        let done = self.dispatch(op)?;
         // With this code, a client creates another key and tries again.
         if self.has_foreign_key {
             return Err(refuse(RefusalCode::NodeExpired, reason::node_key_foreign()));
@@ -57,45 +59,11 @@ pub(super) fn check_operation(state: &State, op: &Op) -> Result<(), Refusal> {
     if state.is_first() {
         return Ok(());
     }
-    let is_login = matches!(
-        op,
-        Op::CreateOauthToken(_)
-            | Op::FinishSignIn(_)
-            | Op::RedeemCliLogin(_)
-            | Op::RegisterNode(_)
-            | Op::StartLogin(_)
-            | Op::StartSignIn(_)
-    );
-    if is_login && state.is_closed() {
+    if Phase::of(op) == Phase::Open && state.is_closed() {
         return Err(forbidden(reason::tailnet_closed()));
     }
-    match is_of_cluster(op) && !is_planted(Bug::TailnetRunsClusterCommands) {
+    match Place::of(op) == Place::Cluster && !is_planted(Bug::TailnetRunsClusterCommands) {
         true => Err(forbidden(reason::command_of_cluster())),
         false => Ok(()),
     }
-}
-
-const fn is_of_cluster(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::ConfigureAcme(_)
-            | Op::CreateTailnet(_)
-            | Op::DeleteTailnet(_)
-            | Op::DrainReplica(_)
-            | Op::InitTailnet(_)
-            | Op::RecordJoinToken(_)
-            | Op::RemoveReplica(_)
-            | Op::RenewAcmeCertificate(_)
-            | Op::ReplicaDown(_)
-            | Op::ReplicaStopping(_)
-            | Op::ReplicaUp(_)
-            | Op::ResealNoiseKey(_)
-            | Op::ResetTime(_)
-            | Op::SetAcmeMode(_)
-            | Op::SetAcmeProgress(_)
-            | Op::SetDerpSources(_)
-            | Op::SetRelaySilent(_)
-            | Op::UpdateSettings(_)
-            | Op::UpdateTailnet(_)
-    )
 }

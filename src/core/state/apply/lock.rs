@@ -123,8 +123,12 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
+    pub(super) fn set_node_lock(&mut self, op: &v1::SetNodeLock) -> OpResult {
+        self.store_node_lock(op.node_id, op.lock.as_ref())
+    }
+
     /// Stores the lock key and the signature with which a node registered.
-    pub(super) fn set_node_lock(
+    pub(super) fn store_node_lock(
         &mut self,
         node_id: u64,
         values: Option<&v1::NodeLock>,

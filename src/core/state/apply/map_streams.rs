@@ -12,7 +12,7 @@ impl Txn<'_> {
     /// Records a new map stream, which replaces any earlier one of the node on any replica. Refused
     /// if a later stream is open on another replica: the proposal may have been delayed while the
     /// node moved there.
-    pub(super) fn open_map_stream(&mut self, op: &OpenMapStream, position: u32) -> OpResult {
+    pub(super) fn open_map_stream(&mut self, op: &OpenMapStream) -> OpResult {
         let node_id = self.existing_node(NodeId(op.node_id))?.id;
         let id = ReplicaId(op.replica_id);
         let missing = || refuse(RefusalCode::NotFound, reason::replica_not_found(id));
@@ -29,7 +29,7 @@ impl Txn<'_> {
         {
             return Err(refuse(RefusalCode::Precondition, reason::map_stream_outdated(node_id)));
         }
-        let no = MapStreamNo { index: self.ctx.index, position };
+        let no = MapStreamNo { index: self.ctx.index, position: self.position };
         let previous = self.state.map_stream(node_id);
         let replaces_open = previous.is_some_and(|stream| self.state.is_stream_open(stream));
         let processes = previous.map(|stream| stream.processes).unwrap_or_default();

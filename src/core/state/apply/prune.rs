@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::state::v1::{AuditEntry, AuditRow, ObservedPeriod, PruneNodes, Refusal};
+use hydrascale_proto::state::v1::{
+    AuditEntry, AuditRow, ObserveNodes, ObservedPeriod, PruneNodes, Refusal,
+};
 use hydrascale_types::{NodeId, Timestamp};
 
 use super::result::{OpResult, done, invalid};
@@ -64,7 +66,7 @@ impl Txn<'_> {
 
     /// Extends the newest observed period, or starts one. If no node is connected, the cluster may
     /// be unreachable, and the time does not count.
-    pub(super) fn observe_nodes(&mut self) -> OpResult {
+    pub(super) fn observe_nodes(&mut self, _: &ObserveNodes) -> OpResult {
         if !self.state.has_open_stream() {
             return Ok(done(0));
         }

@@ -41,7 +41,7 @@ impl Txn<'_> {
         let id = NodeId(node.id);
         let old = before.iter().find(|old| old.id == id);
         self.audit_node(id, old.map(AsRef::as_ref), &op.source, op.replica_id)?;
-        self.set_node_lock(node.id, op.lock.as_ref())
+        self.store_node_lock(node.id, op.lock.as_ref())
     }
 
     /// Returns the pre-auth key whose secret the client proved.

@@ -35,6 +35,8 @@ pub struct ApplyContext {
 pub(super) struct Txn<'a> {
     pub(super) state: State,
     pub(super) ctx: &'a ApplyContext,
+    /// Position of the current operation in its batch; 0 outside a batch.
+    pub(super) position: u32,
     /// Time that an operation of this command has set.
     pub(super) set_time: Option<Timestamp>,
     writes: Vec<RowWrite>,
@@ -64,6 +66,7 @@ impl<'a> Txn<'a> {
             stored_tailnet: state.tailnet.clone(),
             state,
             ctx,
+            position: 0,
             set_time: None,
             writes: Vec::new(),
             change: Change::default(),

@@ -1,0 +1,233 @@
+//! The command table: one row for each command, with its handler and the rules that apply to it.
+//! No column has a default, and a command without a row does not compile. [`columns`] describes
+//! the values.
+
+mod columns;
+#[cfg(test)]
+mod tests;
+
+use hydrascale_machine::FEATURE_LEVELS;
+use hydrascale_proto::state::v1::{self, command::Op};
+
+pub use self::columns::Queue;
+use self::columns::Queue::{Admin, Registration, Report};
+use self::columns::Right::{Needs, NoScope, OwnNodesOr, Unlimited, Write};
+pub(super) use self::columns::{Phase, Place, Right, SavepointUse};
+use self::columns::{cell, commands};
+use super::result::OpResult;
+use super::txn::Txn;
+use crate::AttributeKind;
+use crate::rights::Area::{
+    Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Services, Settings, Tailnets, Users,
+    Webhooks,
+};
+use crate::rights::Rights;
+
+/// Feature level of the commands that every supported version knows.
+const MIN: u32 = FEATURE_LEVELS.min;
+
+commands! {
+    // message => handler, level, place, phase, right, queue, savepoint;
+
+    // Commands that contain other commands
+    Batch   => nested_batch, by(batch_level),   Tailnet, Always, Unlimited, Admin,             Own;
+    Audited => audited,      by(audited_level), Tailnet, Always, Unlimited, by(audited_queue), Own;
+
+    // Time, audit log, alarms and imports
+    Tick        => tick,         MIN, Tailnet, Always, Unlimited,      Admin, Own;
+    ResetTime   => reset_time,   MIN, Cluster, Ready,  Write(Secrets), Admin, Own;
+    RecordAudit => record_audit, MIN, Tailnet, Always, Unlimited,      Admin, Own;
+    TrimAudit   => trim_audit,   MIN, Tailnet, Always, Unlimited,      Admin, Own;
+    SetAlarm    => set_alarm,    MIN, Tailnet, Ready,  Unlimited,      Admin, Own;
+    ImportRows  => import_rows,  MIN, Tailnet, Always, Unlimited,      Admin, Own;
+
+    // Tailnets
+    InitTailnet   => init_tailnet,   MIN, Cluster, Always, Unlimited,       Admin, Own;
+    CreateTailnet => create_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
+    UpdateTailnet => update_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
+    DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
+
+    // Settings
+    UpdateSettings    => update_settings,     MIN, Cluster, Ready, Unlimited,       Admin, Own;
+    OverrideSettings  => override_settings,   MIN, Tailnet, Ready, Write(Settings), Admin, Own;
+    SetDeviceApproval => set_device_approval, MIN, Tailnet, Ready, Write(Settings), Admin, Own;
+
+    // Replicas and relays
+    ReplicaUp       => replica_up,        MIN, Cluster, Always, Unlimited,      Admin, Own;
+    ReplicaDown     => replica_down,      MIN, Cluster, Always, Unlimited,      Admin, Own;
+    ReplicaStopping => replica_stopping,  MIN, Cluster, Always, Unlimited,      Admin, Own;
+    DrainReplica    => drain_replica,     MIN, Cluster, Always, Write(Cluster), Admin, Own;
+    RemoveReplica   => remove_replica,    MIN, Cluster, Always, Unlimited,      Admin, Own;
+    SetRelaySilent  => set_relay_silent,  MIN, Cluster, Always, Unlimited,      Admin, Own;
+    SetDerpSources  => set_derp_sources,  MIN, Cluster, Always, Unlimited,      Admin, Own;
+    RecordJoinToken => record_join_token, MIN, Cluster, Ready,  Write(Secrets), Admin, Own;
+    ResealNoiseKey  => reseal_noise_key,  MIN, Cluster, Ready,  Unlimited,      Admin, Own;
+
+    // The cluster's certificate
+    ConfigureAcme        => configure_acme,         MIN, Cluster, Ready,  Unlimited,      Admin, Own;
+    SetAcmeMode          => set_acme_mode,          MIN, Cluster, Always, Write(Cluster), Admin, Own;
+    SetAcmeProgress      => set_acme_progress,      MIN, Cluster, Ready,  Unlimited,      Admin, Own;
+    RenewAcmeCertificate => renew_acme_certificate, MIN, Cluster, Ready,  Write(Cluster), Admin, Own;
+
+    // Users
+    CreateUser       => create_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    RenameUser       => rename_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    DestroyUser      => destroy_user,       MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    SetUserRole      => set_user_role,      MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    SetUserSuspended => set_user_suspended, MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin, Own;
+
+    // Off-boarding and links. A linked account's provider can give the user any role.
+    OffboardUser => offboard_user, MIN, Tailnet, Ready, Needs(Rights::OFFBOARDING), Admin, Own;
+    LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin, Own;
+
+    // Single sign-on and SCIM
+    StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  Unlimited, Admin, Own;
+    FinishSignIn       => finish_sign_in,       MIN, Tailnet, Open,  Unlimited, Admin, Own;
+    SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    RecordRefreshRound => record_refresh_round, MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    PutScimGroup       => put_scim_group,       MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    DeleteScimGroup    => delete_scim_group,    MIN, Tailnet, Ready, Unlimited, Admin, Own;
+
+    // Access requests. The group's declaration says who may request and who may decide.
+    PutRequestableGroup    => put_requestable_group,    MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+    DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+    RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin, Own;
+    DecideAccess           => decide_access,            MIN, Tailnet, Ready, NoScope,       Admin, Own;
+    GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+
+    // Credentials. The caller needs the scope of each credential that the command touches.
+    CreatePreAuthKey   => create_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    ExpirePreAuthKey   => expire_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    DeletePreAuthKey   => delete_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    CreateApiKey       => create_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own;
+    ExpireApiKey       => expire_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own;
+    DeleteApiKey       => delete_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own;
+    CreateOauthClient  => create_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    UpdateOauthClient  => update_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    DeleteOauthClient  => delete_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    RotateClientSecret => rotate_client_secret, MIN, Tailnet, Ready, NoScope, Admin, Own;
+    RedeemSignInLink   => redeem_sign_in_link,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    ConfirmSecret      => confirm_secret,       MIN, Tailnet, Ready, NoScope, Admin, Own;
+    RevokeStolen       => revoke_stolen,        MIN, Tailnet, Ready, NoScope, Admin, Own;
+
+    // Authentication and tokens
+    RecordApiKeyUses => record_api_key_uses, MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    SetSecretHash    => set_secret_hash,     MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    CreateOauthToken => create_oauth_token,  MIN, Tailnet, Open,  Unlimited,      Admin, Own;
+    StartCliLogin    => start_cli_login,     MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    DecideCliLogin   => decide_cli_login,    MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    RedeemCliLogin   => redeem_cli_login,    MIN, Tailnet, Open,  Unlimited,      Admin, Own;
+    InitTokenKey     => init_token_key,      MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    RetireTokenKey   => retire_token_key,    MIN, Tailnet, Ready, Write(Cluster), Admin, Own;
+
+    // Node logins
+    RegisterNode => register_node, MIN, Tailnet, Open,  Unlimited,      Registration, Shared;
+    StartLogin   => start_login,   MIN, Tailnet, Open,  Write(Devices), Registration, Own;
+    ApproveLogin => approve_login, MIN, Tailnet, Ready, Write(Devices), Admin,        Own;
+    RejectLogin  => reject_login,  MIN, Tailnet, Ready, Write(Devices), Admin,        Own;
+    LogoutNode   => logout_node,   MIN, Tailnet, Ready, Unlimited,      Admin,        Own;
+
+    // Client reports
+    UpdateNode          => update_node,           MIN, Tailnet, Ready, Unlimited, Report, Shared;
+    OpenMapStream       => open_map_stream,       MIN, Tailnet, Ready, Unlimited, Report, Shared;
+    CloseMapStream      => close_map_stream,      MIN, Tailnet, Ready, Unlimited, Report, Shared;
+    RecordRefusedClient => record_refused_client, MIN, Tailnet, Ready, Unlimited, Admin,  Own;
+
+    // Nodes
+    DeleteNode        => delete_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own;
+    RenameNode        => rename_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own;
+    SetNodeExpiry     => set_node_expiry,     MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own;
+    SetNodeTags       => set_node_tags,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
+    SetNodeAttributes => set_node_attributes, MIN, Tailnet, Ready, by(attributes_right), Admin, Own;
+    SetNodeIpv4       => set_node_ipv4,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
+    MoveNode          => move_node,           MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
+
+    // Device approval and node maintenance
+    ApproveNode        => approve_node,         MIN, Tailnet, Ready, Write(Devices), Admin, Own;
+    RevokeNodeApproval => revoke_node_approval, MIN, Tailnet, Ready, Write(Devices), Admin, Own;
+    BackfillAddresses  => backfill_addresses,   MIN, Tailnet, Ready, Write(Devices), Admin, Own;
+    PruneNodes         => prune_nodes,          MIN, Tailnet, Ready, Write(Devices), Admin, Own;
+    ObserveNodes       => observe_nodes,        MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    ReuseNames         => reuse_names,          MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+
+    // Routes
+    SetApprovedRoutes => set_approved_routes, MIN, Tailnet, Ready, Write(Routes), Admin, Own;
+    ApproveRoutes     => approve_routes,      MIN, Tailnet, Ready, Unlimited,     Admin, Own;
+    SetLearnedRoutes  => set_learned_routes,  MIN, Tailnet, Ready, Unlimited,     Admin, Own;
+    SetRouterHealth   => set_router_health,   MIN, Tailnet, Ready, Unlimited,     Admin, Own;
+
+    // Policy and reserved names
+    SetPolicy           => set_policy,            MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+    SetPolicyReferences => set_policy_references, MIN, Tailnet, Ready, Unlimited,     Admin, Own;
+    ReserveNames        => reserve_names,         MIN, Tailnet, Ready, Unlimited,     Admin, Own;
+    ReleaseName         => release_name,          MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+
+    // SSH checks
+    StartSshCheck       => start_ssh_check,        MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    StartWebClientCheck => start_web_client_check, MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    DecideSshCheck      => decide_ssh_check,       MIN, Tailnet, Ready, Write(Devices), Admin, Own;
+
+    // DNS
+    AddDnsRecord       => add_dns_record,       MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    DeleteDnsRecords   => delete_dns_records,   MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    OverrideDns        => override_dns,         MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    PatchSplitDns      => patch_split_dns,      MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    PutDnsProfile      => put_dns_profile,      MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    DeleteDnsProfile   => delete_dns_profile,   MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    SetExtraRecords    => set_extra_records,    MIN, Tailnet, Ready, Unlimited,  Admin, Own;
+    SetFunnelRecords   => set_funnel_records,   MIN, Tailnet, Ready, Unlimited,  Admin, Own;
+    AddDnsChallenge    => add_dns_challenge,    MIN, Tailnet, Ready, Unlimited,  Admin, Own;
+    DeleteDnsChallenge => delete_dns_challenge, MIN, Tailnet, Ready, Unlimited,  Admin, Own;
+
+    // Services
+    PutService        => put_service,         MIN, Tailnet, Ready, Write(Services), Admin, Own;
+    DeleteService     => delete_service,      MIN, Tailnet, Ready, Write(Services), Admin, Own;
+    DecideServiceHost => decide_service_host, MIN, Tailnet, Ready, Write(Services), Admin, Own;
+    ReportServices    => report_services,     MIN, Tailnet, Ready, Unlimited,       Admin, Own;
+
+    // Tailnet Lock
+    BeginLock   => begin_lock,    MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    SignNodes   => sign_nodes,    MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    EnableLock  => enable_lock,   MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    UpdateLock  => update_lock,   MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    DisableLock => disable_lock,  MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    SetNodeLock => set_node_lock, MIN, Tailnet, Ready, Unlimited, Admin, Own;
+
+    // Webhooks
+    CreateWebhook => create_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
+    UpdateWebhook => update_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
+    DeleteWebhook => delete_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
+    TestWebhook   => test_webhook,   MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
+    DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin, Own;
+}
+
+fn batch_level(batch: &v1::Batch) -> u32 {
+    let ops = batch.commands.iter().filter_map(|command| command.op.as_ref());
+    ops.map(required_level).fold(MIN, u32::max)
+}
+
+fn audited_level(audited: &v1::Audited) -> u32 {
+    audited_op(audited).map_or(MIN, required_level)
+}
+
+fn audited_queue(audited: &v1::Audited) -> Queue {
+    audited_op(audited).map_or(Admin, Queue::of)
+}
+
+fn audited_op(audited: &v1::Audited) -> Option<&Op> {
+    audited.command.as_ref()?.op.as_ref()
+}
+
+/// A capability grants access as the policy does, so it needs the policy's scope.
+fn attributes_right(op: &v1::SetNodeAttributes, _level: u32) -> Right {
+    if op.updates.is_empty() {
+        NoScope
+    } else if op.updates.iter().any(|update| update.kind() == AttributeKind::Capability) {
+        Write(Policy)
+    } else {
+        Write(Posture)
+    }
+}
