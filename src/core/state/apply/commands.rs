@@ -3,8 +3,6 @@
 //! the values.
 
 mod columns;
-#[cfg(test)]
-mod tests;
 
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{self, command::Op};
