@@ -7,7 +7,7 @@ use hydrascale_types::tailcfg::TkaInfo;
 use hydrascale_types::{LockKey, NodeId};
 use imbl::OrdMap;
 
-use super::model::Node;
+use super::Node;
 use crate::lock::{Authority, KeySignature, UpdateHash};
 
 /// State of Tailnet Lock. Cloning is cheap.
