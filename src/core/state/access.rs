@@ -3,12 +3,12 @@
 //! A request is stored in the row of its user, so it reaches the policy engine as any other change of
 //! a user does. It waits, is active, and then stays for a day as denied or ended.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{AccessRequest, AccessState, RequestableGroup};
 use hydrascale_types::Timestamp;
 
+use super::tables::Storage;
 use super::{State, User};
 
 /// Time for which a request waits for a decision, and for which it is kept after its end.
@@ -100,7 +100,7 @@ impl State {
         self.next_access_change().filter(|at| *at <= now)?;
         let mut state = self.clone();
         for (_, user) in self.users.requesters().take_while(|(at, _)| *at <= now) {
-            state.set_user(user.id, Some(Arc::new(user.at(now))));
+            User::set(&mut state, user.id, Some(user.at(now)));
         }
         Some(state)
     }
@@ -119,7 +119,7 @@ impl State {
                     ..request.clone()
                 }),
             );
-            state.set_user(user.id, Some(Arc::new(user)));
+            User::set(&mut state, user.id, Some(user));
         }
         state
     }

@@ -1,6 +1,14 @@
 //! API keys.
 
+use bytes::Bytes;
+use hydrascale_proto::state::v1;
 use hydrascale_types::{Timestamp, UserId};
+
+use crate::State;
+use crate::convert::timestamp;
+use crate::load_error::RowError;
+use crate::tables::Codec;
+use crate::tables::codec::{array, encode};
 
 /// Key for the REST API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,4 +43,66 @@ pub struct ApiKey {
     pub is_session: bool,
     /// True if the key is a sign-in link: it works once, to get a session with its rights.
     pub is_link: bool,
+}
+
+impl Codec for ApiKey {
+    type Message = v1::ApiKeyRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&v1::ApiKeyRow {
+            id: self.id,
+            prefix: self.prefix.clone(),
+            secret_hash: self.secret_hash.to_vec().into(),
+            expires_at_ms: self.expires_at.map(|at| at.unix_ms()),
+            expired_on_request: self.expired_on_request,
+            created_at_ms: self.created_at.unix_ms(),
+            last_used_at_ms: self.last_used_at.map(|at| at.unix_ms()),
+            scopes: self.scopes.clone(),
+            description: self.description.clone(),
+            creator: self.creator.clone(),
+            is_session: self.is_session,
+            is_link: self.is_link,
+            imported_hash: self.imported_hash.clone(),
+            owner_id: self.owner_id.map(|id| id.0),
+            user_id: self.user_id.map(|id| id.0),
+        })
+    }
+
+    fn from_message(row: v1::ApiKeyRow) -> Result<Self, RowError> {
+        Ok(Self {
+            id: row.id,
+            prefix: row.prefix,
+            secret_hash: array("secret_hash", &row.secret_hash)?,
+            expires_at: timestamp(row.expires_at_ms),
+            expired_on_request: row.expired_on_request,
+            created_at: Timestamp::from_unix_ms(row.created_at_ms),
+            last_used_at: timestamp(row.last_used_at_ms),
+            scopes: row.scopes,
+            description: row.description,
+            creator: row.creator,
+            is_session: row.is_session,
+            is_link: row.is_link,
+            imported_hash: row.imported_hash,
+            owner_id: row.owner_id.map(UserId),
+            user_id: row.user_id.map(UserId),
+        })
+    }
+}
+
+impl State {
+    pub(crate) fn index_api_key(&mut self, id: &u64, old: Option<&ApiKey>, new: Option<&ApiKey>) {
+        if let Some(old) = old {
+            self.index.api_key_by_prefix.remove(&old.prefix);
+        }
+        if let Some(new) = new {
+            self.index.api_key_by_prefix.insert(new.prefix.clone(), *id);
+        }
+    }
+
+    pub(crate) fn validate_api_key(&self, key: &ApiKey) -> Result<(), RowError> {
+        if self.index.api_key_by_prefix.contains_key(&key.prefix) {
+            return Err(RowError::Conflict("prefix"));
+        }
+        Ok(())
+    }
 }

@@ -10,6 +10,7 @@ use imbl::{OrdMap, OrdSet};
 use prost::Message;
 
 pub(super) use self::changes::{describe_changes, describe_deletion, describe_identity};
+use crate::State;
 
 /// Maximum size of each text of a record, in bytes: enough for an e-mail address or a reason.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
@@ -149,20 +150,25 @@ impl AuditLog {
         record.hash = audit_hash(&record);
         record
     }
+}
 
-    pub(super) fn insert(&mut self, record: AuditRow) {
-        let members = self.chains.entry(AuditChain::of(&record)).or_default();
-        members.ids.insert(record.id);
-        members.encoded_bytes += encoded_bytes(&record);
-        self.records.insert(record.id, Arc::new(record));
-    }
-
-    pub(super) fn remove(&mut self, id: u64) {
-        if let Some(record) = self.records.remove(&id)
-            && let Some(members) = self.chains.get_mut(&AuditChain::of(&record))
+impl State {
+    pub(crate) fn index_audit_record(
+        &mut self,
+        id: &u64,
+        old: Option<&AuditRow>,
+        new: Option<&AuditRow>,
+    ) {
+        if let Some(old) = old
+            && let Some(members) = self.audit.chains.get_mut(&AuditChain::of(old))
         {
-            members.ids.remove(&id);
-            members.encoded_bytes -= encoded_bytes(&record);
+            members.ids.remove(id);
+            members.encoded_bytes -= encoded_bytes(old);
+        }
+        if let Some(new) = new {
+            let members = self.audit.chains.entry(AuditChain::of(new)).or_default();
+            members.ids.insert(*id);
+            members.encoded_bytes += encoded_bytes(new);
         }
     }
 }
@@ -174,9 +180,10 @@ fn encoded_bytes(record: &AuditRow) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tables::Storage;
 
-    fn add(log: &mut AuditLog, at_ms: i64, action: &str, refusal: Option<&str>) {
-        log.insert(log.link(AuditRow {
+    fn add(state: &mut State, at_ms: i64, action: &str, refusal: Option<&str>) {
+        let record = state.audit.link(AuditRow {
             at_ms,
             entry: Some(AuditEntry {
                 action: action.to_owned(),
@@ -184,35 +191,36 @@ mod tests {
                 ..AuditEntry::default()
             }),
             ..AuditRow::default()
-        }));
+        });
+        AuditRow::set(state, record.id, Some(record));
     }
 
-    fn excess(log: &AuditLog, before_ms: i64, bytes_max: u64) -> Vec<u64> {
+    fn excess(state: &State, before_ms: i64, bytes_max: u64) -> Vec<u64> {
         let limits = TrimAudit { before_ms, bytes_max, replica_id: 1 };
-        log.excess(&limits).collect()
+        state.audit.excess(&limits).collect()
     }
 
     #[test]
     fn floods_of_logins_and_refusals_do_not_erase_changes() {
         for refusal in [None, Some("forged")] {
-            let mut log = AuditLog::default();
-            add(&mut log, 1, "policy.set", None);
-            add(&mut log, 1, "policy.set", None);
-            (0..100).for_each(|_| add(&mut log, 1, "node.login", refusal));
-            let ids = excess(&log, 0, 4000);
+            let mut state = State::default();
+            add(&mut state, 1, "policy.set", None);
+            add(&mut state, 1, "policy.set", None);
+            (0..100).for_each(|_| add(&mut state, 1, "node.login", refusal));
+            let ids = excess(&state, 0, 4000);
             assert_eq!(ids[..2], [3, 4]);
-            ids.into_iter().for_each(|id| log.remove(id));
-            assert!(excess(&log, 0, 4000).is_empty() && log.records.len() > 10);
+            ids.into_iter().for_each(|id| AuditRow::set(&mut state, id, None));
+            assert!(excess(&state, 0, 4000).is_empty() && state.audit.records.len() > 10);
         }
     }
 
     #[test]
     fn old_records_are_removed_except_the_newest_of_each_chain() {
-        let mut log = AuditLog::default();
+        let mut state = State::default();
         for (at_ms, refusal) in [(1, None), (2, Some("no")), (3, None), (4, None)] {
-            add(&mut log, at_ms, "user.create", refusal);
+            add(&mut state, at_ms, "user.create", refusal);
         }
-        assert_eq!(excess(&log, 3, u64::MAX), [1]);
-        assert_eq!(excess(&log, 9, 0), [1, 3]);
+        assert_eq!(excess(&state, 3, u64::MAX), [1]);
+        assert_eq!(excess(&state, 9, 0), [1, 3]);
     }
 }

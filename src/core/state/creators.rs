@@ -30,23 +30,6 @@ pub(super) fn parents(row: &CreatorRow) -> impl Iterator<Item = &String> {
 }
 
 impl Creators {
-    pub(super) fn insert(&mut self, row: CreatorRow) {
-        self.remove(&row.entity);
-        for parent in parents(&row) {
-            self.children.insert(parent.clone(), row.entity.clone());
-        }
-        self.rows.insert(row.entity.clone(), Arc::new(row));
-    }
-
-    pub(super) fn remove(&mut self, entity: &str) {
-        if let Some(old) = self.rows.get(entity).cloned() {
-            self.rows.remove(entity);
-            for parent in parents(&old) {
-                self.children.remove(parent.clone(), old.entity.clone());
-            }
-        }
-    }
-
     pub(super) fn has_children(&self, entity: &str) -> bool {
         self.children.contains_key(entity.to_owned())
     }
@@ -289,5 +272,23 @@ impl State {
             };
             (!is_stopped && self.is_active(&entity, now)).then_some((entity, user))
         })
+    }
+
+    pub(crate) fn index_creator(
+        &mut self,
+        entity: &str,
+        old: Option<&CreatorRow>,
+        new: Option<&CreatorRow>,
+    ) {
+        if let Some(old) = old {
+            for parent in parents(old) {
+                self.creators.children.remove(parent.clone(), entity.to_owned());
+            }
+        }
+        if let Some(new) = new {
+            for parent in parents(new) {
+                self.creators.children.insert(parent.clone(), entity.to_owned());
+            }
+        }
     }
 }

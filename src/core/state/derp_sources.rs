@@ -2,9 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use hydrascale_proto::state::v1::{DerpSource, DerpSourcesRow};
 use hydrascale_types::RegionId;
 use hydrascale_types::tailcfg::DerpRegion;
+
+use crate::load_error::RowError;
+use crate::tables::Codec;
+use crate::tables::codec::encode;
 
 /// Maximum number of sources: all of them must fit into one command.
 pub const DERP_SOURCES_MAX: usize = 12;
@@ -35,5 +40,17 @@ impl DerpSources {
         }
         let regions = all.into_iter().filter_map(|(id, region)| Some((id, region?)));
         Some(Self { row, regions: regions.collect() })
+    }
+}
+
+impl Codec for DerpSources {
+    type Message = DerpSourcesRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&self.row)
+    }
+
+    fn from_message(row: DerpSourcesRow) -> Result<Self, RowError> {
+        Self::merge(row).ok_or(RowError::Field("sources"))
     }
 }

@@ -7,7 +7,7 @@ use hydrascale_types::NodeId;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
-use super::store::State;
+use super::State;
 
 impl State {
     /// Returns the nodes that may differ in their row, owner or pre-auth key (with its owner), or

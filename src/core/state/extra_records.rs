@@ -2,7 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
+use hydrascale_proto::state::v1;
 use hydrascale_types::tailcfg::DnsRecord;
+
+use crate::load_error::RowError;
+use crate::tables::Codec;
+use crate::tables::codec::encode;
 
 /// DNS records that clients get in addition to the names of the nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,4 +27,46 @@ pub struct ExtraRecords {
     pub reserved_addresses: BTreeSet<String>,
     /// Domain of the nodes' names.
     pub base_domain: String,
+}
+
+impl Codec for ExtraRecords {
+    type Message = v1::ExtraRecordsRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&v1::ExtraRecordsRow {
+            version: self.version,
+            records: self.records.iter().map(record_to_proto).collect(),
+            reserved_labels: self.reserved_labels.iter().cloned().collect(),
+            reserved_addresses: self.reserved_addresses.iter().cloned().collect(),
+            base_domain: self.base_domain.clone(),
+            configured_aliases: self.configured_aliases.iter().map(record_to_proto).collect(),
+            added: self.added.iter().map(record_to_proto).collect(),
+        })
+    }
+
+    fn from_message(row: v1::ExtraRecordsRow) -> Result<Self, RowError> {
+        Ok(Self {
+            version: row.version,
+            records: row.records.into_iter().map(record_from_proto).collect(),
+            reserved_labels: row.reserved_labels.into_iter().collect(),
+            reserved_addresses: row.reserved_addresses.into_iter().collect(),
+            base_domain: row.base_domain,
+            configured_aliases: Vec::from_iter(
+                row.configured_aliases.into_iter().map(record_from_proto),
+            ),
+            added: row.added.into_iter().map(record_from_proto).collect(),
+        })
+    }
+}
+
+pub(crate) fn record_to_proto(record: &DnsRecord) -> v1::ExtraRecord {
+    v1::ExtraRecord {
+        name: record.name.clone(),
+        kind: record.r#type.clone(),
+        value: record.value.clone(),
+    }
+}
+
+pub(crate) fn record_from_proto(record: v1::ExtraRecord) -> DnsRecord {
+    DnsRecord { name: record.name, r#type: record.kind, value: record.value }
 }

@@ -59,22 +59,6 @@ impl FurtherTailnets {
         let outer = ancestors.find_map(|ancestor| self.by_domain.get(ancestor));
         self.get(*outer.or_else(|| inner.map(|(_, id)| id))?)
     }
-
-    fn set(&mut self, id: TailnetId, entry: Option<Arc<TailnetEntry>>) {
-        if let Some(old) = self.rows.remove(&id) {
-            for name in old.former_names.iter().chain([&old.name]) {
-                self.by_name.remove(name);
-            }
-            self.by_domain.remove(&path_of(&old.base_domain));
-        }
-        if let Some(entry) = entry {
-            for name in entry.former_names.iter().chain([&entry.name]) {
-                self.by_name.insert(name.clone(), id);
-            }
-            self.by_domain.insert(path_of(&entry.base_domain), id);
-            self.rows.insert(id, entry);
-        }
-    }
 }
 
 /// Returns the labels of a domain from the root, each followed by a dot.
@@ -99,9 +83,25 @@ impl State {
         &self.further_tailnets
     }
 
-    pub(super) fn set_tailnet_entry(&mut self, id: TailnetId, entry: Option<Arc<TailnetEntry>>) {
-        let deadline = entry.as_deref().and_then(removal_time);
-        self.index.deadlines.set(Deadline::Tailnet(id), deadline);
-        self.further_tailnets.set(id, entry);
+    pub(crate) fn index_tailnet_entry(
+        &mut self,
+        id: &TailnetId,
+        old: Option<&TailnetEntry>,
+        new: Option<&TailnetEntry>,
+    ) {
+        let FurtherTailnets { by_name, by_domain, .. } = &mut self.further_tailnets;
+        if let Some(old) = old {
+            for name in old.former_names.iter().chain([&old.name]) {
+                by_name.remove(name);
+            }
+            by_domain.remove(&path_of(&old.base_domain));
+        }
+        if let Some(new) = new {
+            for name in new.former_names.iter().chain([&new.name]) {
+                by_name.insert(name.clone(), *id);
+            }
+            by_domain.insert(path_of(&new.base_domain), *id);
+        }
+        self.index.deadlines.set(Deadline::Tailnet(*id), new.and_then(removal_time));
     }
 }

@@ -7,9 +7,9 @@ use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timesta
 use imbl::{OrdMap, OrdSet};
 use ipnet::IpNet;
 
+use super::Node;
 use super::deadline::Deadlines;
 use super::label_numbers::LabelNumbers;
-use super::{ApiKey, MapStream, Node, PendingLogin, PreAuthKey, Replica};
 
 /// Multimap with ordered keys and values.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,7 +31,7 @@ impl<K: Ord + Clone, V: Ord + Clone + Default> OrdMultimap<K, V> {
     }
 
     /// Moves a value from one key to another.
-    fn move_value(&mut self, old: Option<K>, new: Option<K>, value: V) {
+    pub(super) fn move_value(&mut self, old: Option<K>, new: Option<K>, value: V) {
         if old == new {
             return;
         }
@@ -119,8 +119,8 @@ impl Index {
         move_key(&mut self.node_by_ip, old.and_then(ipv4), new.and_then(ipv4), id);
         let ipv6 = |node: &Node| node.ipv6.map(IpAddr::V6);
         move_key(&mut self.node_by_ip, old.and_then(ipv6), new.and_then(ipv6), id);
-        let name = |node: &Node| node.given_name.clone();
-        self.move_name(old.map(name), new.map(name), id);
+        let [from, to] = [old, new].map(|node| node.map(|node| node.given_name.as_str()));
+        self.move_name(from, to, id);
         let subnets = |node: &Node| Vec::from_iter(node.subnets());
         let [from, to] = [old, new].map(|node| node.map(subnets).unwrap_or_default());
         self.routers_by_subnet.move_to_keys(&from, &to, &id);
@@ -133,17 +133,17 @@ impl Index {
         }
     }
 
-    fn move_name(&mut self, old: Option<String>, new: Option<String>, id: NodeId) {
+    fn move_name(&mut self, old: Option<&str>, new: Option<&str>, id: NodeId) {
         if old == new {
             return;
         }
         if let Some(name) = old {
-            self.node_by_name.remove(&name);
-            self.label_numbers.free(&name);
+            self.node_by_name.remove(name);
+            self.label_numbers.free(name);
         }
         if let Some(name) = new {
-            self.node_by_name.insert(name.clone(), id);
-            self.label_numbers.take(&name);
+            self.node_by_name.insert(name.to_owned(), id);
+            self.label_numbers.take(name);
         }
     }
 
@@ -153,48 +153,6 @@ impl Index {
         let name = self.node_by_name.get(&node.given_name).map(|id| ("given_name", *id));
         let ip = addresses(node).find_map(|ip| self.node_by_ip.get(&ip).map(|id| ("ip", *id)));
         key.or(name).or(ip)
-    }
-
-    pub(super) fn add_pre_auth_key(&mut self, key: &PreAuthKey) {
-        self.pre_auth_key_by_prefix.insert(key.prefix.clone(), key.id);
-    }
-
-    pub(super) fn remove_pre_auth_key(&mut self, key: &PreAuthKey) {
-        self.pre_auth_key_by_prefix.remove(&key.prefix);
-    }
-
-    pub(super) fn add_api_key(&mut self, key: &ApiKey) {
-        self.api_key_by_prefix.insert(key.prefix.clone(), key.id);
-    }
-
-    pub(super) fn remove_api_key(&mut self, key: &ApiKey) {
-        self.api_key_by_prefix.remove(&key.prefix);
-    }
-
-    pub(super) fn add_login(&mut self, login: &PendingLogin) {
-        let age = (login.created_at, login.auth_id.clone());
-        self.logins_by_age.insert(age.clone());
-        self.logins_by_machine.insert(login.machine_key, age);
-    }
-
-    pub(super) fn remove_login(&mut self, login: &PendingLogin) {
-        let age = (login.created_at, login.auth_id.clone());
-        self.logins_by_age.remove(&age);
-        self.logins_by_machine.remove(login.machine_key, age);
-    }
-
-    pub(super) fn add_map_stream(&mut self, stream: &MapStream) {
-        self.map_streams_by_replica.insert(stream.replica, stream.node_id);
-    }
-
-    pub(super) fn remove_map_stream(&mut self, stream: &MapStream) {
-        self.map_streams_by_replica.remove(stream.replica, stream.node_id);
-    }
-
-    pub(super) fn add_replica(&mut self, replica: &Replica) {
-        if let Some(region) = replica.region_id {
-            self.replica_by_region.insert(region, replica.id);
-        }
     }
 }
 

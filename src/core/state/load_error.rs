@@ -2,8 +2,6 @@
 
 use hydrascale_machine::{MachineError, Row};
 
-use super::rows::Table;
-
 /// Error in a row, before its table and key are added.
 pub(super) enum RowError {
     Decode(prost::DecodeError),
@@ -13,8 +11,8 @@ pub(super) enum RowError {
 }
 
 impl RowError {
-    pub(super) fn at(self, table: Table, row: &Row) -> LoadError {
-        let (table, key) = (table.name(), hex(row));
+    pub(super) fn at(self, table: &'static str, row: &Row) -> LoadError {
+        let key = hex(row);
         match self {
             Self::Decode(source) => LoadError::Decode { table, key, source },
             Self::Field(field) => LoadError::Field { table, key, field },

@@ -2,13 +2,20 @@
 
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::DisabledLockRow;
+use bytes::Bytes;
+use hydrascale_machine::Row;
+use hydrascale_proto::state::v1::{
+    self, DisabledLockRow, LockUpdateRow, NodeLockRow, PendingLockRow,
+};
 use hydrascale_types::tailcfg::TkaInfo;
 use hydrascale_types::{LockKey, NodeId};
 use imbl::OrdMap;
 
-use super::Node;
-use crate::lock::{Authority, KeySignature, UpdateHash};
+use super::load_error::RowError;
+use super::tables::codec::{encode, optional};
+use super::tables::{Codec, Loadable, Record, Storage};
+use super::{Node, State};
+use crate::lock::{Authority, KeySignature, Update, UpdateHash};
 
 /// State of Tailnet Lock. Cloning is cheap.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -24,6 +31,7 @@ pub struct Lock {
 /// Values of one node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct NodeLock {
+    pub(super) node_id: NodeId,
     pub(super) key: Option<LockKey>,
     /// Newest signature. It stays when the node gets another key, so that the client can extend it.
     pub(super) signature: Option<Arc<KeySignature>>,
@@ -91,5 +99,85 @@ impl Lock {
             }
             None => self.last_secret().map(|_| TkaInfo::DISABLED),
         }
+    }
+}
+
+/// Update with its position in the chain.
+pub(crate) struct LockUpdate {
+    pub(crate) position: u64,
+    pub(crate) update: Update,
+}
+
+impl Codec for LockUpdate {
+    type Message = LockUpdateRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&LockUpdateRow { position: self.position, update: self.update.bytes().clone() })
+    }
+
+    fn from_message(row: LockUpdateRow) -> Result<Self, RowError> {
+        let update = Update::decode(&row.update).map_err(|_| RowError::Field("update"))?;
+        Ok(Self { position: row.position, update })
+    }
+}
+
+/// An update is valid only after its predecessors, so commands replace the chain as a whole.
+impl Loadable for LockUpdate {
+    fn load(self, state: &mut State) -> Result<(), RowError> {
+        let invalid = |_| RowError::Field("update");
+        let position = match &mut state.lock.chain {
+            Some(chain) => Arc::make_mut(chain).push(self.update).map_err(invalid)?,
+            none => {
+                *none = Some(Arc::new(Authority::new(self.update).map_err(invalid)?));
+                0
+            }
+        };
+        if position as u64 == self.position { Ok(()) } else { Err(RowError::Field("id")) }
+    }
+
+    fn stored_rows(state: &State) -> impl Iterator<Item = Row> {
+        let updates = state.lock.chain.iter().flat_map(|chain| chain.updates().cloned());
+        (0..).zip(updates).map(|(position, update)| Self { position, update }.to_row())
+    }
+}
+
+impl Storage for PendingLockRow {
+    fn set(state: &mut State, (): (), row: Option<Self>) {
+        state.lock.pending_by = row.map(|row| NodeId(row.node_id));
+    }
+
+    fn rows(state: &State) -> impl Iterator<Item = Row> {
+        state.lock.pending_by.iter().map(|id| Self { node_id: id.0 }.to_row())
+    }
+}
+
+impl Codec for NodeLock {
+    type Message = NodeLockRow;
+
+    fn to_bytes(&self) -> Bytes {
+        let key = self.key.map(|key| key.as_bytes().to_vec());
+        let signature = self.signature.as_ref().map(|signature| signature.bytes().clone());
+        let lock = v1::NodeLock {
+            key: key.unwrap_or_default().into(),
+            signature: signature.unwrap_or_default(),
+        };
+        encode(&NodeLockRow { node_id: self.node_id.0, lock: Some(lock) })
+    }
+
+    fn from_message(row: NodeLockRow) -> Result<Self, RowError> {
+        let lock = row.lock.ok_or(RowError::Field("lock"))?;
+        Ok(Self {
+            node_id: NodeId(row.node_id),
+            key: optional(&lock.key, |key| LockKey::from_slice(key).ok_or(RowError::Field("key")))?,
+            signature: optional(&lock.signature, |bytes| {
+                KeySignature::decode(bytes).map(Arc::new).map_err(|_| RowError::Field("signature"))
+            })?,
+        })
+    }
+}
+
+impl State {
+    pub(crate) fn validate_node_lock(&self, lock: &NodeLock) -> Result<(), RowError> {
+        self.require_node(lock.node_id)
     }
 }

@@ -3,11 +3,17 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::RegisterMethod;
+use bytes::Bytes;
+use hydrascale_machine::{Bug, is_planted};
+use hydrascale_proto::state::v1::{self, RegisterMethod};
 use hydrascale_types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, Timestamp, UserId};
 use ipnet::IpNet;
 
-use crate::{HostinfoSummary, LearnedRoutes, NodeAttributes};
+use crate::convert::{endpoints_from_proto, endpoints_to_proto, timestamp};
+use crate::load_error::RowError;
+use crate::tables::Codec;
+use crate::tables::codec::{array, encode, optional, region};
+use crate::{Change, HostinfoSummary, LearnedRoutes, NodeAttributes, NodeChange, State, hostinfo};
 
 /// Node of the tailnet (`tailcfg.Node`).
 #[derive(Clone, Debug, PartialEq)]
@@ -99,4 +105,142 @@ pub struct Endpoint {
     /// `tailcfg.EndpointType`: 0 unknown, 1 local, 2 STUN, 3 port-mapped, 4 STUN with local port,
     /// 5 explicit.
     pub kind: u8,
+}
+
+impl Codec for Node {
+    type Message = v1::NodeRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&v1::NodeRow {
+            id: self.id.0,
+            machine_key: self.machine_key.as_bytes().to_vec().into(),
+            node_key: self.node_key.as_bytes().to_vec().into(),
+            disco_key: self.disco_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default().into(),
+            user_id: self.user_id.map(|id| id.0),
+            register_method: self.register_method.into(),
+            hostname: self.hostname.clone(),
+            given_name: self.given_name.clone(),
+            name_is_chosen: self.name_is_chosen,
+            funnel_name: self.funnel_name.to_string(),
+            has_predecessor: self.has_predecessor,
+            scheduled_expiry_ms: self.scheduled_expiry.map(|at| at.unix_ms()),
+            ipv4: self.ipv4.map(|ip| ip.to_string()).unwrap_or_default(),
+            ipv6: self.ipv6.map(|ip| ip.to_string()).unwrap_or_default(),
+            hostinfo_json: self.hostinfo_json.to_vec().into(),
+            endpoints: Some(endpoints_to_proto(&self.endpoints)),
+            home_derp: self.home_derp.map_or(0, |id| u32::from(id.0)),
+            capver: u32::from(self.capver),
+            tags: self.tags.clone(),
+            approved_routes: self.approved_routes.iter().map(ToString::to_string).collect(),
+            pre_auth_key_id: self.pre_auth_key_id,
+            ephemeral: self.ephemeral,
+            expires_at_ms: self.expires_at.map(|at| at.unix_ms()),
+            expired_on_request: self.expired_on_request,
+            approval_revoked: self.approval_revoked,
+            logged_out: self.logged_out,
+            created_at_ms: self.created_at.unix_ms(),
+            last_seen_ms: self.last_seen.map(|at| at.unix_ms()),
+            routes_as_written: self.routes_as_written.clone(),
+            routes_set_under: self.routes_set_under,
+            withdrawn_routes: Vec::from_iter(self.withdrawn_routes.iter().map(ToString::to_string)),
+            learned: self.learned.as_deref().map(Into::into),
+            attributes: self.attributes.0.to_vec(),
+            awaits_approval: self.awaits_approval,
+            owner_suspended: self.owner_suspended,
+        })
+    }
+
+    fn from_message(row: v1::NodeRow) -> Result<Self, RowError> {
+        let none = v1::Endpoints::default();
+        let endpoints = endpoints_from_proto(row.endpoints.as_ref().unwrap_or(&none));
+        let routes = |texts: &[String]| {
+            let routes: Result<Vec<_>, _> = texts.iter().map(|route| route.parse()).collect();
+            routes.map_err(|_| RowError::Field("routes"))
+        };
+        let learned = row.learned.as_ref().map(LearnedRoutes::try_from).transpose();
+        Ok(Self {
+            id: NodeId(row.id),
+            machine_key: MachineKey::from_bytes(array("machine_key", &row.machine_key)?),
+            node_key: NodeKey::from_bytes(array("node_key", &row.node_key)?),
+            disco_key: optional(&row.disco_key, |key| {
+                array("disco_key", key).map(DiscoKey::from_bytes)
+            })?,
+            user_id: row.user_id.map(UserId),
+            register_method: row.register_method(),
+            ipv4: address("ipv4", &row.ipv4)?,
+            ipv6: address("ipv6", &row.ipv6)?,
+            hostinfo: Arc::new(hostinfo::decode_or_default(&row.hostinfo_json).into()),
+            hostinfo_json: row.hostinfo_json.as_ref().into(),
+            endpoints: endpoints.map_err(|_| RowError::Field("endpoints"))?,
+            home_derp: region("home_derp", row.home_derp)?,
+            capver: u16::try_from(row.capver).map_err(|_| RowError::Field("capver"))?,
+            approved_routes: routes(&row.approved_routes)?,
+            withdrawn_routes: routes(&row.withdrawn_routes)?,
+            routes_as_written: row.routes_as_written,
+            routes_set_under: row.routes_set_under,
+            learned: learned.map_err(|_| RowError::Field("learned"))?.map(Arc::new),
+            attributes: NodeAttributes(row.attributes.into()),
+            awaits_approval: row.awaits_approval,
+            approval_revoked: row.approval_revoked,
+            logged_out: row.logged_out,
+            owner_suspended: row.owner_suspended,
+            hostname: row.hostname,
+            given_name: row.given_name,
+            name_is_chosen: row.name_is_chosen,
+            funnel_name: row.funnel_name.into(),
+            has_predecessor: row.has_predecessor,
+            scheduled_expiry: timestamp(row.scheduled_expiry_ms),
+            tags: row.tags,
+            pre_auth_key_id: row.pre_auth_key_id,
+            ephemeral: row.ephemeral,
+            expires_at: timestamp(row.expires_at_ms),
+            expired_on_request: row.expired_on_request,
+            created_at: Timestamp::from_unix_ms(row.created_at_ms),
+            last_seen: timestamp(row.last_seen_ms),
+        })
+    }
+}
+
+impl State {
+    pub(crate) fn index_node(&mut self, id: &NodeId, old: Option<&Node>, new: Option<&Node>) {
+        self.index.move_node(*id, old, new);
+        self.refresh_node_deadlines(*id);
+    }
+
+    pub(crate) fn validate_node(&self, node: &Node) -> Result<(), RowError> {
+        if let Some((field, _)) = self.index.conflict(node) {
+            return Err(RowError::Conflict(field));
+        }
+        node.user_id.map_or(Ok(()), |id| self.require_user(id))
+    }
+
+    /// Fails if a stored row refers to a node that does not exist.
+    pub(crate) fn require_node(&self, id: NodeId) -> Result<(), RowError> {
+        self.node(id).map(|_| ()).ok_or(RowError::Missing("node_id"))
+    }
+}
+
+impl Change {
+    pub(crate) fn mark_node(&mut self, before: &State, id: &NodeId, new: Option<&Node>) {
+        match (before.node(*id), new) {
+            (None, Some(_)) => self.node(*id, NodeChange::ADDED),
+            (Some(old), Some(new)) => {
+                self.node(*id, NodeChange::between(old, new));
+                if old.node_key != new.node_key && !is_planted(Bug::ChangeOmitsKey) {
+                    self.retired_node_keys.insert(old.node_key);
+                }
+            }
+            (old, None) => {
+                self.node(*id, NodeChange::REMOVED);
+                self.retired_node_keys.extend(old.map(|node| node.node_key));
+            }
+        }
+    }
+}
+
+fn address<T: std::str::FromStr>(field: &'static str, text: &str) -> Result<Option<T>, RowError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    text.parse().map(Some).map_err(|_| RowError::Field(field))
 }

@@ -32,17 +32,17 @@ impl State {
         self.oauth_tokens.get(prefix).map(Arc::as_ref)
     }
 
-    pub(super) fn put_oauth_token(&mut self, token: OauthTokenRow) {
-        self.remove_oauth_token(&token.prefix);
-        let index = &mut self.index.oauth_tokens_by_client;
-        index.insert(token.client_id.clone(), token.prefix.clone());
-        self.oauth_tokens.insert(token.prefix.clone(), Arc::new(token));
-    }
-
-    pub(super) fn remove_oauth_token(&mut self, prefix: &str) {
-        if let Some(old) = self.oauth_tokens.remove(prefix) {
-            let index = &mut self.index.oauth_tokens_by_client;
-            index.remove(old.client_id.clone(), old.prefix.clone());
+    pub(crate) fn index_oauth_token(
+        &mut self,
+        prefix: &str,
+        old: Option<&OauthTokenRow>,
+        new: Option<&OauthTokenRow>,
+    ) {
+        if let Some(old) = old {
+            self.index.oauth_tokens_by_client.remove(old.client_id.clone(), prefix.to_owned());
+        }
+        if let Some(new) = new {
+            self.index.oauth_tokens_by_client.insert(new.client_id.clone(), prefix.to_owned());
         }
     }
 }

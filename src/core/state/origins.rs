@@ -5,7 +5,8 @@ use hydrascale_proto::state::v1::{ApiKeyRow, NodeRow, OriginRow, PreAuthKeyRow, 
 use hydrascale_types::{MachineKey, NodeId, UserId};
 use prost::Message;
 
-use super::{ApiKey, Node, PreAuthKey, State, User, names, rows};
+use super::tables::Codec;
+use super::{ApiKey, Node, PreAuthKey, State, User, names};
 
 /// Greatest IDs that were ever assigned.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -83,15 +84,15 @@ impl State {
     }
 
     fn replaced(&self, change: &Change) -> Option<Vec<u8>> {
-        let row = match change {
-            Change::User(row) => rows::user(self.user(UserId(UserRow::decode(&**row).ok()?.id))?),
-            Change::Node(row) => rows::node(self.node(NodeId(NodeRow::decode(&**row).ok()?.id))?),
+        let value = match change {
+            Change::User(row) => self.user(UserId(UserRow::decode(&**row).ok()?.id))?.to_bytes(),
+            Change::Node(row) => self.node(NodeId(NodeRow::decode(&**row).ok()?.id))?.to_bytes(),
             Change::PreAuthKey(row) => {
-                rows::pre_auth_key(self.pre_auth_key(PreAuthKeyRow::decode(&**row).ok()?.id)?)
+                self.pre_auth_key(PreAuthKeyRow::decode(&**row).ok()?.id)?.to_bytes()
             }
-            Change::ApiKey(row) => rows::api_key(self.api_key(ApiKeyRow::decode(&**row).ok()?.id)?),
-            Change::OauthClient(row) => rows::oauth_client(self.oauth_client(&row.id)?),
-            Change::OauthToken(row) => rows::oauth_token(self.oauth_token(&row.prefix)?),
+            Change::ApiKey(row) => self.api_key(ApiKeyRow::decode(&**row).ok()?.id)?.to_bytes(),
+            Change::OauthClient(row) => self.oauth_client(&row.id)?.to_bytes(),
+            Change::OauthToken(row) => self.oauth_token(&row.prefix)?.to_bytes(),
             Change::Policy(_) => return Some(self.policy()?.text.clone().into_bytes()),
             Change::NoisePrivateKey(_) => return self.noise_private_key().map(Vec::from),
             Change::DeleteUser(_)
@@ -100,7 +101,7 @@ impl State {
             | Change::DeleteApiKey(_)
             | Change::DeleteOauthClient(_) => return None,
         };
-        Some(row.value.into())
+        Some(value.into())
     }
 }
 
@@ -121,24 +122,24 @@ pub fn storable_text(text: &str) -> String {
 
 impl From<&User> for Change {
     fn from(user: &User) -> Self {
-        Self::User(rows::user(user).value)
+        Self::User(user.to_bytes())
     }
 }
 
 impl From<&Node> for NodeRow {
     fn from(node: &Node) -> Self {
-        Self::decode(rows::node(node).value).expect("the row was just encoded")
+        Self::decode(node.to_bytes()).expect("the row was just encoded")
     }
 }
 
 impl From<&PreAuthKey> for Change {
     fn from(key: &PreAuthKey) -> Self {
-        Self::PreAuthKey(rows::pre_auth_key(key).value)
+        Self::PreAuthKey(key.to_bytes())
     }
 }
 
 impl From<&ApiKey> for Change {
     fn from(key: &ApiKey) -> Self {
-        Self::ApiKey(rows::api_key(key).value)
+        Self::ApiKey(key.to_bytes())
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::state::v1::{DnsOverrides, DnsProfile};
+use hydrascale_proto::state::v1::{DnsOverrides, DnsProfile, OverridesRow};
 
-use super::State;
+use super::{Change, State};
 
 impl State {
     /// Returns the DNS settings that replace configured ones.
@@ -50,5 +50,39 @@ impl State {
             self.overrides.node_expiry_ms.and(Some("node.expiry")),
         ];
         keys.into_iter().flatten().collect()
+    }
+
+    pub(crate) fn index_overrides(
+        &mut self,
+        _key: &(),
+        old: Option<&OverridesRow>,
+        new: Option<&OverridesRow>,
+    ) {
+        if old
+            .zip(new)
+            .is_none_or(|(old, new)| old.dns != new.dns || old.dns_profiles != new.dns_profiles)
+        {
+            self.refresh_references();
+        }
+    }
+}
+
+impl Change {
+    pub(crate) fn mark_overrides(&mut self, before: &State, _key: &(), new: Option<&OverridesRow>) {
+        let old = &before.overrides;
+        let empty = OverridesRow::default();
+        // Without `..`, a new field does not compile until it is listed here.
+        let OverridesRow {
+            dns,
+            dns_profiles,
+            auto_update,
+            node_expiry_ms,
+            member_page_off,
+            requestable_groups,
+        } = new.unwrap_or(&empty);
+        self.dns_overrides |= old.dns != *dns || old.dns_profiles != *dns_profiles;
+        self.settings |= old.auto_update != *auto_update || old.node_expiry_ms != *node_expiry_ms;
+        self.self_service |= old.member_page_off != *member_page_off
+            || old.requestable_groups != *requestable_groups;
     }
 }

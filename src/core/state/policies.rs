@@ -1,6 +1,12 @@
 //! Versions of the policy.
 
+use bytes::Bytes;
+use hydrascale_proto::state::v1;
 use hydrascale_types::Timestamp;
+
+use crate::load_error::RowError;
+use crate::tables::Codec;
+use crate::tables::codec::encode;
 
 /// Version of the policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,4 +21,28 @@ pub struct PolicyVersion {
     pub created_at: Timestamp,
     /// Reason for the change; may be empty.
     pub comment: String,
+}
+
+impl Codec for PolicyVersion {
+    type Message = v1::PolicyRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&v1::PolicyRow {
+            version: self.version,
+            text: self.text.clone(),
+            author: self.author.clone(),
+            comment: self.comment.clone(),
+            created_at_ms: self.created_at.unix_ms(),
+        })
+    }
+
+    fn from_message(row: v1::PolicyRow) -> Result<Self, RowError> {
+        Ok(Self {
+            version: row.version,
+            text: row.text,
+            author: row.author,
+            comment: row.comment,
+            created_at: Timestamp::from_unix_ms(row.created_at_ms),
+        })
+    }
 }

@@ -10,6 +10,7 @@ use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timesta
 use imbl::OrdMap;
 
 use super::difference::changed_keys;
+use super::extra_records::record_to_proto;
 use super::{
     ApiKey, Directories, ExtraRecords, MapStream, Name, Node, PendingLogin, PolicyVersion,
     PreAuthKey, Replica, Settings, SshCheck, SshLogin, State, Tailnet, User, UserKey, Users,
@@ -47,7 +48,7 @@ impl State {
 
     /// Returns the subjects and texts of the raised alarms, sorted by subject.
     pub fn alarms(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.alarms.iter().map(|(subject, text)| (&**subject, &**text))
+        self.alarms.iter().map(|(subject, row)| (&**subject, &*row.text))
     }
 
     /// Returns the tailnet; `None` before the first command of the cluster.
@@ -347,7 +348,7 @@ impl State {
             labels: it.reserved_labels.iter().cloned().collect(),
             addresses: it.reserved_addresses.iter().cloned().collect(),
             base_domain: it.base_domain.clone(),
-            aliases: Vec::from_iter(it.configured_aliases.iter().map(crate::rows::extra_record)),
+            aliases: Vec::from_iter(it.configured_aliases.iter().map(record_to_proto)),
         })
     }
 

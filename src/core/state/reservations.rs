@@ -16,7 +16,7 @@ use ipnet::IpNet;
 
 use crate::dns_aliases::label_of_alias;
 use crate::rights::{Area, Rights};
-use crate::{ALIAS, Entity, Node, State, User, normal_domain};
+use crate::{ALIAS, Change, Entity, Node, State, User, normal_domain};
 
 /// Name or address that can carry rights. Its text, such as `host:web`, is stored and is its ID in
 /// the API.
@@ -200,6 +200,10 @@ impl State {
         self.extra_records.as_ref().map_or("", |it| &it.base_domain)
     }
 
+    pub(crate) fn index_references<R>(&mut self, _key: &(), _old: Option<&R>, _new: Option<&R>) {
+        self.refresh_references();
+    }
+
     /// Builds the index of references again, after a row that it reads has changed.
     pub(super) fn refresh_references(&mut self) {
         let none = PolicyReferences::default();
@@ -303,6 +307,20 @@ impl From<&User> for Holder {
             user_id: Some(user.id.0),
             provider_id: user.provider_id.clone(),
             ..Self::default()
+        }
+    }
+}
+
+impl Change {
+    pub(crate) fn mark_reservation(
+        &mut self,
+        before: &State,
+        name: &str,
+        new: Option<&ReservationRow>,
+    ) {
+        // An alias can lead to the former holder of a label.
+        if let (Some(label), None) = (name.strip_prefix("host:"), new) {
+            self.extra_records |= before.references_to(&Name::Host(label.to_owned())).alias;
         }
     }
 }

@@ -5,10 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_proto::state::v1::RouterRow;
+use bytes::Bytes;
+use hydrascale_proto::state::v1::{PrimaryRow, RouterRow};
 use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
+use super::load_error::RowError;
+use super::tables::Codec;
+use super::tables::codec::encode;
 use super::{Node, State};
 
 /// Availability of a node that serves its peers, such as a router, the host of a service or a
@@ -41,7 +45,7 @@ impl State {
     /// Returns the primary router of a subnet. Unless one is stored, it
     /// is the online router with the lowest ID, or the lowest ID if all are offline.
     pub fn primary_router(&self, prefix: IpNet) -> Option<NodeId> {
-        let stored = self.primaries.get(&prefix).copied();
+        let stored = self.primaries.get(&prefix).map(|primary| primary.node_id);
         stored.or_else(|| self.routers_of(prefix).min_by_key(|id| (!self.is_online(*id), *id)))
     }
 
@@ -125,6 +129,14 @@ impl State {
     pub(super) fn routers_of(&self, prefix: IpNet) -> impl Iterator<Item = NodeId> {
         self.index.routers_by_subnet.get(prefix).copied()
     }
+
+    pub(crate) fn validate_router(&self, router: &RouterRow) -> Result<(), RowError> {
+        self.require_node(NodeId(router.node_id))
+    }
+
+    pub(crate) fn validate_primary(&self, primary: &Primary) -> Result<(), RowError> {
+        self.require_node(primary.node_id)
+    }
 }
 
 impl Node {
@@ -138,5 +150,25 @@ impl Node {
     /// Returns the active routes without exit routes.
     pub(super) fn subnets(&self) -> impl Iterator<Item = IpNet> {
         self.active_routes().filter(|route| route.prefix_len() > 0)
+    }
+}
+
+/// Primary router of a subnet that has several routers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Primary {
+    pub(crate) prefix: IpNet,
+    pub(crate) node_id: NodeId,
+}
+
+impl Codec for Primary {
+    type Message = PrimaryRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&PrimaryRow { prefix: self.prefix.to_string(), node_id: self.node_id.0 })
+    }
+
+    fn from_message(row: PrimaryRow) -> Result<Self, RowError> {
+        let prefix = row.prefix.parse().map_err(|_| RowError::Field("prefix"))?;
+        Ok(Self { prefix, node_id: NodeId(row.node_id) })
     }
 }

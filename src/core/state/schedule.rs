@@ -67,7 +67,7 @@ impl State {
         self.index.deadlines.set(Deadline::SshApproval(login.clone()), at);
     }
 
-    /// Recomputes all deadlines, after loading and after a change of the settings.
+    /// Recomputes all deadlines, after a change that affects many rows.
     pub(super) fn refresh_all_deadlines(&mut self) {
         let map_streams: Vec<NodeId> = self.map_streams.keys().copied().collect();
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();

@@ -2,11 +2,15 @@
 
 use std::sync::{Arc, LazyLock};
 
-use hydrascale_proto::state::v1::{ScimGroupRow, ScimLoginRow, ScimUserRow};
+use hydrascale_machine::Row;
+use hydrascale_proto::state::v1::{ScimGroupRow, ScimLoginRow, ScimMemberRow, ScimUserRow};
 use imbl::{OrdMap, OrdSet};
 
+use super::State;
 use super::index::OrdMultimap;
+use super::load_error::RowError;
 use super::provider::provider_group;
+use super::tables::{Record, Storage};
 
 /// Directories by the name of their provider; none is empty.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -24,7 +28,7 @@ impl Directories {
         self.0.iter().map(|(name, it)| (name.as_str(), it.as_ref()))
     }
 
-    pub(super) fn edit(&mut self, provider: &str, edit: impl FnOnce(&mut Directory)) {
+    fn edit(&mut self, provider: &str, edit: impl FnOnce(&mut Directory)) {
         let edited = Arc::make_mut(self.0.entry(provider.to_owned()).or_default());
         edit(edited);
         if edited.users.is_empty() && edited.groups.is_empty() && edited.logins.is_empty() {
@@ -136,18 +140,19 @@ impl Directory {
         }
     }
 
-    pub(super) fn set_user(&mut self, user: ScimUserRow) {
-        let (id, keys) = (user.id, user_keys(&user));
-        let old = self.users.insert(id, Arc::new(user));
-        for key in old.iter().flat_map(|old| user_keys(old)) {
+    fn set_user(&mut self, id: u64, user: Option<ScimUserRow>) {
+        for key in self.users.remove(&id).iter().flat_map(|old| user_keys(old)) {
             self.users_by_key.remove(key, id);
         }
-        for key in keys {
-            self.users_by_key.insert(key, id);
+        if let Some(user) = user {
+            for key in user_keys(&user) {
+                self.users_by_key.insert(key, id);
+            }
+            self.users.insert(id, Arc::new(user));
         }
     }
 
-    pub(super) fn set_group(&mut self, id: u64, group: Option<ScimGroupRow>) {
+    fn set_group(&mut self, id: u64, group: Option<ScimGroupRow>) {
         if let Some(old) = self.groups.remove(&id) {
             self.groups_by_name.remove(old.name.clone(), id);
             for name in policy_names(&old) {
@@ -163,7 +168,7 @@ impl Directory {
         }
     }
 
-    pub(super) fn set_member(&mut self, group: u64, user: u64, is_member: bool) {
+    fn set_member(&mut self, group: u64, user: u64, is_member: bool) {
         if is_member {
             self.members.insert(group, user);
             self.groups_by_user.insert(user, group);
@@ -173,7 +178,7 @@ impl Directory {
         }
     }
 
-    pub(super) fn set_login(&mut self, provider_id: &str, login: Option<ScimLoginRow>) {
+    fn set_login(&mut self, provider_id: &str, login: Option<ScimLoginRow>) {
         let id = || provider_id.to_owned();
         if let Some(old) = self.logins.remove(provider_id) {
             self.logins_by_user.remove(old.user_id, id());
@@ -217,4 +222,60 @@ fn login_keys(login: &ScimLoginRow) -> impl Iterator<Item = ScimKey> {
         let subjects = identity.subjects.iter().cloned().map(ScimKey::Subject);
         subjects.chain(identity.names.iter().cloned().map(ScimKey::Name))
     })
+}
+
+impl Storage for ScimUserRow {
+    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) {
+        state.scim.edit(&provider, |directory| directory.set_user(id, row));
+    }
+
+    fn rows(state: &State) -> impl Iterator<Item = Row> {
+        let users = state.scim.iter().flat_map(|(_, directory)| directory.users.values());
+        users.map(|user| user.to_row())
+    }
+}
+
+impl Storage for ScimGroupRow {
+    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) {
+        state.scim.edit(&provider, |directory| directory.set_group(id, row));
+    }
+
+    fn rows(state: &State) -> impl Iterator<Item = Row> {
+        let groups = state.scim.iter().flat_map(|(_, directory)| directory.groups.values());
+        groups.map(|group| group.to_row())
+    }
+}
+
+impl Storage for ScimLoginRow {
+    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) {
+        state.scim.edit(&provider, |directory| directory.set_login(&id, row));
+    }
+
+    fn rows(state: &State) -> impl Iterator<Item = Row> {
+        let logins = state.scim.iter().flat_map(|(_, directory)| directory.logins.values());
+        logins.map(|login| login.to_row())
+    }
+}
+
+impl Storage for ScimMemberRow {
+    fn set(state: &mut State, (provider, (group, user)): Self::Key, row: Option<Self>) {
+        state.scim.edit(&provider, |directory| directory.set_member(group, user, row.is_some()));
+    }
+
+    fn rows(state: &State) -> impl Iterator<Item = Row> {
+        state.scim.iter().flat_map(|(provider, directory)| {
+            directory.members.iter().map(move |&(group_id, user_id)| {
+                Self { provider: provider.to_owned(), group_id, user_id }.to_row()
+            })
+        })
+    }
+}
+
+impl State {
+    pub(crate) fn validate_scim_member(&self, member: &ScimMemberRow) -> Result<(), RowError> {
+        let directory = self.scim.of(&member.provider);
+        directory.group(member.group_id).ok_or(RowError::Missing("group_id"))?;
+        directory.user(member.user_id).ok_or(RowError::Missing("user_id"))?;
+        Ok(())
+    }
 }

@@ -3,6 +3,7 @@
 //! Whether a node may host a service also depends on the policy, so `policy` decides that.
 
 mod ports;
+mod rows;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,6 +14,7 @@ use imbl::OrdMap;
 
 pub(super) use self::ports::check_ports;
 pub use self::ports::{is_advertised_port, is_served};
+pub(crate) use self::rows::ServiceRegion;
 use hydrascale_types::{NodeId, RegionId};
 
 use super::{Node, State, names};
@@ -76,7 +78,7 @@ pub struct Services {
     pub(super) rows: OrdMap<String, Arc<Service>>,
     pub(super) reports: OrdMap<NodeId, Arc<ReportServices>>,
     /// First home regions of the online nodes that have another one by now.
-    pub(super) regions: OrdMap<NodeId, RegionId>,
+    pub(super) regions: OrdMap<NodeId, ServiceRegion>,
     /// Index of the names of the services by address.
     pub(super) by_address: OrdMap<IpAddr, String>,
 }
@@ -140,19 +142,7 @@ impl Services {
     /// Returns the relay region by which a node is matched with hosts: its first home region since
     /// it came online. Otherwise the failure of a relay would move connections to other hosts.
     pub fn region_of(&self, node: &Node) -> Option<RegionId> {
-        self.regions.get(&node.id).copied().or(node.home_derp)
-    }
-
-    pub(super) fn set(&mut self, name: &str, service: Option<Arc<Service>>) {
-        for address in self.rows.remove(name).iter().flat_map(|it| &it.addresses) {
-            self.by_address.remove(address);
-        }
-        if let Some(service) = service {
-            for address in &service.addresses {
-                self.by_address.insert(*address, name.to_owned());
-            }
-            self.rows.insert(name.to_owned(), service);
-        }
+        self.regions.get(&node.id).map(|row| row.region).or(node.home_derp)
     }
 }
 

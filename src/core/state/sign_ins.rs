@@ -1,5 +1,6 @@
 //! Sign-ins at identity providers that wait for a confirmation, and refresh tokens.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{RefreshTokenRow, SignInRow};
@@ -7,6 +8,7 @@ use hydrascale_types::{Timestamp, UserId};
 
 use super::State;
 use super::deadline::Deadline;
+use super::load_error::RowError;
 
 /// Time that a user has at the provider, and again on the confirmation page.
 pub const SIGN_IN_LIFE: Duration = Duration::from_secs(15 * 60);
@@ -16,12 +18,12 @@ pub(super) const SIGN_INS_MAX: usize = 2048;
 impl State {
     /// Returns the sign-in with this ID, also if it is used.
     pub fn sign_in(&self, id: &str) -> Option<&SignInRow> {
-        self.sign_ins.get(id)
+        self.sign_ins.get(id).map(Arc::as_ref)
     }
 
     /// Returns all sign-ins, by ID.
     pub fn sign_ins(&self) -> impl Iterator<Item = &SignInRow> {
-        self.sign_ins.values()
+        self.sign_ins.values().map(Arc::as_ref)
     }
 
     /// Returns true if the next sign-in replaces another one.
@@ -34,14 +36,17 @@ impl State {
         self.refresh_tokens.get(&user)
     }
 
-    pub(super) fn set_sign_in(&mut self, row: SignInRow) {
-        let at = Timestamp::from_unix_ms(row.expires_at_ms);
-        self.index.deadlines.set(Deadline::SignIn(row.id.clone()), Some(at));
-        self.sign_ins.insert(row.id.clone(), row);
+    pub(crate) fn index_sign_in(
+        &mut self,
+        id: &str,
+        _old: Option<&SignInRow>,
+        new: Option<&SignInRow>,
+    ) {
+        let at = new.map(|row| Timestamp::from_unix_ms(row.expires_at_ms));
+        self.index.deadlines.set(Deadline::SignIn(id.to_owned()), at);
     }
 
-    pub(super) fn remove_sign_in(&mut self, id: &str) {
-        self.index.deadlines.set(Deadline::SignIn(id.to_owned()), None);
-        self.sign_ins.remove(id);
+    pub(crate) fn validate_refresh_token(&self, token: &RefreshTokenRow) -> Result<(), RowError> {
+        self.require_user(UserId(token.user_id))
     }
 }

@@ -4,10 +4,14 @@ use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use bytes::Bytes;
-use hydrascale_proto::state::v1::{ObservedPeriod, RefreshRound};
+use hydrascale_proto::state::v1::{self, ObservedPeriod, RefreshRound};
 use hydrascale_types::{TailnetId, Timestamp};
 
-use super::Settings;
+use super::convert::{settings_from_proto, settings_to_proto};
+use super::load_error::RowError;
+use super::tables::Codec;
+use super::tables::codec::{array, encode, optional};
+use super::{Change, Settings, State};
 
 /// Tailnet-wide data, created by the first command of a cluster.
 #[derive(Clone, PartialEq, Eq)]
@@ -78,5 +82,77 @@ impl fmt::Debug for Tailnet {
             .field("announced_until", &self.announced_until)
             .field("observed", &self.observed)
             .finish_non_exhaustive()
+    }
+}
+
+impl Codec for Tailnet {
+    type Message = v1::TailnetRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&v1::TailnetRow {
+            settings: Some(settings_to_proto(&self.settings)),
+            noise_private_key: self.noise_private_key.clone(),
+            secret_pepper: self.secret_pepper.to_vec().into(),
+            device_approval: self.device_approval,
+            last_user_id: self.last_user_id,
+            last_node_id: self.last_node_id,
+            last_pre_auth_key_id: self.last_pre_auth_key_id,
+            last_api_key_id: self.last_api_key_id,
+            last_access_request_id: self.last_access_request_id,
+            last_tailnet_id: self.last_tailnet_id,
+            refresh_rounds: self.refresh_rounds.clone(),
+            now_ms: self.announced_until.unix_ms(),
+            observed: self.observed.clone(),
+            last_ipv4: self.last_ipv4.map(|ip| ip.octets().to_vec()).unwrap_or_default().into(),
+            last_ipv6: self.last_ipv6.map(|ip| ip.octets().to_vec()).unwrap_or_default().into(),
+        })
+    }
+
+    fn from_message(row: v1::TailnetRow) -> Result<Self, RowError> {
+        let settings = row.settings.as_ref().ok_or(RowError::Field("settings"))?;
+        Ok(Self {
+            settings: settings_from_proto(settings).map_err(|_| RowError::Field("settings"))?,
+            noise_private_key: row.noise_private_key,
+            secret_pepper: array("secret_pepper", &row.secret_pepper)?,
+            device_approval: row.device_approval,
+            last_user_id: row.last_user_id,
+            last_node_id: row.last_node_id,
+            last_pre_auth_key_id: row.last_pre_auth_key_id,
+            last_api_key_id: row.last_api_key_id,
+            last_access_request_id: row.last_access_request_id,
+            last_tailnet_id: row.last_tailnet_id,
+            refresh_rounds: row.refresh_rounds,
+            last_ipv4: optional(&row.last_ipv4, |ip| array("last_ipv4", ip).map(Ipv4Addr::from))?,
+            last_ipv6: optional(&row.last_ipv6, |ip| {
+                array::<16>("last_ipv6", ip).map(Ipv6Addr::from)
+            })?,
+            announced_until: Timestamp::from_unix_ms(row.now_ms),
+            observed: row.observed,
+        })
+    }
+}
+
+impl State {
+    pub(crate) fn index_tailnet(
+        &mut self,
+        _key: &(),
+        old: Option<&Tailnet>,
+        new: Option<&Tailnet>,
+    ) {
+        if old.map(|row| &row.settings) != new.map(|row| &row.settings) {
+            self.refresh_all_deadlines();
+        }
+    }
+}
+
+impl Change {
+    pub(crate) fn mark_tailnet(&mut self, before: &State, _key: &(), new: Option<&Tailnet>) {
+        self.settings |= match before.tailnet().zip(new) {
+            Some((old, new)) => {
+                old.settings != new.settings || old.device_approval != new.device_approval
+            }
+            // An additional tailnet has no readers before its first row.
+            None => before.is_first(),
+        };
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_machine::Row;
 use hydrascale_proto::state::v1::{
     EventKind, EventRow, NodeMarksRow, WebhookCountersRow, WebhookRow,
 };
@@ -10,6 +11,9 @@ use hydrascale_types::{NodeId, Timestamp};
 use imbl::OrdMap;
 
 use super::event_types::is_subscribed;
+use super::load_error::RowError;
+use super::tables::{Record, Storage};
+use super::{Change, NodeChange, State};
 
 /// Time before a key expiry at which `nodeKeyExpiringInOneDay` is queued.
 pub(super) const EXPIRY_WARNING: Duration = Duration::from_hours(24);
@@ -73,17 +77,77 @@ impl Webhooks {
         NodeMarksRow { node_id: node.0, ..self.marks.get(&node).copied().unwrap_or_default() }
     }
 
-    pub(super) fn insert(&mut self, webhook: WebhookRow) {
-        self.queues.entry(webhook.id).or_default();
-        self.rows.insert(webhook.id, Arc::new(webhook));
-    }
-
-    pub(super) fn push(&mut self, event: EventRow) {
-        let queue = self.queues.entry(event.webhook_id).or_default();
-        queue.insert(event.number, Arc::new(event));
-    }
-
     fn has_subscriber(&self, kind: EventKind) -> bool {
         self.iter().any(|webhook| is_subscribed(webhook, kind))
+    }
+}
+
+impl Storage for WebhookCountersRow {
+    fn set(state: &mut State, (): (), row: Option<Self>) {
+        state.webhooks.counters = row.unwrap_or_default();
+    }
+
+    fn rows(state: &State) -> impl Iterator<Item = Row> {
+        let counters = &state.webhooks.counters;
+        (counters.last_webhook_id > 0).then(|| counters.to_row()).into_iter()
+    }
+}
+
+impl Storage for EventRow {
+    fn set(state: &mut State, (webhook_id, number): Self::Key, row: Option<Self>) {
+        let queue = state.webhooks.queues.entry(webhook_id).or_default();
+        match row {
+            Some(event) => queue.insert(number, Arc::new(event)),
+            None => queue.remove(&number),
+        };
+    }
+
+    fn rows(state: &State) -> impl Iterator<Item = Row> {
+        state.webhooks.iter().flat_map(|webhook| state.webhooks.queue(webhook.id)).map(Self::to_row)
+    }
+}
+
+impl State {
+    pub(crate) fn index_webhook(
+        &mut self,
+        id: &u64,
+        old: Option<&WebhookRow>,
+        new: Option<&WebhookRow>,
+    ) {
+        if new.is_some() {
+            self.webhooks.queues.entry(*id).or_default();
+        } else {
+            self.webhooks.queues.remove(id);
+        }
+        // Expiry warnings have deadlines only while a webhook subscribes to them.
+        let warns = |webhook: &WebhookRow| is_subscribed(webhook, EventKind::NodeKeyExpiring);
+        let another_warns = self.webhooks.iter().any(|other| other.id != *id && warns(other));
+        if !another_warns && old.is_some_and(warns) != new.is_some_and(warns) {
+            self.refresh_all_deadlines();
+        }
+    }
+
+    pub(crate) fn index_node_marks(
+        &mut self,
+        id: &NodeId,
+        _old: Option<&NodeMarksRow>,
+        _new: Option<&NodeMarksRow>,
+    ) {
+        self.refresh_node_deadlines(*id);
+    }
+
+    pub(crate) fn validate_event(&self, event: &EventRow) -> Result<(), RowError> {
+        self.webhooks.get(event.webhook_id).map(|_| ()).ok_or(RowError::Missing("webhook_id"))
+    }
+}
+
+impl Change {
+    pub(crate) fn mark_node_marks(
+        &mut self,
+        _before: &State,
+        id: &NodeId,
+        _new: Option<&NodeMarksRow>,
+    ) {
+        self.node(*id, NodeChange { marks: true, ..NodeChange::default() });
     }
 }

@@ -1,7 +1,5 @@
 //! Certificate of the cluster from an ACME authority.
 
-use std::sync::Arc;
-
 use hydrascale_proto::state::v1::{
     AcmeRow, ConfigureAcme, RefusalCode, RenewAcmeCertificate, SetAcmeMode, SetAcmeProgress,
 };
@@ -10,7 +8,6 @@ use prost::Message;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::rows::{self, Table};
 
 /// Maximum size of the row in bytes: twice the longest chain that is downloaded.
 const ROW_BYTES_MAX: usize = 128 * 1024;
@@ -57,14 +54,9 @@ impl Txn<'_> {
             return Err(invalid(reason::acme_data_too_long(ROW_BYTES_MAX)));
         }
         if row != *self.state.acme {
-            match rows::acme(&row) {
-                Some(stored) => self.put(stored),
-                None => self.delete(Table::Acme.name_key("")),
-            }
             let had_certificate = self.state.acme_certificate().is_some();
-            self.state.acme = Arc::new(row);
+            self.put(row);
             self.change.derp_map |= self.state.acme_certificate().is_some() != had_certificate;
-            self.change.acme = true;
         }
         Ok(done(0))
     }

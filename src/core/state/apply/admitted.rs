@@ -94,11 +94,7 @@ impl Txn<'_> {
             if is_planted(Bug::KeyUsedTooLate) && !self.state.nodes().any(has_key) {
                 return;
             }
-            self.put_pre_auth_key(PreAuthKey {
-                used: true,
-                ended_at: Some(self.now()),
-                ..key.clone()
-            });
+            self.put(PreAuthKey { used: true, ended_at: Some(self.now()), ..key.clone() });
         }
     }
 

@@ -1,11 +1,10 @@
 //! Alarms: failures outside the cluster that one replica notices and all replicas report.
 
-use hydrascale_proto::state::v1::SetAlarm;
+use hydrascale_proto::state::v1::{AlarmRow, SetAlarm};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::reason;
-use crate::rows::{self, Table};
 
 /// Maximum number of alarms: more than there are configured services, and few enough to read.
 const ALARMS_MAX: usize = 64;
@@ -15,7 +14,7 @@ const ALARM_BYTES_MAX: usize = 4096;
 impl Txn<'_> {
     pub(super) fn set_alarm(&mut self, SetAlarm { subject, text }: &SetAlarm) -> OpResult {
         let current = self.state.alarms.get(subject);
-        if current.map_or("", String::as_str) == text {
+        if current.map_or("", |row| &row.text) == text {
             return Ok(done(0));
         }
         let is_full = current.is_none() && self.state.alarms.len() >= ALARMS_MAX;
@@ -23,13 +22,10 @@ impl Txn<'_> {
             return Err(invalid(reason::too_many_alarms(ALARMS_MAX, ALARM_BYTES_MAX)));
         }
         if text.is_empty() {
-            self.delete(Table::Alarms.name_key(subject));
-            self.state.alarms.remove(subject);
+            self.delete::<AlarmRow>(subject.clone());
         } else {
-            self.put(rows::alarm(subject, text));
-            self.state.alarms.insert(subject.clone(), text.clone());
+            self.put(AlarmRow { subject: subject.clone(), text: text.clone() });
         }
-        self.change.alarms = true;
         Ok(done(0))
     }
 }

@@ -9,9 +9,7 @@ use hydrascale_types::{NodeId, ReplicaId};
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::audit::{describe_changes, describe_identity};
-use crate::reason;
-use crate::rows::{self, Table};
-use crate::{AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, Node, State};
+use crate::{AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, Node, State, reason};
 
 /// Maximum number of records that one command deletes; the leader proposes further ones.
 const TRIMMED_MAX: usize = 2000;
@@ -112,8 +110,7 @@ impl Txn<'_> {
         };
         let before = self.state.audit.starts();
         for id in ids {
-            self.state.audit.remove(id);
-            self.delete(Table::Audit.id_key(id));
+            self.delete::<AuditRow>(id);
         }
         let starts = before.into_iter().zip(self.state.audit.starts());
         let changes = starts.map(|((chain, before), (_, after))| AuditChange {
@@ -150,8 +147,7 @@ impl Txn<'_> {
             entry: Some(entry),
             ..record
         });
-        self.put(rows::audit(&record));
-        self.state.audit.insert(record);
+        self.put(record);
         Ok(())
     }
 }

@@ -43,7 +43,6 @@ impl Txn<'_> {
     pub(super) fn set_device_approval(&mut self, op: &SetDeviceApproval) -> OpResult {
         if self.state.requires_device_approval() != op.required {
             self.with_tailnet(|tailnet| tailnet.device_approval = op.required)?;
-            self.settings_changed();
         }
         Ok(done(0))
     }

@@ -51,7 +51,7 @@ impl Txn<'_> {
         let caller = std::mem::replace(&mut self.caller, outer);
         let done = result?;
         if let Some(caller) = caller.filter(|it| it.entity.is_some()) {
-            let states = (&before, &self.state);
+            let states = (&before, &*self.state);
             let lack = |entity| caller.lack(entity, op, states);
             if let Some(reason) = caller.touched.iter().find_map(lack) {
                 return Err(forbidden(reason));

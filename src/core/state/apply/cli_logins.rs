@@ -1,6 +1,5 @@
 //! Logins of the command line: start, decide, and exchange for an API key.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{
@@ -10,9 +9,7 @@ use hydrascale_types::UserId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::reason;
-use crate::rows::{self, Table};
-use crate::{CLI_LOGIN_LIFETIME, storable_text};
+use crate::{ApiKey, CLI_LOGIN_LIFETIME, reason, storable_text};
 
 /// Maximum number of logins of each user, and of those without a user, which any host can start.
 /// It also keeps the chance to guess a user code small.
@@ -30,7 +27,7 @@ impl Txn<'_> {
         }
         for login in self.state.cli_logins.clone().values() {
             if login.expires_at_ms <= self.now().unix_ms() {
-                self.delete_cli_login(&login.id);
+                self.delete::<CliLoginRow>(login.id.clone());
             }
         }
         let logins = || self.state.cli_logins.values();
@@ -41,7 +38,7 @@ impl Txn<'_> {
         if logins().filter(|old| old.user_id == op.user_id).count() >= LOGINS_MAX {
             return Err(refuse(RefusalCode::Precondition, reason::too_many_cli_logins()));
         }
-        self.put_cli_login(CliLoginRow {
+        self.put(CliLoginRow {
             id: op.id.clone(),
             user_code: op.user_code.clone(),
             host: op.host.clone(),
@@ -61,7 +58,7 @@ impl Txn<'_> {
             denied: op.user_id.is_none(),
             ..waiting.ok_or_else(not_found)?.clone()
         };
-        self.put_cli_login(decided);
+        self.put(decided);
         Ok(done(0))
     }
 
@@ -72,13 +69,13 @@ impl Txn<'_> {
         let login = self.state.cli_login(&op.id, now).ok_or_else(not_found)?;
         let user_id = login.user_id.ok_or_else(not_found)?;
         let origin = format!("{} {}", login.source, login.host);
-        self.delete_cli_login(&op.id);
+        self.delete::<CliLoginRow>(op.id.clone());
         self.delete_api_keys(|key| key.user_id == Some(UserId(user_id)) && key.is_expired(now));
         let keys = self.state.api_keys();
         let own = keys.filter(|key| key.is_session && key.user_id == Some(UserId(user_id)));
         let own = Vec::from_iter(own.map(|key| key.id));
         for id in own.into_iter().rev().skip(SESSIONS_MAX - 1) {
-            self.delete_api_key_row(id);
+            self.delete::<ApiKey>(id);
         }
         let expires_at = now.saturating_add(Duration::from_millis(op.lifetime_ms));
         let key = CreateApiKey {
@@ -90,16 +87,6 @@ impl Txn<'_> {
             ..Default::default()
         };
         self.issue_api_key(&key, true)
-    }
-
-    fn put_cli_login(&mut self, login: CliLoginRow) {
-        self.put(rows::cli_login(&login));
-        self.state.cli_logins.insert(login.id.clone(), Arc::new(login));
-    }
-
-    pub(super) fn delete_cli_login(&mut self, id: &str) {
-        self.delete(Table::CliLogins.name_key(id));
-        self.state.cli_logins.remove(id);
     }
 }
 

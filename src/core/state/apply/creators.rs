@@ -10,7 +10,6 @@ use hydrascale_types::{NodeId, Timestamp, UserId};
 use super::result::{OpResult, done, invalid};
 use super::txn::{ApplyContext, Txn};
 use crate::creators::parents;
-use crate::rows::{self, Table};
 use crate::{Approval, Entity, Node, RegisterMethod, State, reason};
 
 /// Maximum number of contributors of an entity. Each keeps the rows of its own creators.
@@ -139,8 +138,7 @@ impl Txn<'_> {
 
     pub(super) fn put_creation(&mut self, row: CreatorRow) {
         if self.state.creators.rows.get(&row.entity).map(AsRef::as_ref) != Some(&row) {
-            self.put(rows::creator(&row));
-            self.state.creators.insert(row);
+            self.put(row);
         }
     }
 
@@ -153,9 +151,8 @@ impl Txn<'_> {
                 && !self.exists(&entity)
                 && !self.state.creators.has_children(&row.entity)
             {
-                self.delete(Table::Creators.name_key(&row.entity));
-                self.state.creators.remove(&row.entity);
                 due.extend(parents(&row).filter_map(|it| it.parse::<Entity>().ok()));
+                self.delete::<CreatorRow>(row.entity);
             }
         }
     }

@@ -2,11 +2,12 @@
 //! expire. Every command does this before its own change, so that deadlines have the same effect
 //! for any sequence of commands. `Tick` is the command that does only this.
 
+use hydrascale_proto::state::v1::{SignInRow, TailnetEntry};
 use hydrascale_types::NodeId;
 
 use super::txn::Txn;
-use crate::Node;
 use crate::deadline::Deadline;
+use crate::{Node, PendingLogin, SshApproval, SshCheck};
 
 /// Maximum number of deadlines processed by one command: a dead replica can take thousands of nodes
 /// offline at once, each with a row of some KiB. The next command continues, which is a `Tick`
@@ -21,18 +22,18 @@ impl Txn<'_> {
                 return;
             };
             match deadline {
-                Deadline::Login(auth_id) => self.delete_login(&auth_id),
+                Deadline::Login(auth_id) => self.delete::<PendingLogin>(auth_id),
                 Deadline::MapStream(id) => self.go_offline(id),
                 Deadline::Duplicate(id) => self.end_duplicate(id),
                 Deadline::Ephemeral(id) => self.delete_inactive(id),
                 Deadline::Attribute(id) => self.expire_attributes(id),
                 Deadline::ExpiryWarning(id) => self.warn_of_expiry(id),
-                Deadline::SshCheck(auth_id) => self.delete_ssh_check(&auth_id),
-                Deadline::SshApproval(login) => self.delete_ssh_approval(&login),
-                Deadline::SignIn(id) => self.delete_sign_in(&id),
+                Deadline::SshCheck(auth_id) => self.delete::<SshCheck>(auth_id),
+                Deadline::SshApproval(login) => self.delete::<SshApproval>(login),
+                Deadline::SignIn(id) => self.delete::<SignInRow>(id),
                 Deadline::Grace(id) => self.end_grace(id),
                 Deadline::Access(id) => self.expire_access(id),
-                Deadline::Tailnet(id) => self.remove_tailnet_entry(id),
+                Deadline::Tailnet(id) => self.delete::<TailnetEntry>(id),
                 Deadline::Expiry(id) => self.announce_expiry(id),
             }
         }
@@ -51,7 +52,7 @@ impl Txn<'_> {
     fn end_duplicate(&mut self, id: NodeId) {
         if let Some(mut stream) = self.state.map_stream(id).copied() {
             stream.processes.duplicated_until = None;
-            self.put_map_stream(stream);
+            self.put(stream);
         }
     }
 

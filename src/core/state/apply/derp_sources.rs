@@ -1,14 +1,11 @@
 //! DERP maps from outside the cluster.
 
-use std::sync::Arc;
-
 use hydrascale_proto::state::v1::{DerpSourcesRow, SetDerpSources};
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::derp_sources::DerpSources;
 use crate::reason;
-use crate::rows::{self, Table};
 
 impl Txn<'_> {
     pub(super) fn set_derp_sources(&mut self, op: &SetDerpSources) -> OpResult {
@@ -21,13 +18,8 @@ impl Txn<'_> {
         let served = self.state.outside_region_ids().into_iter();
         let removed = served.filter(|(written, _)| !new.regions.contains_key(written));
         new.row.removed_regions = removed.map(|(_, id)| id.0.into()).collect();
-        match rows::derp_sources(&new.row) {
-            Some(row) => self.put(row),
-            None => self.delete(Table::DerpSources.name_key("")),
-        }
         let old_map = self.state.derp_map();
-        self.state.derp_sources = Arc::new(new);
-        self.change.derp_sources = true;
+        self.put(new);
         self.change.derp_map |= self.state.derp_map() != old_map;
         Ok(done(0))
     }

@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge, RefusalCode};
+use hydrascale_proto::state::v1::{
+    AddDnsChallenge, DeleteDnsChallenge, DnsChallenge, DnsChallengesRow, RefusalCode,
+};
 use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, refuse};
 use super::txn::Txn;
 use crate::reason;
-use crate::rows::{self, Table};
 
 /// Life of a challenge. A certificate authority validates it within seconds.
 pub(super) const CHALLENGE_LIFE: Duration = Duration::from_mins(10);
@@ -46,13 +47,10 @@ impl Txn<'_> {
             return;
         }
         if challenges.is_empty() {
-            self.delete(Table::DnsChallenges.id_key(id.0));
-            self.state.dns_challenges.remove(&id);
+            self.delete::<DnsChallengesRow>(id);
         } else {
-            self.put(rows::dns_challenges((&id, &challenges)));
-            self.state.dns_challenges.insert(id, challenges);
+            self.put(DnsChallengesRow { node_id: id.0, challenges });
         }
-        self.change.dns_challenges = true;
     }
 }
 

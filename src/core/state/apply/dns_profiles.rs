@@ -47,9 +47,7 @@ impl Txn<'_> {
 
     fn store_dns_profiles(&mut self, dns_profiles: Vec<DnsProfile>) {
         if dns_profiles != self.state.dns_profiles() {
-            self.put_overrides(OverridesRow { dns_profiles, ..(*self.state.overrides).clone() });
-            self.change.dns_overrides = true;
-            self.state.refresh_references();
+            self.put(OverridesRow { dns_profiles, ..(*self.state.overrides).clone() });
         }
     }
 }

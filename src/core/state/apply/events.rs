@@ -11,10 +11,9 @@ use hydrascale_proto::state::v1::{EventRow, NodeMarksRow, WebhookRow};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::txn::Txn;
+use crate::State;
 use crate::event_types::is_subscribed;
-use crate::rows::{self, Table};
 use crate::webhooks::EXPIRY_WARNING;
-use crate::{NodeChange, State};
 
 impl Txn<'_> {
     /// Queues the events of the current change. `before` is the state without it.
@@ -67,43 +66,34 @@ impl Txn<'_> {
     /// Marks that the last day of the node's key has begun.
     pub(super) fn warn_of_expiry(&mut self, id: NodeId) {
         let expiry = self.state.node(id).and_then(|node| node.expires_at);
-        self.put_marks(NodeMarksRow {
+        self.put(NodeMarksRow {
             warned_expiry_ms: expiry.map(Timestamp::unix_ms),
             ..self.state.webhooks.marks_of(id)
         });
-        self.state.refresh_node_deadlines(id);
     }
 
     /// Lets webhooks get the expiries and warnings that lie ahead again after the time was set back.
     pub(super) fn move_webhooks_back(&mut self, to: Timestamp) {
         let webhooks = self.state.webhooks.clone();
         for webhook in webhooks.iter().filter(|it| it.created_at_ms > to.unix_ms()) {
-            self.put_webhook(WebhookRow { created_at_ms: to.unix_ms(), ..webhook.clone() });
+            self.put(WebhookRow { created_at_ms: to.unix_ms(), ..webhook.clone() });
         }
         let last_warned_ms = to.saturating_add(EXPIRY_WARNING).unix_ms();
         for marks in webhooks.marks.values() {
             if marks.warned_expiry_ms > Some(last_warned_ms) {
-                self.put_marks(NodeMarksRow { warned_expiry_ms: None, ..*marks });
+                self.put(NodeMarksRow { warned_expiry_ms: None, ..*marks });
             }
         }
     }
 
     pub(super) fn set_ip_forwarding_off(&mut self, id: NodeId, ip_forwarding_off: bool) {
-        self.put_marks(NodeMarksRow { ip_forwarding_off, ..self.state.webhooks.marks_of(id) });
+        self.put(NodeMarksRow { ip_forwarding_off, ..self.state.webhooks.marks_of(id) });
     }
 
     pub(super) fn delete_marks(&mut self, id: NodeId) {
-        if self.state.webhooks.marks.remove(&id).is_some() {
-            self.delete(Table::NodeMarks.id_key(id.0));
+        if self.state.webhooks.marks.contains_key(&id) {
+            self.delete::<NodeMarksRow>(id);
         }
-    }
-
-    fn put_marks(&mut self, marks: NodeMarksRow) {
-        let id = NodeId(marks.node_id);
-        self.put(rows::webhooks::marks(&marks));
-        self.state.webhooks.marks.insert(id, marks);
-        let change = NodeChange { marks: true, ..NodeChange::default() };
-        self.change.node(id, change);
     }
 }
 

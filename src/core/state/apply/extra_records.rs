@@ -7,8 +7,8 @@ use hydrascale_types::tailcfg::DnsRecord;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::reason;
-use crate::{ALIAS, ExtraRecords, decode};
+use crate::extra_records::record_from_proto;
+use crate::{ALIAS, ExtraRecords, reason};
 
 /// Maximum number of additional DNS records of a file, and of added ones. Every client gets all of
 /// them with each change.
@@ -22,16 +22,12 @@ impl Txn<'_> {
         if op.replaces != version {
             return Err(refuse(RefusalCode::Precondition, reason::dns_records_changed(version)));
         }
-        let records = op.records.iter().cloned().map(decode::extra_record);
+        let records = op.records.iter().cloned().map(record_from_proto);
         let records: Vec<_> = records.collect();
         if current.is_some_and(|extra| extra.records == records) {
             return Ok(done(version));
         }
-        self.put_extra_records(ExtraRecords {
-            version: version + 1,
-            records,
-            ..self.extra_records_row()
-        });
+        self.put(ExtraRecords { version: version + 1, records, ..self.extra_records_row() });
         Ok(done(version + 1))
     }
 
@@ -42,7 +38,7 @@ impl Txn<'_> {
         if !row.added.contains(&record) {
             row.added.push(record);
             check_count(row.added.len())?;
-            self.put_extra_records(row);
+            self.put(row);
         }
         Ok(done(0))
     }
@@ -55,7 +51,7 @@ impl Txn<'_> {
         if row.added.len() == self.state.added_dns_records().len() {
             return Err(refuse(RefusalCode::NotFound, reason::dns_record_not_found()));
         }
-        self.put_extra_records(row);
+        self.put(row);
         Ok(done(0))
     }
 
@@ -68,7 +64,7 @@ impl Txn<'_> {
             }
         }
         if row.added != self.state.added_dns_records() {
-            self.put_extra_records(row);
+            self.put(row);
         }
     }
 
@@ -78,16 +74,14 @@ impl Txn<'_> {
         check_count(op.aliases.len())?;
         let old = self.extra_records_row();
         let row = ExtraRecords {
-            configured_aliases: Vec::from_iter(
-                op.aliases.iter().cloned().map(decode::extra_record),
-            ),
+            configured_aliases: Vec::from_iter(op.aliases.iter().cloned().map(record_from_proto)),
             reserved_labels: op.labels.iter().cloned().collect(),
             reserved_addresses: op.addresses.iter().cloned().collect(),
             base_domain: op.base_domain.clone(),
             ..old.clone()
         };
         if row != old {
-            self.put_extra_records(row);
+            self.put(row);
         }
         Ok(done(0))
     }

@@ -8,8 +8,8 @@ use hydrascale_proto::state::v1::{RefusalCode, SetFunnelRecords};
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
+use crate::funnel_records::FunnelRecords;
 use crate::reason;
-use crate::rows::{self, Table};
 
 /// Maximum number of names: more than a tailnet has nodes.
 const NAMES_MAX: usize = 16_384;
@@ -36,11 +36,9 @@ impl Txn<'_> {
             return Err(refuse(RefusalCode::Precondition, reason));
         }
         if addresses.is_empty() {
-            self.delete(Table::FunnelRecords.name_key(name));
-            self.state.funnel_records.remove(name);
+            self.delete::<FunnelRecords>(name.clone());
         } else {
-            self.put(rows::funnel_records((name, &addresses)));
-            self.state.funnel_records.insert(name.clone(), addresses);
+            self.put(FunnelRecords { name: name.clone(), addresses });
         }
         Ok(done(0))
     }

@@ -1,7 +1,6 @@
 //! Commands of operators about further tailnets. They change the entries in the first tailnet.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
     CreateTailnet, DeleteTailnet, Quota, QuotaValue, Refusal, RefusalCode, TailnetEntry,
@@ -13,7 +12,6 @@ use prost::Message;
 use super::follow::settings_of;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::rows::{self, Table};
 use crate::{FIRST_TAILNET_NAME, is_in_domain, names, quota_name, reason};
 
 /// Maximum number of further tailnets. Every replica has all of them in memory.
@@ -86,17 +84,11 @@ impl Txn<'_> {
     pub(super) fn delete_tailnet(&mut self, op: &DeleteTailnet) -> OpResult {
         let mut entry = self.existing_entry(op.id)?;
         if op.force {
-            self.remove_tailnet_entry(TailnetId(op.id));
+            self.delete::<TailnetEntry>(TailnetId(op.id));
             return Ok(done(op.id));
         }
         entry.deleted_at_ms.get_or_insert_with(|| self.now().unix_ms());
         self.put_tailnet_entry(entry)
-    }
-
-    pub(super) fn remove_tailnet_entry(&mut self, id: TailnetId) {
-        self.delete(Table::FurtherTailnets.id_key(id.0));
-        self.change.tailnets.insert(id);
-        self.state.set_tailnet_entry(id, None);
     }
 
     fn put_tailnet_entry(&mut self, entry: TailnetEntry) -> OpResult {
@@ -104,11 +96,9 @@ impl Txn<'_> {
         if entry.encoded_len() > ENTRY_BYTES_MAX {
             return Err(invalid(reason::tailnet_entry_too_long(ENTRY_BYTES_MAX)));
         }
-        let id = TailnetId(entry.id);
-        self.put(rows::tailnet_entry(&entry));
-        self.change.tailnets.insert(id);
-        self.state.set_tailnet_entry(id, Some(Arc::new(entry)));
-        Ok(done(id.0))
+        let id = entry.id;
+        self.put(entry);
+        Ok(done(id))
     }
 
     fn existing_entry(&self, id: u64) -> Result<TailnetEntry, Refusal> {

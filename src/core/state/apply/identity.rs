@@ -1,14 +1,11 @@
 //! Attributes of single nodes, and the key that signs identity tokens.
 
-use std::sync::Arc;
-
-use hydrascale_proto::state::v1::{InitTokenKey, RetireTokenKey, SetNodeAttributes, TokenKeysRow};
+use hydrascale_proto::state::v1::{InitTokenKey, RetireTokenKey, SetNodeAttributes};
 use hydrascale_types::NodeId;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::Approval;
-use crate::rows;
 
 impl Txn<'_> {
     pub(super) fn set_node_attributes(&mut self, op: &SetNodeAttributes) -> OpResult {
@@ -29,7 +26,7 @@ impl Txn<'_> {
         let mut keys = self.state.token_keys().cloned().unwrap_or_default();
         if keys.current.is_none() {
             keys.current.clone_from(&op.key);
-            self.put_token_keys(keys);
+            self.put(keys);
         }
         Ok(done(0))
     }
@@ -43,14 +40,8 @@ impl Txn<'_> {
         if op.revoke {
             keys.retired_jwk = None;
         }
-        self.put_token_keys(keys);
+        self.put(keys);
         Ok(done(0))
-    }
-
-    pub(super) fn put_token_keys(&mut self, keys: TokenKeysRow) {
-        self.put(rows::token_keys(&keys));
-        self.state.token_keys = Some(Arc::new(keys));
-        self.change.keys = true;
     }
 }
 

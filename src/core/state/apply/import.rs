@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hydrascale_proto::state::v1::import_step::Change;
-use hydrascale_proto::state::v1::{self, ImportRows, ImportStep, Refusal, RefusalCode};
+use hydrascale_proto::state::v1::{self, ImportRows, ImportStep, OriginRow, Refusal, RefusalCode};
 use hydrascale_types::NodeId;
 use prost::Message;
 
@@ -16,8 +16,8 @@ use super::{oauth, provider_users, routes};
 use crate::index::addresses;
 use crate::load_error::RowError;
 use crate::reason::{self, Reason};
-use crate::rows::{self, Table};
-use crate::{ApiKey, Entity, Node, PreAuthKey, Tailnet, User, decode, hostinfo, names};
+use crate::tables::Codec;
+use crate::{ApiKey, Entity, Node, PreAuthKey, Tailnet, User, hostinfo, names};
 
 /// Greatest imported ID. It leaves room for later rows below [`NodeId::MAX`].
 pub const IMPORTED_ID_MAX: u64 = NodeId::MAX.0 / 2;
@@ -41,26 +41,23 @@ impl Txn<'_> {
         self.delete_origin(&step.delete_origin);
         if let Some(origin) = &step.origin {
             names::check_text(&origin.name)?;
-            self.put(rows::origin(origin));
-            self.state.origins.insert(origin.name.clone(), origin.clone());
+            self.put(origin.clone());
         }
         Ok(())
     }
 
     pub(super) fn delete_origin(&mut self, name: &str) {
-        if self.state.origins.remove(name).is_some() {
-            self.delete(Table::Origins.name_key(name));
+        if self.state.origins.contains_key(name) {
+            self.delete::<OriginRow>(name.to_owned());
         }
     }
 
     fn import_change(&mut self, change: &Change) -> OpResult {
         match change.clone() {
-            Change::User(row) => self.import_user(decoded(row, decode::user)?),
-            Change::Node(row) => self.import_node(decoded(row, decode::node)?),
-            Change::PreAuthKey(row) => {
-                self.import_pre_auth_key(decoded(row, decode::pre_auth_key)?)
-            }
-            Change::ApiKey(row) => self.import_api_key(decoded(row, decode::api_key)?),
+            Change::User(row) => self.import_user(decoded(row)?),
+            Change::Node(row) => self.import_node(decoded(row)?),
+            Change::PreAuthKey(row) => self.import_pre_auth_key(decoded(row)?),
+            Change::ApiKey(row) => self.import_api_key(decoded(row)?),
             Change::OauthClient(row) => self.import_oauth_client(row),
             Change::OauthToken(row) => self.import_oauth_token(row),
             Change::DeleteUser(user_id) => self.destroy_user(&v1::DestroyUser { user_id }),
@@ -182,7 +179,7 @@ impl Txn<'_> {
             Some(_) => return Err(prefix_taken(&key.prefix)),
         }
         let entity = Entity::AuthKey(key.id);
-        self.put_pre_auth_key(key);
+        self.put(key);
         self.adopt(&entity);
         Ok(done(0))
     }
@@ -195,7 +192,7 @@ impl Txn<'_> {
             Some(_) => return Err(prefix_taken(&key.prefix)),
         }
         let entity = Entity::ApiKey(key.id);
-        self.put_api_key(key);
+        self.put(key);
         self.adopt(&entity);
         Ok(done(0))
     }
@@ -209,7 +206,7 @@ impl Txn<'_> {
             return Err(invalid(reason::oauth_client_kind_fixed(&client.id)));
         }
         let entity = Entity::Client(client.id.clone());
-        self.put_oauth_client(client);
+        self.put(client);
         self.adopt(&entity);
         Ok(done(0))
     }
@@ -222,7 +219,7 @@ impl Txn<'_> {
         if self.state.oauth_token(&token.prefix).is_some() {
             return Err(prefix_taken(&token.prefix));
         }
-        self.put_oauth_token(token);
+        self.put(token);
         Ok(done(0))
     }
 
@@ -245,11 +242,8 @@ impl Txn<'_> {
     }
 }
 
-fn decoded<M: Message + Default, T>(
-    row: Bytes,
-    decode: fn(M) -> Result<T, RowError>,
-) -> Result<T, Refusal> {
-    match M::decode(row).map(decode) {
+fn decoded<T: Codec>(row: Bytes) -> Result<T, Refusal> {
+    match T::Message::decode(row).map(T::from_message) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(RowError::Field(field))) => Err(invalid(reason::import_field_invalid(field))),
         _ => Err(invalid(reason::import_row_invalid())),

@@ -60,7 +60,7 @@ impl Txn<'_> {
             tailnet.last_pre_auth_key_id += 1;
             tailnet.last_pre_auth_key_id
         })?;
-        self.put_pre_auth_key(PreAuthKey {
+        self.put(PreAuthKey {
             id,
             prefix: op.prefix.clone(),
             secret_hash,
@@ -86,9 +86,9 @@ impl Txn<'_> {
         self.touch(|| Entity::AuthKey(key.id));
         let now = self.now();
         if op.revoke && !key.revoked {
-            self.put_pre_auth_key(PreAuthKey { revoked: true, revoked_at: Some(now), ..key });
+            self.put(PreAuthKey { revoked: true, revoked_at: Some(now), ..key });
         } else if !op.revoke && !key.expired_on_request {
-            self.put_pre_auth_key(PreAuthKey {
+            self.put(PreAuthKey {
                 expires_at: key.expires_at.map(|at| at.min(now)),
                 expired_on_request: true,
                 ..key
@@ -114,7 +114,7 @@ impl Txn<'_> {
 
     pub(super) fn delete_pre_auth_key(&mut self, op: &DeletePreAuthKey) -> OpResult {
         self.existing_pre_auth_key(op.key_id)?;
-        self.delete_pre_auth_key_row(op.key_id);
+        self.delete::<PreAuthKey>(op.key_id);
         Ok(done(op.key_id))
     }
 
@@ -180,7 +180,7 @@ impl Txn<'_> {
             is_link: false,
         };
         let done = self.issue_api_key(&session, true)?;
-        self.delete_api_key_row(link.id);
+        self.delete::<ApiKey>(link.id);
         Ok(done)
     }
 
@@ -198,7 +198,7 @@ impl Txn<'_> {
             tailnet.last_api_key_id += 1;
             tailnet.last_api_key_id
         })?;
-        self.put_api_key(ApiKey {
+        self.put(ApiKey {
             id,
             prefix: op.prefix.clone(),
             secret_hash,
@@ -224,7 +224,7 @@ impl Txn<'_> {
         self.touch(|| Entity::ApiKey(key.id));
         let now: Timestamp = self.now();
         if !key.expired_on_request {
-            self.put_api_key(ApiKey {
+            self.put(ApiKey {
                 expires_at: Some(key.expires_at.map_or(now, |at| at.min(now))),
                 expired_on_request: true,
                 ..key
@@ -235,14 +235,14 @@ impl Txn<'_> {
 
     pub(super) fn delete_api_key(&mut self, op: &DeleteApiKey) -> OpResult {
         self.existing_api_key(op.key_id)?;
-        self.delete_api_key_row(op.key_id);
+        self.delete::<ApiKey>(op.key_id);
         Ok(done(op.key_id))
     }
 
     pub(super) fn record_api_key_uses(&mut self, op: &RecordApiKeyUses) -> OpResult {
         for id in &op.key_ids {
             if let Ok(key) = self.existing_api_key(*id) {
-                self.put_api_key(ApiKey { last_used_at: Some(self.now()), ..key });
+                self.put(ApiKey { last_used_at: Some(self.now()), ..key });
             }
         }
         Ok(done(0))
@@ -250,7 +250,7 @@ impl Txn<'_> {
 
     pub(super) fn delete_api_keys(&mut self, is_due: impl Fn(&ApiKey) -> bool) {
         for key in self.state.api_keys.clone().values().filter(|key| is_due(key)) {
-            self.delete_api_key_row(key.id);
+            self.delete::<ApiKey>(key.id);
         }
     }
 

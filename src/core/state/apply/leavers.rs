@@ -131,7 +131,7 @@ impl Txn<'_> {
             && let Some(key) = self.state.pre_auth_key(*id).filter(|it| it.is_tagged())
         {
             let key = PreAuthKey::clone(key);
-            self.put_pre_auth_key(PreAuthKey { user_id: None, ..key });
+            self.put(PreAuthKey { user_id: None, ..key });
         }
     }
 

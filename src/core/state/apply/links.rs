@@ -140,7 +140,7 @@ impl Txn<'_> {
         }
         if let Some(row) = self.state.refresh_token(holder.id).cloned() {
             let user_id = user.id.0;
-            self.put_refresh_token(RefreshTokenRow { user_id, ..row });
+            self.put(RefreshTokenRow { user_id, ..row });
         }
         user.groups.clone_from(&holder.groups);
         if user.email.is_empty() {

@@ -12,7 +12,6 @@ use crate::NodeChange;
 use crate::lock::{Authority, KeySignature, LockError, Update};
 use crate::lock_state::NodeLock;
 use crate::reason::{self, Reason};
-use crate::rows::{self, Table};
 
 /// Number of disabled locks whose secrets are kept for offline clients, at up to 64 KiB each.
 const DISABLED_LOCKS_MAX: u64 = 16;
@@ -34,10 +33,8 @@ impl Txn<'_> {
             return Err(invalid(reason::lock_secret_public()));
         }
         self.delete_chain_and_signatures();
-        self.put(rows::lock::update(0, chain.genesis()));
-        self.put(rows::lock::pending(NodeId(op.node_id)));
-        self.state.lock.chain = Some(Arc::new(chain));
-        self.state.lock.pending_by = Some(NodeId(op.node_id));
+        self.start_lock_chain(chain);
+        self.put(v1::PendingLockRow { node_id: op.node_id });
         Ok(done(0))
     }
 
@@ -60,41 +57,33 @@ impl Txn<'_> {
         let Some((_, by)) = pending.filter(|(chain, _)| *op.genesis_hash == chain.head().0) else {
             return Err(precondition(reason::lock_init_outdated()));
         };
-        self.delete(Table::PendingLock.name_key(""));
-        self.state.lock.pending_by = None;
+        self.delete::<v1::PendingLockRow>(());
         let node = self.state.node(by);
         if node.is_none_or(|node| self.state.lock.locks_out(node)) {
             return Err(precondition(reason::lock_locks_out()));
         }
-        self.change.lock = true;
         self.change.signatures = true;
         Ok(done(0))
     }
 
     pub(super) fn update_lock(&mut self, op: &v1::UpdateLock) -> OpResult {
         let old = self.state.lock.enabled().ok_or_else(not_enabled)?.clone();
-        let mut new = old.clone();
         for bytes in &op.updates {
             let update = Update::decode(bytes)?;
-            if new.contains(update.hash()) {
+            let chain = self.state.lock.enabled().ok_or_else(not_enabled)?;
+            if chain.contains(update.hash()) {
                 continue;
             }
-            if !op.may_fork && update.parent() != Some(new.head()) {
+            if !op.may_fork && update.parent() != Some(chain.head()) {
                 return Err(LockError::Outdated.into());
             }
-            let end = new.updates().len();
-            let position = new.push(update.clone())?;
-            for replaced in position..end {
-                self.delete(Table::LockUpdates.id_key(replaced as u64));
-            }
-            self.put(rows::lock::update(position as u64, &update));
-            self.change.lock = true;
+            self.push_lock_update(update)?;
         }
+        let new = self.state.lock.enabled().ok_or_else(not_enabled)?;
         let nodes = self.state.lock.nodes.values();
         self.change.signatures |= nodes
             .filter_map(|node| Some(node.signature.as_ref()?.signer()))
             .any(|signer| old.trusts(signer) != new.trusts(signer));
-        self.state.lock.chain = Some(Arc::new(new));
         Ok(done(0))
     }
 
@@ -112,11 +101,9 @@ impl Txn<'_> {
             value: op.value.clone(),
             update_hashes: chain.updates().map(hash).collect(),
         };
-        self.put(rows::lock::disabled(&row));
-        self.state.lock.disabled.insert(number, Arc::new(row));
+        self.put(row);
         if let Some(oldest) = number.checked_sub(DISABLED_LOCKS_MAX) {
-            self.delete(Table::DisabledLocks.id_key(oldest));
-            self.state.lock.disabled.remove(&oldest);
+            self.delete::<v1::DisabledLockRow>(oldest);
         }
         self.delete_chain_and_signatures();
         self.change.signatures = true;
@@ -149,14 +136,10 @@ impl Txn<'_> {
     }
 
     fn delete_chain_and_signatures(&mut self) {
-        let chain = self.state.lock.chain.take();
-        for position in 0..chain.map_or(0, |chain| chain.updates().len()) {
-            self.delete(Table::LockUpdates.id_key(position as u64));
-        }
+        self.delete_lock_chain();
         for (id, _) in self.state.lock.nodes.clone() {
             self.put_signature(id, None);
         }
-        self.change.lock = true;
     }
 
     fn put_signature(&mut self, id: NodeId, signature: Option<KeySignature>) {
@@ -175,9 +158,7 @@ impl Txn<'_> {
         if new == old {
             return false;
         }
-        self.put(rows::lock::node(id, &new));
-        self.state.lock.nodes.insert(id, new);
-        self.change.lock = true;
+        self.put(NodeLock { node_id: id, ..new });
         true
     }
 }

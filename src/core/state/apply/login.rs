@@ -41,7 +41,7 @@ impl Txn<'_> {
         };
         self.check_auth_id_is_free(&login.auth_id)?;
         self.make_room_for(&login);
-        self.put_login(login);
+        self.put(login);
         Ok(done(0))
     }
 
@@ -66,7 +66,7 @@ impl Txn<'_> {
             None
         };
         if let Some((_, auth_id)) = oldest {
-            self.delete_login(&auth_id);
+            self.delete::<PendingLogin>(auth_id);
         }
     }
 
@@ -86,7 +86,7 @@ impl Txn<'_> {
             return Err(invalid(reason::login_expiry_in_past()));
         }
         let node = self.admit_login(&login, user.id, op)?;
-        self.put_login(PendingLogin { approved_node: Some(node), ..login });
+        self.put(PendingLogin { approved_node: Some(node), ..login });
         Ok(done(node.0))
     }
 
@@ -125,7 +125,7 @@ impl Txn<'_> {
             ));
         }
         if !login.rejected {
-            self.put_login(PendingLogin { rejected: true, ..login });
+            self.put(PendingLogin { rejected: true, ..login });
         }
         Ok(done(0))
     }

@@ -33,7 +33,7 @@ impl Txn<'_> {
         let previous = self.state.map_stream(node_id);
         let replaces_open = previous.is_some_and(|stream| self.state.is_stream_open(stream));
         let processes = previous.map(|stream| stream.processes).unwrap_or_default();
-        self.put_map_stream(MapStream {
+        self.put(MapStream {
             node_id,
             no,
             replica: id,
@@ -64,7 +64,7 @@ impl Txn<'_> {
         let no = MapStreamNo::from(op.stream_no.unwrap_or_default());
         let stream = self.state.map_stream(NodeId(op.node_id)).copied();
         if let Some(stream) = stream.filter(|open| open.no == no && open.closed_at.is_none()) {
-            self.put_map_stream(MapStream { closed_at: Some(self.now()), ..stream });
+            self.put(MapStream { closed_at: Some(self.now()), ..stream });
         }
         Ok(done(op.node_id))
     }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use hydrascale_machine::RowWrite;
 
+use crate::State;
 use crate::allocate::Pool;
-use crate::{State, rows};
+use crate::tables::Record;
 
 /// Number of IDs and addresses that are skipped even if the state is new.
 const SKIPPED_MIN: u64 = 10_000;
@@ -47,7 +48,7 @@ impl State {
         if let Some(IpAddr::V6(ip)) = skip(v6.map(Pool::v6), tailnet.last_ipv6.map(IpAddr::V6)) {
             tailnet.last_ipv6 = Some(ip);
         }
-        vec![RowWrite::Put(rows::tailnet(&tailnet))]
+        vec![RowWrite::Put(tailnet.to_row())]
     }
 
     /// Returns the cursor after `count` free addresses. In a small pool it skips a quarter to a half

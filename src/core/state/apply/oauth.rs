@@ -1,8 +1,6 @@
 //! OAuth clients, federated identities and access tokens. They are only read on request, so they are
 //! not part of a change.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
@@ -15,10 +13,8 @@ use super::keys::{checked_secret, prefix_taken};
 use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
 use crate::lifetimes::lifetime_text;
-use crate::reason;
-use crate::rows::{self, Table};
 use crate::secret::SecretKind;
-use crate::{Authority, Entity, OAUTH_TOKEN_LIFETIME, names};
+use crate::{Authority, Entity, OAUTH_TOKEN_LIFETIME, names, reason};
 
 /// Maximum number of clients. A tailnet has about one per program or pipeline.
 const CLIENTS_MAX: usize = 512;
@@ -49,7 +45,7 @@ impl Txn<'_> {
                 reason::too_many_oauth_clients(CLIENTS_MAX),
             ));
         }
-        self.put_oauth_client(OauthClientRow {
+        self.put(OauthClientRow {
             id: op.id.clone(),
             secret_hash,
             trust: op.trust.as_ref().map(checked_trust).transpose()?,
@@ -77,7 +73,7 @@ impl Txn<'_> {
             self.trim_oauth_tokens(&op.id, 0);
             self.record_replacement(&Entity::Client(op.id.clone()));
         }
-        self.put_oauth_client(OauthClientRow {
+        self.put(OauthClientRow {
             trust: op.trust.as_ref().map(checked_trust).transpose()?,
             scopes: checked_scopes(&op.scopes)?,
             tags: names::checked_tags(&op.tags)?,
@@ -102,7 +98,7 @@ impl Txn<'_> {
         let secret_hash: [u8; 32] = (op.secret_hash.as_ref().try_into())
             .map_err(|_| invalid(reason::key_hash_invalid(&client.id, op.secret_hash.len())))?;
         self.trim_oauth_tokens(&op.id, 0);
-        self.put_oauth_client(OauthClientRow {
+        self.put(OauthClientRow {
             secret_hash: secret_hash.to_vec().into(),
             imported_hash: String::new(),
             rotated_at_ms: Some(self.now().unix_ms()),
@@ -115,10 +111,7 @@ impl Txn<'_> {
     pub(super) fn delete_oauth_client(&mut self, op: &DeleteOauthClient) -> OpResult {
         self.existing_oauth_client(&op.id)?;
         self.trim_oauth_tokens(&op.id, usize::from(is_planted(Bug::TokenOutlivesClient)));
-        self.delete(Table::OauthClients.name_key(&op.id));
-        self.state.oauth_clients.remove(&op.id);
-        self.touch(|| Entity::Client(op.id.clone()));
-        self.forget(Entity::Client(op.id.clone()));
+        self.delete::<OauthClientRow>(op.id.clone());
         Ok(done(0))
     }
 
@@ -130,7 +123,7 @@ impl Txn<'_> {
             return Err(prefix_taken(&op.prefix));
         }
         self.trim_oauth_tokens(&op.client_id, TOKENS_PER_CLIENT_MAX - 1);
-        self.put_oauth_token(OauthTokenRow {
+        self.put(OauthTokenRow {
             prefix: op.prefix.clone(),
             secret_hash: secret_hash.to_vec().into(),
             imported_hash: String::new(),
@@ -154,10 +147,7 @@ impl Txn<'_> {
         {
             return Err(forbidden(reason::client_secret_expired(id, lifetime_text(max))));
         }
-        self.put_oauth_client(OauthClientRow {
-            last_used_at_ms: Some(self.now().unix_ms()),
-            ..client
-        });
+        self.put(OauthClientRow { last_used_at_ms: Some(self.now().unix_ms()), ..client });
         Ok(())
     }
 
@@ -175,17 +165,6 @@ impl Txn<'_> {
         Err(refuse(RefusalCode::Forbidden, reason))
     }
 
-    pub(super) fn put_oauth_client(&mut self, client: OauthClientRow) {
-        self.touch(|| Entity::Client(client.id.clone()));
-        self.put(rows::oauth_client(&client));
-        self.state.oauth_clients.insert(client.id.clone(), Arc::new(client));
-    }
-
-    pub(super) fn put_oauth_token(&mut self, token: OauthTokenRow) {
-        self.put(rows::oauth_token(&token));
-        self.state.put_oauth_token(token);
-    }
-
     /// Deletes the tokens of a client, except for the newest `keep` that are still valid.
     fn trim_oauth_tokens(&mut self, client_id: &str, keep: usize) {
         let prefixes = self.state.index.oauth_tokens_by_client.get(client_id.to_owned());
@@ -194,8 +173,7 @@ impl Txn<'_> {
         tokens.sort_by_key(|token| token.expires_at_ms);
         for (newer, token) in tokens.iter().rev().enumerate() {
             if newer >= keep || token.expires_at_ms <= self.now().unix_ms() {
-                self.delete(Table::OauthTokens.name_key(&token.prefix));
-                self.state.remove_oauth_token(&token.prefix);
+                self.delete::<OauthTokenRow>(token.prefix.clone());
             }
         }
     }

@@ -1,7 +1,6 @@
 //! Changes of the settings that replace keys of the configuration file.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
     DnsOverrides, OverrideDns, OverrideSettings, OverridesRow, PatchSplitDns, SetDeviceApproval,
@@ -11,9 +10,7 @@ use prost::Message;
 
 use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
-use crate::normal_domain;
-use crate::reason;
-use crate::rows::{self, Table};
+use crate::{normal_domain, reason};
 
 /// Maximum encoded size of the DNS overrides, about 1,000 domains: every full map contains them.
 pub(super) const DNS_BYTES_MAX: usize = 64 * 1024;
@@ -58,14 +55,11 @@ impl Txn<'_> {
         row.auto_update = op.auto_update.or(row.auto_update);
         row.node_expiry_ms = op.node_expiry_ms.or(row.node_expiry_ms);
         if row != *self.state.overrides {
-            self.put_overrides(row);
-            self.settings_changed();
+            self.put(row);
         }
         if let Some(is_on) = op.member_page {
-            self.put_overrides(OverridesRow {
-                member_page_off: !is_on,
-                ..(*self.state.overrides).clone()
-            });
+            self.put(OverridesRow { member_page_off: !is_on, ..(*self.state.overrides).clone() });
+            // Readers are notified even if the value stays the same.
             self.change.self_service = true;
         }
         Ok(done(0))
@@ -76,18 +70,8 @@ impl Txn<'_> {
             return Err(invalid(reason::dns_settings_too_long(DNS_BYTES_MAX)));
         }
         if dns != self.state.overrides.dns {
-            self.put_overrides(OverridesRow { dns, ..(*self.state.overrides).clone() });
-            self.change.dns_overrides = true;
-            self.state.refresh_references();
+            self.put(OverridesRow { dns, ..(*self.state.overrides).clone() });
         }
         Ok(done(0))
-    }
-
-    pub(super) fn put_overrides(&mut self, overrides: OverridesRow) {
-        match rows::overrides(&overrides) {
-            Some(row) => self.put(row),
-            None => self.delete(Table::Overrides.name_key("")),
-        }
-        self.state.overrides = Arc::new(overrides);
     }
 }

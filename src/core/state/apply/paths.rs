@@ -29,7 +29,7 @@ impl State {
                 });
             }
         }
-        txn.state
+        txn.state.into_inner()
     }
 
     /// Returns true if one of these nodes has a home relay or a disco key in `before`, and none in

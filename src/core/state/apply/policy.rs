@@ -40,7 +40,7 @@ impl Txn<'_> {
         if current.is_some_and(|policy| policy.text == op.text) {
             return Ok(done(version));
         }
-        self.put_policy(PolicyVersion {
+        self.put(PolicyVersion {
             version: version + 1,
             text: op.text.clone(),
             author: op.author.clone(),
@@ -69,7 +69,7 @@ impl Txn<'_> {
             }
         }
         for version in old {
-            self.delete_policy_row(version);
+            self.delete::<PolicyVersion>(version);
         }
     }
 }

@@ -69,7 +69,7 @@ impl Txn<'_> {
                 ..(*node).clone()
             });
         }
-        self.put_refresh_token(row);
+        self.put(row);
     }
 
     /// Keeps a restoration of the user from undoing the end of this node's key, because an
@@ -83,7 +83,7 @@ impl Txn<'_> {
             if row.ended_keys.iter().any(|key| key.node_id == node.id.0) {
                 let mut row = row.clone();
                 row.ended_keys.retain(|key| key.node_id != node.id.0);
-                self.put_refresh_token(row);
+                self.put(row);
             }
         }
     }
@@ -103,7 +103,7 @@ impl Txn<'_> {
                 self.put_node(Node { expires_at, expired_on_request: false, ..node });
             }
         }
-        self.put_refresh_token(row);
+        self.put(row);
     }
 
     /// Adds a user to the running grace period of the provider, or starts one.

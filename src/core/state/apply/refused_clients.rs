@@ -1,7 +1,5 @@
 //! List of the clients that any replica has refused because their version is too old.
 
-use std::sync::Arc;
-
 use hydrascale_proto::state::v1::{RecordRefusedClient, RefusedClient, RefusedClientsRow};
 use hydrascale_types::MachineKey;
 
@@ -9,7 +7,6 @@ use super::result::{OpResult, done, invalid};
 use super::txn::Txn;
 use crate::reason;
 use crate::refused_clients::{CLIENTS_MAX, LISTED_FOR, age};
-use crate::rows;
 
 /// Maximum length of each text: that of a DNS label.
 const TEXT_BYTES_MAX: usize = 63;
@@ -27,11 +24,7 @@ impl Txn<'_> {
             let unknown = clients.iter().position(|it| !it.has_credential);
             clients.remove(unknown.unwrap_or(0));
         }
-        let list = RefusedClientsRow { clients };
-        if let Some(row) = rows::refused_clients(&list) {
-            self.put(row);
-        }
-        self.state.refused_clients = Arc::new(list);
+        self.put(RefusedClientsRow { clients });
         Ok(done(0))
     }
 }

@@ -58,7 +58,8 @@ impl Txn<'_> {
     }
 
     fn store_requestable_groups(&mut self, requestable_groups: Vec<RequestableGroup>) {
-        self.put_overrides(OverridesRow { requestable_groups, ..(*self.state.overrides).clone() });
+        self.put(OverridesRow { requestable_groups, ..(*self.state.overrides).clone() });
+        // Readers are notified even if the value stays the same.
         self.change.self_service = true;
     }
 }

@@ -16,7 +16,6 @@ use super::result::{OpResult, done, forbidden, invalid, refuse};
 use super::txn::Txn;
 use crate::index::addresses;
 use crate::rights::{Area, Rights};
-use crate::rows::{self, Table};
 use crate::{Name, Node, Service, State, SuspendedBy, User, reason};
 
 /// Number of reservations above which a new one replaces an old one to which nothing refers. A
@@ -185,9 +184,7 @@ impl Txn<'_> {
         if old.is_none() && self.state.registry.reservations.len() >= RESERVATIONS_MAX {
             self.delete_a_reservation();
         }
-        let row = ReservationRow { name: name.clone(), holder, since_ms: self.now().unix_ms() };
-        self.put(rows::reservation(&row));
-        self.state.registry.reservations.insert(name, Arc::new(row));
+        self.put(ReservationRow { name, holder, since_ms: self.now().unix_ms() });
     }
 
     /// Deletes the oldest reservation of the owner who has the most, so that a flood displaces only
@@ -212,10 +209,7 @@ impl Txn<'_> {
     fn delete_reservation(&mut self, name: &Name) {
         let text = name.to_string();
         if self.state.registry.reservations.contains_key(&text) {
-            self.state.registry.reservations.remove(&text);
-            // An alias can lead to the former holder.
-            self.change.extra_records |= self.state.references_to(name).alias;
-            self.delete(Table::Reservations.name_key(&text));
+            self.delete::<ReservationRow>(text);
         }
     }
 
@@ -255,9 +249,7 @@ impl Txn<'_> {
             references: Some(references.clone()),
             retired_tags,
         };
-        self.put(rows::policy_references(&row));
-        self.state.registry.policy = Arc::new(row);
-        self.state.refresh_references();
+        self.put(row);
     }
 }
 

@@ -7,16 +7,15 @@
 use std::time::Duration;
 
 use hydrascale_machine::{Bug, is_planted};
-use hydrascale_proto::state::v1::ResetTime;
+use hydrascale_proto::state::v1::{CliLoginRow, OauthTokenRow, ResetTime, SignInRow};
 use hydrascale_types::Timestamp;
 
 use super::dns_challenges::CHALLENGE_LIFE;
 use super::result::{OpResult, done};
 use super::txn::{ApplyContext, Txn};
-use crate::rows::Table;
 use crate::{
-    ApiKey, CLI_LOGIN_LIFETIME, MapStream, Node, OAUTH_TOKEN_LIFETIME, PreAuthKey, Processes,
-    Replica, SIGN_IN_LIFE, State,
+    ApiKey, CLI_LOGIN_LIFETIME, MapStream, Node, OAUTH_TOKEN_LIFETIME, PendingLogin, PreAuthKey,
+    Processes, Replica, SIGN_IN_LIFE, SshApproval, SshCheck, State,
 };
 
 /// Kind of a key that can expire.
@@ -175,7 +174,7 @@ impl Txn<'_> {
         for key in self.state.pre_auth_keys.clone().values() {
             let (created_at, expires_at) =
                 step.key(key.created_at, key.expires_at, key.expired_on_request);
-            self.put_pre_auth_key(PreAuthKey {
+            self.put(PreAuthKey {
                 created_at,
                 expires_at,
                 ended_at: key.ended_at.map(|at| step.past(at)),
@@ -187,10 +186,10 @@ impl Txn<'_> {
             let (created_at, expires_at) =
                 step.key(key.created_at, key.expires_at, key.expired_on_request);
             if is_planted(Bug::RevocationUndone) {
-                self.put_api_key(ApiKey { expired_on_request: false, ..(**key).clone() });
+                self.put(ApiKey { expired_on_request: false, ..(**key).clone() });
                 continue;
             }
-            self.put_api_key(ApiKey {
+            self.put(ApiKey {
                 created_at,
                 expires_at,
                 last_used_at: key.last_used_at.map(|at| step.past(at)),
@@ -199,7 +198,7 @@ impl Txn<'_> {
         }
         if let Some(mut keys) = self.state.token_keys().cloned() {
             keys.retired_at_ms = keys.retired_at_ms.min(step.to.unix_ms());
-            self.put_token_keys(keys);
+            self.put(keys);
         }
     }
 
@@ -216,7 +215,7 @@ impl Txn<'_> {
             });
         }
         for stream in self.state.map_streams.clone().values() {
-            self.put_map_stream(MapStream {
+            self.put(MapStream {
                 opened_at: step.past(stream.opened_at),
                 closed_at: stream.closed_at.map(|at| step.past(at)),
                 // Clients that still take turns are found again.
@@ -230,35 +229,34 @@ impl Txn<'_> {
         let state = self.state.clone();
         for login in state.pending_logins.values() {
             if login.created_at > step.to {
-                self.delete_login(&login.auth_id);
+                self.delete::<PendingLogin>(login.auth_id.clone());
             }
         }
         for check in state.ssh_checks().filter(|it| it.created_at > step.to) {
-            self.delete_ssh_check(&check.auth_id);
+            self.delete::<SshCheck>(check.auth_id.clone());
         }
         for approval in state.ssh_approvals.values() {
             if approval.approved_at > step.to {
-                self.delete_ssh_approval(&approval.login);
+                self.delete::<SshApproval>(approval.login.clone());
             }
         }
         for sign_in in state.sign_ins.values() {
             if step.is_issued_later(sign_in.expires_at_ms, SIGN_IN_LIFE) {
-                self.delete_sign_in(&sign_in.id);
+                self.delete::<SignInRow>(sign_in.id.clone());
             }
         }
         for login in state.cli_logins.values() {
             if step.is_issued_later(login.expires_at_ms, CLI_LOGIN_LIFETIME) {
-                self.delete_cli_login(&login.id);
+                self.delete::<CliLoginRow>(login.id.clone());
             }
         }
         for token in state.oauth_tokens() {
             if step.is_issued_later(token.expires_at_ms, OAUTH_TOKEN_LIFETIME) {
-                self.delete(Table::OauthTokens.name_key(&token.prefix));
-                self.state.remove_oauth_token(&token.prefix);
+                self.delete::<OauthTokenRow>(token.prefix.clone());
             }
         }
-        for (id, challenges) in &state.dns_challenges {
-            let mut challenges = challenges.clone();
+        for (id, row) in &state.dns_challenges {
+            let mut challenges = row.challenges.clone();
             for challenge in &mut challenges {
                 if step.is_issued_later(challenge.expires_at_ms, CHALLENGE_LIFE) {
                     // Not deleted here: the publisher must also remove its DNS record.

@@ -8,7 +8,7 @@ use ipnet::IpNet;
 
 use super::result::{OpResult, done};
 use super::txn::Txn;
-use crate::rows::{self, Table};
+use crate::routers::Primary;
 use crate::{NodeChange, State};
 
 impl Txn<'_> {
@@ -80,12 +80,12 @@ impl Txn<'_> {
             (rank.availability, Some(*id) != current, rank, *id)
         });
         let is_shared = state.routers_of(prefix).nth(1).is_some();
-        if let Some(id) = elected.filter(|_| is_shared) {
-            if self.state.primaries.insert(prefix, id) != Some(id) {
-                self.put(rows::primary(prefix, id));
+        let primary = elected.filter(|_| is_shared).map(|node_id| Primary { prefix, node_id });
+        if state.primaries.get(&prefix) != primary.as_ref() {
+            match primary {
+                Some(primary) => self.put(primary),
+                None => self.delete::<Primary>(prefix),
             }
-        } else if self.state.primaries.remove(&prefix).is_some() {
-            self.delete(Table::Primaries.prefix_key(prefix));
         }
         if elected != current {
             for id in current.into_iter().chain(elected) {
@@ -99,13 +99,12 @@ impl Txn<'_> {
         if !failing {
             row.returned_at_ms = self.now().unix_ms();
         }
-        self.put(rows::router(&row));
-        self.state.routers.insert(id, row);
+        self.put(row);
     }
 
     fn delete_router(&mut self, id: NodeId) {
-        if self.state.routers.remove(&id).is_some() {
-            self.delete(Table::Routers.id_key(id.0));
+        if self.state.routers.contains_key(&id) {
+            self.delete::<RouterRow>(id);
         }
     }
 

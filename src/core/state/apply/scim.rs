@@ -7,8 +7,8 @@ mod tests;
 use std::collections::BTreeSet;
 
 use hydrascale_proto::state::v1::{
-    DeleteScimGroup, PutScimGroup, PutScimUser, Refusal, RefusalCode, ScimGroupRow, ScimProvider,
-    ScimUserRow,
+    DeleteScimGroup, PutScimGroup, PutScimUser, Refusal, RefusalCode, ScimGroupRow, ScimMemberRow,
+    ScimProvider, ScimUserRow,
 };
 
 use self::links::{check_provider, is_key};
@@ -16,8 +16,8 @@ use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::names::MAX_TEXT_BYTES;
 use crate::reason::{self, Reason};
-use crate::rows::scim as rows;
 use crate::scim::{ScimKey, policy_names};
+use crate::tables::Record;
 
 /// Size of the attributes of a user. A full profile of Entra ID has about 1 KiB.
 const ATTRIBUTES_BYTES_MAX: usize = 8 * 1024;
@@ -40,8 +40,7 @@ impl Txn<'_> {
                 self.set_scim_member(provider, group, user.id, false);
             }
         }
-        self.put(rows::user(&user));
-        self.edit_directory(&provider.name, |it| it.set_user(user.clone()));
+        self.put(user.clone());
         self.link_scim_user(provider, &user, &op.imported)?;
         Ok(done(user.id))
     }
@@ -99,8 +98,7 @@ impl Txn<'_> {
             return Ok(done(op.id));
         }
         group.modified_at_ms = self.now().unix_ms();
-        self.put(rows::group(&group));
-        self.edit_directory(&provider.name, |it| it.set_group(op.id, Some(group.clone())));
+        self.put(group.clone());
         for user in added.union(&removed) {
             self.set_scim_member(provider, op.id, *user, added.contains(user));
         }
@@ -147,26 +145,24 @@ impl Txn<'_> {
         let provider = check_provider(op.provider.as_ref())?;
         let directory = self.state.scim.of(&provider.name);
         let group = directory.group(op.id).ok_or_else(|| no_group(op.id))?;
-        let (key, names) = (rows::group(group).key, policy_names(group));
+        let (key, names) = (group.key(), policy_names(group));
         let members: BTreeSet<u64> = directory.members(op.id).collect();
         for user in &members {
             self.set_scim_member(provider, op.id, *user, false);
         }
-        self.delete(key);
-        self.edit_directory(&provider.name, |it| it.set_group(op.id, None));
+        self.delete::<ScimGroupRow>(key);
         self.update_claims(provider, &names, &[])?;
         self.update_linked_users(provider, members)?;
         Ok(done(op.id))
     }
 
     fn set_scim_member(&mut self, provider: &ScimProvider, group: u64, user: u64, is_member: bool) {
-        let row = rows::member(&provider.name, group, user);
+        let row = ScimMemberRow { provider: provider.name.clone(), group_id: group, user_id: user };
         if is_member {
             self.put(row);
         } else {
-            self.delete(row.key);
+            self.delete::<ScimMemberRow>(row.key());
         }
-        self.edit_directory(&provider.name, |it| it.set_member(group, user, is_member));
     }
 }
 

@@ -25,22 +25,22 @@ impl Txn<'_> {
             SecretKind::ApiKey => {
                 let mut row = self.state.api_key_by_prefix(&op.prefix)?.as_ref().clone();
                 row.secret_hash = hash;
-                self.put_api_key(row);
+                self.put(row);
             }
             SecretKind::PreAuthKey => {
                 let mut row = self.state.pre_auth_key_by_prefix(&op.prefix)?.as_ref().clone();
                 row.secret_hash = hash;
-                self.put_pre_auth_key(row);
+                self.put(row);
             }
             SecretKind::OauthClient => {
                 let mut row = self.state.oauth_client(&op.prefix)?.clone();
                 row.secret_hash = hash.to_vec().into();
-                self.put_oauth_client(row);
+                self.put(row);
             }
             SecretKind::OauthToken => {
                 let mut row = self.state.oauth_token(&op.prefix)?.clone();
                 row.secret_hash = hash.to_vec().into();
-                self.put_oauth_token(row);
+                self.put(row);
             }
         }
         Some(())

@@ -18,11 +18,10 @@ use super::addresses::Order;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::allocate::Pool;
-use crate::reason;
-use crate::rows::{Table, services as rows};
-use crate::services::check_ports;
+use crate::services::{ServiceRegion, check_ports};
 use crate::{
-    Approval, Entity, Name, Node, SERVICES_MAX, Service, is_advertised_port, is_service_name, names,
+    Approval, Entity, Name, Node, SERVICES_MAX, Service, is_advertised_port, is_service_name,
+    names, reason,
 };
 
 /// Maximum size of an encoded definition, in bytes. The Kubernetes operator stores about 100 bytes
@@ -128,10 +127,7 @@ impl Txn<'_> {
 
     pub(super) fn delete_service(&mut self, op: &DeleteService) -> OpResult {
         let old = self.existing_service(&op.name)?;
-        let name = old.name.clone();
-        self.delete(Table::Services.name_key(&name));
-        self.state.services.set(&name, None);
-        self.change.services = true;
+        self.delete::<Service>(old.name.clone());
         self.follow_service(&old, None);
         Ok(done(0))
     }
@@ -193,16 +189,14 @@ impl Txn<'_> {
             && self.state.is_online(new.id)
             && !self.state.services.regions.contains_key(&new.id)
         {
-            self.put(rows::region(new.id, first));
-            self.state.services.regions.insert(new.id, first);
+            self.put(ServiceRegion { node_id: new.id, region: first });
         }
     }
 
     /// Deletes the first home region of a node that goes offline.
     pub(super) fn delete_service_region(&mut self, id: NodeId) {
         if self.state.services.regions.contains_key(&id) {
-            self.state.services.regions.remove(&id);
-            self.delete(Table::ServiceRegions.id_key(id.0));
+            self.delete::<ServiceRegion>(id);
         }
     }
 
@@ -235,12 +229,10 @@ impl Txn<'_> {
         let name = service.name.clone();
         let old = self.state.services.get(&name).cloned();
         if old.as_deref() != Some(&service) {
-            let service = Arc::new(service);
-            self.put(rows::service(&service));
-            self.state.services.set(&name, Some(Arc::clone(&service)));
-            self.change.services = true;
+            self.put(service);
             if let Some(old) = old {
-                self.follow_service(&old, Some(&service));
+                let new = self.state.services.get(&name).cloned();
+                self.follow_service(&old, new.as_deref());
             }
         }
     }
@@ -261,16 +253,9 @@ impl Txn<'_> {
             return false;
         }
         match report {
-            Some(report) => {
-                self.put(rows::report(&report));
-                self.state.services.reports.insert(id, Arc::new(report));
-            }
-            None => {
-                self.delete(Table::ServiceReports.id_key(id.0));
-                self.state.services.reports.remove(&id);
-            }
+            Some(report) => self.put(report),
+            None => self.delete::<ReportServices>(id),
         }
-        self.change.services = true;
         true
     }
 }
@@ -286,7 +271,8 @@ fn checked(definition: &ServiceDefinition) -> Result<Service, Refusal> {
         return Err(invalid(reason));
     }
     let bad_address = |text: &str| reason::service_address_invalid(format_args!("{text:.64}"));
-    let mut service = rows::decode(definition).map_err(|text| invalid(bad_address(text)))?;
+    let mut service =
+        Service::from_definition(definition).map_err(|text| invalid(bad_address(text)))?;
     service.addresses.sort();
     if let Some([_, second]) = service.addresses.windows(2).find(|it| is_one_family(it)) {
         return Err(invalid(bad_address(&second.to_string())));

@@ -31,7 +31,6 @@ impl Txn<'_> {
             noise_private_key: op.noise_private_key.clone(),
             ..Tailnet::new(TailnetId::FIRST, settings, secret_pepper)
         });
-        self.settings_changed();
         Ok(done(0))
     }
 
@@ -39,7 +38,6 @@ impl Txn<'_> {
         let settings = settings_from_proto(&op.settings.clone().unwrap_or_default())?;
         if settings != self.settings()? {
             self.with_tailnet(|tailnet| tailnet.settings = settings)?;
-            self.settings_changed();
         }
         Ok(done(0))
     }

@@ -15,9 +15,7 @@ use hydrascale_types::UserId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::reason;
-use crate::rows::{self, Table};
-use crate::{SIGN_IN_LIFE, User};
+use crate::{SIGN_IN_LIFE, User, reason};
 
 /// Maximum size of a sign-in, in bytes: a profile with the most and longest groups, and a token.
 const SIGN_IN_BYTES_MAX: usize = 192 * 1024;
@@ -44,9 +42,9 @@ impl Txn<'_> {
             if user.is_some_and(|user| user.grace_until.is_none()) {
                 row.ended_keys.clear();
             }
-            self.put_refresh_token(row);
+            self.put(row);
         }
-        self.put_sign_in(SignInRow {
+        self.put(SignInRow {
             id: op.id.clone(),
             provider_id: op.provider_id.clone(),
             details: op.details.clone(),
@@ -62,15 +60,15 @@ impl Txn<'_> {
             return;
         }
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        for row in self.state.sign_ins.values() {
+        for row in self.state.sign_ins() {
             *counts.entry(&row.provider_id).or_default() += 1;
         }
-        let first = self.state.sign_ins.values().min_by_key(|row| {
+        let first = self.state.sign_ins().min_by_key(|row| {
             let count = counts.get(row.provider_id.as_str());
             (!row.details.is_empty(), Reverse(count), row.expires_at_ms)
         });
         if let Some(id) = first.map(|row| row.id.clone()) {
-            self.delete_sign_in(&id);
+            self.delete::<SignInRow>(id);
         }
     }
 
@@ -109,7 +107,7 @@ impl Txn<'_> {
         let stored = self.state.refresh_token(id).map(|stored| &stored.token);
         let new = Some(&row.refresh_token).filter(|token| !token.is_empty());
         if let Some(token) = new.or(stored).cloned() {
-            self.put_refresh_token(RefreshTokenRow {
+            self.put(RefreshTokenRow {
                 user_id: id.0,
                 token,
                 sign_in_id: row.id.clone(),
@@ -131,7 +129,7 @@ impl Txn<'_> {
         match &op.answer {
             Some(Answer::RotatedToken(token)) if is_same_token => {
                 let token = token.clone();
-                self.put_refresh_token(RefreshTokenRow { token, ..stored });
+                self.put(RefreshTokenRow { token, ..stored });
                 Ok(done(id.0))
             }
             Some(Answer::Profile(user)) if is_same_login => {
@@ -174,7 +172,7 @@ impl Txn<'_> {
 
     /// Ends the open sign-ins of a user, whose confirmation would undo a refusal of the provider.
     pub(super) fn end_sign_ins(&mut self, user: &User) {
-        let own = self.state.sign_ins.values().filter(|row| row.provider_id == user.provider_id);
+        let own = self.state.sign_ins().filter(|row| row.provider_id == user.provider_id);
         for row in own.cloned().collect::<Vec<_>>() {
             self.use_sign_in(row);
         }
@@ -182,27 +180,12 @@ impl Txn<'_> {
 
     /// The row stays until it expires, so that its callback cannot be repeated.
     fn use_sign_in(&mut self, row: SignInRow) {
-        self.put_sign_in(SignInRow { details: Bytes::new(), refresh_token: Bytes::new(), ..row });
-    }
-
-    fn put_sign_in(&mut self, row: SignInRow) {
-        self.put(rows::sign_in(&row));
-        self.state.set_sign_in(row);
-    }
-
-    pub(super) fn delete_sign_in(&mut self, id: &str) {
-        self.delete(Table::SignIns.name_key(id));
-        self.state.remove_sign_in(id);
-    }
-
-    pub(super) fn put_refresh_token(&mut self, row: RefreshTokenRow) {
-        self.put(rows::refresh_token(&row));
-        self.state.refresh_tokens.insert(UserId(row.user_id), row);
+        self.put(SignInRow { details: Bytes::new(), refresh_token: Bytes::new(), ..row });
     }
 
     pub(super) fn delete_refresh_token(&mut self, user: UserId) {
-        if self.state.refresh_tokens.remove(&user).is_some() {
-            self.delete(Table::RefreshTokens.id_key(user.0));
+        if self.state.refresh_tokens.contains_key(&user) {
+            self.delete::<RefreshTokenRow>(user);
         }
     }
 }

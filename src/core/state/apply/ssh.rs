@@ -49,7 +49,7 @@ impl Txn<'_> {
             return Err(refuse(RefusalCode::Precondition, limit.reason()));
         }
         self.make_room_for_ssh_check();
-        self.put_ssh_check(SshCheck {
+        self.put(SshCheck {
             auth_id: auth_id.to_string(),
             src,
             dst,
@@ -70,7 +70,7 @@ impl Txn<'_> {
         let decided = checks.filter(|check| check.approved.is_some());
         let oldest = decided.min_by_key(|check| (check.created_at, &check.auth_id));
         if let Some(auth_id) = oldest.map(|check| check.auth_id.clone()) {
-            self.delete_ssh_check(&auth_id);
+            self.delete::<SshCheck>(auth_id);
         }
     }
 
@@ -95,7 +95,7 @@ impl Txn<'_> {
         }
         let login = check.login();
         let covers_later_logins = op.approved && !check.is_for_web_client();
-        self.put_ssh_check(SshCheck { approved: Some(op.approved), ..check });
+        self.put(SshCheck { approved: Some(op.approved), ..check });
         if covers_later_logins {
             self.approve_ssh(login);
         }
@@ -108,11 +108,11 @@ impl Txn<'_> {
         if approvals.len() >= APPROVALS_MAX && !approvals.contains_key(&login) {
             let oldest = approvals.values().min_by_key(|row| row.approved_at);
             if let Some(oldest) = oldest.map(|row| row.login.clone()) {
-                self.delete_ssh_approval(&oldest);
+                self.delete::<SshApproval>(oldest);
             }
         }
         self.announce_ssh_login(&login);
-        self.put_ssh_approval(SshApproval {
+        self.put(SshApproval {
             login,
             approved_at: self.now(),
             policy_version: self.state.current_policy_version(),

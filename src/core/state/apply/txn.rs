@@ -1,22 +1,24 @@
 //! Transaction of a command: the state that it changes, with the resulting rows and changes.
 
+mod write;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::{Bug, Row, RowWrite, is_planted};
+use hydrascale_machine::{Bug, RowWrite, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_types::{NodeId, NodeKey, RegionId, Timestamp, UserId};
 
+use self::write::TxnState;
 use super::caller::Caller;
 use super::result::refuse;
-use crate::reason;
+use crate::lock_state::NodeLock;
 use crate::rights::Rights;
-use crate::rows::{self, Table};
+use crate::tables::Record;
 use crate::{
-    ApiKey, Approval, Change, Entity, ExtraRecords, MapStream, Node, NodeChange, PendingLogin,
-    PolicyVersion, PreAuthKey, Replica, Settings, SshApproval, SshCheck, SshLogin, State, Tailnet,
-    User,
+    Approval, Change, Entity, MapStream, Node, NodeChange, Replica, Settings, SshApproval,
+    SshCheck, SshLogin, State, Tailnet, User, reason,
 };
 
 /// Log position of a command, the replicated time at which it takes effect, and the feature level
@@ -33,7 +35,7 @@ pub struct ApplyContext {
 
 /// Command in progress on a copy of the state.
 pub(super) struct Txn<'a> {
-    pub(super) state: State,
+    pub(super) state: TxnState,
     pub(super) ctx: &'a ApplyContext,
     /// Position of the current operation in its batch; 0 outside a batch.
     pub(super) position: u32,
@@ -64,7 +66,7 @@ impl<'a> Txn<'a> {
     pub(super) fn new(state: State, ctx: &'a ApplyContext) -> Self {
         Self {
             stored_tailnet: state.tailnet.clone(),
-            state,
+            state: TxnState(state),
             ctx,
             position: 0,
             set_time: None,
@@ -84,12 +86,12 @@ impl<'a> Txn<'a> {
     pub(super) fn finish(mut self) -> (State, Vec<RowWrite>, Change) {
         let stored = self.stored_tailnet.as_ref().map(Arc::as_ptr);
         let changed = self.state.tailnet.as_ref().filter(|now| Some(Arc::as_ptr(now)) != stored);
-        self.writes.extend(changed.map(|tailnet| RowWrite::Put(rows::tailnet(tailnet))));
+        self.writes.extend(changed.map(|tailnet| RowWrite::Put(tailnet.to_row())));
         let mut seen = BTreeSet::new();
         self.writes.reverse();
         self.writes.retain(|write| seen.insert(key_of(write).clone()));
         self.writes.reverse();
-        (self.state, self.writes, self.change)
+        (self.state.0, self.writes, self.change)
     }
 
     /// Saves the state. The change so far is set aside until the operation ends.
@@ -110,7 +112,7 @@ impl<'a> Txn<'a> {
 
     /// Undoes everything done since the savepoint.
     pub(super) fn roll_back(&mut self, to: Savepoint) {
-        self.state = to.state;
+        self.state.0 = to.state;
         self.set_time = to.set_time;
         if !is_planted(Bug::RefusalKeepsWrites) {
             self.writes.truncate(to.writes);
@@ -121,10 +123,6 @@ impl<'a> Txn<'a> {
     pub(super) fn settings(&self) -> Result<Settings, Refusal> {
         let missing = || refuse(RefusalCode::Precondition, reason::tailnet_missing());
         self.state.settings().cloned().ok_or_else(missing)
-    }
-
-    pub(super) fn put_tailnet(&mut self, tailnet: Tailnet) {
-        self.state.set_tailnet(Arc::new(tailnet));
     }
 
     /// Changes the tailnet's row, for example to assign the next ID.
@@ -147,10 +145,6 @@ impl<'a> Txn<'a> {
         }
     }
 
-    pub(super) fn settings_changed(&mut self) {
-        self.change.settings = true;
-    }
-
     /// Stores a user. A suspension ends the user's requests and their access for good.
     pub(super) fn put_user(&mut self, mut user: User) {
         self.touch(|| Entity::User(user.id));
@@ -170,9 +164,7 @@ impl<'a> Txn<'a> {
     /// Stores a user in which only the requests for access have changed. The caller needs no right
     /// over the user for that.
     pub(super) fn put_user_row(&mut self, user: User) {
-        self.put(rows::user(&user));
-        self.change.users.insert(user.id);
-        self.state.set_user(user.id, Some(Arc::new(user)));
+        self.write(user.id, Some(user));
     }
 
     pub(super) fn delete_user(&mut self, id: UserId) {
@@ -180,9 +172,7 @@ impl<'a> Txn<'a> {
         let old = self.state.user(id).cloned();
         self.reserve_names_of_user(old.as_deref(), None);
         self.delete_refresh_token(id);
-        self.delete(Table::Users.id_key(id.0));
-        self.change.users.insert(id);
-        self.state.set_user(id, None);
+        self.write::<User>(id, None);
         self.forget(Entity::User(id));
     }
 
@@ -233,20 +223,9 @@ impl<'a> Txn<'a> {
                 || old.attributes != node.attributes
         });
         let (old_home, home) = (old.as_ref().and_then(|node| node.home_derp), node.home_derp);
-        let change = match &old {
-            Some(old) => NodeChange::between(old, &node),
-            None => NodeChange::ADDED,
-        };
-        self.has_foreign_key |=
-            (change.added || change.node_key) && (self.is_foreign)(&node.node_key);
-        if let Some(old) = old.filter(|old| old.node_key != node.node_key)
-            && !is_planted(Bug::ChangeOmitsKey)
-        {
-            self.change.retired_node_keys.insert(old.node_key);
-        }
-        self.put(rows::node(&node));
-        self.change.node(id, change);
-        self.change_home(old_home, home, |txn| txn.state.set_node(id, Some(Arc::new(node))));
+        let has_new_key = old.is_none_or(|old| old.node_key != node.node_key);
+        self.has_foreign_key |= has_new_key && (self.is_foreign)(&node.node_key);
+        self.change_home(old_home, home, |txn| txn.write(id, Some(node)));
         if loses_approval {
             self.forget_approvals(id);
         }
@@ -270,82 +249,25 @@ impl<'a> Txn<'a> {
         self.delete_ssh_checks(|check| check.dst == id);
         self.delete_marks(id);
         self.delete_service_node(id);
-        if self.state.lock.nodes.remove(&id).is_some() {
-            self.delete(Table::NodeLocks.id_key(id.0));
+        if self.state.lock.nodes.contains_key(&id) {
+            self.delete::<NodeLock>(id);
         }
         if self.state.map_streams.contains_key(&id) {
-            self.delete(Table::MapStreams.id_key(id.0));
-            self.state.set_map_stream(id, None);
+            // This flag is only about nodes that still exist.
+            let duplicates = self.change.duplicates;
+            self.delete::<MapStream>(id);
+            self.change.duplicates = duplicates;
         }
-        self.delete(Table::Nodes.id_key(id.0));
-        self.change.node(id, NodeChange::REMOVED);
-        self.change.retired_node_keys.insert(node.node_key);
-        self.change_home(node.home_derp, None, |txn| txn.state.set_node(id, None));
+        self.change_home(node.home_derp, None, |txn| txn.write::<Node>(id, None));
         self.forget_approvals(id);
         self.forget(Entity::Node(id));
-    }
-
-    pub(super) fn put_pre_auth_key(&mut self, key: PreAuthKey) {
-        self.touch(|| Entity::AuthKey(key.id));
-        self.put(rows::pre_auth_key(&key));
-        self.change.keys = true;
-        self.state.set_pre_auth_key(key.id, Some(Arc::new(key)));
-    }
-
-    pub(super) fn delete_pre_auth_key_row(&mut self, id: u64) {
-        self.delete(Table::PreAuthKeys.id_key(id));
-        self.change.keys = true;
-        self.state.set_pre_auth_key(id, None);
-        self.touch(|| Entity::AuthKey(id));
-        self.forget(Entity::AuthKey(id));
-    }
-
-    pub(super) fn put_api_key(&mut self, key: ApiKey) {
-        self.touch(|| Entity::ApiKey(key.id));
-        self.put(rows::api_key(&key));
-        self.change.keys = true;
-        self.state.set_api_key(key.id, Some(Arc::new(key)));
-    }
-
-    pub(super) fn delete_api_key_row(&mut self, id: u64) {
-        self.delete(Table::ApiKeys.id_key(id));
-        self.change.keys = true;
-        self.state.set_api_key(id, None);
-        self.touch(|| Entity::ApiKey(id));
-        self.forget(Entity::ApiKey(id));
-    }
-
-    pub(super) fn put_login(&mut self, login: PendingLogin) {
-        self.put(rows::pending_login(&login));
-        self.change.pending_logins.insert(login.auth_id.clone());
-        let auth_id = login.auth_id.clone();
-        self.state.set_login(&auth_id, Some(Arc::new(login)));
-    }
-
-    pub(super) fn delete_login(&mut self, auth_id: &str) {
-        self.delete(Table::PendingLogins.name_key(auth_id));
-        self.change.pending_logins.insert(auth_id.to_owned());
-        self.state.set_login(auth_id, None);
-    }
-
-    pub(super) fn put_ssh_check(&mut self, check: SshCheck) {
-        self.put(rows::ssh_check(&check));
-        self.change.ssh_checks.insert(check.auth_id.clone());
-        let auth_id = check.auth_id.clone();
-        self.state.set_ssh_check(&auth_id, Some(Arc::new(check)));
-    }
-
-    pub(super) fn delete_ssh_check(&mut self, auth_id: &str) {
-        self.delete(Table::SshChecks.name_key(auth_id));
-        self.change.ssh_checks.insert(auth_id.to_owned());
-        self.state.set_ssh_check(auth_id, None);
     }
 
     fn delete_ssh_checks(&mut self, is_due: impl Fn(&SshCheck) -> bool) {
         let checks = self.state.ssh_checks().filter(|check| is_due(check));
         let ids: Vec<String> = checks.map(|check| check.auth_id.clone()).collect();
         for auth_id in ids {
-            self.delete_ssh_check(&auth_id);
+            self.delete::<SshCheck>(auth_id);
         }
     }
 
@@ -358,18 +280,6 @@ impl<'a> Txn<'a> {
         self.change.ssh_checks.extend(ids);
     }
 
-    pub(super) fn put_ssh_approval(&mut self, approval: SshApproval) {
-        self.put(rows::ssh_approval(&approval));
-        self.change.ssh_approvals = true;
-        self.state.put_ssh_approval(approval);
-    }
-
-    pub(super) fn delete_ssh_approval(&mut self, login: &SshLogin) {
-        self.delete(Table::SshApprovals.ssh_login_key(login));
-        self.change.ssh_approvals = true;
-        self.state.remove_ssh_approval(login);
-    }
-
     /// Deletes the checks and approvals of SSH logins from this node.
     fn delete_ssh_logins_from(&mut self, src: NodeId) {
         self.delete_ssh_checks(|check| check.src == src);
@@ -377,7 +287,7 @@ impl<'a> Txn<'a> {
         let approved = self.state.ssh_approvals.range(first..);
         let own = approved.take_while(|(login, _)| login.src == src);
         let logins: Vec<SshLogin> = own.map(|(login, _)| login.clone()).collect();
-        self.delete_ssh_approvals(&logins);
+        self.delete_ssh_approvals(logins);
     }
 
     /// Deletes the checks and approvals of SSH logins to this node.
@@ -386,50 +296,18 @@ impl<'a> Txn<'a> {
         let approved = self.state.ssh_approvals.keys();
         let own = approved.filter(|login| login.dst == dst);
         let logins: Vec<SshLogin> = own.cloned().collect();
-        self.delete_ssh_approvals(&logins);
+        self.delete_ssh_approvals(logins);
     }
 
-    fn delete_ssh_approvals(&mut self, logins: &[SshLogin]) {
+    fn delete_ssh_approvals(&mut self, logins: Vec<SshLogin>) {
         for login in logins {
-            self.delete_ssh_approval(login);
+            self.delete::<SshApproval>(login);
         }
-    }
-
-    pub(super) fn put_map_stream(&mut self, stream: MapStream) {
-        let id = stream.node_id;
-        if !self.state.is_online(id) {
-            self.change.node(id, NodeChange::ONLINE);
-        }
-        let is_duplicated = stream.processes.duplicated_until.is_some();
-        self.change.duplicates |= is_duplicated != self.state.is_duplicated(id);
-        self.put(rows::map_stream(&stream));
-        self.state.set_map_stream(id, Some(stream));
     }
 
     pub(super) fn delete_map_stream(&mut self, id: NodeId) {
-        self.change.duplicates |= self.state.is_duplicated(id);
         self.delete_service_region(id);
-        self.delete(Table::MapStreams.id_key(id.0));
-        self.change.node(id, NodeChange::ONLINE);
-        self.state.set_map_stream(id, None);
-    }
-
-    pub(super) fn put_policy(&mut self, policy: PolicyVersion) {
-        self.put(rows::policy(&policy));
-        self.change.policy = true;
-        self.state.policies.insert(policy.version, Arc::new(policy));
-    }
-
-    pub(super) fn delete_policy_row(&mut self, version: u64) {
-        self.delete(Table::Policies.id_key(version));
-        self.state.policies.remove(&version);
-    }
-
-    pub(super) fn put_extra_records(&mut self, extra: ExtraRecords) {
-        self.put(rows::extra_records(&extra));
-        self.change.extra_records = true;
-        self.state.extra_records = Some(Arc::new(extra));
-        self.state.refresh_references();
+        self.delete::<MapStream>(id);
     }
 
     /// Stores a replica's row; an equal one is skipped.
@@ -443,9 +321,7 @@ impl<'a> Txn<'a> {
             (&old.relay, old.relay_silent) != (&replica.relay, replica.relay_silent)
         });
         let old_map = self.state.derp_map();
-        self.put(rows::replica(&replica));
-        self.change.replicas.insert(replica.id);
-        self.state.set_replica(Arc::new(replica));
+        self.write(replica.id, Some(replica));
         self.change.derp_map |= self.state.derp_map() != old_map;
     }
 
@@ -470,14 +346,6 @@ impl<'a> Txn<'a> {
         let old_map = self.state.derp_map();
         alter(self);
         self.change.derp_map |= self.state.derp_map() != old_map;
-    }
-
-    pub(super) fn put(&mut self, row: Row) {
-        self.writes.push(RowWrite::Put(row));
-    }
-
-    pub(super) fn delete(&mut self, key: Bytes) {
-        self.writes.push(RowWrite::Delete(key));
     }
 }
 

@@ -8,8 +8,7 @@ use hydrascale_types::UserId;
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
-use crate::reason;
-use crate::{Entity, User, UserRole, names};
+use crate::{Entity, PreAuthKey, User, UserRole, names, reason};
 
 impl Txn<'_> {
     pub(super) fn create_user(&mut self, op: &CreateUser) -> OpResult {
@@ -80,7 +79,7 @@ impl Txn<'_> {
         });
         let keys: Vec<u64> = keys.map(|key| key.id).collect();
         for key in keys {
-            self.delete_pre_auth_key_row(key);
+            self.delete::<PreAuthKey>(key);
         }
         self.delete_api_keys(|key| key.user_id == Some(id));
         self.delete_unlinked_login(&user.provider_id);

@@ -2,13 +2,12 @@
 
 use hydrascale_proto::state::v1::{
     CreateWebhook, DeleteWebhook, DequeueEvents, EventRow, Refusal, RefusalCode, TestWebhook,
-    UpdateWebhook, WebhookRow,
+    UpdateWebhook, WebhookCountersRow, WebhookRow,
 };
 
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::event_types::subscription_names;
-use crate::rows::{Table, webhooks as rows};
 use crate::{Entity, reason};
 
 /// Maximum number of webhooks. Each has a queue, and can have an alarm.
@@ -21,10 +20,9 @@ impl Txn<'_> {
         if self.state.webhooks.rows.len() >= WEBHOOKS_MAX {
             return Err(refuse(RefusalCode::Precondition, reason::too_many_webhooks(WEBHOOKS_MAX)));
         }
-        self.state.webhooks.counters.last_webhook_id += 1;
-        self.put(rows::counters(&self.state.webhooks.counters));
+        self.update_counters(|counters| counters.last_webhook_id += 1);
         let id = self.state.webhooks.counters.last_webhook_id;
-        self.put_webhook(WebhookRow {
+        self.put(WebhookRow {
             id,
             encrypted_url: op.encrypted_url.to_vec().into(),
             encrypted_secret: op.encrypted_secret.to_vec().into(),
@@ -36,7 +34,6 @@ impl Txn<'_> {
             last_drop_at_ms: None,
         });
         self.record_creation(&Entity::Webhook(id), None);
-        self.state.refresh_all_deadlines();
         Ok(done(id))
     }
 
@@ -52,19 +49,15 @@ impl Txn<'_> {
             self.edit_creation(&Entity::Webhook(op.id), |row| row.seen_by_id = seen_by_id);
         }
         webhook.modified_at_ms = self.now().unix_ms();
-        self.put_webhook(webhook);
-        self.state.refresh_all_deadlines();
+        self.put(webhook);
         Ok(done(op.id))
     }
 
     pub(super) fn delete_webhook(&mut self, op: &DeleteWebhook) -> OpResult {
         self.existing_webhook(op.id)?;
         self.dequeue(op.id, usize::MAX);
-        self.delete(Table::Webhooks.id_key(op.id));
-        self.state.webhooks.rows.remove(&op.id);
-        self.state.webhooks.queues.remove(&op.id);
+        self.delete::<WebhookRow>(op.id);
         self.forget(Entity::Webhook(op.id));
-        self.state.refresh_all_deadlines();
         Ok(done(op.id))
     }
 
@@ -91,8 +84,7 @@ impl Txn<'_> {
         if webhook_ids.is_empty() {
             return;
         }
-        self.state.webhooks.counters.last_event_number += 1;
-        self.put(rows::counters(&self.state.webhooks.counters));
+        self.update_counters(|counters| counters.last_event_number += 1);
         for &webhook_id in webhook_ids {
             if self.state.webhooks.queue_len(webhook_id) >= QUEUED_EVENTS_MAX {
                 self.drop_events(webhook_id, 1);
@@ -103,18 +95,16 @@ impl Txn<'_> {
                 at_ms: self.now().unix_ms(),
                 ..event.clone()
             };
-            self.put(rows::event(&event));
-            self.state.webhooks.push(event);
+            self.put(event);
         }
     }
 
     fn drop_events(&mut self, id: u64, count: usize) {
         self.dequeue(id, count);
-        self.state.webhooks.counters.dropped_events += count as u64;
-        self.put(rows::counters(&self.state.webhooks.counters));
+        self.update_counters(|counters| counters.dropped_events += count as u64);
         if let Ok(mut webhook) = self.existing_webhook(id) {
             webhook.last_drop_at_ms = Some(self.now().unix_ms());
-            self.put_webhook(webhook);
+            self.put(webhook);
         }
     }
 
@@ -122,10 +112,7 @@ impl Txn<'_> {
         let oldest = self.state.webhooks.queue(id).take(count);
         let numbers: Vec<u64> = oldest.map(|event| event.number).collect();
         for number in numbers {
-            self.delete(rows::event_key(id, number));
-            if let Some(queue) = self.state.webhooks.queues.get_mut(&id) {
-                queue.remove(&number);
-            }
+            self.delete::<EventRow>((id, number));
         }
     }
 
@@ -134,9 +121,10 @@ impl Txn<'_> {
         self.state.webhooks.get(id).cloned().ok_or_else(missing)
     }
 
-    pub(super) fn put_webhook(&mut self, webhook: WebhookRow) {
-        self.put(rows::webhook(&webhook));
-        self.state.webhooks.insert(webhook);
+    fn update_counters(&mut self, update: impl FnOnce(&mut WebhookCountersRow)) {
+        let mut counters = self.state.webhooks.counters;
+        update(&mut counters);
+        self.put(counters);
     }
 }
 

@@ -10,10 +10,9 @@ use crate::apply::provider_users::stored_groups;
 use crate::apply::result::{OpResult, invalid};
 use crate::apply::txn::Txn;
 use crate::names::MAX_TEXT_BYTES;
-use crate::reason;
-use crate::rows::scim as rows;
-use crate::scim::{Directory, has_subject, policy_names};
-use crate::{SuspendedBy, User, UserRole};
+use crate::scim::{has_subject, policy_names};
+use crate::tables::Record;
+use crate::{SuspendedBy, User, UserRole, reason};
 
 impl Txn<'_> {
     /// Stores a user whom the provider has just confirmed; `user` has the groups of the claim.
@@ -115,11 +114,6 @@ impl Txn<'_> {
         Ok(())
     }
 
-    pub(super) fn edit_directory(&mut self, provider: &str, edit: impl FnOnce(&mut Directory)) {
-        self.state.scim.edit(provider, edit);
-        self.change.scim = true;
-    }
-
     /// Stores a login with its link. A link by subject ends the links of others by name.
     fn link(
         &mut self,
@@ -155,14 +149,12 @@ impl Txn<'_> {
     fn put_scim_login(&mut self, login: &ScimLoginRow) {
         let (provider, id) = (&login.provider, &login.provider_id);
         if self.state.scim.of(provider).login(id) != Some(login) {
-            self.put(rows::login(login));
-            self.edit_directory(provider, |it| it.set_login(id, Some(login.clone())));
+            self.put(login.clone());
         }
     }
 
     fn delete_scim_login(&mut self, login: &ScimLoginRow) {
-        self.delete(rows::login(login).key);
-        self.edit_directory(&login.provider, |it| it.set_login(&login.provider_id, None));
+        self.delete::<ScimLoginRow>(login.key());
     }
 
     fn update_access(

@@ -6,8 +6,9 @@ use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_types::{MachineKey, Timestamp, UserId};
 use prost::Message;
 
+use crate::tables::Codec;
 use crate::testing::{Tailnet, refusal};
-use crate::{ApiKey, PreAuthKey, User, node_origin, rows};
+use crate::{ApiKey, PreAuthKey, User, node_origin};
 
 pub(super) fn scenario() -> Tailnet {
     let mut net = Tailnet::new();
@@ -45,7 +46,7 @@ fn a_webhook_keeps_its_key_and_gets_no_expiries_of_the_past() {
     expired.expires_at = Some(Timestamp::from_unix_ms(1));
     let refused = net.apply(import(&net, Change::NoisePrivateKey(vec![8; 32].into())));
     assert!(refusal(&refused).1.contains("Noise key cannot be replaced"));
-    net.ok(import(&net, Change::Node(rows::node(&expired).value)));
+    net.ok(import(&net, Change::Node(expired.to_bytes())));
     assert_eq!(net.take_events(id), "nodeCreated");
 }
 
