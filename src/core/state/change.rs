@@ -90,32 +90,59 @@ impl Change {
 
     /// Adds the changes of a later command.
     pub fn merge(&mut self, later: Self) {
-        for (id, change) in later.nodes {
+        // Without `..`, a new field does not compile until it is listed here.
+        let Self {
+            nodes,
+            retired_node_keys,
+            users,
+            scim,
+            pending_logins,
+            ssh_checks,
+            ssh_approvals,
+            keys,
+            replicas,
+            derp_map,
+            acme,
+            derp_sources,
+            settings,
+            self_service,
+            policy,
+            lock,
+            signatures,
+            extra_records,
+            dns_overrides,
+            dns_challenges,
+            services,
+            alarms,
+            duplicates,
+            tailnets,
+        } = later;
+        for (id, change) in nodes {
             self.node(id, change);
         }
-        self.retired_node_keys.extend(later.retired_node_keys);
-        self.users.extend(later.users);
-        self.scim |= later.scim;
-        self.pending_logins.extend(later.pending_logins);
-        self.ssh_checks.extend(later.ssh_checks);
-        self.ssh_approvals |= later.ssh_approvals;
-        self.keys |= later.keys;
-        self.replicas.extend(later.replicas);
-        self.derp_map |= later.derp_map;
-        self.acme |= later.acme;
-        self.derp_sources |= later.derp_sources;
-        self.settings |= later.settings;
-        self.self_service |= later.self_service;
-        self.policy |= later.policy;
-        self.lock |= later.lock;
-        self.signatures |= later.signatures;
-        self.extra_records |= later.extra_records;
-        self.dns_overrides |= later.dns_overrides;
-        self.dns_challenges |= later.dns_challenges;
-        self.services |= later.services;
-        self.alarms |= later.alarms;
-        self.duplicates |= later.duplicates;
-        self.tailnets.extend(later.tailnets);
+        self.retired_node_keys.extend(retired_node_keys);
+        self.users.extend(users);
+        self.scim |= scim;
+        self.pending_logins.extend(pending_logins);
+        self.ssh_checks.extend(ssh_checks);
+        self.ssh_approvals |= ssh_approvals;
+        self.keys |= keys;
+        self.replicas.extend(replicas);
+        self.derp_map |= derp_map;
+        self.acme |= acme;
+        self.derp_sources |= derp_sources;
+        self.settings |= settings;
+        self.self_service |= self_service;
+        self.policy |= policy;
+        self.lock |= lock;
+        self.signatures |= signatures;
+        self.extra_records |= extra_records;
+        self.dns_overrides |= dns_overrides;
+        self.dns_challenges |= dns_challenges;
+        self.services |= services;
+        self.alarms |= alarms;
+        self.duplicates |= duplicates;
+        self.tailnets.extend(tailnets);
     }
 
     /// Adds the changes of one node.
