@@ -4,7 +4,7 @@ use std::any::TypeId;
 use std::fmt::Display;
 use std::marker::PhantomData;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
@@ -39,6 +39,8 @@ pub struct Route {
     pub parameters: &'static [Parameter],
     /// Maximum size of the body of a request.
     pub body_bytes_max: usize,
+    /// True if an absent body must not count as `{}`, because that would delete settings.
+    pub requires_body: bool,
     /// HTTP status of a successful response.
     pub status: u16,
     pub openapi: Option<Operation>,
@@ -90,7 +92,7 @@ impl BodySchema {
 }
 
 /// Request whose body the server ignores.
-#[derive(Clone, Copy, Debug, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
 pub struct NoBody;
 
 /// Body that is not a JSON value of a fixed form.
@@ -138,6 +140,7 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             action,
             parameters: &[],
             body_bytes_max: BODY_BYTES_MAX,
+            requires_body: false,
             status: 200,
             openapi: None,
             grpc: None,
@@ -194,6 +197,11 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
 
     pub(crate) const fn body_bytes_max(mut self, bytes: usize) -> Self {
         self.route.body_bytes_max = bytes;
+        self
+    }
+
+    pub(crate) const fn requires_body(mut self) -> Self {
+        self.route.requires_body = true;
         self
     }
 

@@ -9,12 +9,10 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::access::{
     self as endpoints, AccessRequestJson, AccessRequests, NewGrant, NewRequest, RequestState,
 };
-use hydrascale_cluster::AuditEvent;
 use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1::{
     AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, RequestAccess,
@@ -24,12 +22,12 @@ use hydrascale_state::{State, User, is_listed, lifetime_text};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, parse_id};
+use super::body::parse_id;
+use super::call::Call;
 use super::caller::Caller;
-use super::error::ApiError;
+use super::error::{ApiError, ApiResult};
 use super::nodes::permissions;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 const CONNECTIONS_CAN_LAST: &str = "TCP connections that are open at the end of this access can \
     last, because another rule keeps the nodes connected; new ones are refused on time";
@@ -54,9 +52,9 @@ struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    async fn new(api: &ApiState, state: &'a State, caller: &'a Caller) -> Result<Self, ApiError> {
-        let permissions = permissions(api, state).await?;
-        Ok(Self { state, permissions, caller })
+    async fn new(call: &'a Call, state: &'a State) -> ApiResult<Self> {
+        let permissions = permissions(call, state).await?;
+        Ok(Self { state, permissions, caller: call.caller() })
     }
 
     /// Returns the requesters and approvers of a group that match a user.
@@ -114,38 +112,27 @@ impl<'a> View<'a> {
 }
 
 /// Returns a state without the access whose time has passed, which a stale read may still have.
-fn at_present(api: &ApiState, state: Arc<State>) -> Arc<State> {
-    state.without_ended_access(api.clock.now()).map_or(state, Arc::new)
+fn at_present(call: &Call) -> Arc<State> {
+    let state = call.state();
+    state.without_ended_access(call.now()).map_or(state, Arc::new)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-) -> Result<Json<AccessRequests>, ApiError> {
-    let state = at_present(&api, state);
-    let view = View::new(&api, &state, &caller).await?;
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessRequests> {
+    let state = at_present(&call);
+    let view = View::new(&call, &state).await?;
     let mut all = Vec::from_iter(state.access_requests());
     all.sort_by_key(|(_, request)| Reverse(request.id));
     let requests = all.into_iter().filter_map(|it| view.show(it)).collect();
-    Ok(Json(AccessRequests { requests }))
+    Ok(AccessRequests { requests })
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<AccessRequestJson>, ApiError> {
-    respond(&api, &caller, parse_id(&id, "path.requestId")?).await
+async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<AccessRequestJson> {
+    respond(&call, parse_id(&id, "path.requestId")?).await
 }
 
-async fn respond(
-    api: &ApiState,
-    caller: &Caller,
-    id: u64,
-) -> Result<Json<AccessRequestJson>, ApiError> {
-    let basis = api.basis().await?;
-    let view = View::new(api, &basis.state, caller).await?;
+async fn respond(call: &Call, id: u64) -> ApiResult<AccessRequestJson> {
+    let basis = call.basis().await?;
+    let view = View::new(call, &basis.state).await?;
     let found = basis.state.access_request(id).and_then(|it| view.show(it));
     let missing =
         || ApiError::not_found(format!("there is no access request {id}: see `access list`"));
@@ -157,59 +144,51 @@ async fn respond(
     {
         json.warnings.push(CONNECTIONS_CAN_LAST.to_owned());
     }
-    Ok(Json(json))
+    Ok(json)
 }
 
-fn audit_target(user: &User, group: &str, duration_ms: u64, reason: &str) {
+fn audit_target(user: &User, group: &str, duration_ms: u64, reason: &str) -> String {
     let time = lifetime_text(Duration::from_millis(duration_ms));
-    AuditEvent::set_target(format!("{}, {group:.80} for {time}: {reason}", user.audit_name()));
+    format!("{}, {group:.80} for {time}: {reason}", user.audit_name())
 }
 
-async fn request(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<NewRequest>,
-) -> Result<Json<AccessRequestJson>, ApiError> {
+async fn request(mut call: Call, _: Path<0>, body: NewRequest) -> ApiResult<AccessRequestJson> {
+    let state = call.state();
     let NewRequest { group, reason, duration_ms } = body;
-    audit_target(caller.person()?, &group, duration_ms, &reason);
-    let matched = View::new(&api, &state, &caller).await?.selectors(&group, None);
+    call.set_target(audit_target(call.caller().person()?, &group, duration_ms, &reason));
+    let matched = View::new(&call, &state).await?.selectors(&group, None);
     let op = RequestAccess { group, reason, duration_ms, matched };
-    let done = api.cluster.propose(op.into()).await?;
-    respond(&api, &caller, done.id).await
+    let done = call.propose(op).await?;
+    respond(&call, done.id).await
 }
 
 async fn decide<const NEXT: i32>(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<AccessRequestJson>, ApiError> {
+    mut call: Call,
+    [id]: Path<1>,
+    _: NoBody,
+) -> ApiResult<AccessRequestJson> {
+    let state = call.state();
     let id = parse_id(&id, "path.requestId")?;
     let found = state.access_request(id);
     if let Some((user, it)) = found {
-        audit_target(user, &it.group, it.duration_ms, &it.reason);
+        call.set_target(audit_target(user, &it.group, it.duration_ms, &it.reason));
     }
     let group = found.map_or("", |(_, request)| &request.group);
-    let view = View::new(&api, &state, &caller).await?;
+    let view = View::new(&call, &state).await?;
     let matched = view.selectors(group, found.map(|(user, _)| user));
     let op = DecideAccess { id, state: NEXT, matched };
-    api.cluster.propose(op.into()).await?;
-    respond(&api, &caller, id).await
+    call.propose(op).await?;
+    respond(&call, id).await
 }
 
-async fn grant(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<NewGrant>,
-) -> Result<Json<AccessRequestJson>, ApiError> {
+async fn grant(mut call: Call, _: Path<0>, body: NewGrant) -> ApiResult<AccessRequestJson> {
+    let state = call.state();
     let NewGrant { user, group, reason, duration_ms } = body;
     let user_id = parse_id(user.as_str(), "body.user")?;
     if let Some(user) = state.user(UserId(user_id)) {
-        audit_target(user, &group, duration_ms, &reason);
+        call.set_target(audit_target(user, &group, duration_ms, &reason));
     }
     let op = GrantAccess { user_id, group, reason, duration_ms };
-    let done = api.cluster.propose(op.into()).await?;
-    respond(&api, &caller, done.id).await
+    let done = call.propose(op).await?;
+    respond(&call, done.id).await
 }

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
 use hydrascale_api_types::apikeys::{
     self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse, LinkResponse,
 };
-use hydrascale_api_types::{ApiKeyJson, Warnings};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{ApiKeyJson, NoBody, Warnings};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
 use hydrascale_state::rights::Rights;
@@ -16,14 +13,14 @@ use hydrascale_state::secret::{PREFIX_DIGITS, SecretKind};
 use hydrascale_state::{Entity, State, is_owner_scope};
 use hydrascale_types::{Timestamp, UserId};
 
-use super::body::{JsonBody, Params, checked_text, parse_id};
+use super::body::{checked_text, parse_id};
+use super::call::Call;
 use super::caller::Caller;
 use super::creators::deletion_warnings;
 use super::credential::new_secret;
-use super::error::ApiError;
+use super::error::{ApiError, ApiResult};
 use super::expiry::expiry;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 /// Maximum length of the name of a tag in a scope.
 const TAG_BYTES_MAX: usize = 128;
@@ -41,90 +38,78 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DELETE_API_KEY, delete)
 }
 
-async fn list(ReadState(state): ReadState, params: Params) -> Result<Json<KeysResponse>, ApiError> {
-    let has_details = params.flag("details")?;
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
+    let state = call.state();
+    let has_details = call.params()?.flag("details")?;
     let keys = state.api_keys().map(|key| ApiKeyJson {
         creator: has_details.then(|| key.creator.clone()),
         ..ApiKeyJson::new(key)
     });
-    Ok(Json(KeysResponse { api_keys: keys.collect() }))
+    Ok(KeysResponse { api_keys: keys.collect() })
 }
 
 /// Creates an API key. Only this response contains the secret. Without `expiration` the key is
 /// expired from the start, as in headscale. The key belongs to the caller's user, if there is one.
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<CreateRequest>,
-) -> Result<Json<KeyResponse>, ApiError> {
-    let secret = issue(&api, &state, caller, body, false).await?;
-    Ok(Json(KeyResponse { api_key: secret }))
+async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<KeyResponse> {
+    let state = call.state();
+    let secret = issue(&mut call, &state, body, false).await?;
+    Ok(KeyResponse { api_key: secret })
 }
 
 /// Creates the key of a sign-in link, by default for five minutes.
 async fn create_link(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(mut body): JsonBody<CreateRequest>,
-) -> Result<Json<LinkResponse>, ApiError> {
+    mut call: Call,
+    _: Path<0>,
+    mut body: CreateRequest,
+) -> ApiResult<LinkResponse> {
+    let state = call.state();
     if body.expiration.is_none() {
         body.lifetime_ms.get_or_insert(LINK_LIFETIME_MS);
     }
-    let key = issue(&api, &state, caller, body, true).await?;
-    let url = format!("{}/console#/sign-in?once={key}", api.server_url);
-    Ok(Json(LinkResponse { url, key }))
+    let key = issue(&mut call, &state, body, true).await?;
+    let url = format!("{}/console#/sign-in?once={key}", call.server_url());
+    Ok(LinkResponse { url, key })
 }
 
 /// Stores a new key, and returns its secret.
 async fn issue(
-    api: &ApiState,
+    call: &mut Call,
     state: &State,
-    caller: Caller,
     body: CreateRequest,
     is_link: bool,
-) -> Result<String, ApiError> {
+) -> ApiResult<String> {
     let (secret, secret_hash) = new_secret(SecretKind::ApiKey, state)?;
-    let scopes = new_scopes(&caller, state, body.scopes.unwrap_or_default())?;
-    AuditEvent::set_target(format!("API key {}", secret.prefix()));
+    let scopes = new_scopes(call.caller(), state, body.scopes.unwrap_or_default())?;
+    call.set_target(format!("API key {}", secret.prefix()));
     if !scopes.is_empty() {
-        AuditEvent::extend_target(&format!("scopes [{}]", scopes.join(" ")));
+        call.extend_target(&format!("scopes [{}]", scopes.join(" ")));
     }
-    let expiration = expiry(api.clock.now(), body.expiration, body.lifetime_ms)?;
+    let expiration = expiry(call.now(), body.expiration, body.lifetime_ms)?;
     let op = Op::CreateApiKey(CreateApiKey {
         prefix: secret.prefix().to_owned(),
         secret_hash,
         expires_at_ms: Some(expiration.unwrap_or(Timestamp::GO_ZERO).unix_ms()),
         scopes,
-        user_id: caller.user.map(|user| user.id.0),
+        user_id: call.caller().user.as_ref().map(|user| user.id.0),
         description: checked_text(body.description, "body.description")?,
-        creator: caller.name,
+        creator: call.caller().name.clone(),
         is_link,
     });
-    api.cluster.propose(op).await?;
+    call.propose(op).await?;
     Ok(secret.expose().to_string())
 }
 
 /// Like [`create`], but a misspelt or empty list of scopes does not give all rights.
-async fn create_scoped(
-    api: AxumState<ApiState>,
-    state: ReadState,
-    caller: Extension<Caller>,
-    JsonBody(body): JsonBody<CreateRequest>,
-) -> Result<Json<KeyResponse>, ApiError> {
+async fn create_scoped(call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<KeyResponse> {
     if body.scopes.as_ref().is_none_or(BTreeSet::is_empty) {
         let detail = "no scopes given: list at least one, such as all:read";
         return Err(ApiError::bad_request(detail).at("body.scopes"));
     }
-    create(api, state, caller, JsonBody(body)).await
+    create(call, [], body).await
 }
 
-async fn expire(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<ExpireRequest>,
-) -> Result<Json<Warnings>, ApiError> {
+async fn expire(mut call: Call, _: Path<0>, body: ExpireRequest) -> ApiResult<Warnings> {
+    let state = call.state();
     let prefix = body.prefix.filter(|prefix| !prefix.is_empty());
     let id = body.id.filter(|id| !matches!(id.as_str(), "" | "0"));
     let key_id = match (prefix, id) {
@@ -133,33 +118,25 @@ async fn expire(
         (Some(_), Some(_)) => return Err(ambiguous("both are given")),
         (None, None) => return Err(ambiguous("neither is given")),
     };
-    name_target(&state, key_id);
-    api.cluster.propose(Op::ExpireApiKey(ExpireApiKey { key_id })).await?;
-    Ok(deletion_warnings(&api, &Entity::ApiKey(key_id)))
+    name_target(&mut call, &state, key_id);
+    call.propose(Op::ExpireApiKey(ExpireApiKey { key_id })).await?;
+    Ok(deletion_warnings(&call, &Entity::ApiKey(key_id)))
 }
 
 /// Deletes an API key. The path always contains a prefix, so an id in the query is one too many.
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(prefix): Path<String>,
-    params: Params,
-) -> Result<Json<Warnings>, ApiError> {
-    if params.id("id")?.is_some() {
+async fn delete(mut call: Call, [prefix]: Path<1>, _: NoBody) -> ApiResult<Warnings> {
+    let state = call.state();
+    if call.params()?.id("id")?.is_some() {
         return Err(ambiguous("both are given"));
     }
     let key_id = id_of_prefix(&state, &prefix)?;
-    name_target(&state, key_id);
-    api.cluster.propose(Op::DeleteApiKey(DeleteApiKey { key_id })).await?;
-    Ok(deletion_warnings(&api, &Entity::ApiKey(key_id)))
+    name_target(&mut call, &state, key_id);
+    call.propose(Op::DeleteApiKey(DeleteApiKey { key_id })).await?;
+    Ok(deletion_warnings(&call, &Entity::ApiKey(key_id)))
 }
 
 /// Returns the scopes of a new key, by default the scopes of the caller's key.
-fn new_scopes(
-    caller: &Caller,
-    state: &State,
-    wanted: BTreeSet<String>,
-) -> Result<Vec<String>, ApiError> {
+fn new_scopes(caller: &Caller, state: &State, wanted: BTreeSet<String>) -> ApiResult<Vec<String>> {
     let invalid = |detail: String| ApiError::bad_request(detail).at("body.scopes");
     let (owners, permissions): (Vec<String>, Vec<String>) =
         wanted.iter().cloned().partition(|name| is_owner_scope(name));
@@ -194,9 +171,9 @@ fn is_valid_owner(state: &State, owner: &str) -> bool {
     user.is_some_and(|user| user.id.to_string() == text)
 }
 
-fn name_target(state: &State, key_id: u64) {
+fn name_target(call: &mut Call, state: &State, key_id: u64) {
     if let Some(name) = state.name_of(&Entity::ApiKey(key_id)) {
-        AuditEvent::set_target(name);
+        call.set_target(name);
     }
 }
 
@@ -205,7 +182,7 @@ fn ambiguous(what: &str) -> ApiError {
 }
 
 /// Finds an API key by its bare prefix, or by the forms in which keys are displayed.
-fn id_of_prefix(state: &State, text: &str) -> Result<u64, ApiError> {
+fn id_of_prefix(state: &State, text: &str) -> ApiResult<u64> {
     // The rest may be the secret, which the error must not repeat.
     let bare = text.strip_prefix(SecretKind::ApiKey.prefix()).unwrap_or(text);
     let bare = bare.split(['.', '*']).next().unwrap_or(bare);

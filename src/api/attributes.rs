@@ -1,11 +1,8 @@
 //! Routes `/node/{id}/posture` (posture attributes) and `/node/{id}/attributes` (entries of the
 //! node's `CapMap`). POST changes the attributes that it names; null deletes one.
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
-use hydrascale_api_types::Warnings;
 use hydrascale_api_types::attributes::{self as endpoints, ListResponse, SetRequest};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{NoBody, Warnings};
 use hydrascale_policy::{
     attribute_risk, attribute_updates, attribute_warning, built_in_attributes,
 };
@@ -13,12 +10,12 @@ use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::AttributeKind::{self, Assigned, Capability, Reported};
 
-use super::body::{JsonBody, parse_id};
-use super::error::{ApiError, ErrorKind};
+use super::body::parse_id;
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
 use super::expiry::expiry;
 use super::nodes::find;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -28,10 +25,8 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::SET_NODE_ATTRIBUTES, set_capabilities)
 }
 
-async fn list_posture(
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<ListResponse>, ApiError> {
+async fn list_posture(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ListResponse> {
+    let state = call.state();
     let node = find(&state, &id)?;
     let mut response = ListResponse::default();
     response.add("built-in", built_in_attributes(node));
@@ -41,16 +36,11 @@ async fn list_posture(
         let mut expiries = node.attributes.expiries();
         attribute.expiry = expiries.find(|it| it.0 == attribute.name).map(|it| it.1);
     }
-    Ok(Json(response))
+    Ok(response)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-) -> Result<Json<ListResponse>, ApiError> {
-    let (index, _) = api.cluster.changed();
-    let stops = || ApiError::new(ErrorKind::Unavailable, "this replica is stopping; use another");
-    let basis = api.streams.basis_at(index).await.ok_or_else(stops)?;
+async fn list(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ListResponse> {
+    let basis = call.basis().await?;
     let node = find(&basis.state, &id)?;
     let mut by_policy = basis.engine.attributes(node.id);
     by_policy.retain(|name, _| !node.attributes.has_capability(name));
@@ -58,51 +48,43 @@ async fn list(
     let mut response = ListResponse::default();
     response.add("policy", values);
     response.add("administrator", node.attributes.of_kind(Capability));
-    Ok(Json(response))
+    Ok(response)
 }
 
-async fn set_posture(
-    api: AxumState<ApiState>,
-    id: Path<String>,
-    body: JsonBody<SetRequest>,
-) -> Result<Json<Warnings>, ApiError> {
-    set(Assigned, api, id, body).await
+async fn set_posture(call: Call, [id]: Path<1>, body: SetRequest) -> ApiResult<Warnings> {
+    set(call, Assigned, &id, body).await
 }
 
-async fn set_capabilities(
-    api: AxumState<ApiState>,
-    id: Path<String>,
-    body: JsonBody<SetRequest>,
-) -> Result<Json<Warnings>, ApiError> {
-    set(Capability, api, id, body).await
+async fn set_capabilities(call: Call, [id]: Path<1>, body: SetRequest) -> ApiResult<Warnings> {
+    set(call, Capability, &id, body).await
 }
 
 async fn set(
+    mut call: Call,
     kind: AttributeKind,
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-    JsonBody(body): JsonBody<SetRequest>,
-) -> Result<Json<Warnings>, ApiError> {
-    let node_id = parse_id(&id, "path.nodeId")?;
+    id: &str,
+    body: SetRequest,
+) -> ApiResult<Warnings> {
+    let node_id = parse_id(id, "path.nodeId")?;
     let mut updates = attribute_updates(kind, &body.attributes)
         .map_err(|error| ApiError::bad_request(error.to_string()).at("body.attributes"))?;
-    if let Some(at) = expiry(api.clock.now(), None, body.lifetime_ms)? {
+    if let Some(at) = expiry(call.now(), None, body.lifetime_ms)? {
         if kind != Assigned || body.lifetime_ms == Some(0) {
             let detail = "only posture attributes can have a lifetime, which must not be 0";
             return Err(ApiError::bad_request(detail).at("body.lifetimeMs"));
         }
-        AuditEvent::extend_target(&format!("expiry {at}"));
+        call.extend_target(&format!("expiry {at}"));
         for update in updates.iter_mut().filter(|it| !it.json.is_empty()) {
             update.expires_at_ms = Some(at.unix_ms());
         }
     }
     let op = Op::SetNodeAttributes(SetNodeAttributes { node_id, updates });
-    api.cluster.propose(op).await?;
+    call.propose(op).await?;
     let given = body.attributes.iter();
     let given = given.filter(|(_, value)| kind == Capability && !value.is_null());
     let warnings = given.filter_map(|(name, values)| {
         let risk = || Some(format!("{name:?}: {}", attribute_risk(name)?));
         attribute_warning(name, values.get(0).is_some()).or_else(risk)
     });
-    Ok(Json(Warnings { warnings: warnings.collect() }))
+    Ok(Warnings { warnings: warnings.collect() })
 }

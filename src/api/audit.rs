@@ -1,6 +1,6 @@
 //! Route `GET /audit`.
 
-use axum::Json;
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::audit::{self as endpoints, AuditRecord, AuditResult, RecordsResponse};
 use hydrascale_proto::state::v1::AuditRow;
 use hydrascale_state::State;
@@ -8,9 +8,9 @@ use hydrascale_types::Timestamp;
 
 use super::blocking::run_blocking;
 use super::body::Params;
-use super::error::ApiError;
-use super::routes::Routes;
-use super::state::ReadState;
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
+use super::routes::{Path, Routes};
 
 /// Default number of records in a page.
 const LIMIT: usize = 100;
@@ -22,14 +22,13 @@ pub(super) fn routes() -> Routes {
 }
 
 /// Lists records, the newest first; with `after`, the oldest first.
-async fn list(
-    ReadState(state): ReadState,
-    params: Params,
-) -> Result<Json<RecordsResponse>, ApiError> {
-    run_blocking(move || build_page(&state, &params)).await?.map(Json)
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RecordsResponse> {
+    let state = call.state();
+    let params = call.params()?;
+    run_blocking(move || build_page(&state, &params)).await?
 }
 
-fn build_page(state: &State, params: &Params) -> Result<RecordsResponse, ApiError> {
+fn build_page(state: &State, params: &Params) -> ApiResult<RecordsResponse> {
     let limit = params.parsed("limit", "a whole number")?.unwrap_or(LIMIT);
     if !(1..=LIMIT_MAX).contains(&limit) {
         let detail = format!("invalid limit {limit}: must be between 1 and {LIMIT_MAX}");
@@ -48,7 +47,7 @@ fn build_page(state: &State, params: &Params) -> Result<RecordsResponse, ApiErro
 }
 
 /// Returns the conditions of the query. `actor`, `action` and `target` match substrings.
-fn build_filter(params: &Params) -> Result<impl Fn(&AuditRecord) -> bool, ApiError> {
+fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
     let result = match params.text("result") {
         None => None,
         Some("done") => Some(AuditResult::Done),

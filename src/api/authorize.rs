@@ -1,5 +1,7 @@
 //! Check of the caller's permission, and recording of the request in the audit log.
 
+use std::sync::Arc;
+
 use axum::RequestExt;
 use axum::extract::{RawPathParams, Request};
 use axum::http::StatusCode;
@@ -9,27 +11,30 @@ use hydrascale_api_types::Permission::{
     Any, Operate, Read, ReadKeys, ReadOwn, Write, WriteClients, WriteKeys, WriteOwn,
 };
 use hydrascale_api_types::Route;
-use hydrascale_cluster::{AuditEvent, Cluster, with_caller};
+use hydrascale_cluster::AuditEvent;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_state::State;
 use hydrascale_state::secret::PREFIX_DIGITS;
 use hydrascale_types::{NodeId, UserId};
 
+use super::call::Call;
 use super::caller::Caller;
 use super::error::{ApiError, ErrorKind};
+use super::state::ApiState;
 
 /// Maximum length of a recorded path parameter, as for a DNS label. A longer one may be a secret.
 const PARAMETER_BYTES_MAX: usize = 63;
 
 /// Passes a request to its handler if the caller has the route's permission.
 pub(super) async fn run(
-    cluster: &Cluster,
-    state: &State,
+    api: &ApiState,
+    state: &Arc<State>,
     caller: &Caller,
-    route: &Route,
+    route: &'static Route,
     mut request: Request,
     next: Next,
 ) -> Response {
+    let cluster = &api.cluster;
     let (action, permission) = (route.action, route.permission);
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
     let target = describe_target(state, action, parameters.as_ref());
@@ -45,16 +50,15 @@ pub(super) async fn run(
     if allowed.is_ok() && parameters.is_none() {
         allowed = Err(ApiError::bad_request("the path is not encoded in UTF-8").at("path"));
     }
-    let for_commands = caller.for_commands(route, request.headers());
-    let response = match (allowed, permission) {
-        (Err(error), _) => error.into_response(),
-        (Ok(()), Operate(_)) => {
-            cluster.audit_request(&event).await;
-            with_caller(for_commands, next.run(request)).await
-        }
-        (Ok(()), _) => {
-            let handle = with_caller(for_commands, next.run(request));
-            event.clone().scope(handle).await
+    let response = match allowed {
+        Err(error) => error.into_response(),
+        Ok(()) => {
+            if matches!(permission, Operate(_)) {
+                cluster.audit_request(&event).await;
+            }
+            let call = Call::new(api, route, state, caller, &event, &request);
+            request.extensions_mut().insert(call);
+            next.run(request).await
         }
     };
     let status = response.status();

@@ -3,86 +3,74 @@
 //! Unknown fields are ignored and null counts as absent: clients of several headscale versions send
 //! both.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::str::FromStr;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
-use axum::extract::{FromRequest, FromRequestParts, Query, Request};
+use axum::extract::Query;
 use axum::http::Uri;
-use axum::http::request::Parts;
-use hydrascale_api_types::{ROLES, Route};
+use hydrascale_api_types::{NoBody, ROLES, Route};
 use hydrascale_state::{UserRole, profile_text_problem};
 use hydrascale_types::parse_go_bool;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IntoDeserializer as _};
 use tokio::time::timeout;
 
-use super::error::{ApiError, ErrorKind, no_such_route};
+use super::error::{ApiError, ApiResult, ErrorKind};
 
 /// Time limit for receiving a body. It is below the timeout of the request, whose error leaves open
 /// whether a change was made.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// JSON body; an absent one counts as `{}`.
-pub(super) struct JsonBody<T>(pub(super) T);
-
-impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for JsonBody<T> {
-    type Rejection = ApiError;
-
-    async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
-        parse_json(&read_body(request).await?).map(Self)
-    }
+/// Body of the type `In` that has not been read yet.
+pub(super) struct RawBody<In> {
+    body: Body,
+    route: &'static Route,
+    content: PhantomData<fn() -> In>,
 }
 
-/// Body in a format other than JSON.
-pub(super) struct FileBody(pub(super) Bytes);
-
-impl<S: Send + Sync> FromRequest<S> for FileBody {
-    type Rejection = ApiError;
-
-    async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
-        read_body(request).await.map(Self)
+impl<In> RawBody<In> {
+    pub(super) const fn new(body: Body, route: &'static Route) -> Self {
+        Self { body, route, content: PhantomData }
     }
-}
 
-/// JSON body whose absence must not count as `{}`, because that would delete settings.
-pub(super) struct RequiredJsonBody<T>(pub(super) T);
+    /// Reads the body within the size limit of its endpoint, and within a time limit.
+    pub(super) async fn bytes(self) -> ApiResult<Bytes> {
+        read_bytes(self.body, self.route.body_bytes_max).await
+    }
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for RequiredJsonBody<T> {
-    type Rejection = ApiError;
+    /// Like [`Self::bytes`], for a body so large that it may need all the time of its request.
+    pub(super) async fn slow_bytes(self) -> ApiResult<Bytes> {
+        let limit = self.route.body_bytes_max;
+        to_bytes(self.body, limit).await.map_err(|_| too_large(limit))
+    }
 
-    async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
-        let bytes = read_body(request).await?;
-        if bytes.trim_ascii().is_empty() {
+    /// Decodes the body as JSON. An absent body counts as `{}`, unless the endpoint requires one.
+    pub(super) async fn json(self) -> ApiResult<In>
+    where
+        In: DeserializeOwned + 'static,
+    {
+        // Some clients send a body to endpoints that have none, so it is not read.
+        if TypeId::of::<In>() == TypeId::of::<NoBody>() {
+            return In::deserialize(().into_deserializer())
+                .map_err(|error| invalid_body(&error, "."));
+        }
+        let is_required = self.route.requires_body;
+        let bytes = self.bytes().await?;
+        if is_required && bytes.trim_ascii().is_empty() {
             let detail = "the body is empty; send {} to delete all values";
             return Err(ApiError::bad_request(detail).at("body"));
         }
-        parse_json(&bytes).map(Self)
+        parse_json(&bytes)
     }
-}
-
-/// Reads a body within the size limit of its endpoint, and within a time limit.
-async fn read_body(request: Request) -> Result<Bytes, ApiError> {
-    let limit = size_limit(&request)?;
-    read_bytes(request.into_body(), limit).await
-}
-
-/// Like [`read_body`], for a body so large that it may need all the time of its request.
-pub(super) async fn read_slow_body(request: Request) -> Result<Bytes, ApiError> {
-    let limit = size_limit(&request)?;
-    let read = to_bytes(request.into_body(), limit).await;
-    read.map_err(|_| too_large(limit))
 }
 
 /// Reads a body of at most `limit` bytes, within a time limit.
 pub(super) async fn read_bytes(body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let read = timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
     read.ok().and_then(Result::ok).ok_or_else(|| too_large(limit))
-}
-
-fn size_limit(request: &Request) -> Result<usize, ApiError> {
-    let route = request.extensions().get::<Route>();
-    Ok(route.ok_or_else(no_such_route)?.body_bytes_max)
 }
 
 fn too_large(limit: usize) -> ApiError {
@@ -119,10 +107,8 @@ pub(super) struct Params(BTreeMap<String, String>);
 
 impl Params {
     pub(super) fn of(uri: &Uri) -> Result<Self, ApiError> {
-        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
-            .map_err(|_| ApiError::bad_request("the query string is invalid").at("query"))?;
         let mut params = BTreeMap::new();
-        for (name, value) in pairs {
+        for (name, value) in query_pairs(uri)? {
             params.entry(name).or_insert(value);
         }
         Ok(Self(params))
@@ -177,12 +163,10 @@ impl Params {
     }
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Params {
-    type Rejection = ApiError;
-
-    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, ApiError> {
-        Self::of(&parts.uri)
-    }
+/// Returns the names and values of a query, including repeated names.
+pub(super) fn query_pairs(uri: &Uri) -> ApiResult<Vec<(String, String)>> {
+    let invalid = |_| ApiError::bad_request("the query string is invalid").at("query");
+    Query::try_from_uri(uri).map(|Query(pairs)| pairs).map_err(invalid)
 }
 
 /// Parses an id from a path, query or body.

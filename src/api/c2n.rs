@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::c2n::{self as endpoints, ClientAnswer, LogRequest};
 use hydrascale_maps::c2n::{AskError, ECHO, split_answer};
 use hydrascale_state::{Node, State};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::body::JsonBody;
-use super::error::{ApiError, ErrorKind};
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::call::Call;
+use super::error::{ApiError, ApiResult, ErrorKind};
+use super::routes::{Path, Routes};
 
 /// Time that a client has to answer: less than the default timeout of the command line.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -22,10 +20,8 @@ const QUOTED_CHARS_MAX: usize = 200;
 
 pub(super) fn routes() -> Routes {
     let fixed = |line: &'static str| {
-        move |AxumState(api): AxumState<ApiState>,
-              ReadState(state): ReadState,
-              Path(id): Path<String>| async move {
-            ask(&api, find(&state, &id)?, line).await.map(Json)
+        move |call: Call, [id]: Path<1>, _: NoBody| async move {
+            ask(&call, find(&call.state(), &id)?, line).await
         }
     };
     Routes::default()
@@ -36,11 +32,11 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn set_log(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-    JsonBody(LogRequest { component, seconds }): JsonBody<LogRequest>,
-) -> Result<Json<ClientAnswer>, ApiError> {
+    call: Call,
+    [id]: Path<1>,
+    LogRequest { component, seconds }: LogRequest,
+) -> ApiResult<ClientAnswer> {
+    let state = call.state();
     if !(1..=32).contains(&component.len()) || !component.chars().all(|c| c.is_ascii_alphanumeric())
     {
         let detail = "the component must be a word such as magicsock";
@@ -48,18 +44,18 @@ async fn set_log(
     }
     let node = find(&state, &id)?;
     let line = format!("POST /debug/component-logging?component={component}&secs={seconds}");
-    let answer = ask(&api, node, &line).await?;
+    let answer = ask(&call, node, &line).await?;
     // Clients report a failure with status 200.
     let result: Value =
         serde_json::from_str(&answer.text).map_err(|_| refused(node, &answer.text))?;
     match result["Error"].as_str() {
         Some(error) => Err(refused(node, error)),
-        None => Ok(Json(answer)),
+        None => Ok(answer),
     }
 }
 
 /// Returns the node with this ID, address or name.
-pub(crate) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Node, ApiError> {
+pub(crate) fn find<'a>(state: &'a State, id: &str) -> ApiResult<&'a Node> {
     let node = match (id.parse(), id.parse()) {
         (Ok(id), _) => state.node(id),
         (_, Ok(address)) => state.node_by_ip(address),
@@ -70,9 +66,9 @@ pub(crate) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Node, ApiError>
     node.map(AsRef::as_ref).ok_or_else(unknown)
 }
 
-async fn ask(api: &ApiState, node: &Node, line: &str) -> Result<ClientAnswer, ApiError> {
+async fn ask(call: &Call, node: &Node, line: &str) -> ApiResult<ClientAnswer> {
     let start = Instant::now();
-    let answer = api.streams.c2n().ask(node, line, ANSWER_TIMEOUT).await;
+    let answer = call.streams().c2n().ask(node, line, ANSWER_TIMEOUT).await;
     let answer = answer.map_err(|error| {
         let kind = match error {
             AskError::NotConnected => ErrorKind::Conflict,

@@ -1,17 +1,15 @@
 //! Routes of the cluster's certificate from an ACME authority.
 
-use axum::Json;
-use axum::extract::State as AxumState;
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::certificate::{self as endpoints, EnableRequest, StatusJson};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeMode, RenewAcmeCertificate, SetAcmeMode};
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 
-use super::body::JsonBody;
-use super::error::ApiError;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::call::Call;
+use super::error::ApiResult;
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -21,46 +19,38 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::RENEW_CERTIFICATE, renew)
 }
 
-type Answer = Result<Json<StatusJson>, ApiError>;
-
-async fn status(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Json<StatusJson> {
-    Json(status_json(&api, &state))
+async fn status(call: Call, _: Path<0>, _: NoBody) -> ApiResult<StatusJson> {
+    Ok(status_json(&call, &call.state()))
 }
 
-async fn enable(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(request): JsonBody<EnableRequest>,
-) -> Answer {
+async fn enable(call: Call, _: Path<0>, request: EnableRequest) -> ApiResult<StatusJson> {
     let mode = if request.tls_only { AcmeMode::TlsOnly } else { AcmeMode::TlsAndPlain };
-    change(&api, set_mode(mode)).await
+    change(&call, set_mode(mode)).await
 }
 
-async fn disable(AxumState(api): AxumState<ApiState>) -> Answer {
-    change(&api, set_mode(AcmeMode::Off)).await
+async fn disable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<StatusJson> {
+    change(&call, set_mode(AcmeMode::Off)).await
 }
 
-async fn renew(AxumState(api): AxumState<ApiState>) -> Answer {
-    change(&api, Op::RenewAcmeCertificate(RenewAcmeCertificate {})).await
+async fn renew(call: Call, _: Path<0>, _: NoBody) -> ApiResult<StatusJson> {
+    change(&call, Op::RenewAcmeCertificate(RenewAcmeCertificate {})).await
 }
 
 fn set_mode(mode: AcmeMode) -> Op {
     Op::SetAcmeMode(SetAcmeMode { mode: mode.into(), only_before_tailnet: false })
 }
 
-async fn change(api: &ApiState, op: Op) -> Answer {
-    api.cluster.propose(op).await?;
-    Ok(Json(status_json(api, &api.cluster.state())))
+async fn change(call: &Call, op: Op) -> ApiResult<StatusJson> {
+    call.propose(op).await?;
+    Ok(status_json(call, &call.newest_state()))
 }
 
-fn status_json(api: &ApiState, state: &State) -> StatusJson {
+fn status_json(call: &Call, state: &State) -> StatusJson {
     let settings = state.acme_settings();
     let progress =
         settings.and_then(|_| state.acme().progress.as_ref()).cloned().unwrap_or_default();
     let certificate = progress.certificate.as_ref();
-    let mut warnings = api.cluster.acme_warnings(state);
+    let mut warnings = call.acme_warnings(state);
     if warnings.is_empty() && settings.is_none() {
         warnings.push("no certificate is ordered: set tls_letsencrypt_hostname".to_owned());
     }

@@ -1,24 +1,20 @@
 //! Routes that show what a credential or a person has created, and that end it.
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
 use hydrascale_api_types::creators::{
     self as endpoints, EndedResponse, EntityJson, LeftoverJson, LeftoversResponse, LineageResponse,
     OffboardRequest, OffboardResponse, RevokeRequest, SecretResponse,
 };
-use hydrascale_api_types::{Empty, Warnings};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody, Warnings};
 use hydrascale_proto::state::v1::{ConfirmSecret, OffboardUser, RevokeStolen, RotateClientSecret};
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::{Entity, State, User};
 use hydrascale_types::{Timestamp, UserId};
 
-use super::body::{JsonBody, parse_id};
-use super::caller::Caller;
-use super::error::ApiError;
+use super::body::parse_id;
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
 use super::nodes::permissions;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 /// Maximum number of creators in a response. A key that replaces itself every day has a long chain.
 const CREATORS_MAX: usize = 64;
@@ -33,12 +29,9 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::OFFBOARD_USER, offboard)
 }
 
-async fn lineage(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(entity): Path<String>,
-) -> Result<Json<LineageResponse>, ApiError> {
-    let (entity, now) = (find(&state, &entity)?, api.clock.now());
+async fn lineage(call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<LineageResponse> {
+    let state = call.state();
+    let (entity, now) = (find(&state, &entity)?, call.now());
     let render = |entity: &Entity| render(&state, entity, now);
     let mut rows = Vec::from_iter(state.lineage(&entity));
     let first_caller = rows.last().map(|row| row.actor.clone()).unwrap_or_default();
@@ -46,35 +39,35 @@ async fn lineage(
         rows.drain(CREATORS_MAX..rows.len() - 1);
     }
     let creators = rows.iter().skip(1).filter_map(|row| row.entity.parse().ok());
-    Ok(Json(LineageResponse {
+    Ok(LineageResponse {
         entity: render(&entity),
         creators: creators.map(|it| render(&it)).collect(),
         first_caller,
         responsible: state.person_of(&entity).map(|id| render(&Entity::User(id))),
         descendants: active_descendants(&state, &entity, now).iter().map(render).collect(),
-    }))
+    })
 }
 
 async fn revoke_stolen(
-    AxumState(api): AxumState<ApiState>,
-    Path(entity): Path<String>,
-    JsonBody(RevokeRequest { with_nodes }): JsonBody<RevokeRequest>,
-) -> Result<Json<EndedResponse>, ApiError> {
-    let (before, now) = (api.cluster.state(), api.clock.now());
+    mut call: Call,
+    [entity]: Path<1>,
+    RevokeRequest { with_nodes }: RevokeRequest,
+) -> ApiResult<EndedResponse> {
+    let (before, now) = (call.newest_state(), call.now());
     let entity = find(&before, &entity)?;
-    AuditEvent::set_target(render(&before, &entity, now).name);
+    call.set_target(render(&before, &entity, now).name);
     let credential = entity.to_string();
     let op = RevokeStolen { credential, with_nodes };
-    api.cluster.propose(op.into()).await?;
+    call.propose(op).await?;
     let mut all = Vec::from_iter(Some(entity.clone()).filter(|it| before.is_active(it, now)));
     all.extend(active_descendants(&before, &entity, now));
-    let (remaining, ended) = outcome(&api, &before, &all);
-    Ok(Json(EndedResponse { ended, remaining }))
+    let (remaining, ended) = outcome(&call, &before, &all);
+    Ok(EndedResponse { ended, remaining })
 }
 
 /// Splits entities of an earlier state into those that are still active, and those that have ended.
-fn outcome(api: &ApiState, before: &State, all: &[Entity]) -> (Vec<EntityJson>, Vec<EntityJson>) {
-    let (after, now) = (api.cluster.state(), api.clock.now());
+fn outcome(call: &Call, before: &State, all: &[Entity]) -> (Vec<EntityJson>, Vec<EntityJson>) {
+    let (after, now) = (call.newest_state(), call.now());
     let rendered = all.iter().map(|entity| EntityJson {
         active: after.is_active(entity, now),
         ..render(before, entity, now)
@@ -82,40 +75,31 @@ fn outcome(api: &ApiState, before: &State, all: &[Entity]) -> (Vec<EntityJson>, 
     rendered.partition(|it| it.active)
 }
 
-async fn confirm(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(entity): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
+async fn confirm(mut call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let state = call.state();
     let entity = find(&state, &entity)?;
-    AuditEvent::set_target(render(&state, &entity, api.clock.now()).name);
+    call.set_target(render(&state, &entity, call.now()).name);
     let credential = entity.to_string();
-    api.cluster.propose(ConfirmSecret { credential }.into()).await?;
-    Ok(Json(Empty {}))
+    call.propose(ConfirmSecret { credential }).await?;
+    Ok(Empty {})
 }
 
-async fn rotate(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<SecretResponse>, ApiError> {
+async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<SecretResponse> {
+    let state = call.state();
     let unknown =
         || ApiError::not_found("there is no OAuth client with this id: see `oauth-clients list`");
     let pepper =
         state.secret_pepper().filter(|_| state.oauth_client(&id).is_some()).ok_or_else(unknown)?;
     let secret = SecretText::with_prefix(SecretKind::OauthClient, &id, &rand::random());
     let secret_hash = secret.hash(pepper).to_vec().into();
-    api.cluster.propose(RotateClientSecret { id, secret_hash }.into()).await?;
+    call.propose(RotateClientSecret { id, secret_hash }).await?;
     let key = secret.expose().to_string();
-    Ok(Json(SecretResponse { key }))
+    Ok(SecretResponse { key })
 }
 
-async fn leftovers(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<LeftoversResponse>, ApiError> {
-    let (user, now) = (find_user(&state, &id)?, api.clock.now());
+async fn leftovers(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<LeftoversResponse> {
+    let state = call.state();
+    let (user, now) = (find_user(&state, &id)?, call.now());
     let leftovers = state.leftovers(user.id).into_iter().map(|it| LeftoverJson {
         entity: EntityJson {
             kind: state.kind_of_leftover(&it.entity).to_owned(),
@@ -124,22 +108,21 @@ async fn leftovers(
         personal: it.is_personal,
         through: it.through.map(|client| client.to_string()),
     });
-    Ok(Json(LeftoversResponse {
+    Ok(LeftoversResponse {
         leftovers: leftovers.filter(|it| it.entity.active).collect(),
-        mentions: permissions(&api, &state).await?.mentions(user),
-    }))
+        mentions: permissions(&call, &state).await?.mentions(user),
+    })
 }
 
 async fn offboard(
-    AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-    JsonBody(body): JsonBody<OffboardRequest>,
-) -> Result<Json<OffboardResponse>, ApiError> {
-    let (before, now) = (api.cluster.state(), api.clock.now());
+    mut call: Call,
+    [id]: Path<1>,
+    body: OffboardRequest,
+) -> ApiResult<OffboardResponse> {
+    let (before, now) = (call.newest_state(), call.now());
     let user = find_user(&before, &id)?;
     let successor = body.successor.map(|it| parse_id(it.as_str(), "body.successor"));
-    let own = caller.authority.user().filter(|own| *own != user.id);
+    let own = call.caller().authority.user().filter(|own| *own != user.id);
     let op = OffboardUser {
         user_id: user.id.0,
         end: body.end,
@@ -147,24 +130,24 @@ async fn offboard(
         successor_id: successor.transpose()?.or_else(|| own.map(|id| id.0)),
     };
     let (end, hand_over) = (op.end.join(" "), op.hand_over.join(" "));
-    AuditEvent::extend_target(&format!("end [{end}], hand over [{hand_over}]"));
-    let mentions = permissions(&api, &before).await?.mentions(user);
-    api.cluster.propose(op.into()).await?;
+    call.extend_target(&format!("end [{end}], hand over [{hand_over}]"));
+    let mentions = permissions(&call, &before).await?.mentions(user);
+    call.propose(op).await?;
     let all = before.leftovers(user.id).into_iter().map(|it| it.entity);
     let all = Vec::from_iter(all.filter(|it| before.is_active(it, now)));
-    let (kept, ended) = outcome(&api, &before, &all);
-    let after = api.cluster.state();
+    let (kept, ended) = outcome(&call, &before, &all);
+    let after = call.newest_state();
     let seen = after.exposed_secrets(now).filter(|it| it.1 == user.id);
     let seen = seen.map(|(entity, user)| after.exposure_warning(&entity, user));
     let mentions =
         mentions.iter().map(|it| format!("the policy names the user at {it}: remove the name"));
     let warnings = seen.chain(mentions).collect();
-    Ok(Json(OffboardResponse { ended, kept, warnings }))
+    Ok(OffboardResponse { ended, kept, warnings })
 }
 
 /// Returns a warning if the plain deletion of a credential leaves what it has created.
-pub(super) fn deletion_warnings(api: &ApiState, entity: &Entity) -> Json<Warnings> {
-    let left = active_descendants(&api.cluster.state(), entity, api.clock.now());
+pub(super) fn deletion_warnings(call: &Call, entity: &Entity) -> Warnings {
+    let left = active_descendants(&call.newest_state(), entity, call.now());
     let count = |kind| left.iter().filter(|it| it.kind() == kind).count();
     let kinds = Entity::KINDS.map(|kind| (count(kind), kind));
     let kinds = kinds.iter().filter(|(count, _)| *count > 0);
@@ -174,7 +157,7 @@ pub(super) fn deletion_warnings(api: &ApiState, entity: &Entity) -> Json<Warning
         kinds.join(", ")
     );
     let warnings = Vec::from_iter((!left.is_empty()).then_some(warning));
-    Json(Warnings { warnings })
+    Warnings { warnings }
 }
 
 fn active_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Entity> {
@@ -185,7 +168,7 @@ fn active_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Ent
 
 /// Finds an entity, also a deleted one that has descendants. An API key can be named by its prefix,
 /// as in the audit log.
-fn find(state: &State, text: &str) -> Result<Entity, ApiError> {
+fn find(state: &State, text: &str) -> ApiResult<Entity> {
     let name = text.strip_prefix("api-key:").map(|it| format!("API key {it}"));
     let named = name.and_then(|name| state.creations().find(|row| row.name == name));
     let parsed = named.map_or(text, |row| &row.entity).parse::<Entity>();
@@ -201,7 +184,7 @@ fn find(state: &State, text: &str) -> Result<Entity, ApiError> {
     Ok(entity)
 }
 
-fn find_user<'a>(state: &'a State, id: &str) -> Result<&'a User, ApiError> {
+fn find_user<'a>(state: &'a State, id: &str) -> ApiResult<&'a User> {
     let id = UserId(parse_id(id, "path.id")?);
     let user = state.user(id).map(AsRef::as_ref);
     user.ok_or_else(|| ApiError::not_found(format!("there is no user {id}")))

@@ -1,20 +1,17 @@
 //! Routes of device approval.
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
-use hydrascale_api_types::NodeView;
 use hydrascale_api_types::device_approval::{self as endpoints, Setting};
 use hydrascale_api_types::nodes::NodeResponse;
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{NoBody, NodeView};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, SetDeviceApproval};
 use hydrascale_types::NodeId;
 
-use super::body::{JsonBody, parse_id};
-use super::error::ApiError;
+use super::body::parse_id;
+use super::call::Call;
+use super::error::ApiResult;
 use super::nodes::node_after;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -22,29 +19,23 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::SET_DEVICE_APPROVAL, set)
 }
 
-async fn get(ReadState(state): ReadState) -> Json<Setting> {
-    let required = state.requires_device_approval();
-    Json(Setting { required })
+async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Setting> {
+    let required = call.state().requires_device_approval();
+    Ok(Setting { required })
 }
 
-async fn set(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(Setting { required }): JsonBody<Setting>,
-) -> Result<Json<Setting>, ApiError> {
-    AuditEvent::set_target(format!("required {required}"));
+async fn set(mut call: Call, _: Path<0>, Setting { required }: Setting) -> ApiResult<Setting> {
+    call.set_target(format!("required {required}"));
     let op = Op::SetDeviceApproval(SetDeviceApproval { required });
-    api.cluster.propose(op).await?;
-    Ok(Json(Setting { required }))
+    call.propose(op).await?;
+    Ok(Setting { required })
 }
 
-pub(super) async fn approve(
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-) -> Result<Json<NodeResponse>, ApiError> {
+pub(super) async fn approve(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<NodeResponse> {
     let node_id = parse_id(&id, "path.nodeId")?;
     let op = Op::ApproveNode(ApproveNode { node_id });
-    api.cluster.propose(op).await?;
-    node_after(&api, NodeId(node_id), NodeView::Single)
+    call.propose(op).await?;
+    node_after(&call, NodeId(node_id), NodeView::Single)
 }
 
 #[cfg(test)]

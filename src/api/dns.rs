@@ -5,13 +5,10 @@ mod warnings;
 
 use std::net::IpAddr;
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
-use hydrascale_api_types::Empty;
 use hydrascale_api_types::dns::{
     self as endpoints, CreateRequest, RecordJson, RecordResponse, RecordsResponse, Source,
 };
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_config::parse_ascii_domain;
 use hydrascale_netmap::dns::{
     alias_addresses, alias_value, configured_records, node_by_name, service_by_name,
@@ -23,10 +20,9 @@ use hydrascale_types::tailcfg::DnsRecord;
 
 use self::warnings::alias_warning;
 pub(super) use self::warnings::{profile_warnings, warnings};
-use super::body::{JsonBody, Params};
-use super::error::{ApiError, ErrorKind};
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::call::Call;
+use super::error::{ApiError, ApiResult, ErrorKind};
+use super::routes::{Path, Routes};
 
 const VALUES: &str = "value must be an IPv4 address for type A, an IPv6 address for AAAA, or the \
                       name of a node or svc:NAME for ALIAS";
@@ -39,17 +35,15 @@ pub(super) fn routes() -> Routes {
         .merge(profiles::routes())
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Json<RecordsResponse> {
-    let dns = &api.streams.config().dns;
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RecordsResponse> {
+    let state = call.state();
+    let dns = &call.streams().config().dns;
     let source = if dns.extra_records_in_state { Source::File } else { Source::Config };
     let configured = configured_records(dns, &state).into_iter();
     let configured = configured.map(|record| show(&state, record, source));
     let added = state.added_dns_records().iter();
     let added = added.map(|record| show(&state, record.clone(), Source::Api));
-    Json(RecordsResponse { records: configured.chain(added).collect() })
+    Ok(RecordsResponse { records: configured.chain(added).collect() })
 }
 
 fn show(state: &State, record: DnsRecord, source: Source) -> RecordJson {
@@ -60,12 +54,9 @@ fn show(state: &State, record: DnsRecord, source: Source) -> RecordJson {
     RecordJson { name: record.name, r#type: record.r#type, value: record.value, source, addresses }
 }
 
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<CreateRequest>,
-) -> Result<Json<RecordResponse>, ApiError> {
-    let config = api.streams.config();
+async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<RecordResponse> {
+    let state = call.state();
+    let config = call.streams().config();
     let base_domain = &config.dns.base_domain;
     let record = parse_record(body, base_domain)?;
     if let Some(node) = node_by_name(&state, &record.name, base_domain) {
@@ -77,27 +68,24 @@ async fn create(
         let detail = format!("{} is the name of {}: choose another", record.name, service.name);
         return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
     }
-    AuditEvent::set_target(format!("name {}, value {}", record.name, record.value));
+    call.set_target(format!("name {}, value {}", record.name, record.value));
     let op = Op::AddDnsRecord(AddDnsRecord {
         name: record.name.clone(),
         kind: record.r#type.clone(),
         value: record.value.clone(),
     });
-    api.cluster.propose(op).await?;
-    let state = api.cluster.state();
-    Ok(Json(RecordResponse {
+    call.propose(op).await?;
+    let state = call.newest_state();
+    Ok(RecordResponse {
         warnings: Vec::from_iter(alias_warning(&state, &record)),
         record: show(&state, record, Source::Api),
-    }))
+    })
 }
 
 /// Deletes the records of a name, or only the one with the address or the target in `value`.
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    Path(name): Path<String>,
-    params: Params,
-) -> Result<Json<Empty>, ApiError> {
-    let config = api.streams.config();
+async fn delete(call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let params = call.params()?;
+    let config = call.streams().config();
     let value = params.text("value").map(|text| {
         let parsed = parse_value(text, &config.dns.base_domain);
         parsed.ok_or_else(|| ApiError::bad_request(VALUES).at("query.value"))
@@ -106,11 +94,11 @@ async fn delete(
         name: parse_name(&name, "path.name")?,
         value: value.transpose()?.map(|(_, value)| value),
     });
-    api.cluster.propose(op).await?;
-    Ok(Json(Empty {}))
+    call.propose(op).await?;
+    Ok(Empty {})
 }
 
-fn parse_record(body: CreateRequest, base_domain: &str) -> Result<DnsRecord, ApiError> {
+fn parse_record(body: CreateRequest, base_domain: &str) -> ApiResult<DnsRecord> {
     let wanted = body.r#type.unwrap_or_default().to_ascii_uppercase();
     if !["", "A", "AAAA", ALIAS].contains(&wanted.as_str()) {
         let detail = format!(
@@ -137,7 +125,7 @@ fn parse_value(text: &str, base_domain: &str) -> Option<(&'static str, String)> 
     (is_label || is_service_name(&value)).then_some((ALIAS, value))
 }
 
-fn parse_name(name: &str, location: &str) -> Result<String, ApiError> {
+fn parse_name(name: &str, location: &str) -> ApiResult<String> {
     parse_ascii_domain(name)
         .map_err(|problem| ApiError::bad_request(format!("name {problem}")).at(location))
 }

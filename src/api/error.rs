@@ -16,6 +16,9 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
+/// Result of a handler.
+pub(super) type ApiResult<T> = Result<T, ApiError>;
+
 /// Kind of an API error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ErrorKind {

@@ -189,8 +189,8 @@ impl Front {
         let is_v2 = parts.extensions.get::<AcceptsOauth>().is_some();
         let admitted = async {
             let caller = self.admit_operator(&parts, target).await?;
-            let id = tailnets::find(api, target)?.id();
-            match tailnets::find(api, name.unwrap_or(target))?.id() == id {
+            let id = tailnets::find(&api.cluster.tailnets(), target)?.id();
+            match tailnets::find(&api.cluster.tailnets(), name.unwrap_or(target))?.id() == id {
                 true => Ok((caller, id)),
                 false => Err(ApiError::not_found("the token is for another tailnet")),
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::http::Extensions;
 use futures::future::BoxFuture;
 use hydrascale_api_types::Route;
-use hydrascale_cluster::{AuditEvent, ProposeError, with_caller};
+use hydrascale_cluster::{AuditEvent, ProposeError};
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::rights::Rights;
@@ -57,9 +57,9 @@ impl ApiState {
             };
             let (first, op) = (first.clone(), pb::DeleteTailnet { id: id.0, force: false });
             // The caller's credential has no meaning in the first tailnet.
-            Box::pin(with_caller(pb::Caller::default(), async move {
-                first.propose_audited(op.into(), event).await
-            }))
+            Box::pin(
+                async move { first.propose_for(pb::Caller::default(), op.into(), &event).await },
+            )
         };
         let further = Further {
             delete: Box::new(delete),

@@ -2,13 +2,9 @@
 
 mod chunks;
 
-use std::sync::Arc;
-
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
-use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::inventory::{
     self as endpoints, ChangesRequest, ConnectionResponse, FunnelProblemJson, FunnelResponse,
     NodeConnection,
@@ -16,32 +12,29 @@ use hydrascale_api_types::inventory::{
 
 pub(super) use self::chunks::Chunks;
 use super::blocking::run_blocking;
-use super::body::JsonBody;
-use super::error::{ApiError, ErrorKind};
+use super::body::RawBody;
+use super::call::Call;
+use super::error::{ApiError, ApiResult, ErrorKind};
 use super::nodes::find;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 /// The fastest regular level, which already reduces a list to less than a tenth.
 const ZSTD_LEVEL: i32 = 1;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .serve(endpoints::LIST_NODE_CHANGES, changes)
+        .serve_raw(endpoints::LIST_NODE_CHANGES, changes)
         .serve(endpoints::GET_NODE_CONNECTION, connection)
         .serve(endpoints::GET_FUNNEL, funnel)
 }
 
-async fn changes(
-    AxumState(api): AxumState<ApiState>,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<ChangesRequest>,
-) -> Result<Response, ApiError> {
-    let accepted = headers.get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
+async fn changes(call: Call, _: Path<0>, body: RawBody<ChangesRequest>) -> ApiResult<Response> {
+    let body = body.json().await?;
+    let accepted = call.headers().get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
     let compress = accepted.is_some_and(|list| list.split(',').any(|it| it.trim() == "zstd"));
-    let mut chunks = Arc::clone(&api.inventory).lock_owned().await;
+    let mut chunks = call.inventory().lock_owned().await;
     let encode = move || {
-        chunks.update(api.cluster.state(), &api.streams.config().dns.base_domain)?;
+        chunks.update(call.newest_state(), &call.streams().config().dns.base_domain)?;
         let json = chunks.changes(body.known.unwrap_or_default())?;
         if compress { zstd::bulk::compress(&json, ZSTD_LEVEL) } else { Ok(json) }
     };
@@ -52,10 +45,8 @@ async fn changes(
     Ok(([(CONTENT_TYPE, "application/json")], encoding, body).into_response())
 }
 
-async fn connection(
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<ConnectionResponse>, ApiError> {
+async fn connection(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ConnectionResponse> {
+    let state = call.state();
     let stream = state.map_stream(find(&state, &id)?.id);
     let connection = stream.and_then(|stream| {
         let replica = state.replica(stream.replica)?;
@@ -65,16 +56,16 @@ async fn connection(
             since: stream.opened_at,
         })
     });
-    Ok(Json(ConnectionResponse { connection }))
+    Ok(ConnectionResponse { connection })
 }
 
-async fn funnel(AxumState(api): AxumState<ApiState>) -> Result<Json<FunnelResponse>, ApiError> {
-    let basis = api.basis().await?;
+async fn funnel(call: Call, _: Path<0>, _: NoBody) -> ApiResult<FunnelResponse> {
+    let basis = call.basis().await?;
     let node_ids = basis.funnel_nodes().map(|it| it.id.to_string()).collect();
     let problems = basis.funnel_problems().map(|(id, it)| FunnelProblemJson {
         node_id: id.to_string(),
         message: it.text().to_owned(),
     });
     let problems = problems.collect();
-    Ok(Json(FunnelResponse { node_ids, problems }))
+    Ok(FunnelResponse { node_ids, problems })
 }

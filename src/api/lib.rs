@@ -18,6 +18,7 @@ mod authorize;
 mod blocking;
 mod body;
 mod c2n;
+mod call;
 mod caller;
 mod certificate;
 mod cluster;
@@ -89,7 +90,6 @@ pub use self::front::{OpenRoutes, with_further_tailnets};
 use self::further::Operator;
 pub use self::limits::ApiLimits;
 use self::routes::Routes;
-use self::state::ReadState;
 pub use self::state::{Access, ApiState};
 use hydrascale_cluster::Cluster;
 use hydrascale_config::telemetry::{TRACEPARENT, continue_trace};
@@ -180,11 +180,11 @@ async fn authenticate(
 /// with valid credentials learns that a route does not exist.
 async fn respond(
     api: &ApiState,
-    route: Result<&Route, ApiError>,
+    route: Result<&'static Route, ApiError>,
     request: Request,
     next: Next,
 ) -> Response {
-    let (mut parts, body) = request.into_parts();
+    let (parts, body) = request.into_parts();
     let route = route.and_then(|route| api.check_route(route, &parts.extensions));
     let (state, caller) = match identify(api, &parts, route.as_ref().ok().copied()).await {
         Ok(identified) => identified,
@@ -198,15 +198,11 @@ async fn respond(
     };
     let caller = Box::pin(caller.with_owned_tags(&api.cluster, &state)).await;
     record_use(api, &parts, &caller);
-    parts.extensions.insert(ReadState(Arc::clone(&state)));
-    parts.extensions.insert(caller.clone());
     let response = match route {
         Ok(route) => {
             api.record_visit(route, &parts.extensions).await;
-            parts.extensions.insert(*route);
             let request = Request::from_parts(parts, body);
-            let handle =
-                |request| authorize::run(&api.cluster, &state, &caller, route, request, next);
+            let handle = |request| authorize::run(api, &state, &caller, route, request, next);
             let run = Box::pin(async {
                 let _turn = api.wait_for_turn(route).await;
                 recheck::run(api, &caller, request, handle).await

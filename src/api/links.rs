@@ -2,50 +2,44 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::State as AxumState;
-use axum::{Extension, Json};
 use hydrascale_api_types::UserJson;
 use hydrascale_api_types::users::{LinkJson, LinkRequest, LinkResponse};
-use hydrascale_cluster::AuditEvent;
 use hydrascale_config::OidcConfig;
 use hydrascale_proto::state::v1::{LinkUsers, UserLink};
 use hydrascale_state::rights::Rights;
-use hydrascale_state::{LINKS_MAX, State, User, provider_id};
+use hydrascale_state::{Authority, LINKS_MAX, State, User, provider_id};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, parse_id};
-use super::caller::Caller;
-use super::error::ApiError;
-use super::state::{ApiState, ReadState};
+use super::body::parse_id;
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
+use super::routes::Path;
 
-pub(super) async fn link(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<LinkRequest>,
-) -> Result<Json<LinkResponse>, ApiError> {
-    let (issuer, is_preview) = (issuer(&api.oidc.get(), &body)?, body.preview);
-    caller.require(Rights::ALL, "user.link")?;
+pub(super) async fn link(mut call: Call, _: Path<0>, body: LinkRequest) -> ApiResult<LinkResponse> {
+    let state = call.state();
+    let (issuer, is_preview) = (issuer(&call.oidc(), &body)?, body.preview);
+    call.caller().require(Rights::ALL, "user.link")?;
     let target = match body.cancel {
         true => "no longer wait for an issuer".to_owned(),
         false => format!("to {issuer}"),
     };
-    let (own, now) = (caller.authority.user(), api.clock.now());
-    let plan = run_blocking(move || plan(&state, &caller, &body, &issuer, now)).await??;
+    let (own, now) = (call.caller().authority.user(), call.now());
+    let authority = call.caller().authority.clone();
+    let plan = run_blocking(move || plan(&state, &authority, &body, &issuer, now)).await??;
     let (links, shown): (Vec<_>, Vec<_>) = plan.into_iter().unzip();
     let mut links = Vec::from_iter(links.into_iter().flatten().filter(|_| !is_preview));
     // The caller's own link ends the caller's session.
     links.sort_by_key(|it| Some(UserId(it.user_id)) == own);
     for links in links.chunks(LINKS_MAX).map(<[_]>::to_vec) {
-        AuditEvent::set_target(format!("{} users {target}", links.len()));
-        api.cluster.propose(LinkUsers { links }.into()).await?;
+        call.set_target(format!("{} users {target}", links.len()));
+        call.propose(LinkUsers { links }).await?;
     }
-    Ok(Json(LinkResponse { links: shown }))
+    Ok(LinkResponse { links: shown })
 }
 
 /// Returns the issuer of the new accounts; empty for a cancellation.
-fn issuer(oidc: &OidcConfig, body: &LinkRequest) -> Result<String, ApiError> {
+fn issuer(oidc: &OidcConfig, body: &LinkRequest) -> ApiResult<String> {
     let is_named = |name: &String| body.provider.as_ref().is_none_or(|it| it == name);
     let old = body.from_issuer.as_deref().map(|it| it.trim_end_matches('/'));
     let found = oidc.providers.iter().filter(|it| is_named(&it.name) && Some(&*it.issuer) != old);
@@ -58,7 +52,7 @@ fn issuer(oidc: &OidcConfig, body: &LinkRequest) -> Result<String, ApiError> {
     .map_err(|detail| ApiError::bad_request(detail).at("body.provider"))
 }
 
-fn selected<'a>(state: &'a State, body: &LinkRequest) -> Result<Vec<&'a User>, ApiError> {
+fn selected<'a>(state: &'a State, body: &LinkRequest) -> ApiResult<Vec<&'a User>> {
     let all = state.users().map(AsRef::as_ref);
     let found: Vec<&User> = match (&body.user, &body.from_issuer, body.local, &body.subject) {
         (Some(id), None, false, _) => {
@@ -99,11 +93,11 @@ fn by_email<'a>(users: impl Iterator<Item = &'a User>) -> ByEmail<'a> {
 /// Returns the link of each selected user, unless it is skipped, and its description.
 fn plan(
     state: &State,
-    caller: &Caller,
+    authority: &Authority,
     body: &LinkRequest,
     issuer: &str,
     now: Timestamp,
-) -> Result<Vec<(Option<UserLink>, LinkJson)>, ApiError> {
+) -> ApiResult<Vec<(Option<UserLink>, LinkJson)>> {
     let users = state.users().map(AsRef::as_ref);
     let (new, others): (Vec<&User>, Vec<&User>) = users.partition(|it| it.issuer() == Some(issuer));
     let planner = Planner {
@@ -115,7 +109,7 @@ fn plan(
         now,
     };
     let entry = |user: &User| {
-        let planned = match caller.authority.covers_role(user.role) {
+        let planned = match authority.covers_role(user.role) {
             true => planner.link(user),
             false => Err("the user has a higher role than the caller".to_owned()),
         };

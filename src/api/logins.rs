@@ -3,14 +3,11 @@
 
 use std::sync::Arc;
 
-use axum::Json;
-use axum::extract::State as AxumState;
 use hydrascale_api_types::logins::{
     self as endpoints, DebugNodeRequest, DebugNodeResponse, DecisionRequest, RegisterRequest,
 };
 use hydrascale_api_types::nodes::NodeResponse;
-use hydrascale_api_types::{Empty, NodeView, UserJson};
-use hydrascale_cluster::{AuditEvent, Cluster};
+use hydrascale_api_types::{Empty, NoBody, NodeView, UserJson};
 use hydrascale_policy::Owner;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -21,12 +18,11 @@ use hydrascale_state::{PendingLogin, SshCheck, State, login_not_found};
 use hydrascale_types::{MachinePrivateKey, NodeId, NodeKey, UserId};
 use serde_json::json;
 
-use super::body::{JsonBody, Params};
-use super::error::ApiError;
-use super::nodes::{node_after, unreadable_policy};
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
+use super::nodes::{node_after, permissions};
 use super::pending_logins;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 /// Capability version of a debug login: one that is certainly supported.
 const DEBUG_CAPVER: u32 = 113;
@@ -41,31 +37,24 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DEBUG_CREATE_NODE, debug_node)
 }
 
-async fn register(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<RegisterRequest>,
-) -> Result<Json<NodeResponse>, ApiError> {
+async fn register(call: Call, _: Path<0>, body: RegisterRequest) -> ApiResult<NodeResponse> {
     let auth_id = parse_auth_id(body.auth_id.as_deref(), "body.authId")?;
-    approve_for(&api, &state, body.user.as_deref(), &auth_id).await
+    approve_for(&call, &call.state(), body.user.as_deref(), &auth_id).await
 }
 
 /// Registers a node in the deprecated form. Ignores the body, which some clients send.
-async fn register_by_query(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    params: Params,
-) -> Result<Json<NodeResponse>, ApiError> {
+async fn register_by_query(call: Call, _: Path<0>, _: NoBody) -> ApiResult<NodeResponse> {
+    let params = call.params()?;
     let auth_id = parse_auth_id(params.text("key"), "query.key")?;
-    approve_for(&api, &state, params.text("user"), &auth_id).await
+    approve_for(&call, &call.state(), params.text("user"), &auth_id).await
 }
 
 async fn approve_for(
-    api: &ApiState,
+    call: &Call,
     state: &State,
     user: Option<&str>,
     auth_id: &AuthId,
-) -> Result<Json<NodeResponse>, ApiError> {
+) -> ApiResult<NodeResponse> {
     let user_id = find_user(state, user)?;
     let login = state.pending_login(auth_id.as_str());
     let wanted = login.map(|it| it.requested_tags()).unwrap_or_default();
@@ -76,37 +65,33 @@ async fn approve_for(
         method: RegisterMethod::Cli.into(),
         expires_at_ms: None,
         entropy: rand::random(),
-        tag_grant: tag_grant(&api.cluster, state, user_id, &wanted).await?,
-        address_pools: api.cluster.address_pools(state, owner).await,
+        tag_grant: tag_grant(call, state, user_id, &wanted).await?,
+        address_pools: call.address_pools(state, owner).await,
     });
-    let done = api.cluster.propose(op).await?;
-    node_after(api, NodeId(done.id), NodeView::Single)
+    let done = call.propose(op).await?;
+    node_after(call, NodeId(done.id), NodeView::Single)
 }
 
 /// Returns the requested tags of a login that the policy grants to the user.
 async fn tag_grant(
-    cluster: &Cluster,
+    call: &Call,
     state: &State,
     user: UserId,
     wanted: &[String],
-) -> Result<Option<TagGrant>, ApiError> {
+) -> ApiResult<Option<TagGrant>> {
     let Some(user) = state.user(user).filter(|_| !wanted.is_empty()) else {
         return Ok(None);
     };
-    let permissions = cluster.policy(state).await.permissions();
-    let permissions = permissions.map_err(|errors| unreadable_policy(&errors))?;
+    let permissions = permissions(call, state).await?;
     Ok(Some(permissions.grant(Owner::User(user), wanted)))
 }
 
 /// Approves an SSH login. A node registration is refused, because it needs an owner.
-async fn approve(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<DecisionRequest>,
-) -> Result<Json<Empty>, ApiError> {
+async fn approve(mut call: Call, _: Path<0>, body: DecisionRequest) -> ApiResult<Empty> {
+    let state = call.state();
     let auth_id = parse_auth_id(body.auth_id.as_deref(), "body.authId")?;
     if let Some(check) = state.ssh_check(auth_id.as_str()) {
-        return decide_ssh_check(&api, check, true).await;
+        return decide_ssh_check(&mut call, check, true).await;
     }
     let login = find_login(&state, &auth_id)?;
     let detail = format!(
@@ -116,39 +101,33 @@ async fn approve(
     Err(ApiError::bad_request(detail).at("body.authId"))
 }
 
-async fn reject(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<DecisionRequest>,
-) -> Result<Json<Empty>, ApiError> {
+async fn reject(mut call: Call, _: Path<0>, body: DecisionRequest) -> ApiResult<Empty> {
+    let state = call.state();
     let auth_id = parse_auth_id(body.auth_id.as_deref(), "body.authId")?;
     if let Some(check) = state.ssh_check(auth_id.as_str()) {
-        return decide_ssh_check(&api, check, false).await;
+        return decide_ssh_check(&mut call, check, false).await;
     }
     let auth_id = auth_id.to_string();
-    api.cluster.propose(Op::RejectLogin(RejectLogin { auth_id })).await?;
-    Ok(Json(Empty {}))
+    call.propose(Op::RejectLogin(RejectLogin { auth_id })).await?;
+    Ok(Empty {})
 }
 
-async fn decide_ssh_check(
-    api: &ApiState,
-    check: &SshCheck,
-    approved: bool,
-) -> Result<Json<Empty>, ApiError> {
+async fn decide_ssh_check(call: &mut Call, check: &SshCheck, approved: bool) -> ApiResult<Empty> {
     let (src, dst) = (check.src.0, check.dst.0);
-    AuditEvent::set_target(format!("login from node {src} to node {dst}"));
+    call.set_target(format!("login from node {src} to node {dst}"));
     let auth_id = check.auth_id.clone();
-    api.cluster.propose(Op::DecideSshCheck(DecideSshCheck { auth_id, approved })).await?;
+    call.propose(Op::DecideSshCheck(DecideSshCheck { auth_id, approved })).await?;
     tracing::info!(src, dst, approved, "ssh check decided");
-    Ok(Json(Empty {}))
+    Ok(Empty {})
 }
 
 /// Starts a login of a fictitious node, to test its approval.
 async fn debug_node(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<DebugNodeRequest>,
-) -> Result<Json<DebugNodeResponse>, ApiError> {
+    call: Call,
+    _: Path<0>,
+    body: DebugNodeRequest,
+) -> ApiResult<DebugNodeResponse> {
+    let state = call.state();
     let auth_id = parse_auth_id(body.key.as_deref(), "body.key")?;
     let user_id = find_user(&state, body.user.as_deref())?;
     let name = body.name.unwrap_or_default();
@@ -165,9 +144,9 @@ async fn debug_node(
         capver: DEBUG_CAPVER,
         ..Default::default()
     });
-    api.cluster.propose(op).await?;
+    call.propose(op).await?;
     let user = state.user(user_id).map(|user| UserJson::new(user));
-    Ok(Json(DebugNodeResponse {
+    Ok(DebugNodeResponse {
         node: json!({
             "id": "0", "machineKey": machine_key, "name": name, "givenName": "", "user": user,
             "nodeKey": node_key, "discoKey": "",
@@ -175,16 +154,16 @@ async fn debug_node(
             "createdAt": null, "registerMethod": "REGISTER_METHOD_UNSPECIFIED", "online": false,
             "approvedRoutes": [], "availableRoutes": routes, "subnetRoutes": [], "tags": [],
         }),
-    }))
+    })
 }
 
-fn parse_auth_id(text: Option<&str>, location: &str) -> Result<AuthId, ApiError> {
+fn parse_auth_id(text: Option<&str>, location: &str) -> ApiResult<AuthId> {
     text.unwrap_or_default()
         .parse()
         .map_err(|error: AuthIdParseError| ApiError::bad_request(error.to_string()).at(location))
 }
 
-fn find_user(state: &State, name: Option<&str>) -> Result<UserId, ApiError> {
+fn find_user(state: &State, name: Option<&str>) -> ApiResult<UserId> {
     let missing = || ApiError::bad_request("no user given: name the owner of the node").at("user");
     let name = name.filter(|name| !name.is_empty()).ok_or_else(missing)?;
     let unknown =
@@ -192,7 +171,7 @@ fn find_user(state: &State, name: Option<&str>) -> Result<UserId, ApiError> {
     state.user_by_name(name).map(|user| user.id).ok_or_else(unknown)
 }
 
-fn find_login<'a>(state: &'a State, auth_id: &AuthId) -> Result<&'a Arc<PendingLogin>, ApiError> {
+fn find_login<'a>(state: &'a State, auth_id: &AuthId) -> ApiResult<&'a Arc<PendingLogin>> {
     let missing = || ApiError::not_found(login_not_found(auth_id.as_str()));
     state.pending_login(auth_id.as_str()).ok_or_else(missing)
 }

@@ -6,10 +6,8 @@ pub(crate) mod tests;
 
 use std::time::Duration;
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
-use hydrascale_api_types::Empty;
 use hydrascale_api_types::member::{self as endpoints, Destination, OwnNode, OwnNodes, Reachable};
+use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::ProposeError;
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_netmap::Basis;
@@ -20,12 +18,12 @@ use hydrascale_state::{Node, State};
 use hydrascale_types::{NodeId, Timestamp};
 
 use super::blocking::run_blocking;
-use super::body::{Params, parse_id};
+use super::body::parse_id;
+use super::call::Call;
 use super::caller::Caller;
-use super::error::{ApiError, ErrorKind};
+use super::error::{ApiError, ApiResult, ErrorKind};
 use super::nodes::{AT_ONCE, propose_expiry};
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 /// Maximum number of destinations in a response: more than a person reads without a filter.
 const DESTINATIONS_MAX: usize = 200;
@@ -41,13 +39,10 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::LIST_REACHABLE, reachable)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Json<OwnNodes>, ApiError> {
-    let (basis, config, now) = (api.basis().await?, api.streams.config(), api.clock.now());
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
+    let (basis, config, now) = (call.basis().await?, call.streams().config(), call.now());
     let state = &basis.state;
-    let nodes = state.nodes_by_user(caller.person()?.id).map(|node| OwnNode {
+    let nodes = state.nodes_by_user(call.caller().person()?.id).map(|node| OwnNode {
         id: node.id.to_string(),
         name: node.given_name.clone(),
         dns_name: dns_name(node, &config.dns.base_domain),
@@ -58,7 +53,7 @@ async fn list(
         expiry: node.expires_at,
         problems: problems(&basis, node, now),
     });
-    Ok(Json(OwnNodes { nodes: nodes.collect(), login_server: api.server_url.to_string() }))
+    Ok(OwnNodes { nodes: nodes.collect(), login_server: call.server_url().to_owned() })
 }
 
 fn dns_name(node: &Node, base_domain: &str) -> String {
@@ -91,13 +86,10 @@ fn posture_problem(posture: &FailedPosture) -> String {
     format!("Some rules need {}, which requires {conditions}.", posture.name)
 }
 
-async fn reachable(
-    AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-) -> Result<Json<Reachable>, ApiError> {
-    let (basis, config, now) = (api.basis().await?, api.streams.config(), api.clock.now());
-    let user = caller.person()?.id;
+async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
+    let params = call.params()?;
+    let (basis, config, now) = (call.basis().await?, call.streams().config(), call.now());
+    let user = call.caller().person()?.id;
     let part = params.text("name").unwrap_or_default().to_ascii_lowercase();
     let list = run_blocking(move || {
         let domain = &config.dns.base_domain;
@@ -121,11 +113,11 @@ async fn reachable(
             more: found.count() as u64,
         }
     });
-    Ok(Json(list.await?))
+    list.await
 }
 
 /// Returns the ID of one of the caller's nodes. Apply checks the owner again.
-fn own_node(state: &State, caller: &Caller, id: &str) -> Result<u64, ApiError> {
+fn own_node(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
     let (id, user) = (parse_id(id, "path.nodeId")?, caller.person()?.id);
     match state
         .node(NodeId(id))
@@ -136,41 +128,28 @@ fn own_node(state: &State, caller: &Caller, id: &str) -> Result<u64, ApiError> {
     }
 }
 
-async fn rename(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path((id, given_name)): Path<(String, String)>,
-) -> Result<Json<Empty>, ApiError> {
+async fn rename(call: Call, [id, given_name]: Path<2>, _: NoBody) -> ApiResult<Empty> {
+    let state = call.state();
     let op = RenameNode {
-        node_id: own_node(&state, &caller, &id)?,
+        node_id: own_node(&state, call.caller(), &id)?,
         given_name,
         follows_hostname: false,
     };
-    api.cluster.propose(op.into()).await.map_err(for_owner)?;
-    Ok(Json(Empty {}))
+    call.propose(op).await.map_err(for_owner)?;
+    Ok(Empty {})
 }
 
-async fn expire(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
-    propose_expiry(&api, own_node(&state, &caller, &id)?, Some(AT_ONCE), false).await?;
-    Ok(Json(Empty {}))
+async fn expire(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let node_id = own_node(&call.state(), call.caller(), &id)?;
+    propose_expiry(&mut call, node_id, Some(AT_ONCE), false).await?;
+    Ok(Empty {})
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
-    let node_id = own_node(&state, &caller, &id)?;
+async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let node_id = own_node(&call.state(), call.caller(), &id)?;
     let op = DeleteNode { node_id };
-    api.cluster.propose(op.into()).await.map_err(for_owner)?;
-    Ok(Json(Empty {}))
+    call.propose(op).await.map_err(for_owner)?;
+    Ok(Empty {})
 }
 
 /// Words a refusal for a node's owner. The usual texts say which node, service or rule has a name.

@@ -16,14 +16,13 @@ use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use hydrascale_api_types::{NodeJson, NodeView};
-use hydrascale_cluster::Cluster;
-use hydrascale_net::clock::Clock;
 use hydrascale_state::{RouteTable, State};
 use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::Mutex;
 
 use super::blocking::run_blocking;
-use super::error::{ApiError, ErrorKind};
+use super::call::Call;
+use super::error::{ApiError, ApiResult, ErrorKind};
 
 /// Number of consecutive ids in a chunk. About 120 kB: cheap to copy, and worth a system call.
 const CHUNK_IDS: u64 = 128;
@@ -36,14 +35,10 @@ pub(super) struct NodeList(Arc<Mutex<Encoded>>);
 
 impl NodeList {
     /// Lists the nodes of the current state, which is not older than the one of the request.
-    pub(super) async fn respond(
-        &self,
-        cluster: &Cluster,
-        clock: &Clock,
-    ) -> Result<Response, ApiError> {
+    pub(super) async fn respond(&self, call: &Call) -> ApiResult<Response> {
         let mut encoded = Arc::clone(&self.0).lock_owned().await;
-        let state = cluster.state();
-        let second = Timestamp::from_unix_ms(clock.now().unix_ms() / 1000 * 1000);
+        let state = call.newest_state();
+        let second = Timestamp::from_unix_ms(call.now().unix_ms() / 1000 * 1000);
         let parts = if Arc::ptr_eq(&encoded.state, &state) && encoded.second == Some(second) {
             encoded.parts()
         } else {

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Path, State as AxumState};
+use axum::Json;
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use hydrascale_api_types::nodes::{
     self as endpoints, BackfillResponse, ExpireRequest, MoveRequest, NodeResponse, NodesResponse,
     RoutesRequest, TagsRequest,
 };
-use hydrascale_api_types::{Empty, NodeJson, NodeView};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody, NodeJson, NodeView};
 use hydrascale_netmap::dns::alias_value;
 use hydrascale_policy::{Permissions, PolicyErrors};
 use hydrascale_proto::state::v1::command::Op;
@@ -22,17 +20,16 @@ use hydrascale_state::{Node, RouteTable, State, tags_not_permitted};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, Params, parse_id};
-use super::caller::Caller;
-use super::error::{ApiError, ErrorKind};
+use super::body::{Params, RawBody, parse_id};
+use super::call::Call;
+use super::error::{ApiError, ApiResult, ErrorKind};
 use super::list_edit::ListEdit;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 use super::{attributes, c2n, device_approval};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .serve(endpoints::LIST_NODES, list)
+        .serve_raw(endpoints::LIST_NODES, list)
         .serve(endpoints::GET_NODE, get)
         .serve(endpoints::DELETE_NODE, delete)
         .serve(endpoints::APPROVE_NODE, device_approval::approve)
@@ -47,35 +44,27 @@ pub(super) fn routes() -> Routes {
 }
 
 /// Returns the node after an operation on it.
-pub(super) fn node_after(
-    api: &ApiState,
-    id: NodeId,
-    view: NodeView<'_>,
-) -> Result<Json<NodeResponse>, ApiError> {
+pub(super) fn node_after(call: &Call, id: NodeId, view: NodeView<'_>) -> ApiResult<NodeResponse> {
     let gone = || ApiError::new(ErrorKind::Conflict, format!("node {id} has just been deleted"));
-    let state = api.cluster.state();
+    let state = call.newest_state();
     let node = state.node(id).ok_or_else(gone)?;
-    Ok(Json(NodeResponse { node: NodeJson::new(&state, node, view, api.clock.now()) }))
+    Ok(NodeResponse { node: NodeJson::new(&state, node, view, call.now()) })
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-) -> Result<Response, ApiError> {
+async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response> {
+    let state = call.state();
+    let params = call.params()?;
     let user = user_filter(&state, &params)?;
     let waiting = params.optional_flag("waiting")?;
-    let named = params.text("name").map(|text| named_node(&api, &state, text));
+    let named = params.text("name").map(|text| named_node(&call, &state, text));
     let needs_routes = params.flag("unapprovedRoutes")?;
     let is_filtered = user.is_some() || waiting.is_some() || named.is_some() || needs_routes;
-    if !is_filtered && !caller.is_limited_key() {
-        return api.node_list.respond(&api.cluster, &api.clock).await;
+    if !is_filtered && !call.caller().is_limited_key() {
+        return call.node_list().respond(&call).await;
     }
-    let name = api.limited_as(&caller.name);
+    let (caller, now) = (call.caller().clone(), call.now());
     let list = run_blocking(move || {
         let routes = RouteTable::of(&state);
-        let now = api.clock.now();
         let nodes = state
             .nodes()
             .filter(|node| named.is_none_or(|id| id == Some(node.id)))
@@ -88,7 +77,7 @@ async fn list(
         Json(NodesResponse { nodes }).into_response()
     });
     let list = async { list.await.into_response() };
-    Ok(api.limits.run(&name, true, list).await)
+    Ok(call.run_as_expensive(list).await)
 }
 
 fn has_unapproved_route(node: &Node) -> bool {
@@ -98,8 +87,8 @@ fn has_unapproved_route(node: &Node) -> bool {
 
 /// Returns the node with this address, label or MagicDNS name. A host name selects none, because each
 /// client chooses its own.
-fn named_node(api: &ApiState, state: &State, text: &str) -> Option<NodeId> {
-    let label = || alias_value(text, &api.streams.config().dns.base_domain);
+fn named_node(call: &Call, state: &State, text: &str) -> Option<NodeId> {
+    let label = || alias_value(text, &call.streams().config().dns.base_domain);
     let node = match text.parse() {
         Ok(address) => state.node_by_ip(address),
         Err(_) => state.node_by_given_name(&label()),
@@ -108,7 +97,7 @@ fn named_node(api: &ApiState, state: &State, text: &str) -> Option<NodeId> {
 }
 
 /// Returns the user whom the parameter `user` names.
-pub(super) fn user_filter(state: &State, params: &Params) -> Result<Option<UserId>, ApiError> {
+pub(super) fn user_filter(state: &State, params: &Params) -> ApiResult<Option<UserId>> {
     let Some(name) = params.text("user") else {
         return Ok(None);
     };
@@ -116,32 +105,22 @@ pub(super) fn user_filter(state: &State, params: &Params) -> Result<Option<UserI
     Ok(Some(state.user_by_name(name).ok_or_else(unknown)?.id))
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<NodeResponse>, ApiError> {
+async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<NodeResponse> {
+    let state = call.state();
     let node = find(&state, &id)?;
-    Ok(Json(NodeResponse { node: NodeJson::new(&state, node, NodeView::Single, api.clock.now()) }))
+    Ok(NodeResponse { node: NodeJson::new(&state, node, NodeView::Single, call.now()) })
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
+async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     let node_id = parse_id(&id, "path.nodeId")?;
-    api.cluster.propose(Op::DeleteNode(DeleteNode { node_id })).await?;
-    Ok(Json(Empty {}))
+    call.propose(Op::DeleteNode(DeleteNode { node_id })).await?;
+    Ok(Empty {})
 }
 
 /// Sets the expiry of a node key; without parameters, the key expires now. Clients of headscale up
 /// to 0.29 send the parameters in the query, later clients in the body.
-async fn expire(
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-    params: Params,
-    JsonBody(body): JsonBody<ExpireRequest>,
-) -> Result<Json<NodeResponse>, ApiError> {
+async fn expire(mut call: Call, [id]: Path<1>, body: ExpireRequest) -> ApiResult<NodeResponse> {
+    let params = call.params()?;
     let node_id = parse_id(&id, "path.nodeId")?;
     let expiry = params.parsed("expiry", "a time such as 2030-01-31T12:00:00Z")?;
     let disable_expiry = params.optional_flag("disableExpiry")?;
@@ -156,8 +135,8 @@ async fn expire(
         (Some(at), false) => Some(at),
         (None, false) => Some(AT_ONCE),
     };
-    propose_expiry(&api, node_id, expires_at, false).await?;
-    node_after(&api, NodeId(node_id), NodeView::Single)
+    propose_expiry(&mut call, node_id, expires_at, false).await?;
+    node_after(&call, NodeId(node_id), NodeView::Single)
 }
 
 /// Expiry that is in the past on every clock, so that the key expires when the command is applied.
@@ -165,91 +144,77 @@ pub(super) const AT_ONCE: Timestamp = Timestamp::from_unix_ms(0);
 
 /// Unless the expiry is `renewable`, no login before that time postpones it.
 pub(super) async fn propose_expiry(
-    api: &ApiState,
+    call: &mut Call,
     node_id: u64,
     expires_at: Option<Timestamp>,
     renewable: bool,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let until = match expires_at {
         None => "never".to_owned(),
         Some(AT_ONCE) => "now".to_owned(),
         Some(at) => at.to_string(),
     };
-    AuditEvent::extend_target(&format!("expiry {until}"));
+    call.extend_target(&format!("expiry {until}"));
     let expires_at_ms = expires_at.map(Timestamp::unix_ms);
-    api.cluster
-        .propose(Op::SetNodeExpiry(SetNodeExpiry { node_id, expires_at_ms, renewable }))
-        .await?;
+    call.propose(Op::SetNodeExpiry(SetNodeExpiry { node_id, expires_at_ms, renewable })).await?;
     Ok(())
 }
 
 /// Renames a node. A name that is in use is a bad request, not a conflict, as in headscale.
-async fn rename(
-    AxumState(api): AxumState<ApiState>,
-    Path((id, given_name)): Path<(String, String)>,
-) -> Result<Json<NodeResponse>, ApiError> {
+async fn rename(call: Call, [id, given_name]: Path<2>, _: NoBody) -> ApiResult<NodeResponse> {
     let node_id = parse_id(&id, "path.nodeId")?;
-    api.cluster
-        .propose(Op::RenameNode(RenameNode { node_id, given_name, follows_hostname: false }))
+    call.propose(Op::RenameNode(RenameNode { node_id, given_name, follows_hostname: false }))
         .await
         .map_err(|error| {
             ApiError::from(error).with_kind(ErrorKind::Conflict, ErrorKind::BadRequest)
         })?;
-    node_after(&api, NodeId(node_id), NodeView::Single)
+    node_after(&call, NodeId(node_id), NodeView::Single)
 }
 
 /// Gives a node to the user with this id, as in headscale up to 0.27.
-async fn move_to_user(
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-    JsonBody(body): JsonBody<MoveRequest>,
-) -> Result<Json<NodeResponse>, ApiError> {
+async fn move_to_user(mut call: Call, [id]: Path<1>, body: MoveRequest) -> ApiResult<NodeResponse> {
     let node_id = parse_id(&id, "path.nodeId")?;
     let user_id = parse_id(body.user.unwrap_or_default().as_str(), "body.user")?;
-    AuditEvent::extend_target(&format!("to user {user_id}"));
-    api.cluster.propose(Op::MoveNode(MoveNode { node_id, user_id })).await?;
-    node_after(&api, NodeId(node_id), NodeView::Single)
+    call.extend_target(&format!("to user {user_id}"));
+    call.propose(Op::MoveNode(MoveNode { node_id, user_id })).await?;
+    node_after(&call, NodeId(node_id), NodeView::Single)
 }
 
 /// Sets the tags of a node. An administrator may set any tag in the policy's `tagOwners`; without a
 /// policy there are none. A tagged node must keep at least one tag, because it has no other owner.
-async fn set_tags(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-    JsonBody(body): JsonBody<TagsRequest>,
-) -> Result<Json<NodeResponse>, ApiError> {
+async fn set_tags(mut call: Call, [id]: Path<1>, body: TagsRequest) -> ApiResult<NodeResponse> {
+    let state = call.state();
     let node_id = find(&state, &id)?.id;
     let edit = ListEdit::of_body(body.tags, body.add, body.remove)?;
-    propose_tags(&api, &state, node_id, edit).await?;
-    node_after(&api, node_id, NodeView::Single)
+    propose_tags(&mut call, &state, node_id, edit).await?;
+    node_after(&call, node_id, NodeView::Single)
 }
 
 pub(super) async fn propose_tags(
-    api: &ApiState,
+    call: &mut Call,
     state: &State,
     node_id: NodeId,
     edit: ListEdit,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     if edit.items.is_empty() && edit.keep.is_none() {
         let detail = "cannot remove all tags from node: it would have no owner";
         return Err(ApiError::bad_request(detail).at("body.tags"));
     }
-    check_tags_defined(api, state, &edit.items).await?;
-    AuditEvent::extend_target(&edit.describe("tags"));
+    check_tags_defined(call, state, &edit.items).await?;
+    call.extend_target(&edit.describe("tags"));
     let ListEdit { items: tags, keep } = edit;
     let op = Op::SetNodeTags(SetNodeTags { node_id: node_id.0, tags, keep });
-    api.cluster.propose(op).await?;
+    call.propose(op).await?;
     Ok(())
 }
 
 /// Refuses tags that the policy in force does not define.
 pub(super) async fn check_tags_defined(
-    api: &ApiState,
+    call: &Call,
     state: &State,
     tags: &[String],
-) -> Result<(), ApiError> {
-    let permissions = permissions(api, state).await?;
+) -> ApiResult<()> {
+    let permissions = permissions(call, state).await?;
     let unknown: Vec<&str> =
         tags.iter().filter(|tag| !permissions.defines(tag)).map(String::as_str).collect();
     if !unknown.is_empty() {
@@ -261,8 +226,8 @@ pub(super) async fn check_tags_defined(
 }
 
 /// Returns what the policy in force permits.
-pub(super) async fn permissions(api: &ApiState, state: &State) -> Result<Permissions, ApiError> {
-    let permissions = api.cluster.policy(state).await.permissions();
+pub(super) async fn permissions(call: &Call, state: &State) -> ApiResult<Permissions> {
+    let permissions = call.policy(state).await.permissions();
     permissions.map_err(|errors| unreadable_policy(&errors))
 }
 
@@ -273,52 +238,45 @@ pub(super) fn unreadable_policy(errors: &PolicyErrors) -> ApiError {
 }
 
 async fn set_approved_routes(
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-    JsonBody(body): JsonBody<RoutesRequest>,
-) -> Result<Json<NodeResponse>, ApiError> {
+    mut call: Call,
+    [id]: Path<1>,
+    body: RoutesRequest,
+) -> ApiResult<NodeResponse> {
     let node_id = parse_id(&id, "path.nodeId")?;
     let mut edit = ListEdit::of_body(body.routes, body.add, body.remove)?;
     edit.items.retain(|route| !route.is_empty());
-    propose_routes(&api, node_id, edit).await?;
-    let routes = RouteTable::of(&api.cluster.state());
-    node_after(&api, NodeId(node_id), NodeView::ApprovedRoutes(&routes))
+    propose_routes(&mut call, node_id, edit).await?;
+    let routes = RouteTable::of(&call.newest_state());
+    node_after(&call, NodeId(node_id), NodeView::ApprovedRoutes(&routes))
 }
 
-pub(super) async fn propose_routes(
-    api: &ApiState,
-    node_id: u64,
-    edit: ListEdit,
-) -> Result<(), ApiError> {
-    AuditEvent::extend_target(&edit.describe("routes"));
+pub(super) async fn propose_routes(call: &mut Call, node_id: u64, edit: ListEdit) -> ApiResult<()> {
+    call.extend_target(&edit.describe("routes"));
     let ListEdit { items: routes, keep } = edit;
-    api.cluster.propose(Op::SetApprovedRoutes(SetApprovedRoutes { node_id, routes, keep })).await?;
+    call.propose(Op::SetApprovedRoutes(SetApprovedRoutes { node_id, routes, keep })).await?;
     Ok(())
 }
 
 /// Assigns the addresses that the settings require, and returns the changed nodes.
-async fn backfill_addresses(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(before): ReadState,
-    params: Params,
-) -> Result<Json<BackfillResponse>, ApiError> {
-    if !params.flag("confirmed")? {
+async fn backfill_addresses(call: Call, _: Path<0>, _: NoBody) -> ApiResult<BackfillResponse> {
+    let before = call.state();
+    if !call.params()?.flag("confirmed")? {
         let detail = "this may change the addresses of nodes: confirm with ?confirmed=true";
         return Err(ApiError::bad_request(detail).at("query.confirmed"));
     }
     let op = Op::BackfillAddresses(BackfillAddresses {
         entropy: rand::random(),
-        pools: permissions(&api, &before).await?.backfill_pools(&before),
+        pools: permissions(&call, &before).await?.backfill_pools(&before),
     });
-    api.cluster.propose(op).await?;
-    let after = api.cluster.state();
+    call.propose(op).await?;
+    let after = call.newest_state();
     let changes = before.nodes().filter_map(|old| {
         let new = after.node(old.id)?;
         (addresses(old) != addresses(new)).then(|| {
             format!("node {}: {:?} changed to {:?}", old.id, addresses(old), addresses(new))
         })
     });
-    Ok(Json(BackfillResponse { changes: changes.collect() }))
+    Ok(BackfillResponse { changes: changes.collect() })
 }
 
 pub(super) fn addresses(node: &Node) -> Vec<String> {
@@ -326,7 +284,7 @@ pub(super) fn addresses(node: &Node) -> Vec<String> {
     ipv4.into_iter().chain(node.ipv6.map(|ip| ip.to_string())).collect()
 }
 
-pub(super) fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<Node>, ApiError> {
+pub(super) fn find<'a>(state: &'a State, id: &str) -> ApiResult<&'a Arc<Node>> {
     let id = NodeId(parse_id(id, "path.nodeId")?);
     state.node(id).ok_or_else(|| ApiError::not_found(format!("there is no node {id}")))
 }

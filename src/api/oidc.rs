@@ -4,21 +4,18 @@ mod status;
 
 use std::sync::Arc;
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
-use hydrascale_api_types::UserJson;
 use hydrascale_api_types::oidc::{
     self as endpoints, GraceDecision, GraceUsers, TestLink, TestResult,
 };
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{NoBody, UserJson};
 use hydrascale_identity::oidc::TestId;
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::User;
 
-use super::error::ApiError;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -30,48 +27,49 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::GET_OIDC_TEST, test_result)
 }
 
-async fn list(ReadState(state): ReadState) -> Json<GraceUsers> {
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<GraceUsers> {
+    let state = call.state();
     let users = state.users().filter(|user| user.grace_until.is_some());
     let users = users.map(|user| UserJson::new(user)).collect();
-    Json(GraceUsers { users })
+    Ok(GraceUsers { users })
 }
 
 async fn decide<const LIFT: bool>(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Result<Json<GraceDecision>, ApiError> {
+    mut call: Call,
+    _: Path<0>,
+    _: NoBody,
+) -> ApiResult<GraceDecision> {
+    let state = call.state();
     let is_due = |user: &&Arc<User>| match LIFT {
         true => user.grace_until.is_some(),
         false => user.must_log_in_by().is_some(),
     };
     let due = state.users().filter(is_due).count() as u64;
-    AuditEvent::set_target(format!("{due} users"));
+    call.set_target(format!("{due} users"));
     let mut changed = 0;
     while changed < due {
         let op = Op::DecideGrace(DecideGrace { lift: LIFT });
-        match api.cluster.propose(op).await?.id {
+        match call.propose(op).await?.id {
             0 => break,
             count => changed += count,
         }
     }
-    Ok(Json(GraceDecision { changed }))
+    Ok(GraceDecision { changed })
 }
 
-async fn start_test(AxumState(api): AxumState<ApiState>) -> Result<Json<TestLink>, ApiError> {
-    if api.oidc.get().providers.is_empty() {
+async fn start_test(call: Call, _: Path<0>, _: NoBody) -> ApiResult<TestLink> {
+    if call.oidc().providers.is_empty() {
         return Err(ApiError::bad_request(
             "this replica has no identity provider: set oidc.issuer, and see `configtest`",
         ));
     }
     let id = TestId::random();
-    api.cluster.propose(id.start()).await?;
-    Ok(Json(TestLink { id: id.to_string(), url: format!("{}{}", api.server_url, id.link()) }))
+    call.propose(id.start()).await?;
+    Ok(TestLink { id: id.to_string(), url: format!("{}{}", call.server_url(), id.link()) })
 }
 
-async fn test_result(
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<TestResult>, ApiError> {
+async fn test_result(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<TestResult> {
+    let state = call.state();
     let id = TestId::parse(&id);
     let report = id.and_then(|id| id.report(&state));
     if report.is_none() && !id.is_some_and(|id| id.is_open(&state)) {
@@ -79,7 +77,7 @@ async fn test_result(
             "the test sign-in is unknown or has expired: start another",
         ));
     }
-    Ok(Json(TestResult { report }))
+    Ok(TestResult { report })
 }
 
 #[cfg(test)]

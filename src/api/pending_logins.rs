@@ -1,13 +1,13 @@
 //! Route `GET /auth`: registrations and SSH logins that wait for a decision.
 
-use axum::{Extension, Json};
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::logins::{PendingLogins, PendingRegistration, PendingSshLogin};
 use hydrascale_state::rights::{Area, Rights};
 
 use super::blocking::run_blocking;
-use super::caller::Caller;
-use super::error::ApiError;
-use super::state::ReadState;
+use super::call::Call;
+use super::error::ApiResult;
+use super::routes::Path;
 
 /// Maximum length of a text that a client has reported, as for a DNS label. Any host can start a
 /// login.
@@ -15,11 +15,9 @@ const REPORTED_CHARS_MAX: usize = 63;
 /// Maximum number of requested tags that are listed.
 const TAGS_MAX: usize = 16;
 
-pub(super) async fn list(
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-) -> Result<Json<PendingLogins>, ApiError> {
-    let can_decide = caller.rights().covers(Rights::write(Area::Devices));
+pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<PendingLogins> {
+    let state = call.state();
+    let can_decide = call.caller().rights().covers(Rights::write(Area::Devices));
     let auth_id = move |id: &str| can_decide.then(|| id.to_owned());
     let read = move || {
         let logins = state.pending_logins();
@@ -46,7 +44,7 @@ pub(super) async fn list(
         });
         PendingLogins { registrations: registrations.collect(), ssh_logins: ssh_logins.collect() }
     };
-    Ok(Json(run_blocking(read).await?))
+    run_blocking(read).await
 }
 
 fn shorten(text: &str) -> String {

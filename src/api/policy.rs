@@ -8,29 +8,29 @@ mod explain;
 
 use std::sync::Arc;
 
-use axum::extract::{Path, State as AxumState};
+use axum::Json;
+use axum::http::HeaderValue;
 use axum::http::header::{ETAG, IF_MATCH};
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use axum::{Extension, Json};
+use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
-use hydrascale_api_types::hujson_format;
 use hydrascale_api_types::policy::{
     self as endpoints, CheckResponse, HistoryResponse, PolicyRequest, PolicyResponse,
     PolicyVersionJson, RollbackRequest,
 };
-use hydrascale_cluster::{Cluster, ProposeError, retired_tag_warnings};
+use hydrascale_api_types::{NoBody, hujson_format};
+use hydrascale_cluster::{ProposeError, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, PolicyVersion, State};
 use sha2::{Digest, Sha256};
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, checked_text, parse_id};
+use super::body::{RawBody, checked_text, parse_id};
+use super::call::Call;
 use super::caller::Caller;
 use super::dns::profile_warnings;
-use super::error::{ApiError, ErrorKind};
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::error::{ApiError, ApiResult, ErrorKind};
+use super::routes::{Path, Routes};
 
 /// Maximum length of the author name that a caller gives; the stored name is also limited.
 const AUTHOR_CHARS_MAX: usize = 48;
@@ -46,23 +46,21 @@ pub(super) const DEFAULT_POLICY: &str = r#"{
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .serve(endpoints::GET_POLICY, current)
-        .serve(endpoints::SET_POLICY, replace)
+        .serve_raw(endpoints::GET_POLICY, current)
+        .serve_raw(endpoints::SET_POLICY, replace)
         .serve(endpoints::CHECK_POLICY, check)
         .serve(endpoints::EXPLAIN_POLICY, explain::explain)
         .serve(endpoints::LIST_ACCESS, access::list)
         .serve(endpoints::PREVIEW_POLICY, access::preview)
         .serve(endpoints::LIST_POLICY_VERSIONS, history)
-        .serve(endpoints::GET_POLICY_VERSION, version)
-        .serve(endpoints::ROLL_BACK_POLICY, roll_back)
+        .serve_raw(endpoints::GET_POLICY_VERSION, version)
+        .serve_raw(endpoints::ROLL_BACK_POLICY, roll_back)
 }
 
-type PolicyWithEtag = ([(HeaderName, String); 1], Json<PolicyResponse>);
-
-fn with_etag(policy: &PolicyVersion, warnings: Vec<String>) -> PolicyWithEtag {
+fn with_etag(policy: &PolicyVersion, warnings: Vec<String>) -> Response {
     let response =
         PolicyResponse { policy: policy.text.clone(), updated_at: policy.created_at, warnings };
-    ([(ETAG, format!("\"{}\"", etag(&policy.text)))], Json(response))
+    ([(ETAG, format!("\"{}\"", etag(&policy.text)))], Json(response)).into_response()
 }
 
 /// Returns the SHA-256 of the text as 64 hex digits.
@@ -80,10 +78,8 @@ pub(super) fn current_text(state: &State) -> &str {
     state.policy().map_or(DEFAULT_POLICY, |policy| &policy.text)
 }
 
-async fn current(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Result<PolicyWithEtag, ApiError> {
+async fn current(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response> {
+    let state = call.state();
     // headscale responds with 500; its clients search for this text.
     let missing = || {
         let detail = "acl policy not found: no policy is set, and all nodes can reach each other; \
@@ -91,13 +87,14 @@ async fn current(
         ApiError::not_found(detail)
     };
     let policy = state.policy().ok_or_else(missing)?;
-    let reading = api.cluster.policy(&state).await;
+    let reading = call.policy(&state).await;
     let warnings = run_blocking(move || reading.warnings().lines()).await?;
     Ok(with_etag(policy, warnings))
 }
 
 /// Lists the stored versions, newest first.
-async fn history(ReadState(state): ReadState) -> Json<HistoryResponse> {
+async fn history(call: Call, _: Path<0>, _: NoBody) -> ApiResult<HistoryResponse> {
+    let state = call.state();
     let versions = state.policy_versions().rev().map(|policy| PolicyVersionJson {
         version: policy.version,
         author: policy.author.clone(),
@@ -106,13 +103,11 @@ async fn history(ReadState(state): ReadState) -> Json<HistoryResponse> {
         etag: etag(&policy.text),
         comment: policy.comment.clone(),
     });
-    Json(HistoryResponse { versions: versions.collect() })
+    Ok(HistoryResponse { versions: versions.collect() })
 }
 
-async fn version(
-    ReadState(state): ReadState,
-    Path(version): Path<String>,
-) -> Result<PolicyWithEtag, ApiError> {
+async fn version(call: Call, [version]: Path<1>, _: RawBody<NoBody>) -> ApiResult<Response> {
+    let state = call.state();
     let policy = find_version(&state, &version, "path.version")?;
     Ok(with_etag(policy, Vec::new()))
 }
@@ -121,7 +116,7 @@ fn find_version<'a>(
     state: &'a State,
     version: &str,
     location: &str,
-) -> Result<&'a Arc<PolicyVersion>, ApiError> {
+) -> ApiResult<&'a Arc<PolicyVersion>> {
     let number = parse_id(version, location)?;
     let missing = || {
         ApiError::not_found(format!(
@@ -132,20 +127,14 @@ fn find_version<'a>(
     state.policy_version(number).ok_or_else(missing)
 }
 
-async fn check(
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<PolicyRequest>,
-) -> Result<Json<CheckResponse>, ApiError> {
-    let (_, warnings) = validate(state, body.policy).await?;
-    Ok(Json(CheckResponse { warnings }))
+async fn check(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<CheckResponse> {
+    let (_, warnings) = validate(call.state(), body.policy).await?;
+    Ok(CheckResponse { warnings })
 }
 
 /// Validates a policy and returns its text and warnings. Runs on a blocking thread, because it
 /// takes a while for many nodes.
-pub(super) async fn validate(
-    state: Arc<State>,
-    text: String,
-) -> Result<(String, Vec<String>), ApiError> {
+pub(super) async fn validate(state: Arc<State>, text: String) -> ApiResult<(String, Vec<String>)> {
     if text.len() > POLICY_BYTES_MAX {
         let detail = format!("the policy is longer than {POLICY_BYTES_MAX} bytes; shorten it");
         return Err(ApiError::new(ErrorKind::TooLarge, detail).at("body.policy"));
@@ -160,71 +149,65 @@ fn invalid_policy(errors: &hydrascale_policy::PolicyErrors) -> ApiError {
     ApiError::bad_request(errors.to_string()).at("body.policy")
 }
 
-async fn replace(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<PolicyRequest>,
-) -> Result<PolicyWithEtag, ApiError> {
-    let author = author(body.author.as_deref(), &caller);
+async fn replace(call: Call, _: Path<0>, body: RawBody<PolicyRequest>) -> ApiResult<Response> {
+    let body = body.json().await?;
+    let state = call.state();
+    let author = author(body.author.as_deref(), call.caller());
     let comment = checked_text(body.comment, "body.comment")?;
     let (policy, warnings) =
-        set_policy(&api, state, &headers, body.policy, author, comment).await?;
+        set_policy(&call, state, call.headers().get(IF_MATCH), body.policy, author, comment)
+            .await?;
     Ok(with_etag(&policy, warnings))
 }
 
 /// Sets the text of a stored version as the current policy, as a new version.
-async fn roll_back(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<RollbackRequest>,
-) -> Result<PolicyWithEtag, ApiError> {
+async fn roll_back(call: Call, _: Path<0>, body: RawBody<RollbackRequest>) -> ApiResult<Response> {
+    let body = body.json().await?;
+    let state = call.state();
     let old = find_version(&state, body.version.as_str(), "body.version")?;
     let text = old.text.clone();
     let comment = format!("Return to version {}", old.version);
-    let author = author(body.author.as_deref(), &caller);
-    let (policy, warnings) = set_policy(&api, state, &headers, text, author, comment).await?;
+    let author = author(body.author.as_deref(), call.caller());
+    let (policy, warnings) =
+        set_policy(&call, state, call.headers().get(IF_MATCH), text, author, comment).await?;
     Ok(with_etag(&policy, warnings))
 }
 
 /// Validates and stores a policy; returns its version and warnings.
 pub(super) async fn set_policy(
-    api: &ApiState,
+    call: &Call,
     state: Arc<State>,
-    headers: &HeaderMap,
+    if_match: Option<&HeaderValue>,
     text: String,
     author: String,
     comment: String,
-) -> Result<(Arc<PolicyVersion>, Vec<String>), ApiError> {
-    if *api.policy_mode.get() != PolicyMode::Database {
+) -> ApiResult<(Arc<PolicyVersion>, Vec<String>)> {
+    if call.policy_mode() != PolicyMode::Database {
         let detail = "update is disabled for modes other than 'database': the policy comes from \
                       the file policy.path; change it there and send SIGHUP, or set policy.mode \
                       to database";
         return Err(ApiError::bad_request(detail));
     }
-    let (condition, current) = (headers.get(IF_MATCH).cloned(), Arc::clone(&state));
+    let (condition, current) = (if_match.cloned(), Arc::clone(&state));
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
-    let known = dependent_warnings(api, &state).await;
+    let known = dependent_warnings(call, &state).await;
     let (text, mut warnings) = validate(state, text).await?;
     let op = SetPolicy { text, comment, author, replaces, references: None };
-    let done = api.cluster.set_policy(op).await.map_err(if_match_error)?;
-    let state = api.cluster.state();
+    let done = call.propose(call.with_references(op).await).await.map_err(if_match_error)?;
+    let state = call.newest_state();
     let gone =
         || ApiError::new(ErrorKind::Conflict, "the policy was changed again in the meantime");
     let policy = state.policy_version(done.id).ok_or_else(gone)?;
-    let current = dependent_warnings(api, &state).await.into_iter();
+    let current = dependent_warnings(call, &state).await.into_iter();
     warnings.extend(current.filter(|it| !known.contains(it)));
     tracing::info!(version = policy.version, "policy updated");
     Ok((Arc::clone(policy), warnings))
 }
 
 /// Returns the warnings about things that need a tag or a group which the policy lacks.
-async fn dependent_warnings(api: &ApiState, state: &State) -> Vec<String> {
-    let mut warnings = profile_warnings(&api.cluster, state).await;
-    warnings.extend(retired_tag_warnings(state, api.clock.now()));
+async fn dependent_warnings(call: &Call, state: &State) -> Vec<String> {
+    let mut warnings = profile_warnings(call, state).await;
+    warnings.extend(retired_tag_warnings(state, call.now()));
     warnings
 }
 
@@ -242,7 +225,7 @@ fn if_match_error(error: ProposeError) -> ApiError {
 }
 
 /// Returns the version that must still be current: the one with the ETag in `If-Match`.
-fn expected_version(if_match: Option<HeaderValue>, state: &State) -> Result<Option<u64>, ApiError> {
+fn expected_version(if_match: Option<HeaderValue>, state: &State) -> ApiResult<Option<u64>> {
     let Some(wanted) = if_match else {
         return Ok(None);
     };
@@ -281,15 +264,15 @@ pub(super) fn author(given: Option<&str>, caller: &Caller) -> String {
 /// Returns the parts of the current policy that lost their effect through a change of users. They
 /// are also logged, because callers may ignore the response.
 pub(super) async fn new_policy_warnings(
-    cluster: &Cluster,
+    call: &Call,
     before: &State,
     after: &State,
-) -> Result<Vec<String>, ApiError> {
+) -> ApiResult<Vec<String>> {
     if after.policy().is_none() {
         return Ok(Vec::new());
     }
-    let before = cluster.policy(before).await;
-    let after = cluster.policy(after).await;
+    let before = call.policy(before).await;
+    let after = call.policy(after).await;
     let lost = run_blocking(move || after.warnings().since(&before.warnings()).lines());
     let warnings = lost.await?;
     for warning in &warnings {

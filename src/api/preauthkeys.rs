@@ -1,25 +1,22 @@
 //! Routes under `/preauthkey`.
 
-use axum::extract::State as AxumState;
-use axum::{Extension, Json};
 use hydrascale_api_types::preauthkeys::{
     self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse,
 };
-use hydrascale_api_types::{IdText, PreAuthKeyJson, Warnings};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{IdText, NoBody, PreAuthKeyJson, Warnings};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::{Entity, State};
 use hydrascale_types::Timestamp;
 
-use super::body::{JsonBody, Params, checked_text, parse_id};
+use super::body::{checked_text, parse_id};
+use super::call::Call;
 use super::caller::Caller;
 use super::creators::deletion_warnings;
-use super::error::{ApiError, ErrorKind};
+use super::error::{ApiError, ApiResult, ErrorKind};
 use super::expiry::expiry;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -30,33 +27,27 @@ pub(super) fn routes() -> Routes {
 }
 
 /// Lists pre-auth keys. Clients of headscale up to 0.27 send the filter `?user=<id>`.
-async fn list(
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-) -> Result<Json<KeysResponse>, ApiError> {
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
+    let state = call.state();
+    let params = call.params()?;
     let user = params.id("user")?;
     let has_details = params.flag("details")?;
     let pre_auth_keys = state
         .pre_auth_keys()
         .filter(|key| user.is_none_or(|user| key.user_id.is_some_and(|id| id.0 == user)))
-        .filter(|key| caller.sees(key.user_id, &key.tags))
+        .filter(|key| call.caller().sees(key.user_id, &key.tags))
         .map(|key| PreAuthKeyJson {
             creator: has_details.then(|| key.creator.clone()),
             ..PreAuthKeyJson::new(&state, key, None)
         })
         .collect();
-    Ok(Json(KeysResponse { pre_auth_keys }))
+    Ok(KeysResponse { pre_auth_keys })
 }
 
 /// Creates a pre-auth key. Only this response contains the secret. Without `expiration` the key is
 /// expired from the start, as in headscale.
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<CreateRequest>,
-) -> Result<Json<KeyResponse>, ApiError> {
+async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<KeyResponse> {
+    let state = call.state();
     let user = body.user.as_ref().map(IdText::as_str).filter(|text| !text.is_empty());
     let user_id = user.map(|text| parse_id(text, "body.user")).transpose()?.filter(|id| *id != 0);
     let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
@@ -68,22 +59,22 @@ async fn create(
         user_id,
         reusable: body.reusable.unwrap_or_default(),
         ephemeral: body.ephemeral.unwrap_or_default(),
-        expires_at_ms: expiry(api.clock.now(), body.expiration, body.lifetime_ms)?
+        expires_at_ms: expiry(call.now(), body.expiration, body.lifetime_ms)?
             .filter(|at| !at.is_go_zero())
             .map(Timestamp::unix_ms),
         tags: body.acl_tags.unwrap_or_default(),
         preapproved: body.preapproved.unwrap_or_default(),
         description: checked_text(body.description, "body.description")?,
-        creator: caller.name.clone(),
+        creator: call.caller().name.clone(),
         ..Default::default()
     };
-    AuditEvent::set_target(describe(&op));
-    let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;
-    let state = api.cluster.state();
+    call.set_target(describe(&op));
+    let done = call.propose(Op::CreatePreAuthKey(op)).await?;
+    let state = call.newest_state();
     let gone = || ApiError::new(ErrorKind::Conflict, "the key was deleted in the meantime");
     let key = state.pre_auth_key(done.id).ok_or_else(gone)?;
     let shown = secret.expose();
-    Ok(Json(KeyResponse { pre_auth_key: PreAuthKeyJson::new(&state, key, Some(&shown)) }))
+    Ok(KeyResponse { pre_auth_key: PreAuthKeyJson::new(&state, key, Some(&shown)) })
 }
 
 /// Describes the access that a key gives, for the audit log.
@@ -96,35 +87,25 @@ pub(super) fn describe(key: &CreatePreAuthKey) -> String {
     parts.join(", ")
 }
 
-async fn expire(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<ExpireRequest>,
-) -> Result<Json<Warnings>, ApiError> {
+async fn expire(call: Call, _: Path<0>, body: ExpireRequest) -> ApiResult<Warnings> {
     let missing = || ApiError::bad_request("the id of the key is missing").at("body.id");
     let key_id = parse_id(body.id.ok_or_else(missing)?.as_str(), "body.id")?;
-    check_owner(&caller, &state, key_id)?;
+    check_owner(call.caller(), &call.state(), key_id)?;
     let op = ExpirePreAuthKey { key_id, ..Default::default() };
-    api.cluster.propose(Op::ExpirePreAuthKey(op)).await?;
-    Ok(deletion_warnings(&api, &Entity::AuthKey(key_id)))
+    call.propose(Op::ExpirePreAuthKey(op)).await?;
+    Ok(deletion_warnings(&call, &Entity::AuthKey(key_id)))
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-) -> Result<Json<Warnings>, ApiError> {
+async fn delete(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Warnings> {
     let missing = || ApiError::bad_request("the key's id is missing: add ?id=ID").at("query.id");
-    let key_id = params.id("id")?.ok_or_else(missing)?;
-    check_owner(&caller, &state, key_id)?;
-    api.cluster.propose(Op::DeletePreAuthKey(DeletePreAuthKey { key_id })).await?;
-    Ok(deletion_warnings(&api, &Entity::AuthKey(key_id)))
+    let key_id = call.params()?.id("id")?.ok_or_else(missing)?;
+    check_owner(call.caller(), &call.state(), key_id)?;
+    call.propose(Op::DeletePreAuthKey(DeletePreAuthKey { key_id })).await?;
+    Ok(deletion_warnings(&call, &Entity::AuthKey(key_id)))
 }
 
 /// Refuses a caller that is limited to other users or tags than the owners of the key.
-fn check_owner(caller: &Caller, state: &State, key_id: u64) -> Result<(), ApiError> {
+fn check_owner(caller: &Caller, state: &State, key_id: u64) -> ApiResult<()> {
     let key = state.pre_auth_key(key_id);
     if !caller.is_limited_key() || key.is_some_and(|key| caller.sees(key.user_id, &key.tags)) {
         return Ok(());

@@ -2,37 +2,30 @@
 
 use std::time::Duration;
 
-use axum::extract::State as AxumState;
-use axum::{Extension, Json};
 use hydrascale_api_types::nodes::{self as endpoints, PrunePreview, PruneRequest, PruneResponse};
-use hydrascale_api_types::{IdText, NodeJson, NodeView};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{IdText, NoBody, NodeJson, NodeView};
 use hydrascale_config::parse_prometheus_duration;
 use hydrascale_proto::state::v1::PruneNodes;
 use hydrascale_state::{PRUNE_AFTER_MIN, PruneRule, tag_problem};
 use hydrascale_types::NodeId;
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, Params, parse_id};
-use super::caller::Caller;
-use super::error::ApiError;
+use super::body::parse_id;
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
 use super::nodes::user_filter;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default().serve(endpoints::PREVIEW_PRUNE, preview).serve(endpoints::PRUNE_NODES, prune)
 }
 
-async fn preview(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-) -> Result<Json<PrunePreview>, ApiError> {
+async fn preview(call: Call, _: Path<0>, _: NoBody) -> ApiResult<PrunePreview> {
+    let state = call.state();
+    let params = call.params()?;
     let not_seen = parse_not_seen(params.text("notSeen").unwrap_or_default(), "query.notSeen")?;
     let trusts_last_seen = params.flag("trustLastSeen")?;
-    let (user, now) = (user_filter(&state, &params)?, api.clock.now());
+    let (user, now) = (user_filter(&state, &params)?, call.now());
     if let Some(problem) = params.text("tag").and_then(tag_problem) {
         return Err(ApiError::bad_request(problem).at("query.tag"));
     }
@@ -40,7 +33,7 @@ async fn preview(
         let rule = |trusts_last_seen| PruneRule {
             not_seen,
             trusts_last_seen,
-            caller: Some(&caller.authority),
+            caller: Some(&call.caller().authority),
         };
         let tag = params.text("tag");
         let (due, unconfirmed): (Vec<_>, Vec<_>) = state
@@ -53,14 +46,11 @@ async fn preview(
         let nodes = nodes.map(|node| NodeJson::new(&state, node, NodeView::Single, now));
         PrunePreview { nodes: nodes.collect(), unconfirmed: unconfirmed.len() as u64 }
     };
-    Ok(Json(run_blocking(list).await?))
+    run_blocking(list).await
 }
 
-async fn prune(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(before): ReadState,
-    JsonBody(body): JsonBody<PruneRequest>,
-) -> Result<Json<PruneResponse>, ApiError> {
+async fn prune(mut call: Call, _: Path<0>, body: PruneRequest) -> ApiResult<PruneResponse> {
+    let before = call.state();
     let not_seen = parse_not_seen(&body.not_seen, "body.notSeen")?;
     let ids = body.node_ids.iter();
     let ids = ids.map(|id| parse_id(id.as_str(), "body.nodeIds"));
@@ -71,24 +61,24 @@ async fn prune(
         let detail = "nodeIds is empty: send the ids that GET /api/v1/node/prune lists";
         return Err(ApiError::bad_request(detail).at("body.nodeIds"));
     }
-    AuditEvent::set_target(format!("not seen for {}", body.not_seen));
+    call.set_target(format!("not seen for {}", body.not_seen));
     if body.trust_last_seen {
-        AuditEvent::extend_target("by last seen");
+        call.extend_target("by last seen");
     }
     let op = PruneNodes {
         node_ids: ids.clone(),
         not_seen_ms: Some(u64::try_from(not_seen.as_millis()).unwrap_or(u64::MAX)),
         trusts_last_seen: body.trust_last_seen,
-        replica_id: api.cluster.replica_id().0,
+        replica_id: call.replica_id().0,
     };
-    api.cluster.propose(op.into()).await?;
-    let after = api.cluster.state();
+    call.propose(op).await?;
+    let after = call.newest_state();
     ids.retain(|id| before.node(NodeId(*id)).is_some() && after.node(NodeId(*id)).is_none());
     let deleted = ids.into_iter().map(IdText::from).collect();
-    Ok(Json(PruneResponse { deleted }))
+    Ok(PruneResponse { deleted })
 }
 
-fn parse_not_seen(text: &str, location: &str) -> Result<Duration, ApiError> {
+fn parse_not_seen(text: &str, location: &str) -> ApiResult<Duration> {
     let invalid = || {
         let shown = format!("{text:.64}");
         let detail = format!("invalid absence {shown:?}: must be at least 1d, such as 90d");

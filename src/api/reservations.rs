@@ -1,20 +1,16 @@
 //! Routes under `/reservation`.
 
-use axum::Json;
-use axum::extract::State as AxumState;
-use hydrascale_api_types::Empty;
 use hydrascale_api_types::reservations::{
     self as endpoints, ReleaseRequest, ReservationJson, ReservationsResponse,
 };
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_proto::state::v1::ReleaseName;
 use hydrascale_state::Name;
 use hydrascale_types::Timestamp;
 
-use super::body::JsonBody;
-use super::error::ApiError;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::call::Call;
+use super::error::ApiResult;
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -23,7 +19,8 @@ pub(super) fn routes() -> Routes {
 }
 
 /// Leaves out the names that a node or a service has at present.
-async fn list(ReadState(state): ReadState) -> Json<ReservationsResponse> {
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReservationsResponse> {
+    let state = call.state();
     let services = state.services();
     let is_freed = |name: &Name| match name {
         Name::Host(it) => {
@@ -47,14 +44,15 @@ async fn list(ReadState(state): ReadState) -> Json<ReservationsResponse> {
             since: Timestamp::from_unix_ms(row.since_ms),
         }
     });
-    Json(ReservationsResponse { reservations: reservations.collect() })
+    Ok(ReservationsResponse { reservations: reservations.collect() })
 }
 
 async fn release(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(ReleaseRequest { name }): JsonBody<ReleaseRequest>,
-) -> Result<Json<Empty>, ApiError> {
-    AuditEvent::set_target(name.clone());
-    api.cluster.propose(ReleaseName { name }.into()).await?;
-    Ok(Json(Empty {}))
+    mut call: Call,
+    _: Path<0>,
+    ReleaseRequest { name }: ReleaseRequest,
+) -> ApiResult<Empty> {
+    call.set_target(name.clone());
+    call.propose(ReleaseName { name }).await?;
+    Ok(Empty {})
 }

@@ -1,24 +1,35 @@
 //! Binding of endpoints to their handlers. It is the only way to serve an authenticated route, so
 //! every such route has a permission, and a handler whose bodies have other types does not compile.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
-use axum::extract::{Path, Query, Request, State as AxumState};
-use axum::handler::Handler;
-use axum::http::HeaderMap;
-use axum::response::Response;
+use axum::body::Body;
+use axum::extract::{RawPathParams, Request};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
-use axum::{Extension, Json, Router};
-use hydrascale_api_types::{Endpoint, File, Method, NoBody, Route};
+use axum::{Json, Router};
+use futures::future::BoxFuture;
+use hydrascale_api_types::{Endpoint, Method, Route};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use super::body::{FileBody, JsonBody, Params, RequiredJsonBody};
-use super::error::{self, ApiError};
-use super::state::{ApiState, ReadState};
+use super::body::RawBody;
+use super::call::Call;
+use super::error::{self, ApiError, ApiResult, ErrorKind};
+use super::state::ApiState;
 use super::{v1_routes, v2};
 
 /// Routes of both APIs, in the order in which they were added.
 pub(super) static SERVED: LazyLock<Vec<Route>> =
     LazyLock::new(|| [v1_routes().routes, v2::routes().routes].concat());
+
+/// Decoded values of the placeholders in the path of an endpoint.
+pub(super) type Path<const N: usize> = [String; N];
+
+/// Handler without its types, so that the router's code is compiled once for all endpoints.
+type Handler =
+    Arc<dyn Fn(Call, Vec<String>, Body) -> BoxFuture<'static, ApiResult<Response>> + Send + Sync>;
 
 /// Endpoints with their handlers.
 #[derive(Default)]
@@ -29,14 +40,51 @@ pub(super) struct Routes {
 }
 
 impl Routes {
-    pub(super) fn serve<In, Out, const N: usize, H, Marker: 'static, Arguments>(
-        mut self,
-        Endpoint { route, .. }: Endpoint<In, Out, N>,
-        handler: H,
+    /// Binds a handler that receives the decoded request, and whose result is sent as JSON.
+    pub(super) fn serve<In, Out, const N: usize, F>(
+        self,
+        endpoint: Endpoint<In, Out, N>,
+        handler: impl Fn(Call, Path<N>, In) -> F + Copy + Send + Sync + 'static,
     ) -> Self
     where
-        H: Handler<Marker, ApiState> + Serves<In, Out, Arguments>,
+        In: DeserializeOwned + Send + 'static,
+        Out: Serialize,
+        F: Future<Output = ApiResult<Out>> + Send,
     {
+        let status = StatusCode::from_u16(endpoint.route.status).unwrap_or_default();
+        self.serve_raw(endpoint, move |call, path, body| async move {
+            let request = body.json().await?;
+            Ok((status, Json(handler(call, path, request).await?)).into_response())
+        })
+    }
+
+    /// Binds a handler that reads the body and builds the response itself: for streams, files, and
+    /// responses with their own headers.
+    pub(super) fn serve_raw<In, Out, const N: usize, F>(
+        self,
+        endpoint: Endpoint<In, Out, N>,
+        handler: impl Fn(Call, Path<N>, RawBody<In>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = ApiResult<Response>> + Send + 'static,
+    {
+        let handler: Handler = Arc::new(move |call, values, body| {
+            // The declaration of the endpoint asserts that its path has `N` placeholders.
+            let mut values = values.into_iter();
+            let path = std::array::from_fn(|_| values.next().unwrap_or_default());
+            let body = RawBody::new(body, call.route());
+            Box::pin(handler(call, path, body))
+        });
+        self.bind(endpoint.route, handler)
+    }
+
+    fn bind(mut self, route: Route, handler: Handler) -> Self {
+        let handler = move |path: RawPathParams, mut request: Request| async move {
+            let missing = || ApiError::new(ErrorKind::Internal, "the request was not authorized");
+            let call = request.extensions_mut().remove::<Call>().ok_or_else(missing)?;
+            let values = path.iter().map(|(_, value)| value.to_owned()).collect();
+            handler(call, values, request.into_body()).await
+        };
         let method = match route.method {
             Method::Get => MethodFilter::GET,
             Method::Post => MethodFilter::POST,
@@ -73,61 +121,3 @@ pub(super) fn find(method: &str, matched: Option<&str>) -> Result<&'static Route
     let route = of_path.find(|route| route.method.as_str() == method);
     route.ok_or_else(error::method_not_allowed)
 }
-
-/// Handler whose last argument reads the body `In`, and whose result is the body `Out`.
-#[diagnostic::on_unimplemented(
-    message = "this handler does not read `{In}` with its last argument and respond with `{Out}`"
-)]
-pub(super) trait Serves<In, Out, Arguments> {}
-
-impl<F, Fut, Out> Serves<NoBody, Out, ()> for F
-where
-    F: FnOnce() -> Fut,
-    Fut: Future<Output: Responds<Out>>,
-{
-}
-
-macro_rules! serves {
-    ($($argument:ident),*) => {
-        impl<F, Fut, In, Out, $($argument,)* Last> Serves<In, Out, ($($argument,)* Last,)> for F
-        where
-            F: FnOnce($($argument,)* Last) -> Fut,
-            Last: Reads<In>,
-            Fut: Future<Output: Responds<Out>>,
-        {
-        }
-    };
-}
-
-serves!();
-serves!(A);
-serves!(A, B);
-serves!(A, B, C);
-serves!(A, B, C, D);
-serves!(A, B, C, D, E);
-
-/// Argument of a handler that reads the body `In`.
-pub(super) trait Reads<In> {}
-
-impl<In> Reads<In> for JsonBody<In> {}
-impl<In> Reads<In> for RequiredJsonBody<In> {}
-impl Reads<File> for FileBody {}
-/// The handler decodes the body itself.
-impl<In> Reads<In> for Request {}
-impl Reads<NoBody> for AxumState<ApiState> {}
-impl Reads<NoBody> for ReadState {}
-impl Reads<NoBody> for Params {}
-impl Reads<NoBody> for HeaderMap {}
-impl<T> Reads<NoBody> for Extension<T> {}
-impl<T> Reads<NoBody> for Path<T> {}
-impl<T> Reads<NoBody> for Query<T> {}
-
-/// Result of a handler that has the body `Out`, unless it is an error.
-pub(super) trait Responds<Out> {}
-
-impl<Out> Responds<Out> for Json<Out> {}
-impl<Out, Head> Responds<Out> for (Head, Json<Out>) {}
-impl<Out, T: Responds<Out>> Responds<Out> for Result<T, ApiError> {}
-impl<Out> Responds<Out> for ApiError {}
-/// The handler encodes a large body itself, on a blocking thread or as a stream.
-impl<Out> Responds<Out> for Response {}

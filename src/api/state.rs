@@ -1,10 +1,8 @@
-//! State that handlers receive: shared by all requests, or selected for one.
+//! State that all requests to one tailnet share. Handlers reach it only through their `Call`.
 
 use std::sync::Arc;
 
-use axum::extract::FromRequestParts;
 use axum::http::Extensions;
-use axum::http::request::Parts;
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_identity::federation::Issuers;
@@ -12,8 +10,6 @@ use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_netmap::Basis;
-use hydrascale_state::State;
 use hydrascale_webhooks::WebhookOptions;
 use tokio::sync::Mutex;
 
@@ -32,7 +28,7 @@ pub enum Access {
     LocalTrust,
 }
 
-/// State shared by all handlers.
+/// State shared by all requests.
 #[derive(Clone)]
 pub struct ApiState {
     /// Handle on the cluster.
@@ -103,15 +99,6 @@ impl ApiState {
         }
     }
 
-    /// Returns the current state with its compiled policy. It is not older than the state that
-    /// authenticated the request.
-    pub(super) async fn basis(&self) -> Result<Arc<Basis>, ApiError> {
-        let (index, _) = self.cluster.changed();
-        let stops = "this replica is stopping; use another";
-        let basis = self.streams.basis_at(index).await;
-        basis.ok_or_else(|| ApiError::new(ErrorKind::Unavailable, stops))
-    }
-
     /// Logs a request that was refused before its caller was known. A failed authentication is also
     /// counted and recorded.
     pub(super) fn record_refusal(&self, request: &Extensions, error: &ApiError) {
@@ -127,18 +114,5 @@ impl ApiState {
             target: String::new(),
         };
         self.cluster.audit_refusal(event, &error.to_string());
-    }
-}
-
-/// State that a request reads; set by the authentication.
-#[derive(Clone)]
-pub(super) struct ReadState(pub(super) Arc<State>);
-
-impl<S: Send + Sync> FromRequestParts<S> for ReadState {
-    type Rejection = ApiError;
-
-    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, ApiError> {
-        let missing = || ApiError::new(ErrorKind::Internal, "the request was not authenticated");
-        parts.extensions.get::<Self>().cloned().ok_or_else(missing)
     }
 }

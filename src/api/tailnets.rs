@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::tailnets::{
     self as endpoints, NewTailnet, ProviderResponse, ProviderRules, TailnetChange, TailnetJson,
     TailnetList,
 };
-use hydrascale_api_types::{Empty, ROLES, role_name};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody, ROLES, role_name};
 use hydrascale_net::tailnet_path::tailnet_url;
 use hydrascale_proto::state::v1::{
     self as pb, QuotaValue, ScimRole, TailnetEntry, TailnetProvider,
@@ -19,14 +16,14 @@ use hydrascale_proto::state::v1::{
 use hydrascale_state::{
     FIRST_TAILNET_NAME, QUOTAS, State, is_in_domain, normal_domain, removal_time,
 };
+use hydrascale_tailnets::Tailnets;
 use hydrascale_types::TailnetId;
 use reqwest::Url;
 
 use super::blocking::run_blocking;
-use super::body::{JsonBody, Params};
-use super::error::ApiError;
-use super::routes::Routes;
-use super::state::ApiState;
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
+use super::routes::{Path, Routes};
 
 /// Returns the default base domain of a tailnet. `internal` is reserved for private use.
 pub(super) fn default_domain(name: &str) -> String {
@@ -44,37 +41,28 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DELETE_TAILNET_PROVIDER, delete_provider)
 }
 
-async fn list(AxumState(api): AxumState<ApiState>) -> Result<Json<TailnetList>, ApiError> {
-    let describe_all =
-        move || Vec::from_iter(api.cluster.tailnets().iter().map(|it| describe(&api, it)));
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<TailnetList> {
+    let describe_all = move || Vec::from_iter(call.tailnets().iter().map(|it| describe(&call, it)));
     let tailnets = run_blocking(describe_all).await?;
-    Ok(Json(TailnetList { tailnets }))
+    Ok(TailnetList { tailnets })
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    Path(name): Path<String>,
-) -> Result<Json<TailnetJson>, ApiError> {
-    Ok(Json(describe(&api, &*find(&api, &name)?)))
+async fn get(call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<TailnetJson> {
+    Ok(describe(&call, &*find(&call.tailnets(), &name)?))
 }
 
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<NewTailnet>,
-) -> Result<Json<TailnetJson>, ApiError> {
-    Ok(Json(describe(&api, &*create_tailnet(&api, body).await?)))
+async fn create(mut call: Call, _: Path<0>, body: NewTailnet) -> ApiResult<TailnetJson> {
+    let state = create_tailnet(&mut call, body).await?;
+    Ok(describe(&call, &state))
 }
 
 /// Creates a tailnet, and returns its state.
-pub(super) async fn create_tailnet(
-    api: &ApiState,
-    body: NewTailnet,
-) -> Result<Arc<State>, ApiError> {
+pub(super) async fn create_tailnet(call: &mut Call, body: NewTailnet) -> ApiResult<Arc<State>> {
     let base_domain = match body.base_domain.as_str() {
         "" => default_domain(&body.name),
         given => normal_domain(given),
     };
-    let url = Url::parse(&api.server_url).ok();
+    let url = Url::parse(call.server_url()).ok();
     if let Some(host) =
         url.as_ref().and_then(Url::host_str).filter(|it| is_in_domain(it, &base_domain))
     {
@@ -91,22 +79,18 @@ pub(super) async fn create_tailnet(
         ipv4_prefix: body.ipv4_prefix,
         ipv6_prefix: body.ipv6_prefix,
     };
-    AuditEvent::set_target(format!("tailnet {:.63}", op.name));
-    let id = api.cluster.propose(op.into()).await?.id;
-    find(api, &id.to_string())
+    call.set_target(format!("tailnet {:.63}", op.name));
+    let id = call.propose(op).await?.id;
+    find(&call.tailnets(), &id.to_string())
 }
 
-async fn update(
-    AxumState(api): AxumState<ApiState>,
-    Path(name): Path<String>,
-    JsonBody(body): JsonBody<TailnetChange>,
-) -> Result<Json<TailnetJson>, ApiError> {
-    if body.certificates == Some(true) && !api.streams.config().dns.certificates {
+async fn update(mut call: Call, [name]: Path<1>, body: TailnetChange) -> ApiResult<TailnetJson> {
+    if body.certificates == Some(true) && !call.streams().config().dns.certificates {
         let detail = "certificates need dns.certificates.provider in the configuration";
         return Err(ApiError::bad_request(detail).at("body.certificates"));
     }
     let op = pb::UpdateTailnet {
-        id: find_further(&api, &name)?.id,
+        id: find_further(&mut call, &name)?.id,
         quotas: quota_values(&body.quotas)?,
         name: body.name,
         display_name: body.display_name,
@@ -116,25 +100,21 @@ async fn update(
         funnel: body.funnel_addresses.map(|addresses| pb::FunnelAddresses { addresses }),
         ..pb::UpdateTailnet::default()
     };
-    change(&api, op).await.map(Json)
+    change(&call, op).await
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    Path(name): Path<String>,
-    params: Params,
-) -> Result<Json<Empty>, ApiError> {
-    let (id, force) = (find_further(&api, &name)?.id, params.flag("now")?);
-    api.cluster.propose(pb::DeleteTailnet { id, force }.into()).await?;
-    Ok(Json(Empty {}))
+async fn delete(mut call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let (id, force) = (find_further(&mut call, &name)?.id, call.params()?.flag("now")?);
+    call.propose(pb::DeleteTailnet { id, force }).await?;
+    Ok(Empty {})
 }
 
 async fn set_provider(
-    AxumState(api): AxumState<ApiState>,
-    Path((name, provider)): Path<(String, String)>,
-    JsonBody(rules): JsonBody<ProviderRules>,
-) -> Result<Json<ProviderResponse>, ApiError> {
-    let (entry, oidc) = (find_further(&api, &name)?, api.oidc.get());
+    mut call: Call,
+    [name, provider]: Path<2>,
+    rules: ProviderRules,
+) -> ApiResult<ProviderResponse> {
+    let (entry, oidc) = (find_further(&mut call, &name)?, call.oidc());
     let known = Vec::from_iter(oidc.providers.iter().map(|it| it.name.as_str()));
     if !known.contains(&provider.as_str()) {
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
@@ -158,15 +138,12 @@ async fn set_provider(
         scim_token_hash: old_hash.or(new_hash).unwrap_or_default(),
     });
     let op = pb::UpdateTailnet { id: entry.id, put_provider, ..pb::UpdateTailnet::default() };
-    let tailnet = change(&api, op).await?;
-    Ok(Json(ProviderResponse { tailnet, scim_token }))
+    let tailnet = change(&call, op).await?;
+    Ok(ProviderResponse { tailnet, scim_token })
 }
 
-async fn delete_provider(
-    AxumState(api): AxumState<ApiState>,
-    Path((name, provider)): Path<(String, String)>,
-) -> Result<Json<Empty>, ApiError> {
-    let entry = find_further(&api, &name)?;
+async fn delete_provider(mut call: Call, [name, provider]: Path<2>, _: NoBody) -> ApiResult<Empty> {
+    let entry = find_further(&mut call, &name)?;
     if entry.providers.iter().all(|it| it.name != provider) {
         return Err(ApiError::not_found(format!(
             "the tailnet has no identity provider {provider:.64}"
@@ -177,26 +154,26 @@ async fn delete_provider(
         delete_provider: Some(provider),
         ..pb::UpdateTailnet::default()
     };
-    change(&api, op).await.map(|_| Json(Empty {}))
+    change(&call, op).await.map(|_| Empty {})
 }
 
-async fn change(api: &ApiState, op: pb::UpdateTailnet) -> Result<TailnetJson, ApiError> {
-    let id = api.cluster.propose(op.into()).await?.id;
-    Ok(describe(api, &*find(api, &id.to_string())?))
+async fn change(call: &Call, op: pb::UpdateTailnet) -> ApiResult<TailnetJson> {
+    let id = call.propose(op).await?.id;
+    Ok(describe(call, &*find(&call.tailnets(), &id.to_string())?))
 }
 
 /// Returns the state of the tailnet with this name or ID.
-pub(super) fn find(api: &ApiState, name: &str) -> Result<Arc<State>, ApiError> {
-    let found = api.cluster.tailnets().find(name).cloned();
+pub(super) fn find(tailnets: &Tailnets, name: &str) -> ApiResult<Arc<State>> {
+    let found = tailnets.find(name).cloned();
     found.ok_or_else(|| {
         ApiError::not_found(format!("there is no tailnet {name:.64}: see `tailnets list`"))
     })
 }
 
 /// Returns the entry of a further tailnet, and makes it the target of the audit record.
-fn find_further(api: &ApiState, name: &str) -> Result<Arc<TailnetEntry>, ApiError> {
-    let entry = find(api, name)?.entry().cloned().ok_or_else(first_is_fixed)?;
-    AuditEvent::set_target(format!("tailnet {} ({})", entry.id, entry.name));
+fn find_further(call: &mut Call, name: &str) -> ApiResult<Arc<TailnetEntry>> {
+    let entry = find(&call.tailnets(), name)?.entry().cloned().ok_or_else(first_is_fixed)?;
+    call.set_target(format!("tailnet {} ({})", entry.id, entry.name));
     Ok(entry)
 }
 
@@ -207,7 +184,7 @@ pub(super) fn first_is_fixed() -> ApiError {
     )
 }
 
-fn quota_values(quotas: &BTreeMap<String, u64>) -> Result<Vec<QuotaValue>, ApiError> {
+fn quota_values(quotas: &BTreeMap<String, u64>) -> ApiResult<Vec<QuotaValue>> {
     let value = |(name, max): (&String, &u64)| match QUOTAS.iter().find(|it| it.1 == name) {
         Some((quota, ..)) => Ok(QuotaValue { quota: (*quota).into(), max: *max }),
         None => {
@@ -219,7 +196,7 @@ fn quota_values(quotas: &BTreeMap<String, u64>) -> Result<Vec<QuotaValue>, ApiEr
     quotas.iter().map(value).collect()
 }
 
-fn role_values(roles: &BTreeMap<String, Vec<String>>) -> Result<Vec<ScimRole>, ApiError> {
+fn role_values(roles: &BTreeMap<String, Vec<String>>) -> ApiResult<Vec<ScimRole>> {
     let given = &ROLES[1..];
     let value = |(name, groups): (&String, &Vec<String>)| match given.iter().find(|it| it.0 == name)
     {
@@ -235,7 +212,7 @@ fn role_values(roles: &BTreeMap<String, Vec<String>>) -> Result<Vec<ScimRole>, A
     roles.iter().map(value).collect()
 }
 
-fn describe(api: &ApiState, state: &State) -> TailnetJson {
+fn describe(call: &Call, state: &State) -> TailnetJson {
     let entry = state.entry().cloned().unwrap_or_default();
     let amounts = |of: fn(&State, pb::Quota) -> Option<u64>| {
         QUOTAS
@@ -247,8 +224,8 @@ fn describe(api: &ApiState, state: &State) -> TailnetJson {
         [it.ipv4_prefix.map(|net| net.to_string()), it.ipv6_prefix.map(|net| net.to_string())]
     });
     let (name, url) = match state.id() {
-        TailnetId::FIRST => (FIRST_TAILNET_NAME, api.server_url.to_string()),
-        _ => (entry.name.as_str(), tailnet_url(&api.server_url, &entry.name)),
+        TailnetId::FIRST => (FIRST_TAILNET_NAME, call.server_url().to_owned()),
+        _ => (entry.name.as_str(), tailnet_url(call.server_url(), &entry.name)),
     };
     let condition = match (state.is_deleted(), entry.suspended) {
         (true, _) => "deleted",
@@ -269,7 +246,7 @@ fn describe(api: &ApiState, state: &State) -> TailnetJson {
         usage: amounts(State::usage),
         quotas: amounts(State::quota),
         providers: entry.providers.iter().map(|it| (it.name.clone(), rules_of(it))).collect(),
-        certificates: api.streams.config().dns.certificates
+        certificates: call.streams().config().dns.certificates
             && (state.is_first() || entry.certificates),
         funnel_addresses: entry.funnel_addresses.clone(),
         warnings: alarms.map(|(subject, text)| format!("{subject}: {text}")).collect(),

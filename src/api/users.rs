@@ -1,10 +1,8 @@
 //! Routes under `/user`.
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
-use hydrascale_api_types::UserJson;
 use hydrascale_api_types::Warnings;
 use hydrascale_api_types::users::{self as endpoints, CreateRequest, UserResponse, UsersResponse};
+use hydrascale_api_types::{NoBody, UserJson};
 use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -14,12 +12,11 @@ use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Name, State, User, UserRole};
 use hydrascale_types::UserId;
 
-use super::body::{JsonBody, Params, checked_text, parse_id, parse_role};
-use super::caller::Caller;
-use super::error::{ApiError, ErrorKind};
+use super::body::{checked_text, parse_id, parse_role};
+use super::call::Call;
+use super::error::{ApiError, ApiResult, ErrorKind};
 use super::policy::new_policy_warnings;
-use super::routes::Routes;
-use super::state::{ApiState, ReadState};
+use super::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -34,14 +31,11 @@ pub(super) fn routes() -> Routes {
 }
 
 /// Lists users. Of several filters, only the first of name, e-mail and id is used.
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-) -> Result<Json<UsersResponse>, ApiError> {
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<UsersResponse> {
+    let state = call.state();
+    let params = call.params()?;
     let id = params.id("id")?;
-    let can_write = |area| caller.rights().covers(Rights::write(area));
+    let can_write = |area| call.caller().rights().covers(Rights::write(area));
     let locks_names = can_write(Area::Users) && !can_write(Area::Policy);
     let users = state.users().filter(|user| {
         if let Some(name) = params.text("name") {
@@ -53,19 +47,16 @@ async fn list(
             id.is_none_or(|id| user.id.0 == id)
         }
     });
-    let oidc = api.oidc.get();
+    let oidc = call.oidc();
     let users = users.map(|user| UserJson {
         name_is_locked: locks_names && state.references_to(&Name::user(&user.name)).policy,
         role_is_managed: provider_of_role(&oidc, user).is_some(),
         ..UserJson::with_groups(user)
     });
-    Ok(Json(UsersResponse { users: users.collect() }))
+    Ok(UsersResponse { users: users.collect() })
 }
 
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<CreateRequest>,
-) -> Result<Json<UserResponse>, ApiError> {
+async fn create(call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<UserResponse> {
     let missing = || ApiError::bad_request("the user has no name").at("body.name");
     let display_name = checked_text(body.display_name, "body.displayName")?;
     let email = checked_text(body.email, "body.email")?;
@@ -81,39 +72,29 @@ async fn create(
         picture_url,
         ..Default::default()
     });
-    let done = api.cluster.propose(op).await?;
-    user_response(&api.cluster.state(), UserId(done.id), Vec::from_iter(warning))
+    let done = call.propose(op).await?;
+    user_response(&call.newest_state(), UserId(done.id), Vec::from_iter(warning))
 }
 
-async fn rename(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(before): ReadState,
-    Path((id, name)): Path<(String, String)>,
-) -> Result<Json<UserResponse>, ApiError> {
+async fn rename(call: Call, [id, name]: Path<2>, _: NoBody) -> ApiResult<UserResponse> {
+    let before = call.state();
     let user_id = parse_id(&id, "path.oldId")?;
-    api.cluster.propose(Op::RenameUser(RenameUser { user_id, name })).await?;
-    let after = api.cluster.state();
-    let warnings = new_policy_warnings(&api.cluster, &before, &after).await?;
+    call.propose(Op::RenameUser(RenameUser { user_id, name })).await?;
+    let after = call.newest_state();
+    let warnings = new_policy_warnings(&call, &before, &after).await?;
     user_response(&after, UserId(user_id), warnings)
 }
 
 /// Sets the role of a user, which policies refer to as `autogroup:admin` and so on.
-async fn set_role(
-    AxumState(api): AxumState<ApiState>,
-    Path((id, role)): Path<(String, String)>,
-) -> Result<Json<UserResponse>, ApiError> {
+async fn set_role(call: Call, [id, role]: Path<2>, _: NoBody) -> ApiResult<UserResponse> {
     let user_id = parse_id(&id, "path.id")?;
     let role = parse_role(&role, "path.role")?;
-    propose_role(&api, user_id, role).await?;
-    user_response(&api.cluster.state(), UserId(user_id), Vec::new())
+    propose_role(&call, user_id, role).await?;
+    user_response(&call.newest_state(), UserId(user_id), Vec::new())
 }
 
-pub(super) async fn propose_role(
-    api: &ApiState,
-    user_id: u64,
-    role: UserRole,
-) -> Result<(), ApiError> {
-    let (state, oidc) = (api.cluster.state(), api.oidc.get());
+pub(super) async fn propose_role(call: &Call, user_id: u64, role: UserRole) -> ApiResult<()> {
+    let (state, oidc) = (call.newest_state(), call.oidc());
     if let Some(user) = state.user(UserId(user_id))
         && let Some(provider) = provider_of_role(&oidc, user)
     {
@@ -125,7 +106,7 @@ pub(super) async fn propose_role(
         return Err(ApiError::new(ErrorKind::Forbidden, detail));
     }
     let role = role.into();
-    api.cluster.propose(Op::SetUserRole(SetUserRole { user_id, role })).await?;
+    call.propose(Op::SetUserRole(SetUserRole { user_id, role })).await?;
     Ok(())
 }
 
@@ -137,51 +118,45 @@ fn provider_of_role<'a>(oidc: &'a OidcConfig, user: &User) -> Option<&'a Provide
 
 /// Sets or lifts the suspension by an administrator; suspensions by other sources stay.
 async fn set_suspended<const SUSPENDED: bool>(
-    AxumState(api): AxumState<ApiState>,
-    Path(id): Path<String>,
-) -> Result<Json<UserResponse>, ApiError> {
+    call: Call,
+    [id]: Path<1>,
+    _: NoBody,
+) -> ApiResult<UserResponse> {
     let user_id = parse_id(&id, "path.id")?;
-    propose_suspension(&api, user_id, SUSPENDED).await?;
-    user_response(&api.cluster.state(), UserId(user_id), Vec::new())
+    propose_suspension(&call, user_id, SUSPENDED).await?;
+    user_response(&call.newest_state(), UserId(user_id), Vec::new())
 }
 
 pub(super) async fn propose_suspension(
-    api: &ApiState,
+    call: &Call,
     user_id: u64,
     suspended: bool,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let op = SetUserSuspended { user_id, by: SuspendedBy::Admin.into(), suspended };
-    api.cluster.propose(Op::SetUserSuspended(op)).await?;
+    call.propose(Op::SetUserSuspended(op)).await?;
     Ok(())
 }
 
-async fn destroy(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(before): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<Warnings>, ApiError> {
+async fn destroy(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Warnings> {
+    let before = call.state();
     let user_id = parse_id(&id, "path.id")?;
-    let warnings = propose_deletion(&api, &before, user_id).await?;
-    Ok(Json(Warnings { warnings }))
+    let warnings = propose_deletion(&call, &before, user_id).await?;
+    Ok(Warnings { warnings })
 }
 
 /// Deletes a user, and returns the parts of the policy that lost their effect.
 pub(super) async fn propose_deletion(
-    api: &ApiState,
+    call: &Call,
     before: &State,
     user_id: u64,
-) -> Result<Vec<String>, ApiError> {
-    api.cluster.propose(Op::DestroyUser(DestroyUser { user_id })).await?;
-    new_policy_warnings(&api.cluster, before, &api.cluster.state()).await
+) -> ApiResult<Vec<String>> {
+    call.propose(Op::DestroyUser(DestroyUser { user_id })).await?;
+    new_policy_warnings(call, before, &call.newest_state()).await
 }
 
-fn user_response(
-    state: &State,
-    id: UserId,
-    warnings: Vec<String>,
-) -> Result<Json<UserResponse>, ApiError> {
+fn user_response(state: &State, id: UserId, warnings: Vec<String>) -> ApiResult<UserResponse> {
     let user = state.user(id).ok_or_else(|| {
         ApiError::new(ErrorKind::Conflict, format!("user {id} was destroyed in the meantime"))
     })?;
-    Ok(Json(UserResponse { user: UserJson::with_groups(user), warnings }))
+    Ok(UserResponse { user: UserJson::with_groups(user), warnings })
 }

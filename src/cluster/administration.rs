@@ -119,11 +119,12 @@ impl Cluster {
         self.change_member(MemberChange::Lead { to, avoid }, None).await
     }
 
-    /// Drains a replica, which moves its clients to others and accepts no new ones, or undrains it.
+    /// Returns the command that drains a replica or undrains it. A drained replica moves its clients
+    /// to others and accepts no new ones.
     ///
     /// # Errors
-    /// As [`Self::propose`]; refused if no other replica accepts clients.
-    pub async fn set_drained(&self, id: ReplicaId, drained: bool) -> Result<(), ProposeError> {
+    /// If no other replica would accept clients.
+    pub fn drain_command(&self, id: ReplicaId, drained: bool) -> Result<Op, ProposeError> {
         let state = self.state();
         let known = state.replica(id);
         let already = known.is_some_and(|replica| replica.drained_since.is_some());
@@ -134,8 +135,7 @@ impl Cluster {
             );
             return Err(ProposeError::refused(RefusalCode::Precondition, message));
         }
-        let op = Op::DrainReplica(pb::DrainReplica { replica_id: id.0, drained });
-        self.propose(op).await.map(drop)
+        Ok(Op::DrainReplica(pb::DrainReplica { replica_id: id.0, drained }))
     }
 
     /// Returns true if this replica is drained and another one accepts its clients.

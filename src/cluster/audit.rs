@@ -13,7 +13,7 @@ use super::handle::Cluster;
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Cluster {
-    /// Proposes a change together with its audit record: both are applied, or neither.
+    /// Proposes a change as the system, with its audit record: both are applied, or neither.
     ///
     /// # Errors
     /// As [`Self::propose`]. A refused change is not recorded; see [`Self::audit_refusal`].
@@ -22,7 +22,8 @@ impl Cluster {
         op: Op,
         event: AuditEvent,
     ) -> Result<pb::Done, ProposeError> {
-        event.scope(self.propose(op)).await
+        let op = self.admit(op).await?;
+        self.inner.proposals.propose(event.attach(op, self.replica_id(), None)).await
     }
 
     /// Records a request whose effect is not a command, before it is executed. If the log does not

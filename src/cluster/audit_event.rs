@@ -1,6 +1,5 @@
 //! Events for the audit log, and the sanitising of their texts.
 
-use std::cell::RefCell;
 use std::net::IpAddr;
 
 use hydrascale_proto::state::v1 as pb;
@@ -21,33 +20,7 @@ pub struct AuditEvent {
     pub target: String,
 }
 
-tokio::task_local! {
-    static CURRENT: RefCell<AuditEvent>;
-}
-
 impl AuditEvent {
-    /// Runs `work`, and records this event with every command that it proposes in the same task.
-    pub async fn scope<F: Future>(self, work: F) -> F::Output {
-        CURRENT.scope(RefCell::new(self), work).await
-    }
-
-    /// Replaces the target of the surrounding [`Self::scope`], if there is one.
-    pub fn set_target(target: String) {
-        let _ = CURRENT.try_with(|event| event.borrow_mut().target = target);
-    }
-
-    /// Appends to the target of the surrounding [`Self::scope`], if there is one.
-    pub fn extend_target(detail: &str) {
-        if let Some(event) = Self::current() {
-            Self::set_target(format!("{}, {detail}", event.target));
-        }
-    }
-
-    /// Returns the event of the surrounding [`Self::scope`].
-    pub(super) fn current() -> Option<Self> {
-        CURRENT.try_with(|event| event.borrow().clone()).ok()
-    }
-
     /// Returns the operation that applies `op` and records this event.
     pub(super) fn attach(&self, op: Op, replica: ReplicaId, caller: Option<pb::Caller>) -> Op {
         Op::Audited(Box::new(pb::Audited {

@@ -1,4 +1,4 @@
-//! Caller for which the current task proposes commands.
+//! Proposals on behalf of a caller.
 
 use hydrascale_proto::state::v1::Caller;
 use hydrascale_proto::state::v1::command::Op;
@@ -13,16 +13,6 @@ use super::handle::Cluster;
 /// and creates keys at the same time.
 const ATTEMPTS_MAX: u32 = 3;
 
-tokio::task_local! {
-    static CURRENT: Caller;
-}
-
-/// Runs `work`. Apply keeps each audited command that it proposes in the same task within the
-/// authority of the caller.
-pub async fn with_caller<F: Future>(caller: Caller, work: F) -> F::Output {
-    CURRENT.scope(caller, work).await
-}
-
 impl Cluster {
     /// Returns the tags that the policy lets an authority give; `None` if it can give all.
     pub async fn tags_of(&self, state: &State, authority: &Authority) -> Option<TagGrant> {
@@ -35,18 +25,20 @@ impl Cluster {
         })
     }
 
-    /// Proposes a command with its audit record, for the caller of the surrounding [`with_caller`].
-    pub(super) async fn propose_for_caller(
+    /// Proposes a command with its audit record. Apply keeps it within the caller's authority.
+    ///
+    /// # Errors
+    /// As [`Self::propose`].
+    pub async fn propose_for(
         &self,
+        mut caller: Caller,
         op: Op,
         event: &AuditEvent,
     ) -> Result<Done, ProposeError> {
         let propose = |op, caller| {
-            (self.inner.proposals).propose(event.attach(op, self.replica_id(), caller))
+            (self.inner.proposals).propose(event.attach(op, self.replica_id(), Some(caller)))
         };
-        let Ok(mut caller) = CURRENT.try_with(Caller::clone) else {
-            return propose(op, None).await;
-        };
+        let op = self.admit(op).await?;
         let mut attempts = 0;
         loop {
             let state = self.state();
@@ -55,9 +47,9 @@ impl Cluster {
             }
             attempts += 1;
             if caller.tags.is_none() || attempts == ATTEMPTS_MAX {
-                return propose(op, Some(caller)).await;
+                return propose(op, caller).await;
             }
-            match propose(op.clone(), Some(caller.clone())).await {
+            match propose(op.clone(), caller.clone()).await {
                 Err(ProposeError::Refused(refusal)) if is_policy_changed(&refusal) => {}
                 result => return result,
             }

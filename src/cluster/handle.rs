@@ -18,7 +18,6 @@ use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::audit_event::AuditEvent;
 use super::audit_queue::AuditQueues;
 use super::catch_up::CaughtUp;
 use super::change_rate::ChangeRate;
@@ -227,8 +226,8 @@ impl Cluster {
         diverged.or_else(|| self.inner.replica.rivals.yields())
     }
 
-    /// Proposes a command and waits until this replica has applied it, so that the caller reads its
-    /// own write. Inside [`AuditEvent::scope`], the command contains an audit record.
+    /// Proposes a command as the system, and waits until this replica has applied it. Apply checks no
+    /// authority and writes no audit record; [`Self::propose_for`] does both.
     ///
     /// # Errors
     /// See [`ProposeError`]; only `Unknown` leaves open whether the change was made.
@@ -237,21 +236,22 @@ impl Cluster {
     /// If the future is dropped, a queued command is discarded; a command already sent to the log
     /// continues.
     pub async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
+        let op = self.admit(op).await?;
+        self.inner.proposals.propose(op).await
+    }
+
+    /// Returns the operation once it may be queued: this replica serves, and the quota has room.
+    pub(super) async fn admit(&self, op: Op) -> Result<Op, ProposeError> {
         if let Some(reason) = self.inner.consensus.refusal() {
             return Err(ProposeError::Unavailable { reason });
         }
         if self.inner.further.is_none() {
             self.inner.change_rate.admit(&op, &self.state(), self.metrics()).await?;
         }
-        let op = if is_planted(Bug::AddressByProposer) {
-            self.state().with_chosen_address(op)
-        } else {
-            op
-        };
-        match AuditEvent::current() {
-            Some(event) => Box::pin(self.propose_for_caller(op, &event)).await,
-            None => self.inner.proposals.propose(op).await,
+        if is_planted(Bug::AddressByProposer) {
+            return Ok(self.state().with_chosen_address(op));
         }
+        Ok(op)
     }
 
     /// Returns false while the queue of registrations is full.

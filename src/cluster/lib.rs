@@ -64,7 +64,6 @@ mod view;
 
 pub use self::announce::{Announcement, AnnouncementRefused, InitCheck, spawn_announcer};
 pub use self::audit_event::AuditEvent;
-pub use self::caller::with_caller;
 pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 pub use self::error::{ProposeError, ReadError};
 pub use self::handle::{Cluster, StreamGuard};

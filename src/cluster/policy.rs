@@ -2,29 +2,25 @@
 
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_policy::{Owner, ParsedPolicy, references};
-use hydrascale_proto::state::v1::{AddressPools, Done, PolicyReferences, SetPolicy};
+use hydrascale_proto::state::v1::{AddressPools, PolicyReferences, SetPolicy};
 use hydrascale_raft::COMMAND_BYTES_MAX;
 use hydrascale_state::State;
 use prost::Message;
 use tokio::sync::Mutex;
 
-use super::error::ProposeError;
 use super::handle::Cluster;
 
 /// Room in a log entry for the author, the comment and the audit record of a policy.
 const METADATA_BYTES: usize = 4096;
 
 impl Cluster {
-    /// Sets a policy that has been validated, together with the names to which it refers. If both do
-    /// not fit into one entry, a job of the leader stores the names.
-    ///
-    /// # Errors
-    /// As [`Self::propose`].
-    pub async fn set_policy(&self, op: SetPolicy) -> Result<Done, ProposeError> {
+    /// Adds to a validated policy the names to which it refers. If both do not fit into one entry,
+    /// a job of the leader stores the names later.
+    pub async fn with_references(&self, op: SetPolicy) -> SetPolicy {
         let references = self.references(op.text.clone()).await;
         let room = COMMAND_BYTES_MAX.saturating_sub(op.text.len() + METADATA_BYTES);
         let references = references.filter(|it| it.encoded_len() <= room);
-        self.propose(SetPolicy { references, ..op }.into()).await
+        SetPolicy { references, ..op }
     }
 
     /// Returns `None` while the runtime is shutting down.

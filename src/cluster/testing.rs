@@ -11,7 +11,7 @@ use hydrascale_state::testing::Builder;
 pub use hydrascale_state::testing::{Tailnet, op};
 use hydrascale_types::{ReplicaId, TailnetId};
 
-use crate::{Cluster, LocalControl};
+use crate::{Cluster, LocalControl, ProposeError};
 
 /// Start of a described tailnet.
 pub trait Start {
@@ -41,6 +41,11 @@ impl Cluster {
         };
         let id = TailnetId(self.ok(op).await.id);
         self.open(id).expect("the tailnet was just created")
+    }
+
+    /// Drains a replica or undrains it.
+    pub async fn set_drained(&self, id: ReplicaId, drained: bool) -> Result<(), ProposeError> {
+        self.propose(self.drain_command(id, drained)?).await.map(drop)
     }
 
     /// Proposes a command that must be accepted.

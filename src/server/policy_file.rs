@@ -184,7 +184,7 @@ impl PolicyFile {
                 replaces: Some(replaces),
                 ..Default::default()
             };
-            let Err(error) = cluster.set_policy(op).await else {
+            let Err(error) = cluster.propose(cluster.with_references(op).await.into()).await else {
                 tracing::info!(path = %self.path.display(), "policy file applied");
                 return Ok(());
             };

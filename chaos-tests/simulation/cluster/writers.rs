@@ -102,7 +102,7 @@ impl Writers {
             action: "simulation.write".to_owned(),
             target: name.to_owned(),
         };
-        let response = event.scope(on.cluster.propose(op)).await;
+        let response = on.cluster.propose_audited(op, event).await;
         if let Err(ProposeError::Unavailable { .. }) = response {
             self.failed.lock().push(actor.clone());
         }

@@ -48,6 +48,7 @@ pub const GET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> =
 
 pub const SET_CONFIGURATION: Endpoint<Configuration, ConfigurationResponse, 1> =
     Endpoint::v2(Post, "/tailnet/{tailnet}/dns/configuration", Write(Dns), "dns.set")
+        .requires_body()
         .openapi("setDnsConfiguration", "Replace all DNS settings")
         .parameters(&[TAILNET]);
 
@@ -63,6 +64,7 @@ pub const GET_SPLIT_DNS: Endpoint<NoBody, SplitResponse, 1> =
 
 pub const SET_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> =
     Endpoint::v2(Put, "/tailnet/{tailnet}/dns/split-dns", Write(Dns), "dns.set")
+        .requires_body()
         .openapi("setSplitDns", "Replace the name servers of all domains")
         .parameters(&[TAILNET]);
 

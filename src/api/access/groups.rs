@@ -1,22 +1,18 @@
 //! Routes under `/access/group`.
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
-use hydrascale_api_types::Empty;
 use hydrascale_api_types::access::{
     self as endpoints, GroupDeclaration, RequestableGroupJson, RequestableGroups,
 };
+use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_policy::user_of_party;
 use hydrascale_proto::state::v1::{DeleteRequestableGroup, PutRequestableGroup, RequestableGroup};
 use hydrascale_state::is_listed;
 
 use super::View;
-use crate::body::JsonBody;
-use crate::caller::Caller;
-use crate::error::ApiError;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
 use crate::nodes::permissions;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -25,12 +21,9 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DELETE_REQUESTABLE_GROUP, delete)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-) -> Result<Json<RequestableGroups>, ApiError> {
-    let view = View::new(&api, &state, &caller).await?;
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RequestableGroups> {
+    let state = call.state();
+    let view = View::new(&call, &state).await?;
     // A deleted user is left out, so that the list can be sent back.
     let name = |stored: &String| match user_of_party(stored) {
         Some(id) => state.user(id).map(|user| user.login_name()),
@@ -43,20 +36,18 @@ async fn list(
         max_duration_ms: it.max_duration_ms,
         requesters: shown(&it.requesters),
         approvers: shown(&it.approvers),
-        can_request: is_listed(&it.requesters, &view.matched(&it.name, caller.person().ok())),
+        can_request: is_listed(
+            &it.requesters,
+            &view.matched(&it.name, call.caller().person().ok()),
+        ),
     });
     let groups =
         groups.filter(|it| it.can_request || view.reads_all() || view.is_approver(&it.name));
-    Ok(Json(RequestableGroups { groups: groups.collect() }))
+    Ok(RequestableGroups { groups: groups.collect() })
 }
 
-async fn put(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(name): Path<String>,
-    JsonBody(body): JsonBody<GroupDeclaration>,
-) -> Result<Json<Empty>, ApiError> {
-    let permissions = permissions(&api, &state).await?;
+async fn put(call: Call, [name]: Path<1>, body: GroupDeclaration) -> ApiResult<Empty> {
+    let permissions = permissions(&call, &call.state()).await?;
     if let Some(obstacle) = permissions.obstacle_to_requests(&name) {
         return Err(ApiError::bad_request(obstacle).at("path.name"));
     }
@@ -72,14 +63,11 @@ async fn put(
         description: body.description,
         name,
     });
-    api.cluster.propose(PutRequestableGroup { group }.into()).await?;
-    Ok(Json(Empty {}))
+    call.propose(PutRequestableGroup { group }).await?;
+    Ok(Empty {})
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    Path(name): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
-    api.cluster.propose(DeleteRequestableGroup { name }.into()).await?;
-    Ok(Json(Empty {}))
+async fn delete(call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    call.propose(DeleteRequestableGroup { name }).await?;
+    Ok(Empty {})
 }

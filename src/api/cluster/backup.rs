@@ -1,18 +1,20 @@
 //! Download of the tailnet's state as a backup file.
 
 use axum::body::Body;
-use axum::extract::State as AxumState;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 
-use super::super::error::ApiError;
-use super::super::state::ApiState;
+use super::super::body::RawBody;
+use super::super::call::Call;
+use super::super::error::ApiResult;
+use super::super::routes::Path;
+use hydrascale_api_types::NoBody;
 
 /// Streams a backup of the state that this replica has applied at a moment after the request
 /// arrived; with `?consistency=stale` also without a leader. If the backup fails, the body is cut
 /// off.
-pub(super) async fn get(AxumState(api): AxumState<ApiState>) -> Result<Response, ApiError> {
-    let bytes = api.cluster.backup()?;
+pub(super) async fn get(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response> {
+    let bytes = call.operations()?.backup()?;
     tracing::info!("streaming backup to client");
     let kind = [(CONTENT_TYPE, "application/octet-stream")];
     Ok((kind, Body::from_stream(bytes)).into_response())

@@ -3,35 +3,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
-use axum::extract::State as AxumState;
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::cluster::{AffectedKey, ResetTime, TimeReset};
-use hydrascale_cluster::AuditEvent;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::CLOCK_TOLERANCE;
 use hydrascale_state::{ExpiryChange, KeyKind, State};
 
 use super::super::blocking::run_blocking;
-use super::super::body::JsonBody;
-use super::super::error::ApiError;
-use super::super::state::{ApiState, ReadState};
+use super::super::call::Call;
+use super::super::error::{ApiError, ApiResult};
+use super::super::routes::Path;
 
 /// Returns the effect that [`reset`] would have now.
-pub(super) async fn preview(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Result<Json<TimeReset>, ApiError> {
-    effect(&api, state).await.map(Json)
+pub(super) async fn preview(call: Call, _: Path<0>, _: NoBody) -> ApiResult<TimeReset> {
+    effect(&call, call.state()).await
 }
 
 /// Sets the cluster time, if the step is still the one that the caller has reviewed.
 pub(super) async fn reset(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(ResetTime { step_ms }): JsonBody<ResetTime>,
-) -> Result<Json<TimeReset>, ApiError> {
-    let effect = effect(&api, state).await?;
+    mut call: Call,
+    _: Path<0>,
+    ResetTime { step_ms }: ResetTime,
+) -> ApiResult<TimeReset> {
+    let effect = effect(&call, call.state()).await?;
     if Duration::from_millis(effect.step_ms().abs_diff(step_ms)) > CLOCK_TOLERANCE {
         let detail = format!(
             "the cluster time would change by {} ms, not by {step_ms} ms: a clock or the cluster \
@@ -41,16 +36,16 @@ pub(super) async fn reset(
         return Err(ApiError::bad_request(detail).at("body.stepMs"));
     }
     let TimeReset { previous, time, .. } = effect;
-    AuditEvent::set_target(format!("from {previous} to {time}"));
+    call.set_target(format!("from {previous} to {time}"));
     let time_ms = time.unix_ms();
     let op = Op::ResetTime(pb::ResetTime { time_ms });
-    api.cluster.propose(op).await?;
+    call.propose(op).await?;
     tracing::info!(%previous, %time, "cluster time set");
-    Ok(Json(effect))
+    Ok(effect)
 }
 
-async fn effect(api: &ApiState, state: Arc<State>) -> Result<TimeReset, ApiError> {
-    let (previous, time) = (api.cluster.now(), api.cluster.clocks());
+async fn effect(call: &Call, state: Arc<State>) -> ApiResult<TimeReset> {
+    let (previous, time) = (call.now(), call.clocks());
     let changes = run_blocking(move || state.expiry_changes(previous, time)).await?;
     let (expired, unexpired): (Vec<_>, Vec<_>) = changes.into_iter().partition(|it| it.is_expired);
     Ok(TimeReset {

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
-use hydrascale_api_types::Empty;
 use hydrascale_api_types::dns_profiles::{
     self as endpoints, DEFAULT_PRIORITY, NodeDns, ProfileJson, ProfileRequest, ProfileResponse,
     ProfilesResponse,
 };
 use hydrascale_api_types::v2::dns::Resolver;
+use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_netmap::dns::profiles_of;
 use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1::{DeleteDnsProfile, DnsProfile, PutDnsProfile};
@@ -18,12 +16,10 @@ use hydrascale_state::{State, tag_problem};
 use hydrascale_types::tailcfg;
 
 use super::warnings::profile_warning;
-use crate::body::JsonBody;
 use crate::c2n::find;
-use crate::caller::Caller;
-use crate::error::ApiError;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
 use crate::v2::dns::{by_domain, parse_search, parse_servers, parse_split, resolvers};
 
 /// Maximum length of a target, in bytes: enough for a group and the name of its provider.
@@ -37,13 +33,11 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::GET_NODE_DNS, of_node)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Json<ProfilesResponse> {
-    let policy = api.cluster.policy(&state).await;
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ProfilesResponse> {
+    let state = call.state();
+    let policy = call.policy(&state).await;
     let profiles = state.dns_profiles().iter();
-    Json(ProfilesResponse { profiles: profiles.map(|it| show(&state, &policy, it)).collect() })
+    Ok(ProfilesResponse { profiles: profiles.map(|it| show(&state, &policy, it)).collect() })
 }
 
 fn show(state: &State, policy: &ParsedPolicy, profile: &DnsProfile) -> ProfileJson {
@@ -57,20 +51,16 @@ fn show(state: &State, policy: &ParsedPolicy, profile: &DnsProfile) -> ProfileJs
     }
 }
 
-async fn set(
-    AxumState(api): AxumState<ApiState>,
-    Path(target): Path<String>,
-    JsonBody(body): JsonBody<ProfileRequest>,
-) -> Result<Json<ProfileResponse>, ApiError> {
+async fn set(call: Call, [target]: Path<1>, body: ProfileRequest) -> ApiResult<ProfileResponse> {
     let profile = parse(target, body)?;
     let op = PutDnsProfile { profile: Some(profile.clone()) };
-    api.cluster.propose(op.into()).await?;
-    let state = api.cluster.state();
-    let policy = api.cluster.policy(&state).await;
-    Ok(Json(ProfileResponse { profile: show(&state, &policy, &profile) }))
+    call.propose(op).await?;
+    let state = call.newest_state();
+    let policy = call.policy(&state).await;
+    Ok(ProfileResponse { profile: show(&state, &policy, &profile) })
 }
 
-fn parse(target: String, body: ProfileRequest) -> Result<DnsProfile, ApiError> {
+fn parse(target: String, body: ProfileRequest) -> ApiResult<DnsProfile> {
     if let Some(problem) = target_problem(&target) {
         return Err(ApiError::bad_request(problem).at("path.target"));
     }
@@ -101,33 +91,26 @@ fn target_problem(target: &str) -> Option<String> {
     })
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    Path(target): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
-    api.cluster.propose(DeleteDnsProfile { target }.into()).await?;
-    Ok(Json(Empty {}))
+async fn delete(call: Call, [target]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    call.propose(DeleteDnsProfile { target }).await?;
+    Ok(Empty {})
 }
 
 /// Returns the settings that the netmap of the node has.
-async fn of_node(
-    AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<NodeDns>, ApiError> {
-    caller.require(Rights::read(Area::Devices), "reading the DNS settings of a node")?;
-    let basis = api.basis().await?;
+async fn of_node(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<NodeDns> {
+    call.caller().require(Rights::read(Area::Devices), "reading the DNS settings of a node")?;
+    let basis = call.basis().await?;
     let node = find(&basis.state, &id)?;
-    let now = basis.state.effective_now(api.clock.now());
+    let now = basis.state.effective_now(call.now());
     let viewer = (node, &basis.engine.attributes(node.id));
-    let dns = basis.dns_config(&api.streams.config().dns, viewer, now);
+    let dns = basis.dns_config(&call.streams().config().dns, viewer, now);
     let mut records: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for record in dns.extra_records {
         records.entry(record.name).or_default().push(record.value);
     }
     let profiles = profiles_of(&basis.state, &basis.engine, node).into_iter();
     let routes = dns.routes.into_iter().flatten();
-    Ok(Json(NodeDns {
+    Ok(NodeDns {
         has_access: node.has_access(now),
         profiles: profiles.map(|it| it.target.clone()).collect(),
         override_local_dns: !dns.resolvers.is_empty(),
@@ -136,7 +119,7 @@ async fn of_node(
         search_paths: dns.domains,
         magic_dns: dns.proxied,
         records,
-    }))
+    })
 }
 
 fn sent(resolvers: Vec<tailcfg::Resolver>) -> Vec<Resolver> {

@@ -1,27 +1,28 @@
 //! Warnings about DNS settings that have no effect.
 
-use hydrascale_cluster::Cluster;
 use hydrascale_policy::ParsedPolicy;
 use hydrascale_state::{ALIAS, AliasTarget, SERVICE_PREFIX, State};
 use hydrascale_types::tailcfg::DnsRecord;
+
+use crate::call::Call;
 
 /// Maximum number of warnings of one kind; the next ones appear when these are mended.
 const WARNINGS_MAX: usize = 10;
 
 /// Returns the warnings for the status.
-pub(crate) async fn warnings(cluster: &Cluster) -> Vec<String> {
-    let state = &cluster.state();
-    let profiles = profile_warnings(cluster, state).await;
+pub(crate) async fn warnings(call: &Call) -> Vec<String> {
+    let state = &call.newest_state();
+    let profiles = profile_warnings(call, state).await;
     let aliases = state.dns_aliases().filter_map(|it| alias_warning(state, it));
     aliases.take(WARNINGS_MAX).chain(profiles).collect()
 }
 
 /// Returns the warnings about profiles.
-pub(crate) async fn profile_warnings(cluster: &Cluster, state: &State) -> Vec<String> {
+pub(crate) async fn profile_warnings(call: &Call, state: &State) -> Vec<String> {
     if state.dns_profiles().is_empty() {
         return Vec::new();
     }
-    let policy = cluster.policy(state).await;
+    let policy = call.policy(state).await;
     let profiles = state.dns_profiles().iter();
     let warnings = profiles.filter_map(|it| profile_warning(state, &policy, &it.target));
     warnings.take(WARNINGS_MAX).collect()

@@ -2,26 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use axum::Json;
-use axum::extract::State as AxumState;
 use hydrascale_api_types::oidc::{OidcStatus, ProviderStatus, RoleMapping, ScimStatus};
-use hydrascale_api_types::role_name;
+use hydrascale_api_types::{NoBody, role_name};
 use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_identity::oidc::alarms_of;
 use hydrascale_net::tailnet_path::split_tailnet_url;
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 
-use crate::state::{ApiState, ReadState};
+use crate::call::Call;
+use crate::error::ApiResult;
+use crate::routes::Path;
 
-pub(super) async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Json<OidcStatus> {
-    let config = api.oidc.get();
+pub(super) async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OidcStatus> {
+    let state = call.state();
+    let config = call.oidc();
     let namesakes = hydrascale_cluster::namesakes(&state);
-    Json(OidcStatus {
-        redirect_url: format!("{}/oidc/callback", split_tailnet_url(&api.server_url).0),
+    Ok(OidcStatus {
+        redirect_url: format!("{}/oidc/callback", split_tailnet_url(call.server_url()).0),
         providers: config.providers.iter().map(|it| provider(&state, it)).collect(),
         warnings: former_issuers(&state, &config).chain(namesakes).collect(),
     })

@@ -4,13 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Ready, ready};
 
-use axum::Json;
-use axum::extract::State as AxumState;
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::v2::dns::{
     self as endpoints, Configuration, ConfigurationResponse, GlobalRequest, GlobalResponse, List,
     MagicDns, Preferences, Resolver, SearchRequest, SearchResponse, SplitRequest, SplitResponse,
 };
-use hydrascale_cluster::AuditEvent;
 use hydrascale_config::{parse_ascii_domain, parse_nameserver};
 use hydrascale_netmap::dns::DnsSettings;
 use hydrascale_proto::state::v1::command::Op;
@@ -22,37 +20,32 @@ use hydrascale_state::State;
 use hydrascale_state::normal_domain;
 use serde_json::{Value, json};
 
-use crate::body::{JsonBody, RequiredJsonBody};
-use crate::error::ApiError;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .serve(endpoints::GET_NAMESERVERS, |api, state| get(api, state, show_global))
+        .serve(endpoints::GET_NAMESERVERS, |call, _, _| get(&call, show_global))
         .serve(endpoints::SET_NAMESERVERS, set_global)
-        .serve(endpoints::GET_SEARCH_PATHS, |api, state| get(api, state, show_search))
+        .serve(endpoints::GET_SEARCH_PATHS, |call, _, _| get(&call, show_search))
         .serve(endpoints::SET_SEARCH_PATHS, set_search)
-        .serve(endpoints::GET_PREFERENCES, |api, state| get(api, state, show_magic_dns))
+        .serve(endpoints::GET_PREFERENCES, |call, _, _| get(&call, show_magic_dns))
         .serve(endpoints::SET_PREFERENCES, set_magic_dns)
-        .serve(endpoints::GET_CONFIGURATION, |api, state| get(api, state, show_all))
+        .serve(endpoints::GET_CONFIGURATION, |call, _, _| get(&call, show_all))
         .serve(endpoints::SET_CONFIGURATION, set_all)
         .serve(endpoints::RESET_CONFIGURATION, reset)
-        .serve(endpoints::GET_SPLIT_DNS, |api, state| get(api, state, show_split))
+        .serve(endpoints::GET_SPLIT_DNS, |call, _, _| get(&call, show_split))
         .serve(endpoints::SET_SPLIT_DNS, set_split)
         .serve(endpoints::UPDATE_SPLIT_DNS, patch_split)
 }
 
-fn get<T>(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    show: fn(DnsSettings) -> T,
-) -> Ready<Json<T>> {
-    ready(Json(show(settings(&api, &state))))
+fn get<T>(call: &Call, show: fn(DnsSettings) -> T) -> Ready<ApiResult<T>> {
+    ready(Ok(show(settings(call, &call.state()))))
 }
 
-fn settings(api: &ApiState, state: &State) -> DnsSettings {
-    DnsSettings::of(&api.streams.config().dns, state)
+fn settings(call: &Call, state: &State) -> DnsSettings {
+    DnsSettings::of(&call.streams().config().dns, state)
 }
 
 fn show_global(dns: DnsSettings) -> GlobalResponse {
@@ -104,60 +97,46 @@ pub(crate) fn resolvers(servers: &[Nameserver]) -> Vec<Resolver> {
     servers.iter().map(resolver).collect()
 }
 
-async fn set_global(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<GlobalRequest>,
-) -> Result<Json<GlobalResponse>, ApiError> {
+async fn set_global(mut call: Call, _: Path<1>, body: GlobalRequest) -> ApiResult<GlobalResponse> {
     let servers = parse_servers(body.dns, "body.dns")?;
     let set = DnsOverrides { global: Some(Nameservers { servers }), ..Default::default() };
-    let dns = propose(&api, Some(set)).await?;
-    Ok(Json(GlobalResponse { magic_dns: Some(dns.magic_dns), ..show_global(dns) }))
+    let dns = propose(&mut call, Some(set)).await?;
+    Ok(GlobalResponse { magic_dns: Some(dns.magic_dns), ..show_global(dns) })
 }
 
-async fn set_search(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<SearchRequest>,
-) -> Result<Json<SearchResponse>, ApiError> {
+async fn set_search(mut call: Call, _: Path<1>, body: SearchRequest) -> ApiResult<SearchResponse> {
     let set = DnsOverrides { search: Some(parse_search(body.domains)?), ..Default::default() };
-    Ok(Json(show_search(propose(&api, Some(set)).await?)))
+    Ok(show_search(propose(&mut call, Some(set)).await?))
 }
 
-async fn set_magic_dns(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<MagicDns>,
-) -> Result<Json<MagicDns>, ApiError> {
+async fn set_magic_dns(mut call: Call, _: Path<1>, body: MagicDns) -> ApiResult<MagicDns> {
     let set = DnsOverrides { magic_dns: Some(body.magic_dns), ..Default::default() };
-    Ok(Json(show_magic_dns(propose(&api, Some(set)).await?)))
+    Ok(show_magic_dns(propose(&mut call, Some(set)).await?))
 }
 
-async fn set_split(
-    AxumState(api): AxumState<ApiState>,
-    RequiredJsonBody(body): RequiredJsonBody<SplitRequest>,
-) -> Result<Json<SplitResponse>, ApiError> {
+async fn set_split(mut call: Call, _: Path<1>, body: SplitRequest) -> ApiResult<SplitResponse> {
     let mut domains = parse_split(body.unwrap_or_default(), "body")?;
     domains.retain(|it| !it.servers.is_empty());
     let set = DnsOverrides { split: Some(SplitDns { domains }), ..Default::default() };
-    Ok(Json(show_split(propose(&api, Some(set)).await?)))
+    Ok(show_split(propose(&mut call, Some(set)).await?))
 }
 
 /// Changes single domains. Apply merges them, because Terraform sends several requests at once.
-async fn patch_split(
-    AxumState(api): AxumState<ApiState>,
-    JsonBody(body): JsonBody<SplitRequest>,
-) -> Result<Json<SplitResponse>, ApiError> {
+async fn patch_split(mut call: Call, _: Path<1>, body: SplitRequest) -> ApiResult<SplitResponse> {
     let op = PatchSplitDns {
         updates: parse_split(body.unwrap_or_default(), "body")?,
-        configured: settings(&api, &State::default()).split,
+        configured: settings(&call, &State::default()).split,
     };
-    AuditEvent::set_target(json!(by_domain(&op.updates, addresses)).to_string());
-    api.cluster.propose(Op::PatchSplitDns(op)).await?;
-    Ok(Json(show_split(settings(&api, &api.cluster.state()))))
+    call.set_target(json!(by_domain(&op.updates, addresses)).to_string());
+    call.propose(Op::PatchSplitDns(op)).await?;
+    Ok(show_split(settings(&call, &call.newest_state())))
 }
 
 async fn set_all(
-    AxumState(api): AxumState<ApiState>,
-    RequiredJsonBody(body): RequiredJsonBody<Configuration>,
-) -> Result<Json<ConfigurationResponse>, ApiError> {
+    mut call: Call,
+    _: Path<1>,
+    body: Configuration,
+) -> ApiResult<ConfigurationResponse> {
     let servers = parse_servers(body.nameservers, "body.nameservers")?;
     // As in the file, clients answer a domain with an empty list from their own records.
     let mut split = body.split.unwrap_or_default();
@@ -171,27 +150,25 @@ async fn set_all(
         magic_dns: Some(preferences.magic_dns),
         override_local_dns: Some(preferences.override_local_dns),
     };
-    Ok(Json(show_all(propose(&api, Some(set)).await?)))
+    Ok(show_all(propose(&mut call, Some(set)).await?))
 }
 
 /// Returns to the configuration file. Tailscale's API has no such route.
-async fn reset(
-    AxumState(api): AxumState<ApiState>,
-) -> Result<Json<ConfigurationResponse>, ApiError> {
-    Ok(Json(show_all(propose(&api, None).await?)))
+async fn reset(mut call: Call, _: Path<1>, _: NoBody) -> ApiResult<ConfigurationResponse> {
+    Ok(show_all(propose(&mut call, None).await?))
 }
 
-async fn propose(api: &ApiState, set: Option<DnsOverrides>) -> Result<DnsSettings, ApiError> {
+async fn propose(call: &mut Call, set: Option<DnsOverrides>) -> ApiResult<DnsSettings> {
     if let Some(set) = &set {
-        if set.magic_dns == Some(true) && api.streams.config().dns.base_domain.is_empty() {
+        if set.magic_dns == Some(true) && call.streams().config().dns.base_domain.is_empty() {
             let detail = "magicDNS needs a domain: set dns.base_domain in the configuration file";
             return Err(ApiError::bad_request(detail));
         }
-        AuditEvent::set_target(describe(set));
+        call.set_target(describe(set));
     }
     let op = Op::OverrideDns(OverrideDns { set });
-    api.cluster.propose(op).await?;
-    Ok(settings(api, &api.cluster.state()))
+    call.propose(op).await?;
+    Ok(settings(call, &call.newest_state()))
 }
 
 /// Returns the new values, for the audit log.
@@ -211,7 +188,7 @@ fn describe(set: &DnsOverrides) -> String {
 pub(crate) fn parse_servers<T: Into<Resolver>>(
     list: List<T>,
     location: &str,
-) -> Result<Vec<Nameserver>, ApiError> {
+) -> ApiResult<Vec<Nameserver>> {
     let parse = |resolver: Resolver| {
         let parsed = parse_nameserver(&resolver.address);
         Ok(Nameserver {
@@ -225,7 +202,7 @@ pub(crate) fn parse_servers<T: Into<Resolver>>(
 pub(crate) fn parse_split<T: Into<Resolver>>(
     split: BTreeMap<String, List<T>>,
     location: &str,
-) -> Result<Vec<SplitDomain>, ApiError> {
+) -> ApiResult<Vec<SplitDomain>> {
     let mut seen = BTreeSet::new();
     let parse = |(domain, servers): (String, List<T>)| {
         if !seen.insert(normal_domain(&domain)) {
@@ -240,7 +217,7 @@ pub(crate) fn parse_split<T: Into<Resolver>>(
     split.into_iter().map(parse).collect()
 }
 
-pub(crate) fn parse_search(list: List<String>) -> Result<SearchDomains, ApiError> {
+pub(crate) fn parse_search(list: List<String>) -> ApiResult<SearchDomains> {
     let texts = list.iter().flatten();
     let domains = texts.map(|text| parse_domain(text, "body.searchPaths"));
     let domains = domains.collect::<Result<_, _>>()?;
@@ -248,7 +225,7 @@ pub(crate) fn parse_search(list: List<String>) -> Result<SearchDomains, ApiError
 }
 
 /// Returns a valid domain as it is written: Terraform compares the texts.
-fn parse_domain(text: &str, location: &str) -> Result<String, ApiError> {
+fn parse_domain(text: &str, location: &str) -> ApiResult<String> {
     parse_ascii_domain(text).map_err(|problem| invalid(text, problem, location))?;
     Ok(text.to_owned())
 }

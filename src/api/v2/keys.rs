@@ -9,13 +9,10 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
-use hydrascale_api_types::Warnings;
 use hydrascale_api_types::v2::keys::{
     self as endpoints, FEDERATED, KeyJson, KeyRequest, KeysResponse,
 };
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{NoBody, Warnings};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreatePreAuthKey, DeleteOauthClient, ExpirePreAuthKey, OauthClientRow,
@@ -27,16 +24,14 @@ use hydrascale_state::secret::SecretKind;
 use hydrascale_state::{Entity, PreAuthKey, State};
 use hydrascale_types::{Timestamp, UserId};
 
-use crate::body::JsonBody;
-use crate::body::Params;
+use crate::call::Call;
 use crate::caller::Caller;
 use crate::creators::deletion_warnings;
 use crate::credential::new_secret;
-use crate::error::{ApiError, ErrorKind};
+use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::nodes::permissions;
 use crate::preauthkeys::describe;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::routes::{Path, Routes};
 
 /// Default lifetime of a pre-auth key, as in Tailscale's API, unless the maximum is lower.
 const DEFAULT_LIFETIME: Duration = Duration::from_hours(90 * 24);
@@ -53,19 +48,16 @@ pub(super) fn routes() -> Routes {
 }
 
 /// Lists the kinds of keys that the caller may read.
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-) -> Result<Json<KeysResponse>, ApiError> {
-    let has_details = params.flag("details")?;
-    let (mut keys, now) = (Vec::new(), api.clock.now());
-    if caller.rights().covers(Rights::read(AuthKeys)) {
+async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<KeysResponse> {
+    let state = call.state();
+    let has_details = call.params()?.flag("details")?;
+    let (mut keys, now) = (Vec::new(), call.now());
+    if call.caller().rights().covers(Rights::read(AuthKeys)) {
         keys.extend(state.pre_auth_keys().map(|key| KeyJson::of_auth_key(key, now)));
     }
     let clients = state.oauth_clients();
-    let clients = clients.filter(|client| caller.rights().covers(Rights::read(area_of(client))));
+    let clients =
+        clients.filter(|client| call.caller().rights().covers(Rights::read(area_of(client))));
     keys.extend(clients.map(|client| {
         let last_used_ms = client.last_used_at_ms.filter(|_| has_details);
         KeyJson {
@@ -74,7 +66,7 @@ async fn list(
             ..KeyJson::of_client(client)
         }
     }));
-    Ok(Json(KeysResponse { keys }))
+    Ok(KeysResponse { keys })
 }
 
 /// Names the creator of a client, and the person or caller at the start of its chain.
@@ -93,36 +85,27 @@ fn creator_of(state: &State, client: &OauthClientRow) -> String {
     }
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path((_, id)): Path<(String, String)>,
-) -> Result<Json<KeyJson>, ApiError> {
-    Ok(Json(match find(&state, &caller, &id)? {
-        Key::Auth(key) => KeyJson::of_auth_key(key, api.clock.now()),
+async fn get(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<KeyJson> {
+    Ok(match find(&call.state(), call.caller(), &id)? {
+        Key::Auth(key) => KeyJson::of_auth_key(key, call.now()),
         Key::Client(client) => KeyJson::of_client(client),
-    }))
+    })
 }
 
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<KeyRequest>,
-) -> Result<Json<KeyJson>, ApiError> {
+async fn create(mut call: Call, _: Path<1>, body: KeyRequest) -> ApiResult<KeyJson> {
+    let state = call.state();
     let area = requested_area(&body, AuthKeys)?;
-    check_creator(&state, &body, area != AuthKeys && caller.key.is_none())?;
+    check_creator(&state, &body, area != AuthKeys && call.caller().key.is_none())?;
     let key = if area == AuthKeys {
-        create_auth_key(&api, &state, &caller, body).await?
+        create_auth_key(&mut call, &state, body).await?
     } else {
-        create_client(&api, &state, &caller, area, body).await?
+        create_client(&mut call, &state, area, body).await?
     };
-    Ok(Json(key))
+    Ok(key)
 }
 
 /// Checks the user whom a request names as the creator. A caller with a key is the creator itself.
-fn check_creator(state: &State, body: &KeyRequest, is_allowed: bool) -> Result<(), ApiError> {
+fn check_creator(state: &State, body: &KeyRequest, is_allowed: bool) -> ApiResult<()> {
     let error = match body.creator_id.map(UserId) {
         Some(_) if !is_allowed => ApiError::bad_request(
             "a creator can be named only for a new client, over the local socket of a replica: \
@@ -136,17 +119,12 @@ fn check_creator(state: &State, body: &KeyRequest, is_allowed: bool) -> Result<(
     Err(error.at("body.creatorId"))
 }
 
-async fn create_auth_key(
-    api: &ApiState,
-    state: &State,
-    caller: &Caller,
-    body: KeyRequest,
-) -> Result<KeyJson, ApiError> {
+async fn create_auth_key(call: &mut Call, state: &State, body: KeyRequest) -> ApiResult<KeyJson> {
     let devices = body.capabilities.unwrap_or_default().devices.create;
     let tags = devices.tags;
     let at_tags = |error: ApiError| error.at("body.capabilities.devices.create.tags");
-    check_tags(api, state, caller, &tags).await.map_err(at_tags)?;
-    let user_id = tags.is_empty().then(|| owner(caller).map_err(at_tags));
+    check_tags(call, state, &tags).await.map_err(at_tags)?;
+    let user_id = tags.is_empty().then(|| owner(call.caller()).map_err(at_tags));
     let seconds = body.expiry_seconds.filter(|seconds| *seconds != 0);
     let max = state.settings().map(|it| it.max_lifetimes).unwrap_or_default();
     let limits = [max.api_v2, max.auth_key].into_iter().flatten();
@@ -162,21 +140,21 @@ async fn create_auth_key(
         expires_at_ms: None,
         // Terraform replaces a key whose lifetime is not exactly the requested one.
         lifetime_ms: Some(seconds.map_or(default, u64::from) * 1000),
-        creator: caller.name.clone(),
+        creator: call.caller().name.clone(),
         description: checked_description(body.description)?,
         tags,
     };
-    AuditEvent::set_target(describe(&op));
-    let done = api.cluster.propose(Op::CreatePreAuthKey(op)).await?;
-    let state = api.cluster.state();
+    call.set_target(describe(&op));
+    let done = call.propose(Op::CreatePreAuthKey(op)).await?;
+    let state = call.newest_state();
     let stored = state.pre_auth_key(done.id).ok_or_else(|| not_found(&done.id.to_string()))?;
-    let mut key = KeyJson::of_auth_key(stored, api.clock.now());
+    let mut key = KeyJson::of_auth_key(stored, call.now());
     key.key = Some(secret.expose().to_string());
     Ok(key)
 }
 
 /// Returns the user who owns the caller's keys without tags.
-fn owner(caller: &Caller) -> Result<u64, ApiError> {
+fn owner(caller: &Caller) -> ApiResult<u64> {
     if caller.is_client_with_tags() {
         let detail = "an OAuth client must create auth keys with tags";
         return Err(ApiError::new(ErrorKind::Forbidden, detail));
@@ -188,18 +166,17 @@ fn owner(caller: &Caller) -> Result<u64, ApiError> {
 }
 
 async fn create_client(
-    api: &ApiState,
+    call: &mut Call,
     state: &State,
-    caller: &Caller,
     area: Area,
     body: KeyRequest,
-) -> Result<KeyJson, ApiError> {
+) -> ApiResult<KeyJson> {
     let (secret, secret_hash) = new_secret(SecretKind::OauthClient, state)?;
     let trust =
-        (area == FederatedKeys).then(|| trust::requested(api, secret.prefix(), &body, None));
+        (area == FederatedKeys).then(|| trust::requested(call, secret.prefix(), &body, None));
     let trust = trust.transpose()?;
-    let creator_id = body.creator_id.or_else(|| owner(caller).ok());
-    let client = checked_client(api, state, caller, secret.prefix(), trust, body).await?;
+    let creator_id = body.creator_id.or_else(|| owner(call.caller()).ok());
+    let client = checked_client(call, state, secret.prefix(), trust, body).await?;
     let op = Op::CreateOauthClient(CreateOauthClient {
         id: client.id,
         secret_hash,
@@ -209,19 +186,14 @@ async fn create_client(
         creator_id,
         trust: client.trust,
     });
-    let mut key = store_client(api, secret.prefix(), op).await?;
+    let mut key = store_client(call, secret.prefix(), op).await?;
     key.key = (area == OauthKeys).then(|| secret.expose().to_string());
     Ok(key)
 }
 
-async fn update(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path((_, id)): Path<(String, String)>,
-    JsonBody(body): JsonBody<KeyRequest>,
-) -> Result<Json<KeyJson>, ApiError> {
-    let client = match find(&state, &caller, &id)? {
+async fn update(mut call: Call, [_, id]: Path<2>, body: KeyRequest) -> ApiResult<KeyJson> {
+    let state = call.state();
+    let client = match find(&state, call.caller(), &id)? {
         Key::Client(client) if requested_area(&body, area_of(client))? == area_of(client) => client,
         Key::Client(_) | Key::Auth(_) => {
             let detail = "an auth key and the type of a key cannot be changed: create a new key";
@@ -230,20 +202,16 @@ async fn update(
     };
     check_creator(&state, &body, false)?;
     let old = client.trust.as_ref();
-    let trust = old.map(|old| trust::requested(&api, &id, &body, Some(old)));
-    let changed = checked_client(&api, &state, &caller, &id, trust.transpose()?, body).await?;
+    let trust = old.map(|old| trust::requested(&call, &id, &body, Some(old)));
+    let changed = checked_client(&mut call, &state, &id, trust.transpose()?, body).await?;
     let op = Op::UpdateOauthClient(changed);
-    store_client(&api, &id, op).await.map(Json)
+    store_client(&call, &id, op).await
 }
 
 /// Deletes a client with its tokens, or revokes a pre-auth key, which stays readable.
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path((_, id)): Path<(String, String)>,
-) -> Result<Json<Warnings>, ApiError> {
-    let (entity, op) = match find(&state, &caller, &id)? {
+async fn delete(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<Warnings> {
+    let state = call.state();
+    let (entity, op): (Entity, Op) = match find(&state, call.caller(), &id)? {
         Key::Auth(key) if key.revoked => {
             return Err(ApiError::not_found("the key is already revoked"));
         }
@@ -253,19 +221,18 @@ async fn delete(
         }
         Key::Client(_) => (Entity::Client(id.clone()), DeleteOauthClient { id }.into()),
     };
-    api.cluster.propose(op).await?;
-    Ok(deletion_warnings(&api, &entity))
+    call.propose(op).await?;
+    Ok(deletion_warnings(&call, &entity))
 }
 
 /// Validates the requested settings of a client.
 async fn checked_client(
-    api: &ApiState,
+    call: &mut Call,
     state: &State,
-    caller: &Caller,
     id: &str,
     trust: Option<Trust>,
     body: KeyRequest,
-) -> Result<UpdateOauthClient, ApiError> {
+) -> ApiResult<UpdateOauthClient> {
     let kind = match trust {
         Some(_) => "federated identity",
         None => trust::require_none(&body).map(|()| "OAuth client")?,
@@ -285,9 +252,9 @@ async fn checked_client(
             return Err(ApiError::bad_request(detail).at("body.tags"));
         }
     }
-    let defined = check_tags(api, state, caller, &tags).await;
+    let defined = check_tags(call, state, &tags).await;
     defined.map_err(|error| error.at("body.tags"))?;
-    AuditEvent::set_target(format!(
+    call.set_target(format!(
         "{kind} {id}, scopes [{}], tags [{}]",
         scopes.join(" "),
         tags.join(" ")
@@ -301,31 +268,26 @@ async fn checked_client(
     })
 }
 
-async fn store_client(api: &ApiState, id: &str, op: Op) -> Result<KeyJson, ApiError> {
-    api.cluster.propose(op).await?;
-    let state = api.cluster.state();
+async fn store_client(call: &Call, id: &str, op: Op) -> ApiResult<KeyJson> {
+    call.propose(op).await?;
+    let state = call.newest_state();
     state.oauth_client(id).map(KeyJson::of_client).ok_or_else(|| not_found(id))
 }
 
 /// Refuses tags that the policy does not define, as Tailscale's API does. Keys of headscale, which an
 /// API key creates, can have any tag.
-async fn check_tags(
-    api: &ApiState,
-    state: &State,
-    caller: &Caller,
-    tags: &[String],
-) -> Result<(), ApiError> {
-    if !caller.is_client_with_tags() {
+async fn check_tags(call: &Call, state: &State, tags: &[String]) -> ApiResult<()> {
+    if !call.caller().is_client_with_tags() {
         return Ok(());
     }
-    let permissions = permissions(api, state).await?;
+    let permissions = permissions(call, state).await?;
     tags.iter().find(|tag| !permissions.defines(tag)).map_or(Ok(()), |tag| {
         let detail = format!("{tag:.64} is not defined: add it to tagOwners in the policy");
         Err(ApiError::bad_request(detail))
     })
 }
 
-fn requested_area(body: &KeyRequest, default: Area) -> Result<Area, ApiError> {
+fn requested_area(body: &KeyRequest, default: Area) -> ApiResult<Area> {
     match body.key_type.as_deref().unwrap_or_default() {
         "" => Ok(default),
         "auth" => Ok(AuthKeys),
@@ -342,7 +304,7 @@ const fn area_of(client: &OauthClientRow) -> Area {
     }
 }
 
-fn checked_description(text: Option<String>) -> Result<String, ApiError> {
+fn checked_description(text: Option<String>) -> ApiResult<String> {
     let text = text.unwrap_or_default();
     if text.chars().count() > DESCRIPTION_CHARS_MAX {
         let detail = format!("must have at most {DESCRIPTION_CHARS_MAX} characters");
@@ -357,7 +319,7 @@ enum Key<'a> {
 }
 
 /// Finds a key among those that the caller may read.
-fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<Key<'a>, ApiError> {
+fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> ApiResult<Key<'a>> {
     let reads = |area| caller.rights().covers(Rights::read(area));
     if let Some(client) = state.oauth_client(id).filter(|it| reads(area_of(it))) {
         return Ok(Key::Client(client));

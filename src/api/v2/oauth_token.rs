@@ -12,7 +12,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Form, Json, Router, routing};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
-use hydrascale_cluster::Limit;
+use hydrascale_cluster::{AuditEvent, Limit};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateOauthToken, IdTokenProof, OauthClientRow};
 use hydrascale_state::OAUTH_TOKEN_LIFETIME;
@@ -111,13 +111,19 @@ async fn issue(
     grant(&api, &limiter, client, &form, None).await
 }
 
+/// Exchange of a workload's ID token, which is recorded in the audit log.
+pub(super) struct Exchange {
+    pub(super) proof: IdTokenProof,
+    pub(super) event: AuditEvent,
+}
+
 /// Stores and returns an access token for an authenticated client.
 pub(super) async fn grant(
     api: &ApiState,
     limiter: &Limiter,
     client: &OauthClientRow,
     form: &TokenRequest,
-    id_token: Option<IdTokenProof>,
+    exchange: Option<Exchange>,
 ) -> Result<Response, TokenError> {
     let tailnet_id = other_tailnet(api, client, form)?;
     let (scopes, tags) = match tailnet_id {
@@ -143,12 +149,15 @@ pub(super) async fn grant(
         client_id: client.id.clone(),
         scopes,
         tags,
-        id_token,
+        id_token: exchange.as_ref().map(|exchange| exchange.proof.clone()),
         tailnet_id,
     });
-    let stored = api.cluster.propose(op).await.map_err(ApiError::from);
+    let stored = match exchange {
+        Some(exchange) => api.cluster.propose_audited(op, exchange.event).await,
+        None => api.cluster.propose(op).await,
+    };
     stored.map_err(|error| {
-        let error = error.with_kind(ErrorKind::NotFound, ErrorKind::Unauthorized);
+        let error = ApiError::from(error).with_kind(ErrorKind::NotFound, ErrorKind::Unauthorized);
         error.with_kind(ErrorKind::Forbidden, ErrorKind::Unauthorized)
     })?;
     tracing::info!(client.id, "oauth token issued");
@@ -179,7 +188,7 @@ fn other_tailnet(
             "a token for another tailnet has all rights there: for fewer, use a client of that tailnet",
         ));
     }
-    let found = tailnets::find(api, &form.tailnet)
+    let found = tailnets::find(&api.cluster.tailnets(), &form.tailnet)
         .map_err(|error| refusal("invalid_target", error.to_string()))?;
     Ok(found.entry().map_or(0, |it| it.id))
 }

@@ -2,47 +2,42 @@
 
 use std::sync::Arc;
 
-use axum::extract::State as AxumState;
+use axum::Json;
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, ETAG, IF_MATCH};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use data_encoding::BASE64;
 use hydrascale_api_types::v2::policy::{self as endpoints, DetailsResponse, ValidationResponse};
+use hydrascale_api_types::{File, NoBody};
 use hydrascale_policy::{
     PolicyError, Translation, hidden_characters, is_yaml, to_json, with_tests,
 };
 use hydrascale_state::State;
 
 use crate::blocking::run_blocking;
-use crate::body::{FileBody, Params};
-use crate::caller::Caller;
-use crate::error::ApiError;
+use crate::body::RawBody;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
 use crate::nodes::unreadable_policy;
 use crate::policy::{self, DEFAULT_POLICY, current_text, formatted_etag};
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::routes::{Path, Routes};
 
 const JSON: &str = "application/json";
 const HUJSON: &str = "application/hujson";
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .serve(endpoints::GET_POLICY, get)
-        .serve(endpoints::SET_POLICY, set)
-        .serve(endpoints::VALIDATE_POLICY, validate)
+        .serve_raw(endpoints::GET_POLICY, get)
+        .serve_raw(endpoints::SET_POLICY, set)
+        .serve_raw(endpoints::VALIDATE_POLICY, validate)
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    params: Params,
-    headers: HeaderMap,
-) -> Result<Response, ApiError> {
-    if !params.flag("details")? {
-        return run_blocking(move || respond(current_text(&state), &headers)).await?;
+async fn get(call: Call, _: Path<1>, _: RawBody<NoBody>) -> ApiResult<Response> {
+    let state = call.state();
+    if !call.params()?.flag("details")? {
+        return run_blocking(move || respond(current_text(&state), call.headers())).await?;
     }
-    let reading = api.cluster.policy(&state).await;
+    let reading = call.policy(&state).await;
     run_blocking(move || details(current_text(&state), reading.warnings().lines())).await
 }
 
@@ -52,45 +47,35 @@ fn details(text: &str, warnings: Vec<String>) -> Response {
     ([(ETAG, quoted_etag(text))], Json(body)).into_response()
 }
 
-async fn set(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    params: Params,
-    mut headers: HeaderMap,
-    body: FileBody,
-) -> Result<Response, ApiError> {
+async fn set(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Response> {
+    let state = call.state();
     // Unlike in v1, there is always a policy: the default one.
-    if headers.get(IF_MATCH).is_some_and(|tag| tag == "*" || tag == "\"*\"") {
-        headers.remove(IF_MATCH);
-    }
-    let (text, author) = (into_text(body)?, policy::author(None, &caller));
-    let wants_details = params.flag("details")?;
+    let if_match = call.headers().get(IF_MATCH).filter(|tag| *tag != "*" && *tag != "\"*\"");
+    let (text, author) = (read_text(body).await?, policy::author(None, call.caller()));
+    let wants_details = call.params()?.flag("details")?;
     let (stored, warnings) =
-        policy::set_policy(&api, state, &headers, text, author, String::new()).await?;
+        policy::set_policy(&call, state, if_match, text, author, String::new()).await?;
     if wants_details {
         return run_blocking(move || details(&stored.text, warnings)).await;
     }
-    run_blocking(move || respond(&stored.text, &headers)).await?
+    run_blocking(move || respond(&stored.text, call.headers())).await?
 }
 
 /// Validates a policy, or runs a list of tests against the current one. As in Tailscale's API, the
 /// status is 200 in both outcomes, and a failure has a `message`.
-async fn validate(
-    ReadState(state): ReadState,
-    body: FileBody,
-) -> Result<Json<ValidationResponse>, ApiError> {
-    let (text, current) = (into_text(body)?, Arc::clone(&state));
+async fn validate(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Response> {
+    let state = call.state();
+    let (text, current) = (read_text(body).await?, Arc::clone(&state));
     let text = run_blocking(move || whole_policy(text, &current)).await??;
     // Tailscale's tools take warnings in `data` for a failure, so they have a field of their own.
     let (message, warnings) = match policy::validate(state, text).await {
         Ok((_, warnings)) => (None, warnings),
         Err(error) => (Some(error.to_string()), Vec::new()),
     };
-    Ok(Json(ValidationResponse { message, warnings }))
+    Ok(Json(ValidationResponse { message, warnings }).into_response())
 }
 
-fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {
+fn whole_policy(text: String, state: &State) -> ApiResult<String> {
     match to_json(&text) {
         Ok(tests) if tests.is_array() && hidden_characters(&text).is_empty() => {
             with_tests(current_text(state), tests).map_err(unreadable)
@@ -100,7 +85,8 @@ fn whole_policy(text: String, state: &State) -> Result<String, ApiError> {
 }
 
 /// Decodes a policy. An empty body is the default policy: the Terraform provider resets it this way.
-fn into_text(FileBody(bytes): FileBody) -> Result<String, ApiError> {
+async fn read_text(body: RawBody<File>) -> ApiResult<String> {
+    let bytes = body.bytes().await?;
     if bytes.is_empty() {
         return Ok(DEFAULT_POLICY.to_owned());
     }
@@ -109,7 +95,7 @@ fn into_text(FileBody(bytes): FileBody) -> Result<String, ApiError> {
 }
 
 /// Returns a policy as written, unless the request asks for JSON or the text is YAML.
-fn respond(text: &str, request: &HeaderMap) -> Result<Response, ApiError> {
+fn respond(text: &str, request: &HeaderMap) -> ApiResult<Response> {
     let accept = request.get(ACCEPT).and_then(|value| value.to_str().ok());
     let wants_json = accept.is_some_and(|it| it.contains(JSON) && !it.contains(HUJSON));
     let body = if is_yaml(text) {

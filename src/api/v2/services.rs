@@ -2,25 +2,18 @@
 
 mod hosts;
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
-use hydrascale_api_types::Empty;
 use hydrascale_api_types::v2::services::{self as endpoints, ServiceJson, ServicesResponse};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     DeleteService, PutService, ServiceAnnotation, ServiceDefinition,
 };
 use hydrascale_state::{Service, State};
 
-use crate::body::JsonBody;
-use crate::error::ApiError;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
 use crate::nodes::check_tags_defined;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
-
-/// Tailnet and name of a service.
-type ServicePath = Path<(String, String)>;
+use crate::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -36,73 +29,59 @@ pub(super) fn routes() -> Routes {
         .merge(hosts::routes())
 }
 
-async fn list(ReadState(state): ReadState) -> Json<ServicesResponse> {
+async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<ServicesResponse> {
+    let state = call.state();
     let vip_services = state.services().iter().map(|it| render(it)).collect();
-    Json(ServicesResponse { vip_services })
+    Ok(ServicesResponse { vip_services })
 }
 
-async fn get(
-    ReadState(state): ReadState,
-    Path((_, name)): ServicePath,
-) -> Result<Json<ServiceJson>, ApiError> {
-    find(&state, &name).map(render).map(Json)
+async fn get(call: Call, [_, name]: Path<2>, _: NoBody) -> ApiResult<ServiceJson> {
+    find(&call.state(), &name).map(render)
 }
 
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(body): JsonBody<ServiceJson>,
-) -> Result<Json<ServiceJson>, ApiError> {
+async fn create(mut call: Call, _: Path<1>, body: ServiceJson) -> ApiResult<ServiceJson> {
     let name = body.name.clone().unwrap_or_default();
-    AuditEvent::set_target(format!("name {name:.67}"));
-    put(&api, &state, definition(name, body), true).await
+    call.set_target(format!("name {name:.67}"));
+    put(&call, &call.state(), definition(name, body), true).await
 }
 
-async fn set(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path((_, name)): ServicePath,
-    JsonBody(body): JsonBody<ServiceJson>,
-) -> Result<Json<ServiceJson>, ApiError> {
+async fn set(call: Call, [_, name]: Path<2>, body: ServiceJson) -> ApiResult<ServiceJson> {
     if body.name.as_ref().is_some_and(|it| !it.is_empty() && *it != name) {
         let detail = "the name differs from the name in the path, and a service cannot be renamed: \
                       create a new service and delete the old one";
         return Err(ApiError::bad_request(detail).at("body.name"));
     }
-    put(&api, &state, definition(name, body), false).await
+    put(&call, &call.state(), definition(name, body), false).await
 }
 
 async fn put(
-    api: &ApiState,
+    call: &Call,
     state: &State,
     definition: ServiceDefinition,
     must_be_new: bool,
-) -> Result<Json<ServiceJson>, ApiError> {
+) -> ApiResult<ServiceJson> {
     let old = state.services().get(&definition.name);
     let mut added = definition.tags.clone();
     added.retain(|tag| old.is_none_or(|old| !old.tags.contains(tag)));
-    check_tags_defined(api, state, &added).await?;
+    check_tags_defined(call, state, &added).await?;
     let name = definition.name.clone();
     let op = Op::PutService(PutService {
         definition: Some(definition),
         must_be_new,
         entropy: rand::random(),
     });
-    let proposed = api.cluster.propose(op).await;
+    let proposed = call.propose(op).await;
     proposed.map_err(|error| ApiError::from(error).audit_conflict())?;
-    find(&api.cluster.state(), &name).map(render).map(Json)
+    find(&call.newest_state(), &name).map(render)
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    Path((_, name)): ServicePath,
-) -> Result<Json<Empty>, ApiError> {
+async fn delete(call: Call, [_, name]: Path<2>, _: NoBody) -> ApiResult<Empty> {
     let op = Op::DeleteService(DeleteService { name });
-    api.cluster.propose(op).await?;
-    Ok(Json(Empty {}))
+    call.propose(op).await?;
+    Ok(Empty {})
 }
 
-fn find<'a>(state: &'a State, name: &str) -> Result<&'a Service, ApiError> {
+fn find<'a>(state: &'a State, name: &str) -> ApiResult<&'a Service> {
     let service = state.services().get(name).map(|service| &**service);
     let name = format!("{name:.80}");
     service.ok_or_else(|| {

@@ -1,9 +1,7 @@
 //! Route `/settings`. Three settings can be changed; the others accept only their current value.
 
-use axum::Json;
-use axum::extract::State as AxumState;
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::v2::settings::{self as endpoints, SettingsJson, UpdateRequest};
-use hydrascale_cluster::AuditEvent;
 use hydrascale_config::PolicyMode;
 use hydrascale_proto::state::v1::OverrideSettings;
 use hydrascale_proto::state::v1::command::Op;
@@ -11,10 +9,9 @@ use hydrascale_state::State;
 use serde_json::{Value, json};
 
 use super::error::unsupported;
-use crate::body::JsonBody;
-use crate::error::ApiError;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
 
 const DAY_SECONDS: u64 = 24 * 3600;
 /// Maximum lifetime of node keys. A longer one is a mistake in the unit.
@@ -27,21 +24,18 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::RESET_SETTINGS, reset)
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-) -> Json<SettingsJson> {
-    Json(show(&api, &state))
+async fn get(call: Call, _: Path<1>, _: NoBody) -> ApiResult<SettingsJson> {
+    Ok(show(&call, &call.state()))
 }
 
-fn show(api: &ApiState, state: &State) -> SettingsJson {
-    let config = api.streams.config();
+fn show(call: &Call, state: &State) -> SettingsJson {
+    let config = call.streams().config();
     let key_life = state.node_expiry().unwrap_or_default();
     SettingsJson {
         devices_approval_on: state.requires_device_approval(),
         devices_auto_updates_on: state.auto_update(config.features.auto_update),
         devices_key_duration_days: key_life.as_secs().div_ceil(DAY_SECONDS),
-        acls_externally_managed_on: *api.policy_mode.get() != PolicyMode::Database,
+        acls_externally_managed_on: call.policy_mode() != PolicyMode::Database,
         acls_external_link: String::new(),
         https_enabled: config.dns.certificates,
         member_page_on: state.has_member_page(),
@@ -55,16 +49,17 @@ fn show(api: &ApiState, state: &State) -> SettingsJson {
 }
 
 async fn update(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    JsonBody(UpdateRequest(mut body)): JsonBody<UpdateRequest>,
-) -> Result<Json<SettingsJson>, ApiError> {
-    let settings = show(&api, &state);
+    mut call: Call,
+    _: Path<1>,
+    UpdateRequest(mut body): UpdateRequest,
+) -> ApiResult<SettingsJson> {
+    let state = call.state();
+    let settings = show(&call, &state);
     let current = json!(settings);
     // A client that sends back what it has read overrides nothing.
     body.retain(|name, value| !value.is_null() && current[name] != *value);
     if body.is_empty() {
-        return Ok(Json(settings));
+        return Ok(settings);
     }
     let mut op = OverrideSettings::default();
     for (name, value) in &body {
@@ -87,8 +82,8 @@ async fn update(
             _ => return Err(unchangeable(name)),
         }
     }
-    AuditEvent::set_target(Value::Object(body).to_string());
-    propose(&api, op).await
+    call.set_target(Value::Object(body).to_string());
+    propose(&call, op).await
 }
 
 fn unchangeable(name: &str) -> ApiError {
@@ -102,12 +97,12 @@ fn unchangeable(name: &str) -> ApiError {
 
 /// Returns to the configuration file, and turns off device approval, which has no key there.
 /// Tailscale's API has no such route.
-async fn reset(AxumState(api): AxumState<ApiState>) -> Result<Json<SettingsJson>, ApiError> {
+async fn reset(call: Call, _: Path<1>, _: NoBody) -> ApiResult<SettingsJson> {
     let op = OverrideSettings { reset: true, device_approval: Some(false), ..Default::default() };
-    propose(&api, op).await
+    propose(&call, op).await
 }
 
-async fn propose(api: &ApiState, op: OverrideSettings) -> Result<Json<SettingsJson>, ApiError> {
-    api.cluster.propose(Op::OverrideSettings(op)).await?;
-    Ok(Json(show(api, &api.cluster.state())))
+async fn propose(call: &Call, op: OverrideSettings) -> ApiResult<SettingsJson> {
+    call.propose(Op::OverrideSettings(op)).await?;
+    Ok(show(call, &call.newest_state()))
 }

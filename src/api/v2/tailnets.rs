@@ -1,26 +1,20 @@
 //! Tailnets that programs create and delete.
 
-use axum::extract::{Path, State as AxumState};
-use axum::{Extension, Json};
 use hydrascale_api_types::v2::tailnets::{
     self as endpoints, CreatedTailnet, NewTailnet, TailnetClient, TailnetJson, TailnetList,
 };
-use hydrascale_api_types::{Empty, tailnets as v1};
-use hydrascale_cluster::{AuditEvent, with_caller};
+use hydrascale_api_types::{Empty, NoBody, tailnets as v1};
 use hydrascale_proto::state::v1::{self as pb, Quota};
-use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::SecretKind;
 use hydrascale_state::{FIRST_TAILNET_NAME, State, free_label, label_of};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::Timestamp;
 
-use crate::body::JsonBody;
-use crate::caller::Caller;
+use crate::call::Call;
 use crate::credential::new_secret;
-use crate::error::ApiError;
-use crate::routes::Routes;
-use crate::state::ApiState;
-use crate::tailnets::{create_tailnet, default_domain, first_is_fixed};
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
+use crate::tailnets::{create_tailnet, default_domain};
 
 /// ID of the only organization.
 const ORGANIZATION: &str = "1";
@@ -32,27 +26,24 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DELETE_TAILNET, delete)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    Path(organization): Path<String>,
-) -> Result<Json<TailnetList>, ApiError> {
+async fn list(call: Call, [organization]: Path<1>, _: NoBody) -> ApiResult<TailnetList> {
     check_organization(&organization)?;
-    let all = api.cluster.tailnets();
+    let all = call.tailnets();
     let tailnets = all.iter().filter(|it| !it.is_deleted()).map(|it| describe(it)).collect();
-    Ok(Json(TailnetList { tailnets }))
+    Ok(TailnetList { tailnets })
 }
 
 /// Creates the tailnet and then its client. A repeated request completes one that was interrupted.
 async fn create(
-    AxumState(api): AxumState<ApiState>,
-    Path(organization): Path<String>,
-    JsonBody(NewTailnet { display_name }): JsonBody<NewTailnet>,
-) -> Result<Json<CreatedTailnet>, ApiError> {
+    mut call: Call,
+    [organization]: Path<1>,
+    NewTailnet { display_name }: NewTailnet,
+) -> ApiResult<CreatedTailnet> {
     check_organization(&organization)?;
     if display_name.trim().is_empty() {
         return Err(ApiError::bad_request("the tailnet needs a display name"));
     }
-    let all = api.cluster.tailnets();
+    let all = call.tailnets();
     let has_name = |state: &State| state.entry().is_some_and(|it| it.display_name == display_name);
     let old = all.iter().find(|it| has_name(it) && !it.is_deleted()).cloned();
     let already_exists = old.is_some();
@@ -60,20 +51,23 @@ async fn create(
         Some(state) => state,
         None => {
             let name = name_of(&display_name, &all);
-            create_tailnet(&api, v1::NewTailnet { name, display_name, ..v1::NewTailnet::default() })
-                .await?
+            create_tailnet(
+                &mut call,
+                v1::NewTailnet { name, display_name, ..v1::NewTailnet::default() },
+            )
+            .await?
         }
     };
     let is_unused =
         [Quota::Keys, Quota::Users, Quota::Nodes].iter().all(|it| state.usage(*it) == Some(0));
-    Ok(Json(CreatedTailnet {
+    Ok(CreatedTailnet {
         tailnet: describe(&state),
         already_exists,
         oauth_client: match is_unused {
-            true => Some(create_client(&api, &state).await?),
+            true => Some(create_client(&mut call, &state).await?),
             false => None,
         },
-    }))
+    })
 }
 
 /// Returns a name that is free, also as the start of a default base domain.
@@ -85,9 +79,7 @@ fn name_of(display_name: &str, all: &Tailnets) -> String {
     free_label(&label, |it| all.find(it).or_else(|| all.find(&default_domain(it))).is_some())
 }
 
-async fn create_client(api: &ApiState, state: &State) -> Result<TailnetClient, ApiError> {
-    let gone = || ApiError::from(hydrascale_state::tailnet_not_found(state.id()));
-    let tailnet = api.cluster.open(state.id()).ok_or_else(gone)?;
+async fn create_client(call: &mut Call, state: &State) -> ApiResult<TailnetClient> {
     let (secret, secret_hash) = new_secret(SecretKind::OauthClient, state)?;
     let op = pb::CreateOauthClient {
         id: secret.prefix().to_owned(),
@@ -96,23 +88,17 @@ async fn create_client(api: &ApiState, state: &State) -> Result<TailnetClient, A
         description: "created with the tailnet".to_owned(),
         ..pb::CreateOauthClient::default()
     };
-    AuditEvent::set_target(format!("OAuth client {}", op.id));
-    // The caller's credential has no meaning in the new tailnet.
-    with_caller(pb::Caller::default(), tailnet.propose(op.into())).await?;
+    call.set_target(format!("OAuth client {}", op.id));
+    call.create_first_client(state.id(), op).await?;
     Ok(TailnetClient { id: secret.prefix().to_owned(), secret: secret.expose().to_string() })
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Json<Empty>, ApiError> {
-    caller.require(Rights::ALL, "tailnet.delete")?;
-    let further = api.further.as_ref().ok_or_else(first_is_fixed)?;
-    (further.delete)(caller.name).await?;
-    Ok(Json(Empty {}))
+async fn delete(call: Call, _: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    call.delete_own_tailnet().await?;
+    Ok(Empty {})
 }
 
-fn check_organization(text: &str) -> Result<(), ApiError> {
+fn check_organization(text: &str) -> ApiResult<()> {
     match ["-", ORGANIZATION].contains(&text) {
         true => Ok(()),
         false => Err(ApiError::not_found("organization not found; use \"-\"")),

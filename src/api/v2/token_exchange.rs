@@ -12,7 +12,7 @@ use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_proto::state::v1::{IdTokenProof, OauthClientRow};
 use hydrascale_state::State;
 
-use super::oauth_token::{Limiter, TokenError, TokenRequest, grant, read_form};
+use super::oauth_token::{Exchange, Limiter, TokenError, TokenRequest, grant, read_form};
 use crate::caller::client_name;
 use crate::credential::read_basic;
 use crate::error::{ApiError, ErrorKind};
@@ -50,8 +50,8 @@ pub(super) async fn exchange(
         trust: client.trust.clone(),
         valid_until_ms: workload.valid_until.unix_ms(),
     };
-    let granted = grant(&api, &limiter, client, &form, Some(proof));
-    let granted = event.clone().scope(granted).await;
+    let exchange = Exchange { proof, event: event.clone() };
+    let granted = grant(&api, &limiter, client, &form, Some(exchange)).await;
     granted.inspect_err(|error| api.cluster.audit_refusal(event, &error.to_string()))
 }
 

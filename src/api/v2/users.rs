@@ -2,20 +2,17 @@
 
 use std::sync::Arc;
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
 use hydrascale_api_types::v2::users::{self as endpoints, RoleRequest, UserJson, UsersResponse};
-use hydrascale_api_types::{Empty, role_name};
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody, role_name};
 use hydrascale_netmap::user_profile;
 use hydrascale_state::{State, User};
 use hydrascale_types::{Timestamp, UserId};
 
 use crate::blocking::run_blocking;
-use crate::body::{JsonBody, Params, parse_role};
-use crate::error::ApiError;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::body::parse_role;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
 use crate::users;
 
 pub(super) fn routes() -> Routes {
@@ -28,11 +25,9 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DELETE_USER, delete)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    params: Params,
-) -> Result<Json<UsersResponse>, ApiError> {
+async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<UsersResponse> {
+    let state = call.state();
+    let params = call.params()?;
     let lists_members = match params.text("type") {
         None | Some("all" | "member") => true,
         Some("shared") => false,
@@ -42,57 +37,47 @@ async fn list(
     };
     let role = params.text("role").filter(|role| *role != "all");
     let role = role.map(|it| parse_role(it, "query.role")).transpose()?;
-    let now = api.clock.now();
+    let now = call.now();
     let build = move || {
         let users = state
             .users()
             .filter(|user| lists_members && role.is_none_or(|role| user.role == role))
             .map(|user| user_json(&state, user, now));
-        Json(UsersResponse { users: users.collect() })
+        UsersResponse { users: users.collect() }
     };
     run_blocking(build).await
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<UserJson>, ApiError> {
-    Ok(Json(user_json(&state, find(&state, &id)?, api.clock.now())))
+async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<UserJson> {
+    let state = call.state();
+    Ok(user_json(&state, find(&state, &id)?, call.now()))
 }
 
-async fn set_role(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-    JsonBody(body): JsonBody<RoleRequest>,
-) -> Result<Json<Empty>, ApiError> {
-    let user_id = find(&state, &id)?.id.0;
+async fn set_role(mut call: Call, [id]: Path<1>, body: RoleRequest) -> ApiResult<Empty> {
+    let user_id = find(&call.state(), &id)?.id.0;
     let role = parse_role(&body.role, "body.role")?;
-    AuditEvent::extend_target(&format!("role {}", body.role));
-    users::propose_role(&api, user_id, role).await?;
-    Ok(Json(Empty {}))
+    call.extend_target(&format!("role {}", body.role));
+    users::propose_role(&call, user_id, role).await?;
+    Ok(Empty {})
 }
 
 async fn set_suspended<const SUSPENDED: bool>(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
-    users::propose_suspension(&api, find(&state, &id)?.id.0, SUSPENDED).await?;
-    Ok(Json(Empty {}))
+    call: Call,
+    [id]: Path<1>,
+    _: NoBody,
+) -> ApiResult<Empty> {
+    let state = call.state();
+    users::propose_suspension(&call, find(&state, &id)?.id.0, SUSPENDED).await?;
+    Ok(Empty {})
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path(id): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
-    users::propose_deletion(&api, &state, find(&state, &id)?.id.0).await?;
-    Ok(Json(Empty {}))
+async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let state = call.state();
+    users::propose_deletion(&call, &state, find(&state, &id)?.id.0).await?;
+    Ok(Empty {})
 }
 
-fn find<'a>(state: &'a State, id: &str) -> Result<&'a Arc<User>, ApiError> {
+fn find<'a>(state: &'a State, id: &str) -> ApiResult<&'a Arc<User>> {
     let user = id.parse().ok().and_then(|id| state.user(UserId(id)));
     user.ok_or_else(|| ApiError::not_found(format!("there is no user \"{id:.64}\"")))
 }

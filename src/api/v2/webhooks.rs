@@ -1,14 +1,10 @@
 //! Routes under `/webhooks`.
 
-use axum::extract::{Path, State as AxumState};
-use axum::http::StatusCode;
-use axum::{Extension, Json};
 use data_encoding::HEXLOWER;
-use hydrascale_api_types::Empty;
 use hydrascale_api_types::v2::webhooks::{
     self as endpoints, CreateRequest, UpdateRequest, WebhookJson, WebhooksResponse,
 };
-use hydrascale_cluster::AuditEvent;
+use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_netmap::user_profile;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -20,11 +16,10 @@ use hydrascale_types::Timestamp;
 use hydrascale_webhooks::{Field, SecretError, revealed_area};
 use reqwest::Url;
 
-use crate::body::JsonBody;
+use crate::call::Call;
 use crate::caller::Caller;
-use crate::error::{ApiError, ErrorKind};
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
+use crate::error::{ApiError, ApiResult, ErrorKind};
+use crate::routes::{Path, Routes};
 
 const PROVIDERS: [(&str, WebhookProvider); 5] = [
     ("", WebhookProvider::Generic),
@@ -45,128 +40,90 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::ROTATE_SECRET, rotate)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-) -> Result<Json<WebhooksResponse>, ApiError> {
+async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<WebhooksResponse> {
+    let state = call.state();
     let webhooks = state.webhooks().iter();
-    let webhooks = webhooks.map(|webhook| render(&api, &state, &caller, webhook));
+    let webhooks = webhooks.map(|webhook| render(&call, &state, webhook));
     let webhooks = webhooks.collect::<Result<_, _>>()?;
-    Ok(Json(WebhooksResponse { webhooks }))
+    Ok(WebhooksResponse { webhooks })
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<WebhookJson>, ApiError> {
-    render(&api, &state, &caller, find(&state, &id)?).map(Json)
+async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<WebhookJson> {
+    let state = call.state();
+    render(&call, &state, find(&state, &id)?)
 }
 
-async fn create(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    JsonBody(body): JsonBody<CreateRequest>,
-) -> Result<Json<WebhookJson>, ApiError> {
+async fn create(mut call: Call, _: Path<1>, body: CreateRequest) -> ApiResult<WebhookJson> {
+    let state = call.state();
     let url = body.endpoint_url.unwrap_or_default();
-    if let Err(error) = api.webhooks.destinations.parse(&url) {
+    if let Err(error) = call.webhooks().destinations.parse(&url) {
         let detail = format!("invalid URL: {error}");
         return Err(ApiError::bad_request(detail).at("body.endpointUrl"));
     }
-    AuditEvent::set_target(format!("webhook for {}", redacted(&url)));
+    call.set_target(format!("webhook for {}", redacted(&url)));
     let secret = new_secret();
-    let user = caller.user.as_ref().and_then(|it| user_profile(&state, it.id));
+    let user = call.caller().user.as_ref().and_then(|it| user_profile(&state, it.id));
     let op = Op::CreateWebhook(CreateWebhook {
         provider: parse_provider(&body.provider_type.unwrap_or_default())?.into(),
-        subscriptions: checked_subscriptions(&caller, body.subscriptions)?,
-        encrypted_url: api.webhooks.encrypt(&state, Field::Url, &url)?,
-        encrypted_secret: api.webhooks.encrypt(&state, Field::Secret, &secret)?,
+        subscriptions: checked_subscriptions(call.caller(), body.subscriptions)?,
+        encrypted_url: call.webhooks().encrypt(&state, Field::Url, &url)?,
+        encrypted_secret: call.webhooks().encrypt(&state, Field::Secret, &secret)?,
         creator: user.map(|user| user.login_name).unwrap_or_default(),
     });
-    propose(&api, &caller, op, Some(secret)).await
+    propose(&call, op, Some(secret)).await
 }
 
-async fn update(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-    JsonBody(body): JsonBody<UpdateRequest>,
-) -> Result<Json<WebhookJson>, ApiError> {
+async fn update(call: Call, [id]: Path<1>, body: UpdateRequest) -> ApiResult<WebhookJson> {
+    let state = call.state();
     let op = Op::UpdateWebhook(UpdateWebhook {
-        id: managed_id(&state, &caller, &id)?,
-        subscriptions: checked_subscriptions(&caller, body.subscriptions)?,
+        id: managed_id(&state, call.caller(), &id)?,
+        subscriptions: checked_subscriptions(call.caller(), body.subscriptions)?,
         ..UpdateWebhook::default()
     });
-    propose(&api, &caller, op, None).await
+    propose(&call, op, None).await
 }
 
-async fn rotate(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<WebhookJson>, ApiError> {
+async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<WebhookJson> {
+    let state = call.state();
     let secret = new_secret();
     let op = Op::UpdateWebhook(UpdateWebhook {
-        id: managed_id(&state, &caller, &id)?,
-        encrypted_secret: api.webhooks.encrypt(&state, Field::Secret, &secret)?,
+        id: managed_id(&state, call.caller(), &id)?,
+        encrypted_secret: call.webhooks().encrypt(&state, Field::Secret, &secret)?,
         ..UpdateWebhook::default()
     });
-    propose(&api, &caller, op, Some(secret)).await
+    propose(&call, op, Some(secret)).await
 }
 
-async fn test(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<(StatusCode, Json<Empty>), ApiError> {
-    let id = managed_id(&state, &caller, &id)?;
+async fn test(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let state = call.state();
+    let id = managed_id(&state, call.caller(), &id)?;
     let op = Op::TestWebhook(TestWebhook { id });
-    api.cluster.propose(op).await?;
-    Ok((StatusCode::ACCEPTED, Json(Empty {})))
+    call.propose(op).await?;
+    Ok(Empty {})
 }
 
-async fn delete(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Extension(caller): Extension<Caller>,
-    Path(id): Path<String>,
-) -> Result<Json<Empty>, ApiError> {
-    let id = managed_id(&state, &caller, &id)?;
+async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let state = call.state();
+    let id = managed_id(&state, call.caller(), &id)?;
     let op = Op::DeleteWebhook(DeleteWebhook { id });
-    api.cluster.propose(op).await?;
-    Ok(Json(Empty {}))
+    call.propose(op).await?;
+    Ok(Empty {})
 }
 
 /// Proposes a command and returns the webhook after it.
-async fn propose(
-    api: &ApiState,
-    caller: &Caller,
-    op: Op,
-    secret: Option<String>,
-) -> Result<Json<WebhookJson>, ApiError> {
-    let id = api.cluster.propose(op).await?.id;
-    let state = api.cluster.state();
-    let json = render(api, &state, caller, find(&state, &id.to_string())?)?;
-    Ok(Json(WebhookJson { secret, ..json }))
+async fn propose(call: &Call, op: Op, secret: Option<String>) -> ApiResult<WebhookJson> {
+    let id = call.propose(op).await?.id;
+    let state = call.newest_state();
+    let json = render(call, &state, find(&state, &id.to_string())?)?;
+    Ok(WebhookJson { secret, ..json })
 }
 
-fn render(
-    api: &ApiState,
-    state: &State,
-    caller: &Caller,
-    webhook: &WebhookRow,
-) -> Result<WebhookJson, ApiError> {
-    let url = api.webhooks.decrypt(state, Field::Url, webhook)?;
+fn render(call: &Call, state: &State, webhook: &WebhookRow) -> ApiResult<WebhookJson> {
+    let url = call.webhooks().decrypt(state, Field::Url, webhook)?;
     let provider = PROVIDERS.iter().find(|it| it.1 == webhook.provider());
     Ok(WebhookJson {
         endpoint_id: webhook.id.to_string(),
-        endpoint_url: match require_rights(caller, &webhook.subscriptions) {
+        endpoint_url: match require_rights(call.caller(), &webhook.subscriptions) {
             Ok(()) => url.to_string(),
             Err(_) => redacted(&url),
         },
@@ -180,29 +137,26 @@ fn render(
     })
 }
 
-fn find<'a>(state: &'a State, id: &str) -> Result<&'a WebhookRow, ApiError> {
+fn find<'a>(state: &'a State, id: &str) -> ApiResult<&'a WebhookRow> {
     let found = id.parse().ok().and_then(|id| state.webhooks().get(id));
     found.ok_or_else(|| ApiError::not_found(format!("webhook {id:.32} not found")))
 }
 
 /// Returns the ID of a webhook that the caller could have created.
-fn managed_id(state: &State, caller: &Caller, id: &str) -> Result<u64, ApiError> {
+fn managed_id(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
     let webhook = find(state, id)?;
     require_rights(caller, &webhook.subscriptions)?;
     Ok(webhook.id)
 }
 
 /// Refuses a caller that cannot change webhooks, or cannot read the data in these events.
-fn require_rights(caller: &Caller, subscriptions: &[String]) -> Result<(), ApiError> {
+fn require_rights(caller: &Caller, subscriptions: &[String]) -> ApiResult<()> {
     let reads = subscribed_kinds(subscriptions).map(|kind| Rights::read(revealed_area(kind)));
     let mut needed = reads.chain([Rights::write(Area::Webhooks)]);
     needed.try_for_each(|rights| caller.require(rights, "a webhook with these subscriptions"))
 }
 
-fn checked_subscriptions(
-    caller: &Caller,
-    names: Option<Vec<String>>,
-) -> Result<Vec<String>, ApiError> {
+fn checked_subscriptions(caller: &Caller, names: Option<Vec<String>>) -> ApiResult<Vec<String>> {
     let names = names.unwrap_or_default();
     let known: Vec<&str> = subscription_names().collect();
     if names.is_empty() || names.iter().any(|name| !known.contains(&name.as_str())) {
@@ -213,7 +167,7 @@ fn checked_subscriptions(
     Ok(names)
 }
 
-fn parse_provider(name: &str) -> Result<WebhookProvider, ApiError> {
+fn parse_provider(name: &str) -> ApiResult<WebhookProvider> {
     let found = PROVIDERS.iter().find(|it| it.0 == name);
     found.map(|it| it.1).ok_or_else(|| {
         let detail = "providerType must be slack, mattermost, googlechat, discord or empty";

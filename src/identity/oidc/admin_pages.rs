@@ -3,7 +3,6 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_cluster::with_caller;
 use hydrascale_net::page::{Form, Page};
 use hydrascale_net::tailnet_path::split_tailnet_url;
 use hydrascale_proto::state::v1::Caller;
@@ -91,11 +90,7 @@ impl Visit {
         session.task.authorize(&state, user)?;
         match session.task {
             AdminTask::Test(_) => Err(Reason::Malformed.because("a test gives no access")),
-            AdminTask::ApproveDevices => {
-                let credential = Some(Credential::UserId(user.id.0));
-                let caller = Caller { credential, ..Caller::default() };
-                with_caller(caller, self.decide_device(&state, form)).await
-            }
+            AdminTask::ApproveDevices => self.decide_device(&state, user.id, form).await,
             AdminTask::DeviceCode | AdminTask::Loopback(_) | AdminTask::Console(_) => {
                 self.decide_code(&state, user.id, form).await
             }
@@ -134,11 +129,17 @@ impl Visit {
             }
         };
         let op = Op::DecideCliLogin(DecideCliLogin { id: login.id.clone(), user_id });
-        self.change(op, action, format!("host {} ({})", login.source, login.host)).await?;
+        self.set_action(action, format!("host {} ({})", login.source, login.host));
+        self.sso.cluster.propose_audited(op, self.event.clone()).await?;
         Ok(Page::new(title).text("You can close this page."))
     }
 
-    async fn decide_device(&mut self, state: &State, form: &AdminForm) -> Result<Page, Failure> {
+    async fn decide_device(
+        &mut self,
+        state: &State,
+        user: UserId,
+        form: &AdminForm,
+    ) -> Result<Page, Failure> {
         let node_id = form.node;
         let (op, action, verb) = match form.decision {
             Decision::Show => return Ok(self.devices_page(None, &form.session)),
@@ -152,14 +153,14 @@ impl Visit {
             return Ok(page.status(StatusCode::CONFLICT));
         };
         let name = &node.given_name;
-        self.change(op, action, format!("node {node_id} ({name})")).await?;
+        self.set_action(action, format!("node {node_id} ({name})"));
+        let caller = Caller { credential: Some(Credential::UserId(user.0)), ..Caller::default() };
+        self.sso.cluster.propose_for(caller, op, &self.event).await?;
         Ok(self.devices_page(Some(&format!("{verb} {name}.")), &form.session))
     }
 
-    async fn change(&mut self, op: Op, action: &str, target: String) -> Result<(), Failure> {
+    fn set_action(&mut self, action: &str, target: String) {
         (self.event.action, self.event.target) = (action.to_owned(), target);
-        self.sso.cluster.propose_audited(op, self.event.clone()).await?;
-        Ok(())
     }
 
     fn code_page(&self, title: &str, session: &str) -> Page {

@@ -19,9 +19,26 @@ use super::schema::{ENTERPRISE, ResourceType};
 /// Random bits of an ID; the others are the time in milliseconds.
 const ID_RANDOM_BITS: u32 = 21;
 
+/// Handle with which a handler can propose only together with an audit record.
+pub(super) struct AuditedCluster(Cluster);
+
+impl AuditedCluster {
+    pub(super) fn new(cluster: &Cluster) -> Self {
+        Self(cluster.clone())
+    }
+
+    pub(super) fn state(&self) -> Arc<State> {
+        self.0.state()
+    }
+
+    pub(super) fn audit_refusal(&self, event: AuditEvent, reason: &str) {
+        self.0.audit_refusal(event, reason);
+    }
+}
+
 /// Request for users or groups.
 pub(super) struct Call {
-    pub(super) cluster: Cluster,
+    pub(super) cluster: AuditedCluster,
     pub(super) provider: Arc<ProviderConfig>,
     /// Issuers of all providers.
     pub(super) issuers: Vec<String>,
@@ -46,7 +63,7 @@ impl Call {
         target: String,
     ) -> Result<(), ProposeError> {
         let event = AuditEvent { action: action.to_owned(), target, ..self.event.clone() };
-        self.cluster.propose_audited(op, event).await.map(drop)
+        self.cluster.0.propose_audited(op, event).await.map(drop)
     }
 
     pub(super) fn not_found(&self, id: u64) -> ScimError {

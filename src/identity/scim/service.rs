@@ -21,7 +21,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::call::{Call, parse_id};
+use super::call::{AuditedCluster, Call, parse_id};
 use super::error::{ScimError, respond};
 use super::limits::{BODY_BYTES_MAX, Limit, REQUEST_TIMEOUT, REQUESTS_MAX, ScimMetrics};
 use super::query::{self, Query};
@@ -196,7 +196,7 @@ impl Service {
         let providers = self.providers.get();
         let issuers = providers.configs().map(|it| it.issuer.clone());
         let call = Call {
-            cluster: self.cluster.clone(),
+            cluster: AuditedCluster::new(&self.cluster),
             provider,
             issuers: issuers.collect(),
             base: self.base.clone(),

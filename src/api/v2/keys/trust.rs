@@ -4,34 +4,34 @@ use hydrascale_api_types::v2::keys::KeyRequest;
 use hydrascale_proto::state::v1::{ClaimRule, Trust};
 use reqwest::Url;
 
-use crate::error::ApiError;
-use crate::state::ApiState;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
 
 /// Returns the requested rules of identity `id`. Without an audience in the request, the identity
 /// keeps its `old` one or gets a new one. Apply checks the sizes and the names of claims.
 pub(super) fn requested(
-    api: &ApiState,
+    call: &Call,
     id: &str,
     body: &KeyRequest,
     old: Option<&Trust>,
-) -> Result<Trust, ApiError> {
+) -> ApiResult<Trust> {
     let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
     let missing = |field| ApiError::bad_request("a federated identity needs this field").at(field);
     let issuer = given(&body.issuer).ok_or_else(|| missing("body.issuer"))?;
-    check_issuer(api, &issuer).map_err(|error| error.at("body.issuer"))?;
+    check_issuer(call, &issuer).map_err(|error| error.at("body.issuer"))?;
     let audience = given(&body.audience).or_else(|| old.map(|old| old.audience.clone()));
     let rules = body.custom_claim_rules.clone().unwrap_or_default();
     let rules = rules.into_iter();
     Ok(Trust {
         issuer,
-        audience: audience.unwrap_or_else(|| default_audience(api, id)),
+        audience: audience.unwrap_or_else(|| default_audience(call, id)),
         subject: given(&body.subject).ok_or_else(|| missing("body.subject"))?,
         claims: rules.map(|(name, pattern)| ClaimRule { name, pattern }).collect(),
     })
 }
 
 /// Refuses rules in the request for an OAuth client, whose secret would work without them.
-pub(super) fn require_none(body: &KeyRequest) -> Result<(), ApiError> {
+pub(super) fn require_none(body: &KeyRequest) -> ApiResult<()> {
     let texts = [&body.issuer, &body.audience, &body.subject];
     let has_text = texts.into_iter().flatten().any(|text| !text.is_empty());
     if has_text || body.custom_claim_rules.iter().any(|it| !it.is_empty()) {
@@ -41,8 +41,8 @@ pub(super) fn require_none(body: &KeyRequest) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn check_issuer(api: &ApiState, issuer: &str) -> Result<(), ApiError> {
-    let url = api.webhooks.destinations.parse(issuer);
+fn check_issuer(call: &Call, issuer: &str) -> ApiResult<()> {
+    let url = call.webhooks().destinations.parse(issuer);
     let url = url.map_err(|error| ApiError::bad_request(error.to_string()))?;
     let has_user = !url.username().is_empty() || url.password().is_some();
     if has_user || issuer.contains(['?', '#', ' ']) {
@@ -53,8 +53,8 @@ fn check_issuer(api: &ApiState, issuer: &str) -> Result<(), ApiError> {
 }
 
 /// Returns an audience that no other identity or service has, so that their tokens are not accepted.
-fn default_audience(api: &ApiState, id: &str) -> String {
-    let url = Url::parse(&api.server_url).ok();
+fn default_audience(call: &Call, id: &str) -> String {
+    let url = Url::parse(call.server_url()).ok();
     let host = url.as_ref().and_then(Url::host_str);
     format!("{}/{id}", host.unwrap_or("hydrascale"))
 }

@@ -2,28 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use axum::Json;
-use axum::extract::{Path, State as AxumState};
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::v2::services::{
     self as endpoints, Approval, ApprovalRequest, HostJson, HostsResponse,
 };
-use hydrascale_cluster::AuditEvent;
 use hydrascale_policy::HostApproval;
 use hydrascale_proto::state::v1::DecideServiceHost;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{Availability, Node, Service, State};
 use hydrascale_types::NodeId;
 
-use super::{ServicePath, find};
-use crate::body::JsonBody;
+use super::find;
 use crate::c2n;
-use crate::error::ApiError;
+use crate::call::Call;
+use crate::error::ApiResult;
 use crate::nodes::permissions;
-use crate::routes::Routes;
-use crate::state::{ApiState, ReadState};
-
-/// Tailnet, name of a service, and ID of a node.
-type HostPath = Path<(String, String, String)>;
+use crate::routes::{Path, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -33,76 +27,57 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::RESET_APPROVAL, reset)
 }
 
-async fn list(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path((_, name)): ServicePath,
-) -> Result<Json<HostsResponse>, ApiError> {
+async fn list(call: Call, [_, name]: Path<2>, _: NoBody) -> ApiResult<HostsResponse> {
+    let state = call.state();
     let service = find(&state, &name)?;
-    let permissions = permissions(&api, &state).await?;
+    let permissions = permissions(&call, &state).await?;
     let mut ids: BTreeSet<NodeId> = state.services().advertisers(&name).collect();
     ids.extend(service.decisions.keys());
     let nodes = ids.into_iter().filter_map(|id| state.node(id));
     let hosts =
         nodes.map(|node| render(&state, service, node, permissions.host_approval(service, node)));
-    Ok(Json(HostsResponse { hosts: hosts.collect() }))
+    Ok(HostsResponse { hosts: hosts.collect() })
 }
 
-async fn get(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path((_, name, id)): HostPath,
-) -> Result<Json<Approval>, ApiError> {
-    approval(&api, &state, &name, &id).await
+async fn get(call: Call, [_, name, id]: Path<3>, _: NoBody) -> ApiResult<Approval> {
+    approval(&call, &call.state(), &name, &id).await
 }
 
-async fn set(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path((_, name, id)): HostPath,
-    JsonBody(body): JsonBody<ApprovalRequest>,
-) -> Result<Json<Approval>, ApiError> {
-    decide(&api, &state, (name, id), Some(body.approved)).await
+async fn set(mut call: Call, [_, name, id]: Path<3>, body: ApprovalRequest) -> ApiResult<Approval> {
+    let state = call.state();
+    decide(&mut call, &state, (name, id), Some(body.approved)).await
 }
 
-async fn reset(
-    AxumState(api): AxumState<ApiState>,
-    ReadState(state): ReadState,
-    Path((_, name, id)): HostPath,
-) -> Result<Json<Approval>, ApiError> {
-    decide(&api, &state, (name, id), None).await
+async fn reset(mut call: Call, [_, name, id]: Path<3>, _: NoBody) -> ApiResult<Approval> {
+    let state = call.state();
+    decide(&mut call, &state, (name, id), None).await
 }
 
 async fn decide(
-    api: &ApiState,
+    call: &mut Call,
     state: &State,
     (name, id): (String, String),
     approved: Option<bool>,
-) -> Result<Json<Approval>, ApiError> {
+) -> ApiResult<Approval> {
     let node = c2n::find(state, &id)?;
     let host = format!("node {} ({})", node.id, node.given_name);
-    AuditEvent::set_target(format!("name {name:.67}, {host}"));
+    call.set_target(format!("name {name:.67}, {host}"));
     let op = Op::DecideServiceHost(DecideServiceHost {
         name: name.clone(),
         node_id: node.id.0,
         approved,
     });
-    api.cluster.propose(op).await?;
-    approval(api, &api.cluster.state(), &name, &id).await
+    call.propose(op).await?;
+    approval(call, &call.newest_state(), &name, &id).await
 }
 
-async fn approval(
-    api: &ApiState,
-    state: &State,
-    name: &str,
-    id: &str,
-) -> Result<Json<Approval>, ApiError> {
+async fn approval(call: &Call, state: &State, name: &str, id: &str) -> ApiResult<Approval> {
     let (service, node) = (find(state, name)?, c2n::find(state, id)?);
-    let approval = permissions(api, state).await?.host_approval(service, node);
-    Ok(Json(Approval {
+    let approval = permissions(call, state).await?.host_approval(service, node);
+    Ok(Approval {
         approved: approval.is_approved(),
         auto_approved: approval == HostApproval::Automatic,
-    }))
+    })
 }
 
 fn render(state: &State, service: &Service, node: &Node, approval: HostApproval) -> HostJson {

@@ -1,0 +1,110 @@
+//! Authorized request, which is all that a handler receives.
+//!
+//! The cluster's handle is private to this module, so a handler cannot propose as the system. No
+//! method may return the handle or the [`ApiState`].
+
+mod operations;
+mod reads;
+
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use hydrascale_api_types::Route;
+use hydrascale_cluster::{AuditEvent, ProposeError};
+use hydrascale_proto::state::v1::Done;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::State;
+
+use super::body::{Params, query_pairs};
+use super::caller::Caller;
+use super::error::ApiResult;
+use super::further::Operator;
+use super::state::ApiState;
+
+/// Request whose caller has the permission of its route.
+#[derive(Clone)]
+pub(super) struct Call {
+    api: ApiState,
+    route: &'static Route,
+    state: Arc<State>,
+    caller: Caller,
+    is_operator: bool,
+    event: AuditEvent,
+    uri: Uri,
+    headers: HeaderMap,
+}
+
+impl Call {
+    pub(super) fn new(
+        api: &ApiState,
+        route: &'static Route,
+        state: &Arc<State>,
+        caller: &Caller,
+        event: &AuditEvent,
+        request: &Request,
+    ) -> Self {
+        Self {
+            api: api.clone(),
+            route,
+            state: Arc::clone(state),
+            caller: caller.clone(),
+            is_operator: request.extensions().get::<Operator>().is_some(),
+            event: event.clone(),
+            uri: request.uri().clone(),
+            headers: request.headers().clone(),
+        }
+    }
+
+    /// Proposes a command with its audit record. Apply keeps it within the caller's authority.
+    pub(super) async fn propose(&self, op: impl Into<Op>) -> Result<Done, ProposeError> {
+        let caller = self.caller.for_commands(self.route, &self.headers);
+        Box::pin(self.api.cluster.propose_for(caller, op.into(), &self.event)).await
+    }
+
+    /// Sets the audit target of the following proposals. The default describes the path.
+    pub(super) fn set_target(&mut self, target: String) {
+        self.event.target = target;
+    }
+
+    /// Appends a detail to the audit target of the following proposals.
+    pub(super) fn extend_target(&mut self, detail: &str) {
+        self.event.target.extend([", ", detail]);
+    }
+
+    /// Returns the state that authenticated the request, with the consistency that it asked for.
+    pub(super) fn state(&self) -> Arc<State> {
+        Arc::clone(&self.state)
+    }
+
+    pub(super) const fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// Returns true if the caller has entered an additional tailnet from the first one.
+    pub(super) const fn is_operator(&self) -> bool {
+        self.is_operator
+    }
+
+    pub(super) const fn route(&self) -> &'static Route {
+        self.route
+    }
+
+    pub(super) const fn headers(&self) -> &HeaderMap {
+        &self.headers
+    }
+
+    pub(super) fn params(&self) -> ApiResult<Params> {
+        Params::of(&self.uri)
+    }
+
+    pub(super) fn query_pairs(&self) -> ApiResult<Vec<(String, String)>> {
+        query_pairs(&self.uri)
+    }
+
+    /// Runs `work` within the caller's limit of expensive requests.
+    pub(super) async fn run_as_expensive(&self, work: impl Future<Output = Response>) -> Response {
+        self.api.limits.run(&self.api.limited_as(&self.caller.name), true, work).await
+    }
+}

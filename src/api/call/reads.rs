@@ -1,0 +1,124 @@
+//! Read access of handlers to the cluster and to the configuration of this replica. Methods without
+//! a comment forward to the field of `ApiState` or the method of `Cluster` with the same name.
+
+use std::sync::Arc;
+
+use hydrascale_api_types::cluster::{ClusterHistory, ClusterReport};
+use hydrascale_cluster::ProposeError;
+use hydrascale_config::{OidcConfig, PolicyMode};
+use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_netmap::Basis;
+use hydrascale_policy::{Owner, ParsedPolicy};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{AddressPools, SetPolicy};
+use hydrascale_raft::{JoinTokenStatus, Status};
+use hydrascale_state::State;
+use hydrascale_tailnets::Tailnets;
+use hydrascale_types::{ReplicaId, Timestamp};
+use hydrascale_webhooks::WebhookOptions;
+use tokio::sync::Mutex;
+
+use super::Call;
+use crate::error::{ApiError, ApiResult, ErrorKind};
+use crate::inventory::Chunks;
+use crate::node_list::NodeList;
+
+impl Call {
+    /// Returns the newest state of this replica, which includes the proposals of this call.
+    pub(crate) fn newest_state(&self) -> Arc<State> {
+        self.api.cluster.state()
+    }
+
+    /// Returns the newest state with its compiled policy.
+    pub(crate) async fn basis(&self) -> ApiResult<Arc<Basis>> {
+        let (index, _) = self.api.cluster.changed();
+        let stops =
+            || ApiError::new(ErrorKind::Unavailable, "this replica is stopping; use another");
+        self.api.streams.basis_at(index).await.ok_or_else(stops)
+    }
+
+    /// Returns the cluster time.
+    pub(crate) fn now(&self) -> Timestamp {
+        self.api.clock.now()
+    }
+
+    pub(crate) const fn streams(&self) -> &MapStreams {
+        &self.api.streams
+    }
+
+    pub(crate) fn oidc(&self) -> Arc<OidcConfig> {
+        self.api.oidc.get()
+    }
+
+    pub(crate) fn policy_mode(&self) -> PolicyMode {
+        *self.api.policy_mode.get()
+    }
+
+    pub(crate) fn server_url(&self) -> &str {
+        &self.api.server_url
+    }
+
+    pub(crate) const fn webhooks(&self) -> &WebhookOptions {
+        &self.api.webhooks
+    }
+
+    pub(crate) const fn node_list(&self) -> &NodeList {
+        &self.api.node_list
+    }
+
+    pub(crate) fn inventory(&self) -> Arc<Mutex<Chunks>> {
+        Arc::clone(&self.api.inventory)
+    }
+
+    pub(crate) async fn policy(&self, state: &State) -> ParsedPolicy {
+        self.api.cluster.policy(state).await
+    }
+
+    pub(crate) async fn with_references(&self, op: SetPolicy) -> SetPolicy {
+        self.api.cluster.with_references(op).await
+    }
+
+    pub(crate) async fn address_pools(
+        &self,
+        state: &State,
+        owner: Owner<'_>,
+    ) -> Option<AddressPools> {
+        self.api.cluster.address_pools(state, owner).await
+    }
+
+    pub(crate) fn tailnets(&self) -> Arc<Tailnets> {
+        self.api.cluster.tailnets()
+    }
+
+    pub(crate) fn replica_id(&self) -> ReplicaId {
+        self.api.cluster.replica_id()
+    }
+
+    pub(crate) fn clocks(&self) -> Timestamp {
+        self.api.cluster.clocks()
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        self.api.cluster.status()
+    }
+
+    pub(crate) fn report(&self) -> ClusterReport {
+        self.api.cluster.report()
+    }
+
+    pub(crate) fn history(&self) -> ClusterHistory {
+        self.api.cluster.history().report(self.now())
+    }
+
+    pub(crate) fn acme_warnings(&self, state: &State) -> Vec<String> {
+        self.api.cluster.acme_warnings(state)
+    }
+
+    pub(crate) async fn join_tokens(&self) -> Result<Vec<JoinTokenStatus>, ProposeError> {
+        self.api.cluster.join_tokens().await
+    }
+
+    pub(crate) fn drain_command(&self, id: ReplicaId, drained: bool) -> Result<Op, ProposeError> {
+        self.api.cluster.drain_command(id, drained)
+    }
+}
