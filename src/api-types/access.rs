@@ -21,12 +21,14 @@ pub const LIST_REQUESTABLE_GROUPS: Endpoint<NoBody, RequestableGroups> =
 
 pub const PUT_REQUESTABLE_GROUP: Endpoint<GroupDeclaration, Empty, 1> =
     Endpoint::v1(Put, "/access/group/{name}", Write(Policy), "access_group.set")
+        .sentence("made", "make a group requestable")
         .openapi("putRequestableGroup", "Let users ask for a group of the policy")
         .parameters(&[GROUP])
         .validated_field("body");
 
 pub const DELETE_REQUESTABLE_GROUP: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/access/group/{name}", Write(Policy), "access_group.delete")
+        .sentence("stopped", "stop requests for a group")
         .openapi(
             "deleteRequestableGroup",
             "End all requests for a group, and accept no further ones",
@@ -39,6 +41,7 @@ pub const LIST_ACCESS_REQUESTS: Endpoint<NoBody, AccessRequests> =
 
 pub const REQUEST_ACCESS: Endpoint<NewRequest, AccessRequestJson> =
     Endpoint::v1(Post, "/access/request", WriteOwn(None), "access.request")
+        .sentence("requested", "request access for %")
         .openapi("requestAccess", "Ask for a group")
         .validated_field("body");
 
@@ -50,21 +53,25 @@ pub const GET_ACCESS_REQUEST: Endpoint<NoBody, AccessRequestJson, 1> =
 
 pub const APPROVE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/approve", WriteOwn(Some(Policy)), "access.approve")
+        .sentence("approved", "approve the access of %")
         .openapi("approveAccess", "Approve the request of another user")
         .parameters(&[REQUEST_ID]);
 
 pub const DENY_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/deny", WriteOwn(Some(Policy)), "access.deny")
+        .sentence("denied", "deny the access of %")
         .openapi("denyAccess", "Deny a request")
         .parameters(&[REQUEST_ID]);
 
 pub const END_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/end", WriteOwn(Some(Policy)), "access.end")
+        .sentence("ended", "end the access of %")
         .openapi("endAccess", "Withdraw a request, or end its access now")
         .parameters(&[REQUEST_ID]);
 
 pub const GRANT_ACCESS: Endpoint<NewGrant, AccessRequestJson> =
     Endpoint::v1(Post, "/access/grant", Write(Policy), "access.grant")
+        .sentence("gave", "give access to %")
         .openapi("grantAccess", "Add another user to a requestable group for a time")
         .validated_field("body");
 

@@ -22,6 +22,7 @@ pub const LIST_API_KEYS: Endpoint<NoBody, KeysResponse> =
 
 pub const CREATE_API_KEY: Endpoint<CreateRequest, KeyResponse> =
     Endpoint::v1(Post, "/apikey", Write(ApiKeys), "apikey.create")
+        .sentence("created", "create %")
         .openapi("createApiKey", "Create an API key, valid until expiration")
         .grpc("CreateApiKey");
 
@@ -31,16 +32,19 @@ pub const CREATE_SCOPED_API_KEY: Endpoint<CreateRequest, KeyResponse> =
 
 pub const CREATE_SIGN_IN_LINK: Endpoint<CreateRequest, LinkResponse> =
     Endpoint::v1(Post, "/apikey/link", Write(ApiKeys), "apikey.create_link")
+        .sentence("created", "create a sign-in link with %")
         .openapi("createSignInLink", "Create a link that signs in to the console once");
 
 pub const EXPIRE_API_KEY: Endpoint<ExpireRequest, Warnings> =
     Endpoint::v1(Post, "/apikey/expire", Write(ApiKeys), "apikey.expire")
+        .sentence("revoked", "revoke %")
         .openapi("expireApiKey", "Expire an API key by prefix or id")
         .grpc("ExpireApiKey")
         .validated_field("body.id");
 
 pub const DELETE_API_KEY: Endpoint<NoBody, Warnings, 1> =
     Endpoint::v1(Delete, "/apikey/{prefix}", Write(ApiKeys), "apikey.delete")
+        .sentence("deleted", "delete %")
         .openapi("deleteApiKey", "Delete an API key")
         .grpc("DeleteApiKey")
         .parameters(&[path("prefix", Text, "")])

@@ -19,6 +19,7 @@ pub const GET_NODE_POSTURE: Endpoint<NoBody, ListResponse, 1> =
 
 pub const SET_NODE_POSTURE: Endpoint<SetRequest, Warnings, 1> =
     Endpoint::v1(Post, "/node/{id}/posture", Write(Posture), "node.set_posture")
+        .sentence("set", "set a posture attribute of %")
         .openapi("setNodePosture", "Set attributes; null deletes")
         .parameters(&[NODE_ID])
         .validated_field("body.attributes");
@@ -30,6 +31,7 @@ pub const GET_NODE_ATTRIBUTES: Endpoint<NoBody, ListResponse, 1> =
 
 pub const SET_NODE_ATTRIBUTES: Endpoint<SetRequest, Warnings, 1> =
     Endpoint::v1(Post, "/node/{id}/attributes", Write(Policy), "node.set_attributes")
+        .sentence("changed", "change the attributes of %")
         .openapi("setNodeAttributes", "Set capabilities")
         .parameters(&[NODE_ID])
         .validated_field("body.attributes");

@@ -24,11 +24,13 @@ pub const GET_NODE_PREFS: Endpoint<NoBody, ClientAnswer, 1> =
 
 pub const NODE_SOCKSTATS: Endpoint<NoBody, ClientAnswer, 1> =
     Endpoint::v1(Post, "/node/{id}/debug/sockstats", Operate(Devices), "node.sockstats")
+        .sentence("read", "read the socket statistics of %")
         .openapi("nodeSockstats", "Get socket statistics")
         .parameters(&[NODE]);
 
 pub const SET_NODE_LOG: Endpoint<LogRequest, ClientAnswer, 1> =
     Endpoint::v1(Post, "/node/{id}/debug/log", Operate(Devices), "node.set_log")
+        .sentence("turned", "turn on the debug log of %")
         .openapi("setNodeLog", "Make the client's log verbose")
         .parameters(&[NODE]);
 

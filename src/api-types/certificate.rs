@@ -16,14 +16,17 @@ pub const GET_CERTIFICATE: Endpoint<NoBody, StatusJson> =
 
 pub const ENABLE_CERTIFICATE: Endpoint<EnableRequest, StatusJson> =
     Endpoint::v1(Post, "/certificate/enable", Write(Cluster), "certificate.enable")
+        .sentence("turned", "turn on the ordering of certificates")
         .openapi("enableCertificate", "Serve the ACME certificate");
 
 pub const DISABLE_CERTIFICATE: Endpoint<NoBody, StatusJson> =
     Endpoint::v1(Post, "/certificate/disable", Write(Cluster), "certificate.disable")
+        .sentence("turned", "turn off the ordering of certificates")
         .openapi("disableCertificate", "Stop serving the certificate");
 
 pub const RENEW_CERTIFICATE: Endpoint<NoBody, StatusJson> =
     Endpoint::v1(Post, "/certificate/renew", Write(Cluster), "certificate.renew")
+        .sentence("ordered", "order a new server certificate")
         .openapi("renewCertificate", "Order a new certificate");
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]

@@ -36,6 +36,7 @@ pub const GET_CLUSTER_DIGEST: Endpoint<NoBody, Digest> =
 
 pub const GET_BACKUP: Endpoint<NoBody, File> =
     Endpoint::v1(Get, "/cluster/backup", Operate(Secrets), "cluster.backup")
+        .sentence("started", "start a backup %")
         .openapi("getBackup", "Download a backup file")
         .expensive();
 
@@ -45,73 +46,89 @@ pub const LIST_JOIN_TOKENS: Endpoint<NoBody, JoinTokens> =
 
 pub const CREATE_JOIN_TOKEN: Endpoint<CreateJoinToken, CreatedJoinToken> =
     Endpoint::v1(Post, "/cluster/join-token", Operate(Secrets), "join_token.create")
+        .sentence("created", "create a join token for a replica")
         .openapi("createJoinToken", "Create a token for a new replica");
 
 pub const REVOKE_JOIN_TOKEN: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/cluster/join-token/{id}", Operate(Cluster), "join_token.revoke")
+        .sentence("revoked", "revoke %")
         .openapi("revokeJoinToken", "Revoke an unused token")
         .parameters(&[path("id", Text, "")]);
 
 pub const ROTATE_SEALING_KEY: Endpoint<RotateSealingKey, ActiveSealingKey> =
     Endpoint::v1(Post, "/cluster/sealing-key", Operate(Secrets), "cluster.reseal")
+        .sentence("changed", "change the sealing key")
         .openapi("rotateSealingKey", "Seal the secrets again");
 
 pub const ROTATE_TOKEN_KEY: Endpoint<RotateTokenKey, Empty> =
     Endpoint::v1(Post, "/cluster/token-key", Write(Cluster), "cluster.rotate_token_key")
+        .sentence("replaced", "replace the key of identity tokens")
         .openapi("rotateTokenKey", "Replace the key of identity tokens")
         .in_every_tailnet();
 
 pub const PREVIEW_TIME_RESET: Endpoint<NoBody, TimeReset> =
     Endpoint::v1(Get, "/cluster/time", Operate(Secrets), "cluster.preview_time")
+        .sentence("previewed", "preview a reset of the cluster time")
         .openapi("previewTimeReset", "Show the effect of a reset of the time");
 
 pub const RESET_TIME: Endpoint<ResetTime, TimeReset> =
     Endpoint::v1(Post, "/cluster/time", Write(Secrets), "cluster.reset_time")
+        .sentence("reset", "reset the cluster time")
         .openapi("resetTime", "Set the cluster time to the clocks");
 
 pub const RENEW_PEER_CERTIFICATES: Endpoint<RenewCertificates, Empty> =
     Endpoint::v1(Post, "/cluster/certificates", Operate(Cluster), "cluster.renew_certificates")
+        .sentence("renewed", "renew the certificates of the replicas")
         .openapi("renewPeerCertificates", "Renew peer certificates");
 
 pub const ROTATE_AUTHORITY: Endpoint<RotateAuthority, Empty> =
     Endpoint::v1(Post, "/cluster/authority", Operate(Cluster), "cluster.rotate_authority")
+        .sentence("replaced", "replace the certificate authority of the replicas")
         .openapi("rotateAuthority", "Replace the certificate authority");
 
 pub const TRANSFER_LEADERSHIP: Endpoint<TransferLeadership, MembershipChanged> =
     Endpoint::v1(Post, "/cluster/leader", Operate(Cluster), "cluster.transfer_leader")
+        .sentence("chose", "choose another leader")
         .openapi("transferLeadership", "Transfer leadership");
 
 pub const FINALIZE_UPGRADE: Endpoint<NoBody, UpgradeFinalized> =
     Endpoint::v1(Post, "/cluster/upgrade/finalize", Operate(Cluster), "cluster.finalize_upgrade")
+        .sentence("finalized", "finalize the upgrade")
         .openapi("finalizeUpgrade", "Raise the feature level");
 
 pub const PROMOTE_REPLICA: Endpoint<ChangeMember, MembershipChanged, 1> =
     Endpoint::v1(Post, "/cluster/replica/{id}/promote", Operate(Cluster), "replica.promote")
+        .sentence("promoted", "promote %")
         .openapi("promoteReplica", "Make a replica a voter")
         .parameters(&[path("id", Id, "")]);
 
 pub const DEMOTE_REPLICA: Endpoint<DemoteMember, MembershipChanged, 1> =
     Endpoint::v1(Post, "/cluster/replica/{id}/demote", Operate(Cluster), "replica.demote")
+        .sentence("demoted", "demote %")
         .openapi("demoteReplica", "Make a replica non-voting")
         .parameters(&[path("id", Id, "")]);
 
 pub const REMOVE_REPLICA: Endpoint<ChangeMember, MembershipChanged, 1> =
     Endpoint::v1(Post, "/cluster/replica/{id}/remove", Operate(Cluster), "replica.remove")
+        .sentence("removed", "remove %")
         .openapi("removeReplica", "Remove a replica")
         .parameters(&[path("id", Id, "")]);
 
 pub const REPLACE_REPLICA: Endpoint<ReplaceMember, MembershipChanged, 1> =
     Endpoint::v1(Post, "/cluster/replica/{id}/replace", Operate(Cluster), "replica.replace")
+        .sentence("started", "start the replacement of %")
         .openapi("replaceReplica", "Replace a replica")
         .parameters(&[path("id", Id, "")]);
 
 pub const DRAIN_REPLICA: Endpoint<NoBody, MembershipChanged, 1> =
     Endpoint::v1(Post, "/cluster/replica/{id}/drain", Write(Cluster), "replica.drain")
+        .sentence("drained", "drain %")
         .openapi("drainReplica", "Move clients to other replicas")
         .parameters(&[path("id", Id, "")]);
 
 pub const UNDRAIN_REPLICA: Endpoint<NoBody, MembershipChanged, 1> =
     Endpoint::v1(Post, "/cluster/replica/{id}/undrain", Write(Cluster), "replica.undrain")
+        .sentence("undrained", "undrain %")
         .openapi("undrainReplica", "Accept clients again")
         .parameters(&[path("id", Id, "")]);
 

@@ -21,16 +21,19 @@ pub const GET_LINEAGE: Endpoint<NoBody, LineageResponse, 1> =
 
 pub const REVOKE_STOLEN: Endpoint<RevokeRequest, EndedResponse, 1> =
     Endpoint::v1(Post, "/credential/{entity}/revoke", Write(AuthKeys), "credential.revoke_stolen")
+        .sentence("revoked", "revoke % as stolen")
         .openapi("revokeStolenCredential", "End a credential and all that descends from it")
         .parameters(&[path("entity", Text, ENTITY)]);
 
 pub const CONFIRM_SECRET: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Post, "/credential/{entity}/confirm", Write(AuthKeys), "credential.confirm")
+        .sentence("accepted", "accept that a former user knows the secret of %")
         .openapi("confirmSecret", "Accept that a user who has left knows a secret")
         .parameters(&[path("entity", Text, ENTITY)]);
 
 pub const ROTATE_CLIENT_SECRET: Endpoint<NoBody, SecretResponse, 1> =
     Endpoint::v1(Post, "/oauth-client/{id}/rotate", Write(OauthKeys), "client.rotate")
+        .sentence("replaced", "replace the secret of %")
         .openapi("rotateClientSecret", "Replace the secret of an OAuth client, and end its tokens")
         .parameters(&[path("id", Text, "")]);
 
@@ -42,6 +45,7 @@ pub const LIST_LEFTOVERS: Endpoint<NoBody, LeftoversResponse, 1> =
 
 pub const OFFBOARD_USER: Endpoint<OffboardRequest, OffboardResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/offboard", Write(Users), "user.offboard")
+        .sentence("completed", "complete the off-boarding of %")
         .openapi(
             "offboardUser",
             "Suspend a user, and end or hand over all that the user leaves behind",

@@ -14,6 +14,7 @@ pub const GET_DEVICE_APPROVAL: Endpoint<NoBody, Setting> =
 
 pub const SET_DEVICE_APPROVAL: Endpoint<Setting, Setting> =
     Endpoint::v1(Put, "/device-approval", Write(Settings), "device_approval.set")
+        .sentence("changed", "change the approval of new nodes")
         .openapi("setDeviceApproval", "Set if new nodes need approval");
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

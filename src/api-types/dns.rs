@@ -16,10 +16,12 @@ pub const LIST_DNS_RECORDS: Endpoint<NoBody, RecordsResponse> =
 
 pub const CREATE_DNS_RECORD: Endpoint<CreateRequest, RecordResponse> =
     Endpoint::v1(Post, "/dns/record", Write(Dns), "dns.create")
+        .sentence("added", "add the DNS record %")
         .openapi("createDnsRecord", "Add an A or AAAA record, or an alias");
 
 pub const DELETE_DNS_RECORDS: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/dns/record/{name}", Write(Dns), "dns.delete")
+        .sentence("deleted", "delete the DNS record %")
         .openapi("deleteDnsRecords", "Delete the records of a name")
         .parameters(&[
             path("name", Text, ""),

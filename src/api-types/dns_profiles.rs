@@ -24,11 +24,13 @@ pub const LIST_DNS_PROFILES: Endpoint<NoBody, ProfilesResponse> =
 
 pub const SET_DNS_PROFILE: Endpoint<ProfileRequest, ProfileResponse, 1> =
     Endpoint::v1(Put, "/dns/profile/{target}", Write(Dns), "dns.set_profile")
+        .sentence("set", "set the DNS profile %")
         .openapi("setDnsProfile", "Replace the DNS settings of a group or tag")
         .parameters(&[TARGET]);
 
 pub const DELETE_DNS_PROFILE: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/dns/profile/{target}", Write(Dns), "dns.delete_profile")
+        .sentence("deleted", "delete the DNS profile %")
         .openapi("deleteDnsProfile", "Delete the DNS settings of a group or tag")
         .parameters(&[TARGET]);
 

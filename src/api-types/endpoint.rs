@@ -36,6 +36,8 @@ pub struct Route {
     pub permission: Permission,
     /// Action in the audit log.
     pub action: &'static str,
+    /// Wording of the action in the console. Of the endpoints that share an action, one has it.
+    pub sentence: Option<Sentence>,
     pub parameters: &'static [Parameter],
     /// Maximum size of the body of a request.
     pub body_bytes_max: usize,
@@ -60,6 +62,15 @@ pub struct Route {
     /// other route that needs these rights.
     pub is_in_every_tailnet: bool,
     pub is_deprecated: bool,
+}
+
+/// Wording of an audit record: "ann approved node 7", or "ann tried to approve node 7".
+#[derive(Clone, Copy, Debug)]
+pub struct Sentence {
+    /// Past tense of the first word of `phrase`, such as `approved`.
+    pub past: &'static str,
+    /// Phrase in the infinitive, in which `%` stands for the target, such as `approve %`.
+    pub phrase: &'static str,
 }
 
 /// Entry in the OpenAPI document.
@@ -138,6 +149,7 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             path,
             permission,
             action,
+            sentence: None,
             parameters: &[],
             body_bytes_max: BODY_BYTES_MAX,
             requires_body: false,
@@ -177,6 +189,11 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             request: BodySchema::of::<Request>,
             response: BodySchema::of::<Response>,
         });
+        self
+    }
+
+    pub(crate) const fn sentence(mut self, past: &'static str, phrase: &'static str) -> Self {
+        self.route.sentence = Some(Sentence { past, phrase });
         self
     }
 

@@ -43,7 +43,9 @@ pub mod users;
 pub mod v2;
 
 pub use self::call::Call;
-pub use self::endpoint::{BodySchema, Endpoint, File, Method, NoBody, Operation, Route, V1, V2};
+pub use self::endpoint::{
+    BodySchema, Endpoint, File, Method, NoBody, Operation, Route, Sentence, V1, V2,
+};
 pub use self::id::IdText;
 pub use self::json::{
     ApiKeyJson, Empty, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, Warnings, role_name,

@@ -16,6 +16,7 @@ use crate::{Empty, Endpoint, NoBody};
 
 pub const REGISTER_NODE: Endpoint<NoBody, NodeResponse> =
     Endpoint::v1(Post, "/node/register", Write(Devices), "node.register")
+        .sentence("registered", "register %")
         .openapi("registerNode", "Older form of authRegister")
         .grpc("RegisterNode")
         .parameters(&[
@@ -36,16 +37,19 @@ pub const AUTH_REGISTER: Endpoint<RegisterRequest, NodeResponse> =
 
 pub const AUTH_APPROVE: Endpoint<DecisionRequest, Empty> =
     Endpoint::v1(Post, "/auth/approve", Write(Devices), "auth.approve")
+        .sentence("approved", "approve the login %")
         .openapi("authApprove", "Approve an SSH login")
         .grpc("AuthApprove");
 
 pub const AUTH_REJECT: Endpoint<DecisionRequest, Empty> =
     Endpoint::v1(Post, "/auth/reject", Write(Devices), "auth.reject")
+        .sentence("rejected", "reject the login %")
         .openapi("authReject", "Reject a pending login")
         .grpc("AuthReject");
 
 pub const DEBUG_CREATE_NODE: Endpoint<DebugNodeRequest, DebugNodeResponse> =
     Endpoint::v1(Post, "/debug/node", Write(Devices), "auth.debug")
+        .sentence("started", "start the login of a fictitious node")
         .openapi("debugCreateNode", "Start the login of a fictitious node")
         .grpc("DebugCreateNode")
         .validated_field("body.routes");

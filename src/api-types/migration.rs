@@ -18,6 +18,7 @@ const DOCUMENT_BYTES_MAX: usize = 256 << 20;
 
 pub const IMPORT_TAILNET: Endpoint<Document, Report> =
     Endpoint::v1(Post, "/import", Operate(Secrets), "tailnet.import")
+        .sentence("imported", "import a tailnet")
         .openapi("importTailnet", "Import a tailnet; can be repeated")
         .parameters(&[query("dryRun", Flag, "True to get the report alone.")])
         .body_bytes_max(DOCUMENT_BYTES_MAX)
@@ -26,6 +27,7 @@ pub const IMPORT_TAILNET: Endpoint<Document, Report> =
 
 pub const EXPORT_TAILNET: Endpoint<NoBody, Document> =
     Endpoint::v1(Get, "/export", Operate(Secrets), "tailnet.export")
+        .sentence("exported", "export the tailnet")
         .openapi("exportTailnet", "Export the tailnet with its secrets")
         .in_every_tailnet()
         .expensive();

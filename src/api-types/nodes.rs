@@ -35,6 +35,7 @@ pub const GET_NODE: Endpoint<NoBody, NodeResponse, 1> =
 
 pub const DELETE_NODE: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/node/{id}", Write(Devices), "node.delete")
+        .sentence("removed", "remove %")
         .openapi("deleteNode", "Delete a node")
         .grpc("DeleteNode")
         .parameters(&[NODE_ID])
@@ -54,17 +55,20 @@ pub const PREVIEW_PRUNE: Endpoint<NoBody, PrunePreview> =
 
 pub const PRUNE_NODES: Endpoint<PruneRequest, PruneResponse> =
     Endpoint::v1(Post, "/node/prune", Write(Devices), "node.prune")
+        .sentence("cleaned", "clean up nodes")
         .openapi("pruneNodes", "Delete nodes that are still absent")
         .validated_field("body.nodeIds")
         .for_limited_keys();
 
 pub const APPROVE_NODE: Endpoint<NoBody, NodeResponse, 1> =
     Endpoint::v1(Post, "/node/{id}/approve", Write(Devices), "node.approve")
+        .sentence("approved", "approve %")
         .openapi("approveNode", "Approve a waiting node")
         .parameters(&[NODE_ID]);
 
 pub const EXPIRE_NODE: Endpoint<ExpireRequest, NodeResponse, 1> =
     Endpoint::v1(Post, "/node/{id}/expire", Write(Devices), "node.expire")
+        .sentence("changed", "change the key expiry of %")
         .openapi("expireNode", "Set the key expiry, by default to now")
         .grpc("ExpireNode")
         .parameters(&[
@@ -77,6 +81,7 @@ pub const EXPIRE_NODE: Endpoint<ExpireRequest, NodeResponse, 1> =
 
 pub const RENAME_NODE: Endpoint<NoBody, NodeResponse, 2> =
     Endpoint::v1(Post, "/node/{id}/rename/{name}", Write(Devices), "node.rename")
+        .sentence("renamed", "rename %")
         .openapi("renameNode", "Rename a node")
         .grpc("RenameNode")
         .parameters(&[NODE_ID, path("newName", Text, "")])
@@ -85,11 +90,13 @@ pub const RENAME_NODE: Endpoint<NoBody, NodeResponse, 2> =
 
 pub const MOVE_NODE: Endpoint<MoveRequest, NodeResponse, 1> =
     Endpoint::v1(Post, "/node/{id}/user", Write(Devices), "node.move")
+        .sentence("changed", "change the owner of %")
         .openapi("moveNode", "Give a node to another user")
         .parameters(&[NODE_ID]);
 
 pub const SET_TAGS: Endpoint<TagsRequest, NodeResponse, 1> =
     Endpoint::v1(Post, "/node/{id}/tags", Write(Devices), "node.set_tags")
+        .sentence("changed", "change the tags of %")
         .openapi("setTags", "Replace the tags of a node")
         .grpc("SetTags")
         .parameters(&[NODE_ID])
@@ -98,6 +105,7 @@ pub const SET_TAGS: Endpoint<TagsRequest, NodeResponse, 1> =
 
 pub const SET_APPROVED_ROUTES: Endpoint<RoutesRequest, NodeResponse, 1> =
     Endpoint::v1(Post, "/node/{id}/approve_routes", Write(Routes), "node.set_routes")
+        .sentence("changed", "change the routes of %")
         .openapi("setApprovedRoutes", "Set approved routes")
         .grpc("SetApprovedRoutes")
         .parameters(&[NODE_ID])
@@ -105,6 +113,7 @@ pub const SET_APPROVED_ROUTES: Endpoint<RoutesRequest, NodeResponse, 1> =
 
 pub const BACKFILL_NODE_IPS: Endpoint<NoBody, BackfillResponse> =
     Endpoint::v1(Post, "/node/backfillips", Write(Devices), "addresses.backfill")
+        .sentence("gave", "give addresses to the nodes that lack one")
         .openapi("backfillNodeIPs", "Adapt addresses to the prefixes")
         .grpc("BackfillNodeIPs")
         .parameters(&[query("confirmed", Flag, "Must be true.").required()]);

@@ -24,14 +24,17 @@ pub const GET_GRACE_PERIOD: Endpoint<NoBody, GraceUsers> =
 
 pub const END_GRACE_PERIOD: Endpoint<NoBody, GraceDecision> =
     Endpoint::v1(Post, "/oidc/grace/end", Write(Users), "grace.end")
+        .sentence("ended", "end the grace period of %")
         .openapi("endGracePeriod", "Suspend the users in a grace period now");
 
 pub const LIFT_GRACE_PERIOD: Endpoint<NoBody, GraceDecision> =
     Endpoint::v1(Post, "/oidc/grace/lift", Write(Users), "grace.lift")
+        .sentence("lifted", "lift the grace period of %")
         .openapi("liftGracePeriod", "Restore the users of a grace period");
 
 pub const START_OIDC_TEST: Endpoint<NoBody, TestLink> =
     Endpoint::v1(Post, "/oidc/test", Write(Users), "oidc_test.start")
+        .sentence("tested", "test single sign-on")
         .openapi("startOidcTest", "Create the link of a test sign-in");
 
 pub const GET_OIDC_TEST: Endpoint<NoBody, TestResult, 1> =

@@ -27,6 +27,7 @@ pub const GET_POLICY: Endpoint<NoBody, PolicyResponse> =
 
 pub const SET_POLICY: Endpoint<PolicyRequest, PolicyResponse> =
     Endpoint::v1(Put, "/policy", Write(Policy), "policy.set")
+        .sentence("saved", "save %")
         .openapi("setPolicy", "Replace the policy")
         .grpc("SetPolicy")
         .parameters(&[IF_MATCH])
@@ -72,6 +73,7 @@ pub const GET_POLICY_VERSION: Endpoint<NoBody, PolicyResponse, 1> =
 
 pub const ROLL_BACK_POLICY: Endpoint<RollbackRequest, PolicyResponse> =
     Endpoint::v1(Post, "/policy/rollback", Write(Policy), "policy.roll_back")
+        .sentence("rolled", "roll back to an earlier policy %")
         .openapi("rollBackPolicy", "Set a stored version again")
         .parameters(&[IF_MATCH])
         .expensive();

@@ -21,6 +21,7 @@ pub const LIST_PRE_AUTH_KEYS: Endpoint<NoBody, KeysResponse> =
 
 pub const CREATE_PRE_AUTH_KEY: Endpoint<CreateRequest, KeyResponse> =
     Endpoint::v1(Post, "/preauthkey", Write(AuthKeys), "preauthkey.create")
+        .sentence("created", "create %")
         .openapi("createPreAuthKey", "Create a pre-auth key")
         .grpc("CreatePreAuthKey")
         .validated_field("body.aclTags")
@@ -28,6 +29,7 @@ pub const CREATE_PRE_AUTH_KEY: Endpoint<CreateRequest, KeyResponse> =
 
 pub const DELETE_PRE_AUTH_KEY: Endpoint<NoBody, Warnings> =
     Endpoint::v1(Delete, "/preauthkey", Write(AuthKeys), "preauthkey.delete")
+        .sentence("deleted", "delete %")
         .openapi("deletePreAuthKey", "Delete a pre-auth key")
         .grpc("DeletePreAuthKey")
         .parameters(&[query("id", Id, "").required()])
@@ -36,6 +38,7 @@ pub const DELETE_PRE_AUTH_KEY: Endpoint<NoBody, Warnings> =
 
 pub const EXPIRE_PRE_AUTH_KEY: Endpoint<ExpireRequest, Warnings> =
     Endpoint::v1(Post, "/preauthkey/expire", Write(AuthKeys), "preauthkey.expire")
+        .sentence("revoked", "revoke %")
         .openapi("expirePreAuthKey", "Expire a pre-auth key")
         .grpc("ExpirePreAuthKey")
         .for_limited_keys();

@@ -18,6 +18,7 @@ pub const LIST_RESERVATIONS: Endpoint<NoBody, ReservationsResponse> =
 
 pub const RELEASE_NAME: Endpoint<ReleaseRequest, Empty> =
     Endpoint::v1(Post, "/reservation/release", Write(Policy), "reservation.release")
+        .sentence("released", "release %")
         .openapi("releaseName", "Let others take a reserved name or address")
         .validated_field("body.name");
 

@@ -17,10 +17,12 @@ pub const GET_SESSION: Endpoint<NoBody, SessionResponse> =
 
 pub const CREATE_SESSION: Endpoint<NoBody, KeyResponse> =
     Endpoint::v1(Post, "/session", Any, "session.create")
+        .sentence("signed", "sign in with a link")
         .openapi("createSession", "Replace the key of a sign-in link with the key of a session");
 
 pub const DELETE_SESSION: Endpoint<NoBody, Empty> =
     Endpoint::v1(Delete, "/session", Any, "session.delete")
+        .sentence("signed", "sign out")
         .openapi("deleteSession", "Delete the caller's key")
         .for_limited_keys();
 

@@ -23,6 +23,7 @@ pub const LIST_TAILNETS: Endpoint<NoBody, TailnetList> =
 
 pub const CREATE_TAILNET: Endpoint<NewTailnet, TailnetJson> =
     Endpoint::v1(Post, "/tailnet", Write(Tailnets), "tailnet.create")
+        .sentence("created", "create %")
         .openapi("createTailnet", "Create a further tailnet");
 
 pub const GET_TAILNET: Endpoint<NoBody, TailnetJson, 1> =
@@ -32,11 +33,13 @@ pub const GET_TAILNET: Endpoint<NoBody, TailnetJson, 1> =
 
 pub const UPDATE_TAILNET: Endpoint<TailnetChange, TailnetJson, 1> =
     Endpoint::v1(Patch, "/tailnet/{name}", Write(Tailnets), "tailnet.update")
+        .sentence("changed", "change %")
         .openapi("updateTailnet", "Change the fields of a tailnet that the request has")
         .parameters(&[NAME]);
 
 pub const DELETE_TAILNET: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/tailnet/{name}", Write(Tailnets), "tailnet.delete")
+        .sentence("deleted", "delete %")
         .openapi("deleteTailnet", "Delete a tailnet; that can be undone for seven days")
         .parameters(&[NAME, query("now", Kind::Flag, "True to remove its data now, for good.")]);
 
@@ -46,6 +49,7 @@ pub const SET_TAILNET_PROVIDER: Endpoint<ProviderRules, ProviderResponse, 2> = E
     Write(Tailnets),
     "tailnet.set_provider",
 )
+.sentence("changed", "change single sign-on for %")
 .openapi("setTailnetProvider", "Set who can sign in to a tailnet at an identity provider")
 .parameters(&[NAME, PROVIDER]);
 
@@ -55,6 +59,7 @@ pub const DELETE_TAILNET_PROVIDER: Endpoint<NoBody, Empty, 2> = Endpoint::v1(
     Write(Tailnets),
     "tailnet.delete_provider",
 )
+.sentence("turned", "turn off single sign-on for %")
 .openapi("deleteTailnetProvider", "End the sign-ins to a tailnet at an identity provider")
 .parameters(&[NAME, PROVIDER]);
 

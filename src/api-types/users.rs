@@ -25,18 +25,21 @@ pub const LIST_USERS: Endpoint<NoBody, UsersResponse> =
 
 pub const CREATE_USER: Endpoint<CreateRequest, UserResponse> =
     Endpoint::v1(Post, "/user", Write(Users), "user.create")
+        .sentence("created", "create the user %")
         .openapi("createUser", "Create a user")
         .grpc("CreateUser")
         .validated_field("body.name");
 
 pub const DELETE_USER: Endpoint<NoBody, Warnings, 1> =
     Endpoint::v1(Delete, "/user/{id}", Write(Users), "user.delete")
+        .sentence("deleted", "delete the user %")
         .openapi("deleteUser", "Delete a user without nodes")
         .grpc("DeleteUser")
         .parameters(&[path("id", Id, "")]);
 
 pub const RENAME_USER: Endpoint<NoBody, UserResponse, 2> =
     Endpoint::v1(Post, "/user/{id}/rename/{name}", Write(Users), "user.rename")
+        .sentence("renamed", "rename the user %")
         .openapi("renameUser", "Rename a user")
         .grpc("RenameUser")
         .parameters(&[path("oldId", Id, ""), path("newName", Text, "")])
@@ -44,21 +47,25 @@ pub const RENAME_USER: Endpoint<NoBody, UserResponse, 2> =
 
 pub const SET_USER_ROLE: Endpoint<NoBody, UserResponse, 2> =
     Endpoint::v1(Post, "/user/{id}/role/{role}", Write(Users), "user.set_role")
+        .sentence("changed", "change the role of %")
         .openapi("setUserRole", "Set the role of a user")
         .parameters(&[path("id", Id, ""), path("role", OneOf(ROLE_NAMES), "")]);
 
 pub const SUSPEND_USER: Endpoint<NoBody, UserResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/suspend", Write(Users), "user.suspend")
+        .sentence("suspended", "suspend the user %")
         .openapi("suspendUser", "Suspend a user")
         .parameters(&[path("id", Id, "")]);
 
 pub const RESTORE_USER: Endpoint<NoBody, UserResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/restore", Write(Users), "user.restore")
+        .sentence("restored", "restore the user %")
         .openapi("restoreUser", "Lift an administrator's suspension")
         .parameters(&[path("id", Id, "")]);
 
 pub const LINK_USERS: Endpoint<LinkRequest, LinkResponse> =
     Endpoint::v1(Post, "/user/link", Write(Users), "user.link")
+        .sentence("linked", "link %")
         .openapi(
             "linkUsers",
             "Join users to their accounts at another provider; needs the scope all",

@@ -37,6 +37,7 @@ pub const DELETE_DEVICE: Endpoint<NoBody, Empty, 1> =
 
 pub const SET_AUTHORIZED: Endpoint<AuthorizedRequest, Empty, 1> =
     Endpoint::v2(Post, "/device/{id}/authorized", Write(Devices), "node.set_approval")
+        .sentence("changed", "change the approval of %")
         .openapi("setDeviceAuthorized", "Give or revoke the approval")
         .parameters(&[DEVICE]);
 
@@ -64,6 +65,7 @@ pub const EXPIRE_DEVICE: Endpoint<NoBody, Empty, 1> =
 
 pub const SET_IPV4: Endpoint<AddressRequest, Empty, 1> =
     Endpoint::v2(Post, "/device/{id}/ip", Write(Devices), "node.set_address")
+        .sentence("changed", "change the address of %")
         .validated_field("body.ipv4")
         .openapi("setDeviceIpv4", "Change the IPv4 address of a device")
         .parameters(&[DEVICE]);

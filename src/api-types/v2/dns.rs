@@ -18,6 +18,7 @@ pub const GET_NAMESERVERS: Endpoint<NoBody, GlobalResponse, 1> =
 
 pub const SET_NAMESERVERS: Endpoint<GlobalRequest, GlobalResponse, 1> =
     Endpoint::v2(Post, "/tailnet/{tailnet}/dns/nameservers", Write(Dns), "dns.set")
+        .sentence("changed", "change the DNS settings")
         .openapi("setNameservers", "Replace the global name servers")
         .parameters(&[TAILNET]);
 
@@ -54,6 +55,7 @@ pub const SET_CONFIGURATION: Endpoint<Configuration, ConfigurationResponse, 1> =
 
 pub const RESET_CONFIGURATION: Endpoint<NoBody, ConfigurationResponse, 1> =
     Endpoint::v2(Delete, "/tailnet/{tailnet}/dns/configuration", Write(Dns), "dns.reset")
+        .sentence("reset", "reset the DNS settings")
         .openapi("resetDnsConfiguration", "Use the configuration file again")
         .parameters(&[TAILNET]);
 
@@ -70,6 +72,7 @@ pub const SET_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> =
 
 pub const UPDATE_SPLIT_DNS: Endpoint<SplitRequest, SplitResponse, 1> =
     Endpoint::v2(Patch, "/tailnet/{tailnet}/dns/split-dns", Write(Dns), "dns.update_split")
+        .sentence("changed", "change split DNS")
         .openapi("updateSplitDns", "Change some domains; null deletes")
         .parameters(&[TAILNET]);
 

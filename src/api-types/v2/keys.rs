@@ -27,6 +27,7 @@ pub const LIST_KEYS: Endpoint<NoBody, KeysResponse, 1> =
 
 pub const CREATE_KEY: Endpoint<KeyRequest, KeyJson, 1> =
     Endpoint::v2(Post, "/tailnet/{tailnet}/keys", WriteKeys, "key.create")
+        .sentence("created", "create %")
         .openapi("createKey", "Create a key of any type")
         .parameters(&[TAILNET]);
 
@@ -37,11 +38,13 @@ pub const GET_KEY: Endpoint<NoBody, KeyJson, 2> =
 
 pub const UPDATE_KEY: Endpoint<KeyRequest, KeyJson, 2> =
     Endpoint::v2(Put, "/tailnet/{tailnet}/keys/{id}", WriteClients, "key.update")
+        .sentence("changed", "change %")
         .openapi("updateKey", "Change an OAuth client or federated identity")
         .parameters(&[TAILNET, ID]);
 
 pub const DELETE_KEY: Endpoint<NoBody, Warnings, 2> =
     Endpoint::v2(Delete, "/tailnet/{tailnet}/keys/{id}", WriteKeys, "key.delete")
+        .sentence("revoked", "revoke %")
         .openapi("deleteKey", "Revoke a key")
         .parameters(&[TAILNET, ID]);
 

@@ -34,6 +34,7 @@ pub const DELETE_ATTRIBUTE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
     Write(Posture),
     "node.delete_posture",
 )
+.sentence("deleted", "delete a posture attribute of %")
 .validated_field("path.attribute")
 .openapi("deleteAttribute", "Delete a posture attribute")
 .parameters(&[DEVICE, ATTRIBUTE]);

@@ -26,11 +26,13 @@ pub const GET_SERVICE: Endpoint<NoBody, ServiceJson, 2> =
 
 pub const SET_SERVICE: Endpoint<ServiceJson, ServiceJson, 2> =
     Endpoint::v2(Put, "/tailnet/{tailnet}/services/{name}", Write(Services), "service.set")
+        .sentence("saved", "save the service %")
         .openapi("setService", "Create or replace a service")
         .parameters(&[TAILNET, NAME]);
 
 pub const DELETE_SERVICE: Endpoint<NoBody, Empty, 2> =
     Endpoint::v2(Delete, "/tailnet/{tailnet}/services/{name}", Write(Services), "service.delete")
+        .sentence("deleted", "delete the service %")
         .openapi("deleteService", "Delete a service")
         .parameters(&[TAILNET, NAME]);
 
@@ -65,6 +67,7 @@ pub const DELETE_VIP_SERVICE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
 /// Unlike [`SET_SERVICE`], it refuses a name that exists. Not part of Tailscale's API.
 pub const CREATE_SERVICE: Endpoint<ServiceJson, ServiceJson, 1> =
     Endpoint::v2(Post, "/tailnet/{tailnet}/services", Write(Services), "service.create")
+        .sentence("created", "create the service %")
         .openapi("createService", "Create a service")
         .parameters(&[TAILNET]);
 
@@ -92,6 +95,7 @@ pub const SET_APPROVAL: Endpoint<ApprovalRequest, Approval, 3> = Endpoint::v2(
     Write(Services),
     "service.set_approval",
 )
+.sentence("decided", "decide about a host of %")
 .openapi("setHostApproval", "Approve or refuse a host")
 .parameters(&[TAILNET, NAME, DEVICE]);
 
@@ -102,6 +106,7 @@ pub const RESET_APPROVAL: Endpoint<NoBody, Approval, 3> = Endpoint::v2(
     Write(Services),
     "service.reset_approval",
 )
+.sentence("reset", "reset the approval of a host of %")
 .openapi("resetHostApproval", "Let the policy decide about a host")
 .parameters(&[TAILNET, NAME, DEVICE]);
 

@@ -17,11 +17,13 @@ pub const GET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> =
 
 pub const UPDATE_SETTINGS: Endpoint<UpdateRequest, SettingsJson, 1> =
     Endpoint::v2(Patch, "/tailnet/{tailnet}/settings", Write(Settings), "settings.update")
+        .sentence("changed", "change the settings")
         .openapi("updateSettings", "Change some settings")
         .parameters(&[TAILNET]);
 
 pub const RESET_SETTINGS: Endpoint<NoBody, SettingsJson, 1> =
     Endpoint::v2(Delete, "/tailnet/{tailnet}/settings", Write(Settings), "settings.reset")
+        .sentence("reset", "reset the settings")
         .openapi("resetSettings", "Use the configuration file again, and turn off device approval")
         .parameters(&[TAILNET]);
 

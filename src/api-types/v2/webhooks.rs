@@ -21,6 +21,7 @@ pub const LIST_WEBHOOKS: Endpoint<NoBody, WebhooksResponse, 1> =
 
 pub const CREATE_WEBHOOK: Endpoint<CreateRequest, WebhookJson, 1> =
     Endpoint::v2(Post, "/tailnet/{tailnet}/webhooks", Write(Webhooks), "webhook.create")
+        .sentence("created", "create %")
         .openapi("createWebhook", "Create a webhook")
         .parameters(&[TAILNET]);
 
@@ -31,22 +32,26 @@ pub const GET_WEBHOOK: Endpoint<NoBody, WebhookJson, 1> =
 
 pub const UPDATE_WEBHOOK: Endpoint<UpdateRequest, WebhookJson, 1> =
     Endpoint::v2(Patch, "/webhooks/{id}", Write(Webhooks), "webhook.update")
+        .sentence("changed", "change %")
         .openapi("updateWebhook", "Replace the subscriptions")
         .parameters(&[ID]);
 
 pub const DELETE_WEBHOOK: Endpoint<NoBody, Empty, 1> =
     Endpoint::v2(Delete, "/webhooks/{id}", Write(Webhooks), "webhook.delete")
+        .sentence("deleted", "delete %")
         .openapi("deleteWebhook", "Delete a webhook")
         .parameters(&[ID]);
 
 pub const TEST_WEBHOOK: Endpoint<NoBody, Empty, 1> =
     Endpoint::v2(Post, "/webhooks/{id}/test", Write(Webhooks), "webhook.test")
+        .sentence("tested", "test %")
         .openapi("testWebhook", "Queue a test event")
         .parameters(&[ID])
         .status(202);
 
 pub const ROTATE_SECRET: Endpoint<NoBody, WebhookJson, 1> =
     Endpoint::v2(Post, "/webhooks/{id}/rotate", Write(Webhooks), "webhook.rotate")
+        .sentence("replaced", "replace the secret of %")
         .openapi("rotateWebhookSecret", "Replace the secret of a webhook")
         .parameters(&[ID]);
 

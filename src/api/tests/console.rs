@@ -1,13 +1,19 @@
 //! Routes and headers that exist for the console.
 
+use std::collections::BTreeMap;
+
+use hydrascale_api_types::Sentence;
 use hydrascale_api_types::inventory::NodeChanges;
 use serde_json::json;
 
 use super::permissions::start;
 use super::scopes::local_key;
 use crate::Access;
+use crate::routes::SERVED;
 use crate::testing::TestTailnet;
 
+const SENTENCES: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../console/app/audit/endpoint_actions.json");
 const AUTH_ID: &str = "hskey-authreq-0123456789abcdef01234567";
 
 #[tokio::test]
@@ -160,10 +166,21 @@ async fn the_inventory_is_compressed_only_for_a_caller_that_accepts_it() {
 
 #[test]
 fn the_console_has_a_sentence_for_each_action_with_an_effect() {
-    let sentences = include_str!("../../console/app/audit/sentence.ts");
-    let routes = crate::routes::SERVED.iter().filter(|it| it.permission.has_effect());
-    let lacking = routes.filter(|it| !sentences.contains(&format!("'{}':", it.action)));
-    assert_eq!(Vec::from_iter(lacking.map(|it| it.action)), [""; 0]);
+    let mut sentences = BTreeMap::new();
+    for route in SERVED.iter() {
+        if let Some(Sentence { past, phrase }) = route.sentence {
+            let other = sentences.insert(route.action, format!("{past}|{phrase}"));
+            assert_eq!(other, None, "{} already has a sentence", route.action);
+        }
+    }
+    for route in SERVED.iter().filter(|route| route.permission.has_effect()) {
+        assert!(sentences.contains_key(route.action), "add `.sentence(..)` to {}", route.action);
+    }
+    let json = serde_json::to_string_pretty(&sentences).unwrap() + "\n";
+    if std::env::var_os("UPDATE_GOLDENS").is_some() {
+        std::fs::write(SENTENCES, &json).unwrap();
+    }
+    assert_eq!(json, std::fs::read_to_string(SENTENCES).unwrap(), "run with UPDATE_GOLDENS=1");
 }
 
 #[tokio::test]
