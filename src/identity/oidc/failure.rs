@@ -46,6 +46,20 @@ impl Reason {
         Failure { reason: self, detail: detail.to_string() }
     }
 
+    /// Returns true if the failure says nothing about the account that has signed in.
+    pub(super) const fn is_same_for_all_accounts(self) -> bool {
+        matches!(
+            self,
+            Self::Malformed
+                | Self::Clock
+                | Self::NoRefreshToken
+                | Self::ProviderDown
+                | Self::ProviderError
+                | Self::Busy
+                | Self::Unavailable
+        )
+    }
+
     /// Returns true if the provider or its configuration needs an operator.
     pub(super) const fn is_of_provider(self) -> bool {
         matches!(

@@ -2,7 +2,8 @@
 //!
 //! The API stores an empty sign-in, without which the link is not valid. The callback stores the
 //! report as a second one. Only the API returns it, so the author of a link learns nothing about
-//! the person who opens it.
+//! the person who opens it. The operator's provider also has the accounts of other tailnets, so an
+//! additional tailnet gets the details only of an account that it accepts.
 
 use std::fmt;
 
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::attempt::{Attempt, Verified};
 use super::context::Preview;
-use super::failure::Failure;
+use super::failure::{Failure, Reason};
 use super::grant::Grant;
 use super::group_names::{problem_of_account, without_groups};
 use super::offline::{Account, Offline};
@@ -26,6 +27,10 @@ use super::visit::Visit;
 
 /// Account under which tests are stored, so that many of them replace only each other.
 const ACCOUNT: &str = "test";
+
+/// Refusal that an additional tailnet gets for every cause that depends on the account.
+const NOT_ACCEPTED: &str = "this tailnet does not accept the account: check the allowed accounts \
+                            with `oidc show`, and that the user is not suspended";
 
 /// Random ID of a test.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
@@ -95,6 +100,11 @@ impl Visit {
         let (state, config) = (self.sso.cluster.state(), &provider.config);
         let user = Preview::of(&state, &verified.claims.sync_user(config))?.user;
         let refusal = self.authorize(&state, verified).err();
+        if refusal.is_some() && !state.is_first() {
+            // If the report cannot be stored, this event goes to the tailnet's audit log.
+            (self.event.actor, self.event.source) = (String::new(), None);
+            return Err(Reason::NotAllowed.because(NOT_ACCEPTED));
+        }
         let account = Account::new(&self.sso, provider, &state, &user);
         let refresh_token = match account.offline(attempt, issued).await? {
             Offline::Missing if refusal.is_none() => return self.request_offline(attempt).await,
@@ -137,9 +147,10 @@ impl Visit {
         let Some(id) = attempt.purpose.test() else {
             return Err(failure);
         };
+        let is_shown = self.sso.cluster.is_first() || failure.reason.is_same_for_all_accounts();
         let report = TestReport {
             provider: attempt.provider.clone(),
-            refusal: failure.detail,
+            refusal: if is_shown { failure.detail } else { NOT_ACCEPTED.to_owned() },
             ..TestReport::default()
         };
         self.finish_test(id, &report).await

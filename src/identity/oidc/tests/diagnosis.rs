@@ -86,3 +86,33 @@ async fn a_test_sign_in_shows_claims_groups_and_role_and_changes_no_user() {
     assert!(test(&mut portal).await["refusal"].to_string().contains("client_secret"));
     assert_eq!(portal.sso.cluster.state().users().count(), 0);
 }
+
+#[tokio::test]
+async fn a_test_sign_in_shows_an_additional_tailnet_nothing_about_a_refused_account() {
+    let keys = "allowed_domains: [example.org], allowed_groups: [eng]";
+    let mut portal = Portal::in_tailnet(Some("acme"), keys).await;
+    portal.provider.lock().user_info.1["groups"] = json!(["/eng"]);
+    let report = test(&mut portal).await;
+    let expected = json!({
+        "provider": "default", "claims": "", "name": "", "email": "", "groups": [], "role": "",
+        "refreshToken": "", "warnings": [],
+        "refusal": "this tailnet does not accept the account: check the allowed accounts with \
+                    `oidc show`, and that the user is not suspended",
+    });
+    assert_eq!(report, expected);
+    assert_eq!(portal.alarms().await, "");
+    let rows = format!("{:?}", Vec::from_iter(portal.sso.cluster.state().rows()));
+    assert!(!rows.contains("ann@") && !rows.contains("/eng"), "{rows}");
+
+    portal.provider.lock().user_info.1["groups"] = json!(["eng"]);
+    assert_eq!(test(&mut portal).await["email"], "ann@example.org");
+
+    // The report does not even tell which rule has refused the account.
+    portal.provider.lock().user_info.1["email"] = json!("ann@other.example");
+    assert_eq!(test(&mut portal).await, expected);
+    portal.provider.lock().token_error = Some((400, "not_allowed"));
+    assert_eq!(test(&mut portal).await, expected);
+
+    portal.provider.lock().token_error = Some((401, "invalid_client"));
+    assert!(test(&mut portal).await["refusal"].to_string().contains("client_secret"));
+}

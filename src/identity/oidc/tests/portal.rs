@@ -53,6 +53,11 @@ impl Portal {
     }
 
     pub(super) async fn new(keys: &str) -> Self {
+        Self::in_tailnet(None, keys).await
+    }
+
+    /// Serves the additional tailnet with this name, or else the first tailnet.
+    pub(super) async fn in_tailnet(name: Option<&str>, keys: &str) -> Self {
         let provider = provider::start().await;
         let text = format!(
             "server_url: https://hs.example\nprefixes: {{v4: 100.64.0.0/10}}\n\
@@ -62,7 +67,11 @@ impl Portal {
         );
         let config = Config::from_text(&Environment::default(), Path::new("c"), &text).unwrap();
         let now = Timestamp::from_unix_ms(NOW * 1000);
-        let (cluster, log) = Tailnet::builder().at(now).start().await;
+        let (first, log) = Tailnet::builder().at(now).start().await;
+        let cluster = match name {
+            Some(name) => first.create_tailnet(name).await,
+            None => first,
+        };
         let clock = log.clone();
         let clock = Clock::new(move || clock.now());
         let sso = Arc::new(Sso::new(
