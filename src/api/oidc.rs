@@ -84,20 +84,44 @@ async fn test_result(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<TestResu
 mod tests {
     use std::path::Path;
 
-    use hydrascale_proto::state::v1::SyncUser;
+    use hydrascale_proto::state::v1::{StartSignIn, SyncUser};
+    use hydrascale_state::testing::op;
     use serde_json::json;
 
     use crate::testing::TestTailnet;
+    use crate::tests::permissions::{person, status};
     use hydrascale_config::{Config, Environment};
 
-    #[tokio::test]
-    async fn a_role_that_the_next_refresh_would_undo_is_refused() {
+    async fn with_provider() -> TestTailnet {
         let mut tailnet = TestTailnet::new().await;
         let text = "server_url: https://hs.example\nprefixes: {v4: 100.64.0.0/10}\n\
             dns: {magic_dns: false, override_local_dns: false}\n\
             oidc: {issuer: 'https://id', client_id: a, client_secret: b, roles: {admin: [ops]}}";
         let config = Config::from_text(&Environment::default(), Path::new("c"), text);
         tailnet.oidc = config.unwrap().oidc;
+        tailnet
+    }
+
+    #[tokio::test]
+    async fn an_owner_can_test_a_login_once_the_upgrade_is_finalized() {
+        let tailnet = with_provider().await;
+        let owner = person(&tailnet, "owner").await;
+        assert_eq!(status(&tailnet, &owner, "POST /oidc/test").await, 403);
+        tailnet.cluster.finalize_upgrade().await.unwrap();
+        assert_eq!(status(&tailnet, &owner, "POST /oidc/test").await, 200);
+
+        let of_account = StartSignIn {
+            provider_id: "https://id/1".to_owned(),
+            details: "details".into(),
+            ..StartSignIn::default()
+        };
+        let error = tailnet.cluster.propose(op::with_key(1, of_account)).await.unwrap_err();
+        assert!(error.to_string().contains("cluster:secrets"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_role_that_the_next_refresh_would_undo_is_refused() {
+        let tailnet = with_provider().await;
         for (id, issuer, expected) in [(1, "https://id", 403), (2, "https://other", 200)] {
             let user = SyncUser { provider_id: format!("{issuer}/1"), ..SyncUser::default() };
             tailnet.propose(user).await;

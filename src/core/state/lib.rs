@@ -150,7 +150,7 @@ pub use self::services::{
     SERVICE_PREFIX, SERVICES_MAX, Service, Services, is_advertised_port, is_served, is_service_name,
 };
 pub use self::settings::Settings;
-pub use self::sign_ins::SIGN_IN_LIFE;
+pub use self::sign_ins::{SIGN_IN_LIFE, TEST_SIGN_IN_ACCOUNT};
 pub use self::ssh_checks::{SshApproval, SshCheck, SshLogin};
 pub use self::ssh_login_limit::SshLoginLimit;
 pub use self::tables::{State, table_name};

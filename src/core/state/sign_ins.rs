@@ -12,6 +12,8 @@ use super::load_error::RowError;
 
 /// Time that a user has at the provider, and again on the confirmation page.
 pub const SIGN_IN_LIFE: Duration = Duration::from_secs(15 * 60);
+/// Account under which test sign-ins are stored, so that many of them replace only each other.
+pub const TEST_SIGN_IN_ACCOUNT: &str = "test";
 /// Maximum number of sign-ins: one for each pending login and each SSH check.
 pub(super) const SIGN_INS_MAX: usize = 2048;
 

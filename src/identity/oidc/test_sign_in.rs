@@ -13,7 +13,7 @@ use hydrascale_api_types::oidc::TestReport;
 use hydrascale_net::page::Page;
 use hydrascale_proto::state::v1::StartSignIn;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::State;
+use hydrascale_state::{State, TEST_SIGN_IN_ACCOUNT};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::{Attempt, Verified};
@@ -24,9 +24,6 @@ use super::group_names::{problem_of_account, without_groups};
 use super::offline::{Account, Offline};
 use super::provider::Provider;
 use super::visit::Visit;
-
-/// Account under which tests are stored, so that many of them replace only each other.
-const ACCOUNT: &str = "test";
 
 /// Refusal that an additional tailnet gets for every cause that depends on the account.
 const NOT_ACCEPTED: &str = "this tailnet does not accept the account: check the allowed accounts \
@@ -82,7 +79,7 @@ impl fmt::Display for TestId {
 fn store(id: String, details: Vec<u8>) -> Op {
     Op::StartSignIn(StartSignIn {
         id,
-        provider_id: ACCOUNT.to_owned(),
+        provider_id: TEST_SIGN_IN_ACCOUNT.to_owned(),
         details: details.into(),
         ..StartSignIn::default()
     })

@@ -4,7 +4,7 @@
 
 mod columns;
 
-use hydrascale_machine::FEATURE_LEVELS;
+use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
 use hydrascale_proto::state::v1::{self, command::Op};
 
 pub use self::columns::Queue;
@@ -14,12 +14,12 @@ pub(super) use self::columns::{Phase, Place, Right, SavepointUse};
 use self::columns::{cell, commands};
 use super::result::OpResult;
 use super::txn::Txn;
-use crate::AttributeKind;
 use crate::rights::Area::{
     Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Services, Settings, Tailnets, Users,
     Webhooks,
 };
 use crate::rights::Rights;
+use crate::{AttributeKind, TEST_SIGN_IN_ACCOUNT};
 
 /// Feature level of the commands that every supported version knows.
 const MIN: u32 = FEATURE_LEVELS.min;
@@ -80,7 +80,7 @@ commands! {
     LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin, Own;
 
     // Single sign-on and SCIM
-    StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  Unlimited, Admin, Own;
+    StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  by(sign_in_right), Admin, Own;
     FinishSignIn       => finish_sign_in,       MIN, Tailnet, Open,  Unlimited, Admin, Own;
     SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited, Admin, Own;
     RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited, Admin, Own;
@@ -217,6 +217,12 @@ fn audited_queue(audited: &v1::Audited) -> Queue {
 
 fn audited_op(audited: &v1::Audited) -> Option<&Op> {
     audited.command.as_ref()?.op.as_ref()
+}
+
+/// A caller can start only a test, because the sign-in of an account can replace its refresh token.
+fn sign_in_right(op: &v1::StartSignIn, level: u32) -> Right {
+    let is_test = op.provider_id == TEST_SIGN_IN_ACCOUNT && op.refresh_token.is_empty();
+    if is_test && level >= LEVEL_0_2 { Write(Users) } else { Unlimited }
 }
 
 /// A capability grants access as the policy does, so it needs the policy's scope.
