@@ -44,6 +44,21 @@ impl TestTailnet {
     pub async fn new() -> Self {
         let start = Timestamp::from_unix_ms(START_MS);
         let (cluster, control) = Tailnet::builder().at(start).ipv4_only().start().await;
+        Self::on(cluster, control)
+    }
+
+    /// Returns an independent copy of the tailnet.
+    pub fn fork(&self) -> Self {
+        let control = self.control.fork();
+        Self {
+            policy_mode: self.policy_mode,
+            oidc: self.oidc.clone(),
+            devices: self.devices,
+            ..Self::on(control.handle(ReplicaId(1)), control)
+        }
+    }
+
+    fn on(cluster: Cluster, control: LocalControl) -> Self {
         let clock = || Timestamp::from_unix_ms(START_MS);
         // Tests record map streams without a client. `MapStreams` closes such records of its own
         // replica in the background, so it gets a replica that no test uses.

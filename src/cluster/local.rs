@@ -22,6 +22,7 @@ use super::{Cluster, Consensus, Machine, MemberChange, ProposeError, ReadError};
 const LEADERLESS_AFTER: Duration = Duration::from_secs(3);
 
 /// Log with its clock, its members and the simulated faults.
+#[derive(Clone)]
 struct Log {
     entries: Vec<(ApplyContext, Bytes)>,
     now: Timestamp,
@@ -166,6 +167,13 @@ impl LocalControl {
             tokens: Vec::new(),
         };
         Self { log: Arc::new(Mutex::new(log)), machine: Arc::new(Machine::new()) }
+    }
+
+    /// Returns an independent cluster with a copy of the log.
+    pub fn fork(&self) -> Self {
+        let (log, machine) = (self.log.lock().clone(), Machine::new());
+        log.apply_to(&machine);
+        Self { log: Arc::new(Mutex::new(log)), machine: Arc::new(machine) }
     }
 
     /// Adds another replica.

@@ -28,7 +28,7 @@ pub(crate) async fn start() -> (TestTailnet, [String; 3]) {
     (tailnet, sessions)
 }
 
-async fn session(tailnet: &TestTailnet, user: u8) -> String {
+pub(crate) async fn session(tailnet: &TestTailnet, user: u8) -> String {
     let secret = SecretText::from_random(SecretKind::ApiKey, [user; 6], &[user; 32]);
     let id = secret.prefix().to_owned();
     let start = StartCliLogin { id: id.clone(), user_id: Some(user.into()), ..Default::default() };

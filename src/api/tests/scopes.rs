@@ -1,6 +1,5 @@
-//! Scopes of API keys against all routes, and keys that are limited to users or tags.
+//! Scopes of API keys, and keys that are limited to users or tags.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -8,69 +7,12 @@ use axum::http::Request;
 use futures::stream;
 use hydrascale_proto::state::v1::DeleteApiKey;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::rights::Rights;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::permissions::{call, create, person, start, status};
 use crate::Access;
-use crate::routes::SERVED;
 use crate::testing::TestTailnet;
-
-const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/docs/SCOPES.md");
-const HEAD: &str = "# Scopes and routes
-
-For each route, the API keys that it accepts; it refuses all others with 403. `unscoped` is a key without scopes,
-and `limited` one with `devices:core`, `auth_keys` and a user or tag ([LOGINS.md](LOGINS.md#roles-and-scopes)).
-The routes of `/access` also accept the sign-in of a requester or approver ([ACCESS.md](ACCESS.md)).
-A test sends every request with a key of every scope, and writes this file with `UPDATE_GOLDENS=1`.
-
-| route | keys |
-|---|---|
-";
-
-#[tokio::test]
-async fn every_scope_reaches_exactly_the_routes_in_the_table() {
-    let tailnet = start().await;
-    let (keys, router) = (keys_of_all_scopes(&tailnet).await, tailnet.router(Access::ApiKey));
-    let mut routes: Vec<_> = SERVED.iter().collect();
-    // This one deletes the key.
-    routes.sort_by_key(|route| route.action == "session.delete");
-    let mut table = HEAD.to_owned();
-    for route in routes {
-        let (method, prefix, path) = (route.method.as_str(), route.prefix, route.path);
-        let uri = path.replace("{tailnet}", "-").replace(['{', '}'], "");
-        let body = match path {
-            "/preauthkey" => r#"{"aclTags": ["tag:ci"]}"#,
-            _ => "{}",
-        };
-        let mut accepted = Vec::new();
-        for (name, rights, key) in &keys {
-            let request = Request::builder().method(method).uri(format!("{prefix}{uri}"));
-            let request = request.header("authorization", format!("Bearer {key}"));
-            let request = request.body(Body::from(body)).unwrap();
-            let status = router.clone().oneshot(request).await.unwrap().status();
-            assert!(status != 401 && status != 429, "{method} {path}, {name}");
-            if status != 403 {
-                assert!(
-                    rights.covers(route.permission.rights_for(*rights)),
-                    "{method} {path}, {name}"
-                );
-                accepted.push(name.as_str());
-            }
-        }
-        let accepted = match accepted.len() {
-            0 => "only the sign-in of a user".to_owned(),
-            count if count == keys.len() => "every key".to_owned(),
-            _ => accepted.join(", "),
-        };
-        writeln!(table, "| `{method} {prefix}{path}` | {accepted} |").unwrap();
-    }
-    if std::env::var_os("UPDATE_GOLDENS").is_some() {
-        std::fs::write(TABLE, &table).unwrap();
-    }
-    assert_eq!(table, std::fs::read_to_string(TABLE).unwrap());
-}
 
 #[tokio::test]
 async fn only_a_key_made_for_them_reaches_the_secrets_of_the_cluster() {
@@ -187,24 +129,6 @@ async fn a_whole_key_of_headscale_in_a_refused_request_is_not_recorded() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     let page = tailnet.ok("GET", "/audit", json!({})).await;
     assert_eq!(page["records"][0]["target"], "prefix Abc-efg");
-}
-
-/// Returns the name, the rights and the text of a key of each kind.
-async fn keys_of_all_scopes(tailnet: &TestTailnet) -> Vec<(String, Rights, String)> {
-    let mut kinds = Vec::new();
-    for scope in Rights::scope_names().chain(["all"]) {
-        for name in [format!("{scope}:read"), scope.to_owned()] {
-            kinds.push((name.clone(), Rights::of_scope(&name).unwrap(), json!([name])));
-        }
-    }
-    let limited = ["devices:core", "auth_keys", "tag:ci"].map(str::to_owned);
-    kinds.push(("unscoped".to_owned(), Rights::ALL, json!([])));
-    kinds.push(("limited".to_owned(), Rights::of_scopes(&limited), json!(limited)));
-    let mut keys = Vec::new();
-    for (name, rights, scopes) in kinds {
-        keys.push((name, rights, local_key(tailnet, scopes).await));
-    }
-    keys
 }
 
 pub(super) async fn local_key(tailnet: &TestTailnet, scopes: Value) -> String {
