@@ -197,7 +197,7 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
         ("DNS challenges", it.dns_challenges || old.dns_challenges().eq(new.dns_challenges())),
         ("services", it.services || old.services().iter().eq(new.services().iter())),
         ("hosts", it.services || old.services().reports().eq(new.services().reports())),
-        ("alarms", it.alarms || old.alarms().eq(new.alarms())),
+        ("alarms", it.alarms || old.alarm_rows().eq(new.alarm_rows())),
     ])
 }
 

@@ -115,8 +115,9 @@ fn config() -> Config {
 fn run_jobs(tailnet: &mut Churn, config: &Config) -> Done<()> {
     let (leader, now) = (ReplicaId(1), tailnet.now);
     for job in JOBS {
-        let due =
-            |tailnet: &Churn| (job.due)(&JobInput { state: tailnet.state(), config, leader, now });
+        let due = |tailnet: &Churn| {
+            (job.due)(&JobInput { state: tailnet.state(), config, leader, now, level: None })
+        };
         for _ in 0..job.rounds_max {
             for op in due(tailnet) {
                 tailnet.apply(op)?;

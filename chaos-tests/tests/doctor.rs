@@ -63,6 +63,8 @@ async fn faults(context: Context) -> Result<()> {
     links.set_all(Modes::both(Flow::Delay(TOO_FAR)));
     let texts = ["the disk of replica 1", "the clock of replica 3", "the round trip to"];
     expect(own, &[], 2, &texts).await?;
+    let gauge = r#"hydrascale_findings{code="disk_nearly_full",severity="warning"}"#;
+    ensure!(own.metric(gauge).await? == 1.0, "the full disk is not in the metrics");
     links.heal();
     context.step("disk, clock and round trip are named");
 

@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use self::hosts::{GATEWAY, Hosts, STEP_LIMIT};
 use self::reader::Reader;
+use crate::faults::checks::eventually;
 
 const LIMIT: Duration = Duration::from_secs(300);
 const LETS_ENCRYPT: &str = "acme-v02.api.letsencrypt.org";
@@ -67,6 +68,14 @@ async fn readme(context: Context) -> Result<()> {
         let line = line.with_context(|| format!("the demo does not print {end}"))?;
         reader.hosts.run("laptop", line).await
     };
+    let list_nodes = printed.lines().find(|line| line.contains("nodes list")).unwrap_or_default();
+    let show_status = list_nodes.replace("nodes list", "cluster status -o json");
+    eventually(async || {
+        let status: Value = serde_json::from_str(&reader.hosts.run("laptop", &show_status).await?)?;
+        ensure!(status["findings"] == Value::Array(Vec::new()), "{}", status["findings"]);
+        Ok(())
+    })
+    .await?;
     // The commands stay valid for a second leader, and for a cluster without a majority.
     for (command, text) in [
         ("demo kill-leader", "The new leader is"),

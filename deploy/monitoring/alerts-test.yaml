@@ -214,3 +214,19 @@ tests:
       - expr: count by (job) (ALERTS{alertname="HydrascaleTwoClusters",alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_findings{job="bad",code="replica_halted",severity="error"}', values: 1x480}
+      - {series: 'hydrascale_findings{job="good",code="replica_halted",severity="error"}', values: 1x10 0x470}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleStatusError",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_findings{job="bad",code="config_differs",severity="warning"}', values: 1x480}
+      - {series: 'hydrascale_findings{job="good",code="config_differs",severity="warning"}', values: 1x10 0x470}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleStatusWarning",alertstate="firing"})
+        eval_time: 7h
+        exp_samples: [{labels: '{job="bad"}', value: 1}]

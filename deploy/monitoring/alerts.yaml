@@ -94,6 +94,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A service outside the cluster fails, or a repair needs a look. `hydrascale cluster status` names it.
+      - alert: HydrascaleStatusError
+        expr: max by (job, code) (hydrascale_findings{severity="error"}) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster reports {{ $labels.code }}. `hydrascale cluster status` shows the remedy.
+      - alert: HydrascaleStatusWarning
+        expr: max by (job, code) (hydrascale_findings{severity="warning"}) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster reports {{ $labels.code }}. `hydrascale cluster status` shows the remedy.
       - alert: HydrascaleStoreDamaged
         expr: hydrascale_raft_store_damages_total > 0
         for: 3m

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use hydrascale_cluster::{AppliedChange, Cluster, ProposeError};
+use hydrascale_cluster::{Alarm, AppliedChange, Cluster, ProposeError};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeProgress, SetAcmeProgress};
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
-use hydrascale_types::Timestamp;
+use hydrascale_types::{FindingCode, Timestamp};
 use tokio::time::{sleep, timeout_at};
 
 use super::authority::{Authority, txt_record};
@@ -169,7 +169,8 @@ impl Driver {
             (Step::AskRenewalWindow, Ok(())) => self.cluster.clear_alarm(WINDOW_ALARM).await,
             (Step::AskRenewalWindow, Err(Failure { text, .. })) => {
                 let text = format!("{text}; next attempt at {}", self.ask_window_at);
-                self.cluster.raise_alarm(WINDOW_ALARM, &text).await;
+                let alarm = Alarm::new(FindingCode::AcmeRenewalInfoMissing, &text);
+                self.cluster.raise_alarm(WINDOW_ALARM, &alarm).await;
             }
             (Step::WithdrawChallenge, Err(Failure { text, .. })) => {
                 tracing::warn!(error = text, "TXT record of a challenge left at the DNS provider");

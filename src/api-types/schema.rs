@@ -67,11 +67,28 @@ struct ClusterStatus {
     /// Reason for which this replica has stopped serving.
     halted: Option<String>,
     upgrade: Upgrade,
+    /// The findings as lines of text.
     warnings: Vec<String>,
+    findings: Vec<Finding>,
     /// Configuration keys that have no effect or another name.
     notices: Vec<String>,
     /// Keys of the configuration file whose values were replaced through the API.
     overridden_keys: Option<Vec<String>>,
+}
+
+/// Condition that needs an operator's attention.
+#[derive(ToSchema)]
+pub(crate) struct Finding {
+    /// Stable name of the condition, such as `disk_nearly_full`. Later versions add codes.
+    code: String,
+    /// `error` or `warning`.
+    severity: String,
+    /// Affected object, such as `replica 2`.
+    subject: String,
+    /// Replicas whose host, address or configuration is affected.
+    replicas: Option<Vec<u64>>,
+    problem: String,
+    remedy: String,
 }
 
 #[derive(ToSchema)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hydrascale_state::rights::Area::Tailnets;
-use hydrascale_types::Timestamp;
+use hydrascale_types::{Finding, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -96,6 +96,10 @@ pub struct TailnetJson {
     pub funnel_addresses: Vec<String>,
     /// Failures of the tailnet's webhooks, identity providers and DNS records.
     pub warnings: Vec<String>,
+    /// The same failures with their codes.
+    #[serde(default)]
+    #[schema(value_type = Vec<crate::schema::Finding>)]
+    pub findings: Vec<Finding>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]

@@ -50,7 +50,7 @@ fn status_json(call: &Call, state: &State) -> StatusJson {
     let progress =
         settings.and_then(|_| state.acme().progress.as_ref()).cloned().unwrap_or_default();
     let certificate = progress.certificate.as_ref();
-    let mut warnings = call.acme_warnings(state);
+    let mut warnings = Vec::from_iter(call.acme_warnings(state).iter().map(ToString::to_string));
     if warnings.is_empty() && settings.is_none() {
         warnings.push("no certificate is ordered: set tls_letsencrypt_hostname".to_owned());
     }

@@ -15,6 +15,8 @@ use hydrascale_api_types::cluster::{
     JoinTokens,
 };
 use hydrascale_api_types::{Empty, NoBody};
+use hydrascale_cluster::Cluster;
+use hydrascale_maps::map_stream::MapStreams;
 
 use super::blocking::run_blocking;
 use super::call::Call;
@@ -55,10 +57,15 @@ pub(super) fn routes() -> Routes {
 
 /// Returns the cluster status as known by this replica, which need not be the leader.
 async fn status(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ClusterReport> {
-    let mut report = call.report();
-    nodes::add_findings(&mut report, call.streams());
-    report.warnings.extend(dns::warnings(&call).await);
-    Ok(report)
+    Ok(call.report().await)
+}
+
+/// Returns [`Cluster::report`], with the findings that need netmaps or the parsed policy.
+pub async fn cluster_report(cluster: &Cluster, streams: &MapStreams) -> ClusterReport {
+    let mut report = cluster.report();
+    nodes::add_findings(&mut report, streams);
+    report.add_findings(dns::warnings(cluster).await);
+    report
 }
 
 /// Returns the leaders, outages and load of the last hour, from the memory of this replica.

@@ -138,7 +138,7 @@ async fn offboard(
     let (kept, ended) = outcome(&call, &before, &all);
     let after = call.newest_state();
     let seen = after.exposed_secrets(now).filter(|it| it.1 == user.id);
-    let seen = seen.map(|(entity, user)| after.exposure_warning(&entity, user));
+    let seen = seen.map(|(entity, user)| after.exposure_warning(&entity, user).to_string());
     let mentions =
         mentions.iter().map(|it| format!("the policy names the user at {it}: remove the name"));
     let warnings = seen.chain(mentions).collect();

@@ -77,7 +77,7 @@ async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<Re
     call.propose(op).await?;
     let state = call.newest_state();
     Ok(RecordResponse {
-        warnings: Vec::from_iter(alias_warning(&state, &record)),
+        warnings: Vec::from_iter(alias_warning(&state, &record).map(|finding| finding.to_string())),
         record: show(&state, record, Source::Api),
     })
 }

@@ -84,6 +84,7 @@ use self::body::Params;
 use self::caller::Caller;
 
 pub use self::caller::LocalUser;
+pub use self::cluster::cluster_report;
 use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
 pub use self::front::{OpenRoutes, with_further_tailnets};

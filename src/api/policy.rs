@@ -22,13 +22,13 @@ use hydrascale_cluster::{ProposeError, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, PolicyVersion, State};
+use hydrascale_types::Finding;
 use sha2::{Digest, Sha256};
 
 use super::blocking::run_blocking;
 use super::body::{RawBody, checked_text, parse_id};
 use super::call::Call;
 use super::caller::Caller;
-use super::dns::profile_warnings;
 use super::error::{ApiError, ApiResult, ErrorKind};
 use super::routes::{Path, Routes};
 
@@ -199,14 +199,16 @@ pub(super) async fn set_policy(
         || ApiError::new(ErrorKind::Conflict, "the policy was changed again in the meantime");
     let policy = state.policy_version(done.id).ok_or_else(gone)?;
     let current = dependent_warnings(call, &state).await.into_iter();
-    warnings.extend(current.filter(|it| !known.contains(it)));
+    warnings.extend(
+        current.filter(|finding| !known.contains(finding)).map(|finding| finding.to_string()),
+    );
     tracing::info!(version = policy.version, "policy updated");
     Ok((Arc::clone(policy), warnings))
 }
 
 /// Returns the warnings about things that need a tag or a group which the policy lacks.
-async fn dependent_warnings(call: &Call, state: &State) -> Vec<String> {
-    let mut warnings = profile_warnings(call, state).await;
+async fn dependent_warnings(call: &Call, state: &State) -> Vec<Finding> {
+    let mut warnings = call.profile_warnings(state).await;
     warnings.extend(retired_tag_warnings(state, call.now()));
     warnings
 }

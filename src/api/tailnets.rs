@@ -9,6 +9,7 @@ use hydrascale_api_types::tailnets::{
     TailnetList,
 };
 use hydrascale_api_types::{Empty, NoBody, ROLES, role_name};
+use hydrascale_cluster::alarm_findings;
 use hydrascale_net::tailnet_path::tailnet_url;
 use hydrascale_proto::state::v1::{
     self as pb, QuotaValue, ScimRole, TailnetEntry, TailnetProvider,
@@ -232,7 +233,7 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
         (false, true) => "suspended",
         (false, false) => "active",
     };
-    let alarms = state.alarms().filter(|_| !state.is_first());
+    let findings = Vec::from_iter(alarm_findings(state).filter(|_| !state.is_first()));
     TailnetJson {
         id: state.id().to_string(),
         name: name.to_owned(),
@@ -249,7 +250,8 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
         certificates: call.streams().config().dns.certificates
             && (state.is_first() || entry.certificates),
         funnel_addresses: entry.funnel_addresses.clone(),
-        warnings: alarms.map(|(subject, text)| format!("{subject}: {text}")).collect(),
+        warnings: findings.iter().map(ToString::to_string).collect(),
+        findings,
     }
 }
 

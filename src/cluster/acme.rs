@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeMode, SetAcmeMode};
 use hydrascale_state::State;
-use hydrascale_types::Timestamp;
+use hydrascale_types::{Finding, FindingCode, Timestamp};
 
 use super::error::ProposeError;
 use super::handle::Cluster;
@@ -29,19 +29,19 @@ impl Cluster {
     }
 
     /// Returns the warnings about the certificate.
-    pub fn acme_warnings(&self, state: &State) -> Vec<String> {
+    pub fn acme_warnings(&self, state: &State) -> Vec<Finding> {
         let is_configured = self.inner.replica.has_acme_settings.load(Ordering::Relaxed)
             || state.acme_replicas().next().is_some();
         if is_configured && state.acme().mode() == AcmeMode::Off {
-            let warning = "certificate: tls_letsencrypt_hostname has no effect, and the client port \
-                           serves plain HTTP: run `certificate enable`, or remove the key";
-            return vec![warning.to_owned()];
+            let problem = "certificate: tls_letsencrypt_hostname has no effect, and the client port \
+                           serves plain HTTP";
+            return vec![Finding::new(FindingCode::AcmeDisabled, "certificate", problem)];
         }
         failure(state).into_iter().chain(replica_warnings(state)).collect()
     }
 }
 
-fn failure(state: &State) -> Option<String> {
+fn failure(state: &State) -> Option<Finding> {
     let hostname = &state.acme_settings()?.hostname;
     let failure = state.acme().progress.as_ref()?.failure.as_ref()?;
     let current = match state.acme_certificate() {
@@ -50,26 +50,29 @@ fn failure(state: &State) -> Option<String> {
         }
         None => "there is none yet".to_owned(),
     };
-    Some(format!(
+    let problem = format!(
         "certificate for {hostname}: {}; {current}; next attempt at {}",
         failure.text,
         Timestamp::from_unix_ms(failure.retry_at_ms)
-    ))
+    );
+    Some(Finding::new(FindingCode::AcmeOrderFailed, "certificate", problem))
 }
 
-fn replica_warnings(state: &State) -> impl Iterator<Item = String> {
+fn replica_warnings(state: &State) -> impl Iterator<Item = Finding> {
     let members = state.replicas().filter(|it| it.removed_at.is_none());
     members.filter_map(|replica| {
         let settings = state.acme_settings()?;
         let entry = state.acme_replicas().find(|it| it.replica_id == replica.id.0);
-        let problem = match entry.filter(|it| it.settings.as_ref() == Some(settings)) {
-            Some(entry) => entry.listener_error.as_str(),
-            None => {
-                "its tls_letsencrypt_* and acme_* keys differ from those in force \
-                     (`certificate status`); set the same values on all replicas"
-            }
+        let (code, cause) = match entry.filter(|it| it.settings.as_ref() == Some(settings)) {
+            Some(entry) if entry.listener_error.is_empty() => return None,
+            Some(entry) => (FindingCode::AcmeListenerFailed, entry.listener_error.as_str()),
+            None => (
+                FindingCode::AcmeSettingsDiffer,
+                "its tls_letsencrypt_* and acme_* keys differ from those in force (`certificate \
+                 status`)",
+            ),
         };
-        (!problem.is_empty())
-            .then(|| format!("certificate: replica {} ({}): {problem}", replica.id, replica.name))
+        let problem = format!("certificate: replica {} ({}): {cause}", replica.id, replica.name);
+        Some(Finding::of_replicas(code, &[replica.id], problem))
     })
 }

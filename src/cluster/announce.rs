@@ -8,6 +8,7 @@ use std::time::Duration;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::LEVEL_0_2;
 use hydrascale_types::ReplicaId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{oneshot, watch};
@@ -126,8 +127,17 @@ fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
     replica.incarnation == up.incarnation
         && replica.down_since.is_none()
         && replica.config_digest == up.config_digest
-        && replica.config == up.config
+        && (replica.config == up.config || replica.config == storable_config(cluster, up))
         && pin == up.relay.as_ref().map(|relay| &relay.cert_name)
+}
+
+/// Returns the part of the configuration summary that the cluster's feature level allows.
+fn storable_config(cluster: &Cluster, up: &pb::ReplicaUp) -> Option<pb::ConfigSummary> {
+    let mut config = up.config.clone()?;
+    if cluster.status().feature_level < Some(LEVEL_0_2) {
+        config.findings.clear();
+    }
+    Some(config)
 }
 
 /// Announces the replica unless the state already contains it, and the settings of its
@@ -184,7 +194,8 @@ async fn attempt(
         create_tailnet(cluster, announcement).await?;
     }
     if !is_announced(cluster, &announcement.up) {
-        let up = Op::ReplicaUp(announcement.up.clone());
+        let config = storable_config(cluster, &announcement.up);
+        let up = Op::ReplicaUp(pb::ReplicaUp { config, ..announcement.up.clone() });
         let proposed = cluster.propose(up).await;
         proposed.map_err(|error| Failure::of("this replica", error))?;
         tracing::info!(

@@ -5,21 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use hydrascale_config::settings_digests;
 use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
 use hydrascale_state::Settings;
-use hydrascale_types::ReplicaId;
+use hydrascale_types::{Finding, FindingCode, ReplicaId, describe_replicas};
 
 /// Configurations of the members that have announced one.
 pub(super) struct Configs<'a>(pub(super) BTreeMap<ReplicaId, &'a ConfigSummary>);
 
-impl Configs<'_> {
+impl<'a> Configs<'a> {
     /// Returns the differences between the replicas, and the warnings of each.
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<Finding> {
         let mut warnings = self.differences();
-        warnings.extend(self.lines(|config| &config.warnings));
+        for ((code, problem, remedy), ids) in self.group_by(announced_findings) {
+            let line = format!("{}: {problem}", describe_replicas(&ids));
+            warnings.push(Finding::of_replicas(code, &ids, line).with_remedy(remedy));
+        }
         warnings
     }
 
     /// Returns one line for the replicas whose files differ from `in_force` in the same keys.
-    pub(super) fn not_in_force(&self, in_force: &Settings) -> Vec<String> {
+    pub(super) fn not_in_force(&self, in_force: &Settings) -> Vec<Finding> {
         let in_force = settings_digests(in_force);
         let mut by_keys: BTreeMap<Vec<&str>, Vec<ReplicaId>> = BTreeMap::new();
         for (id, config) in &self.0 {
@@ -30,22 +33,23 @@ impl Configs<'_> {
         }
         by_keys.retain(|keys, _| !keys.is_empty());
         let line = |(keys, ids): (Vec<&str>, Vec<_>)| {
-            format!(
-                "{}: {}: not in force, because the tailnet has another value: correct the file, or \
-                 set its value on the other replicas too, and send SIGHUP",
-                replicas(&ids),
+            let problem = format!(
+                "{}: {}: not in force, because the tailnet has another value",
+                describe_replicas(&ids),
                 keys.join(", ")
-            )
+            );
+            Finding::of_replicas(FindingCode::ConfigNotInForce, &ids, problem)
         };
         by_keys.into_iter().map(line).collect()
     }
 
     pub(super) fn notices(&self) -> Vec<String> {
-        self.lines(|config| &config.notices)
+        let notices = self.group_by(|config| config.notices.iter().collect());
+        notices.iter().map(|(text, ids)| format!("{}: {text}", describe_replicas(ids))).collect()
     }
 
     /// Returns one line for all keys that divide the replicas into the same groups.
-    fn differences(&self) -> Vec<String> {
+    fn differences(&self) -> Vec<Finding> {
         let all = self.0.values().flat_map(|config| &config.shared_keys);
         let keys: BTreeSet<&str> = all.map(|it| it.key.as_str()).collect();
         let mut by_groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
@@ -54,12 +58,9 @@ impl Configs<'_> {
         }
         by_groups.retain(|groups, _| groups.len() > 1);
         let line = |(groups, keys): (BTreeSet<Vec<ReplicaId>>, Vec<&str>)| {
-            let groups: Vec<String> = groups.iter().map(|ids| replicas(ids)).collect();
-            format!(
-                "{}: different on {}: set the same value on all replicas, and send them SIGHUP",
-                keys.join(", "),
-                groups.join(" and "),
-            )
+            let groups: Vec<String> = groups.iter().map(|ids| describe_replicas(ids)).collect();
+            let problem = format!("{}: different on {}", keys.join(", "), groups.join(" and "));
+            Finding::new(FindingCode::ConfigDiffers, keys.join(", "), problem)
         };
         by_groups.into_iter().map(line).collect()
     }
@@ -74,29 +75,41 @@ impl Configs<'_> {
         by_digest.into_values().collect()
     }
 
-    /// Returns each text once, after the replicas that have it.
-    fn lines(&self, texts: fn(&ConfigSummary) -> &Vec<String>) -> Vec<String> {
-        let mut by_text: BTreeMap<&str, Vec<ReplicaId>> = BTreeMap::new();
+    /// Returns each item once, with the replicas that have it.
+    fn group_by<T: Ord>(
+        &self,
+        items: impl Fn(&'a ConfigSummary) -> Vec<T>,
+    ) -> BTreeMap<T, Vec<ReplicaId>> {
+        let mut groups: BTreeMap<T, Vec<ReplicaId>> = BTreeMap::new();
         for (id, config) in &self.0 {
-            for text in texts(config) {
-                by_text.entry(text).or_default().push(*id);
+            for item in items(config) {
+                groups.entry(item).or_default().push(*id);
             }
         }
-        let line = |(text, ids): (&str, Vec<_>)| format!("{}: {text}", replicas(&ids));
-        by_text.into_iter().map(line).collect()
+        groups
     }
+}
+
+/// Returns the code, problem and remedy of each finding. Below `LEVEL_0_2` only lines are announced.
+fn announced_findings(config: &ConfigSummary) -> Vec<(FindingCode, &str, &str)> {
+    if config.findings.is_empty() {
+        return config
+            .warnings
+            .iter()
+            .map(|line| (FindingCode::Unclassified, &**line, ""))
+            .collect();
+    }
+    config
+        .findings
+        .iter()
+        .map(|found| (FindingCode::from_name(&found.code), &*found.problem, &*found.remedy))
+        .collect()
 }
 
 /// Returns the digest of the value of `key` in a configuration.
 pub(super) fn digest_of<'a>(config: &'a ConfigSummary, key: &str) -> Option<&'a str> {
     let found = config.shared_keys.iter().find(|it| it.key == key)?;
     Some(&found.digest)
-}
-
-fn replicas(ids: &[ReplicaId]) -> String {
-    let noun = if ids.len() == 1 { "replica" } else { "replicas" };
-    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    format!("{noun} {}", ids.join(", "))
 }
 
 #[cfg(test)]
@@ -111,7 +124,7 @@ mod tests {
         ConfigSummary {
             shared_keys: keys.iter().map(digest).collect(),
             notices: vec![notice.to_owned()],
-            warnings: Vec::new(),
+            ..Default::default()
         }
     }
 
@@ -124,8 +137,8 @@ mod tests {
         let [warning] = &configs.warnings()[..] else {
             panic!("{:?}", configs.warnings());
         };
-        let expected = "b, c: different on replicas 1, 3 and replica 2:";
-        assert!(warning.starts_with(expected), "{warning}");
+        let expected = "b, c: different on replicas 1, 3 and replica 2";
+        assert_eq!(warning.problem, expected);
         assert_eq!(configs.notices(), ["replicas 1, 3: old key", "replica 2: typo"]);
     }
 }

@@ -13,7 +13,7 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Outage, Scope, Status};
 use hydrascale_state::{MapStreamNo, State};
-use hydrascale_types::{NodeId, ReplicaId, Timestamp};
+use hydrascale_types::{Finding, NodeId, ReplicaId, Timestamp};
 use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -73,7 +73,7 @@ pub(super) struct ThisReplica {
     pub(super) has_acme_settings: AtomicBool,
     pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
-    relay_warnings: Reloadable<Vec<String>>,
+    relay_warnings: Reloadable<Vec<Finding>>,
     pub(super) rivals: Rivals,
     /// Term in which this replica leads.
     pub(super) leadership: Reloadable<Option<u64>>,
@@ -363,7 +363,7 @@ impl Cluster {
     }
 
     /// Returns this replica's warnings about the announced relay and STUN addresses, for the report.
-    pub fn relay_warnings(&self) -> &Reloadable<Vec<String>> {
+    pub fn relay_warnings(&self) -> &Reloadable<Vec<Finding>> {
         &self.inner.replica.relay_warnings
     }
 

@@ -1,114 +1,127 @@
 //! Warnings about the hosts of the replicas: faults, states that differ, clocks, links and disks.
 
 use hydrascale_raft::{MemberStatus, Status, TimeState, broken_link};
+use hydrascale_types::{Finding, FindingCode};
 
 /// Offset of a clock, in milliseconds, from which an operator should check its time service.
 const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
-pub(super) fn warnings(status: &Status) -> Vec<String> {
+pub(super) fn warnings(status: &Status) -> Vec<Finding> {
     let checks =
         [state, fault, link, folder, conflict, clock, round_trip, slow_link, slow_disk, disk];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();
         members.filter_map(move |member| check(status, member))
     });
-    let own = status.halted.clone().into_iter().chain(time(status));
-    own.chain(of_members).collect()
+    let halted = status.halted.iter().map(|reason| {
+        Finding::of_replicas(FindingCode::ReplicaHalted, &[status.replica_id], reason)
+    });
+    halted.chain(time(status)).chain(of_members).collect()
 }
 
-fn time(status: &Status) -> Option<String> {
+fn time(status: &Status) -> Option<Finding> {
     let time = status.time;
     match status.time_state {
         TimeState::Unknown | TimeState::Confirmed => None,
-        TimeState::Unconfirmed => Some(format!(
-            "the clocks of the replicas disagree or made a leap, so the cluster time ({time}) does \
-             not follow them: correct the wrong clock, or run `cluster reset-time` on a replica \
-             whose clock is right"
-        )),
-        TimeState::Ahead => Some(format!(
-            "the cluster time ({time}) is ahead of the clocks of the replicas, so keys expire \
-             early: if the clocks are right, run `cluster reset-time`"
-        )),
+        TimeState::Unconfirmed => {
+            let problem = format!(
+                "the clocks of the replicas disagree or made a leap, so the cluster time \
+                 ({time}) does not follow them"
+            );
+            Some(Finding::new(FindingCode::ClusterTimeUnconfirmed, "cluster", problem))
+        }
+        TimeState::Ahead => {
+            let problem = format!(
+                "the cluster time ({time}) is ahead of the clocks of the replicas, so keys \
+                 expire early"
+            );
+            Some(Finding::new(FindingCode::ClusterTimeAhead, "cluster", problem))
+        }
     }
 }
 
-fn state(status: &Status, member: &MemberStatus) -> Option<String> {
+fn state(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     if status.halted.is_some() {
         // The reason for which this replica halted describes the difference.
         None
     } else if member.halted {
-        Some(format!(
+        let problem = format!(
             "the state of replica {id} ({name}) differs from the majority's state, so it has \
-             stopped serving: keep a copy of its data folder, then run `cluster replace {id}`"
-        ))
+             stopped serving"
+        );
+        let remedy = format!("keep a copy of its data directory, then run `cluster replace {id}`");
+        Some(Finding::of_replicas(FindingCode::ReplicaHalted, &[*id], problem).with_remedy(remedy))
     } else {
         member.state_differs.then(|| {
-            format!(
-                "the state of replica {id} ({name}) differs from the state of replica {}: \
-                 compare their data, keep copies of both data folders, and replace the wrong one \
-                 (`cluster replace`)",
+            let problem = format!(
+                "the state of replica {id} ({name}) differs from the state of replica {}",
                 status.replica_id
-            )
+            );
+            Finding::of_replicas(FindingCode::StateDiffers, &[*id], problem)
         })
     }
 }
 
 /// A member that does not respond is shown as such, and counts as dead later.
-fn fault(_: &Status, member: &MemberStatus) -> Option<String> {
+fn fault(_: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let is_known = member.sync_ms.is_some() && !member.halted;
     let fault = member.fault.as_ref().filter(|_| is_known)?;
-    Some(format!("replica {id} ({name}) is not ready, because {fault}"))
+    let problem = format!("replica {id} ({name}) is not ready, because {fault}");
+    Some(Finding::of_replicas(FindingCode::ReplicaNotReady, &[*id], problem))
 }
 
-fn link(status: &Status, member: &MemberStatus) -> Option<String> {
+fn link(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let mut links = member.broken_links.iter().map(|to| broken_link(id.0, to.0));
     let faults = || status.members.iter().filter_map(|it| it.fault.as_ref());
     let link = links.find(|link| faults().all(|fault| fault != link))?;
-    Some(format!("replica {id} ({name}): {link}"))
+    let problem = format!("replica {id} ({name}): {link}");
+    Some(Finding::of_replicas(FindingCode::LinkBroken, &[*id], problem))
 }
 
 /// Lost packets delay large messages, but hardly the shortest round trip.
-fn slow_link(status: &Status, member: &MemberStatus) -> Option<String> {
+fn slow_link(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let limit_ms = member.round_trip_ms?.saturating_mul(2).saturating_add(status.slow_ms);
     let ms = member.link_ms.filter(|ms| *ms > limit_ms)?;
-    Some(format!(
-        "the link from replica {} to replica {id} ({name}) is slow: large messages take {ms} ms; \
-         check it for lost packets, and both hosts for load",
+    let problem = format!(
+        "the link from replica {} to replica {id} ({name}) is slow: large messages take {ms} \
+         ms",
         status.replica_id
-    ))
+    );
+    Some(Finding::of_replicas(FindingCode::LinkSlow, &[*id], problem))
 }
 
-fn slow_disk(status: &Status, member: &MemberStatus) -> Option<String> {
+fn slow_disk(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let ms = member.sync_ms.filter(|ms| *ms > status.slow_ms)?;
-    Some(format!(
-        "the disk of replica {id} ({name}) is slow: a sync takes {ms} ms; check it, or move the \
-         data folder to a faster one"
-    ))
+    let problem = format!("the disk of replica {id} ({name}) is slow: a sync takes {ms} ms");
+    Some(Finding::of_replicas(FindingCode::DiskSlow, &[*id], problem))
 }
 
-fn folder(_: &Status, member: &MemberStatus) -> Option<String> {
+fn folder(_: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     member.went_back.then(|| {
-        format!(
-            "the data folder of replica {id} ({name}) went back in time, so it cannot start again: \
-             run `cluster replace {id}`"
-        )
+        let problem = format!(
+            "the data folder of replica {id} ({name}) went back in time, so it cannot start \
+             again"
+        );
+        let remedy = format!("run `cluster replace {id}`");
+        Finding::of_replicas(FindingCode::DataRolledBack, &[*id], problem).with_remedy(remedy)
     })
 }
 
-fn conflict(_: &Status, member: &MemberStatus) -> Option<String> {
+fn conflict(_: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let conflict = member.conflict.as_ref()?;
-    Some(format!("replica {id} ({name}) {conflict}"))
+    let problem = format!("replica {id} ({name}) {conflict}");
+    Some(Finding::of_replicas(FindingCode::ReplicaIdentityConflict, &[*id], problem))
 }
 
-fn clock(status: &Status, member: &MemberStatus) -> Option<String> {
+fn clock(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let is_off = |ms: &i64| ms.unsigned_abs() > CLOCK_OFFSET_WARNING_MS;
     // Without a comparison, the offset contains the time for which this replica was stopped. A single
@@ -119,21 +132,16 @@ fn clock(status: &Status, member: &MemberStatus) -> Option<String> {
     let offset_ms = member.clock_offset_ms.filter(is_off);
     let offset_ms = offset_ms.filter(|_| status.time_state != TimeState::Unknown)?;
     // Without a majority, it is not known whether the clock or the cluster time is wrong.
-    if status.time_state == TimeState::Unconfirmed && offset_ms > 0 {
-        return Some(format!(
-            "the clock of replica {id} ({name}) is {} of the cluster time: if this clock is right, \
-             keys expire late by that much",
-            describe_offset(offset_ms)
-        ));
-    }
-    let effect = match status.wrong_clock_ms(*id) {
-        Some(_) => ", so the replica is not ready",
-        None => "",
+    let effect = if status.time_state == TimeState::Unconfirmed && offset_ms > 0 {
+        " of the cluster time: if this clock is right, keys expire late by that much"
+    } else if status.wrong_clock_ms(*id).is_some() {
+        ", so the replica is not ready"
+    } else {
+        ""
     };
-    Some(format!(
-        "the clock of replica {id} ({name}) is {}{effect}: check the time service of its host",
-        describe_offset(offset_ms)
-    ))
+    let problem =
+        format!("the clock of replica {id} ({name}) is {}{effect}", describe_offset(offset_ms));
+    Some(Finding::of_replicas(FindingCode::ClockOffset, &[*id], problem))
 }
 
 /// Returns an offset of a clock as text, such as `3 h behind`.
@@ -147,23 +155,22 @@ pub fn describe_offset(offset_ms: i64) -> String {
     format!("{count} {unit} {direction}")
 }
 
-fn round_trip(status: &Status, member: &MemberStatus) -> Option<String> {
+fn round_trip(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let limit_ms = status.round_trip_limit_ms;
     let ms = member.round_trip_ms.filter(|ms| *ms > limit_ms)?;
-    Some(format!(
-        "the round trip to replica {id} ({name}) takes {ms} ms, more than the limit of {limit_ms} \
-         ms: move it closer, or raise cluster.raft.timing_multiplier on all replicas"
-    ))
+    let problem = format!(
+        "the round trip to replica {id} ({name}) takes {ms} ms, more than the limit of \
+         {limit_ms} ms"
+    );
+    Some(Finding::of_replicas(FindingCode::RoundTripHigh, &[*id], problem))
 }
 
-fn disk(_: &Status, member: &MemberStatus) -> Option<String> {
+fn disk(_: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let space = member.disk().filter(|space| space.is_scarce())?;
-    Some(format!(
-        "the disk of replica {id} ({name}) is nearly full ({space}): free some space or enlarge \
-         it; the replica stops when it is full"
-    ))
+    let problem = format!("the disk of replica {id} ({name}) is nearly full ({space})");
+    Some(Finding::of_replicas(FindingCode::DiskNearlyFull, &[*id], problem))
 }
 
 #[cfg(test)]
@@ -172,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    fn warnings_of(change: impl FnOnce(&mut MemberStatus)) -> Vec<String> {
+    fn warnings_of(change: impl FnOnce(&mut MemberStatus)) -> Vec<Finding> {
         let mut member = MemberStatus {
             id: ReplicaId(2),
             name: "b".to_owned(),
@@ -203,14 +210,14 @@ mod tests {
             ..Status::default()
         });
         let expected = "30 s ahead of the cluster time: if this clock is right, keys expire late";
-        assert!(warnings[1].contains(expected), "{warnings:?}");
+        assert!(warnings[1].problem.contains(expected), "{warnings:?}");
     }
 
     #[test]
     fn each_fault_of_a_host_has_one_warning_that_names_its_replica() {
         assert!(warnings_of(|_| {}).is_empty());
         let cases = [
-            ("3 s ahead: check", warnings_of(|it| it.clock_offset_ms = Some(3000))),
+            ("3 s ahead; check", warnings_of(|it| it.clock_offset_ms = Some(3000))),
             ("60 s behind, so", warnings_of(|it| it.clock_offset_ms = Some(-60_000))),
             ("300 ms", warnings_of(|it| it.round_trip_ms = Some(300))),
             ("1024 MiB of", warnings_of(|it| it.disk_free_bytes = Some(1 << 30))),
@@ -230,7 +237,11 @@ mod tests {
             ("went back", warnings_of(|it| it.went_back = true)),
         ];
         for (text, warnings) in cases {
-            let is_right = |it: &String| it.contains(text) && it.contains("replica 2 (b)");
+            let is_right = |finding: &Finding| {
+                finding.to_string().contains(text)
+                    && finding.problem.contains("replica 2 (b)")
+                    && finding.replicas == [ReplicaId(2)]
+            };
             assert!(matches!(&warnings[..], [one] if is_right(one)), "{warnings:?}");
         }
     }

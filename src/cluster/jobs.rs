@@ -28,6 +28,8 @@ pub struct JobInput<'a> {
     pub leader: ReplicaId,
     /// Cluster time.
     pub now: Timestamp,
+    /// Feature level of the cluster, if it is known.
+    pub level: Option<u32>,
 }
 
 /// Recurring work of the leader.

@@ -62,6 +62,7 @@ pub mod testing;
 mod upgrade;
 mod view;
 
+pub use self::alarms::{Alarm, alarm_findings};
 pub use self::announce::{Announcement, AnnouncementRefused, InitCheck, spawn_announcer};
 pub use self::audit_event::AuditEvent;
 pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};

@@ -8,9 +8,10 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Repair, RepairKind};
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{AUDIT_REPAIR_ACTION, AUDIT_TRIM_ACTION, State};
-use hydrascale_types::Timestamp;
+use hydrascale_types::{Finding, FindingCode, Timestamp};
 use tokio::task::JoinSet;
 
+use super::alarms::Alarm;
 use super::audit_event::AuditEvent;
 use super::handle::Cluster;
 
@@ -35,11 +36,11 @@ pub fn spawn_repair_reports(cluster: Cluster, tasks: &mut JoinSet<()>) {
         let mut ticks = ticks(CHECK_INTERVAL);
         loop {
             ticks.tick().await;
-            let damage = cluster.damage_text();
+            let damage = cluster.damage_alarm();
             if damage.is_some()
                 || cluster.state().alarms().any(|(it, _)| it.starts_with(DAMAGE_ALARM))
             {
-                cluster.set_replica_alarm(DAMAGE_ALARM, damage.as_deref()).await;
+                cluster.set_replica_alarm(DAMAGE_ALARM, damage.as_ref()).await;
             }
         }
     });
@@ -56,19 +57,17 @@ async fn follow_repairs(cluster: &Cluster) {
 }
 
 impl Cluster {
-    fn damage_text(&self) -> Option<String> {
+    fn damage_alarm(&self) -> Option<Alarm> {
         let damage = self.inner.consensus.damage()?;
-        Some(format!(
-            "damaged, so its next start may fail: take a backup now (`backup create`). It rejoins \
-             if the other replicas have a quorum and cluster.auto_repair is on; otherwise replace \
-             it or restore the backup. Found: {damage}"
-        ))
+        let problem = format!("damaged, so its next start may fail: {damage}");
+        Some(Alarm::new(FindingCode::StoreDamaged, &problem))
     }
 
     /// Returns a warning about this replica's damage while no alarm shows it, as without a quorum.
-    pub(super) fn unrecorded_damage(&self, state: &State) -> Option<String> {
-        let (text, subject) = (self.damage_text()?, format!("{DAMAGE_ALARM}{}", self.replica_id()));
-        state.alarms().all(|(it, _)| it != subject).then(|| format!("{subject}: {text}"))
+    pub(super) fn unrecorded_damage(&self, state: &State) -> Option<Finding> {
+        let (alarm, subject) =
+            (self.damage_alarm()?, format!("{DAMAGE_ALARM}{}", self.replica_id()));
+        state.alarms().all(|(it, _)| it != subject).then(|| alarm.into_finding(&subject))
     }
 
     async fn report_repairs(&self, recorded: &mut u64) {
@@ -86,9 +85,9 @@ impl Cluster {
             }
             *recorded = repair.number;
         }
-        for (subject, text) in alarms(&repairs, self.now()) {
-            match text {
-                Some(text) => self.raise_alarm(subject, &text).await,
+        for (subject, alarm) in alarms(&repairs, self.now()) {
+            match alarm {
+                Some(alarm) => self.raise_alarm(subject, &alarm).await,
                 None => self.clear_alarm(subject).await,
             }
         }
@@ -121,30 +120,32 @@ fn is_recorded(state: &State, repair: &Repair, entry: &pb::AuditEntry) -> bool {
     })
 }
 
-/// Returns the subjects of the alarms about repairs, with the texts of those that are due.
-fn alarms(repairs: &[Repair], now: Timestamp) -> [(&'static str, Option<String>); 2] {
+/// Returns the subjects of the alarms about repairs, with those that are due.
+fn alarms(repairs: &[Repair], now: Timestamp) -> [(&'static str, Option<Alarm>); 2] {
     let rejoins = || {
         let recent = repairs.iter().filter(|it| now.saturating_since(it.begun_at) < ALARM_DURATION);
         recent.filter(|it| it.kind != RepairKind::Takeover)
     };
     let uses = || rejoins().filter(|it| it.kind == RepairKind::RejoinWithSecret);
     let secret = uses().next_back().map(|last| {
-        format!(
-            "used by {} at {} (uses within a day: {}); unless that replica lost its data, run \
-             `cluster remove {}` and replace the secret. This alarm ends after a day",
+        let problem = format!(
+            "used by {} at {} (uses within a day: {})",
             last.name,
             last.begun_at,
-            uses().count(),
+            uses().count()
+        );
+        Alarm::new(FindingCode::RejoinSecretUsed, &problem).with_remedy(&format!(
+            "unless that replica lost its data, run `cluster remove {}` and replace the secret. \
+             This alarm is cleared after a day",
             last.with
-        )
+        ))
     });
     let counts =
         rejoins().map(|it| (rejoins().filter(|other| other.name == it.name).count(), &it.name));
     let repeated = counts.max().filter(|(count, _)| *count >= REPEATED);
     let repeated = repeated.map(|(count, name)| {
-        format!(
-            "replica {name} has rejoined {count} times within a day; check its disk and its host"
-        )
+        let problem = format!("replica {name} has rejoined {count} times within a day");
+        Alarm::new(FindingCode::RepeatedRepairs, &problem)
     });
     [(SECRET_ALARM, secret), (REPEATED_ALARM, repeated)]
 }

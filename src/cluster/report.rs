@@ -6,8 +6,9 @@ use hydrascale_policy::attribute_warning;
 use hydrascale_raft::{Levels, MemberStatus, Status, sealed_under};
 use hydrascale_state::{AttributeKind, State};
 use hydrascale_tailnets::Tailnets;
-use hydrascale_types::{ReplicaId, Timestamp};
+use hydrascale_types::{Finding, FindingCode, ReplicaId, Timestamp};
 
+use super::alarms::alarm_findings;
 use super::config_report::Configs;
 use super::handle::Cluster;
 use super::health;
@@ -34,86 +35,76 @@ impl Cluster {
         };
         let mut configs = Configs(status.members.iter().filter_map(stored).collect());
         configs.0.insert(self.replica_id(), &own);
-        let mut report = report(status, &tailnets);
+        let mut urgent = self.inner.replica.rivals.warnings();
         if let Some(reason) = self.inner.consensus.not_admitted() {
-            let warning = format!("this replica is not a member of the cluster yet: {reason}");
-            report.warnings.insert(0, warning);
+            let problem = format!("this replica is not a member of the cluster yet: {reason}");
+            urgent.push(Finding::of_replicas(
+                FindingCode::ReplicaNotAdmitted,
+                &[self.replica_id()],
+                problem,
+            ));
         }
-        report.warnings.splice(..0, self.inner.replica.rivals.warnings());
-        report.warnings.extend(self.acme_warnings(state));
-        report.warnings.extend(refused_clients(state, self.now()));
-        report.warnings.extend(rights_report::warnings(state, self.now()));
-        report.warnings.extend(configs.warnings());
-        report.warnings.extend(self.unrecorded_damage(state));
+        let mut report = report(status, &tailnets, urgent);
+        report.add_findings(self.acme_warnings(state));
+        report.add_findings(refused_clients(state, self.now()));
+        report.add_findings(rights_report::warnings(state, self.now()));
+        report.add_findings(configs.warnings());
+        report.add_findings(self.unrecorded_damage(state));
         if let Some(in_force) = state.settings() {
-            report.warnings.extend(configs.not_in_force(in_force));
+            report.add_findings(configs.not_in_force(in_force));
         }
-        report.warnings.extend_from_slice(&self.relay_warnings().get());
+        report.add_findings(self.relay_warnings().get().iter().cloned());
         report.notices = configs.notices();
         report.notices.extend(self.join_notices());
         report
     }
 }
 
-fn report(status: Status, tailnets: &Tailnets) -> ClusterReport {
+/// Returns a report with `findings`, followed by those that the status and the state show.
+fn report(status: Status, tailnets: &Tailnets, mut findings: Vec<Finding>) -> ClusterReport {
     let state = tailnets.first();
-    let health = health::warnings(&status);
+    findings.extend(health::warnings(&status));
     let status = status.map_members(|member| report_member(member, tailnets));
-    let versions = differing_versions(&status.members);
-    let versions = versions.map(|text| {
-        format!("{text}: expected during an upgrade; finish it soon (`cluster upgrade status`)")
-    });
-    let dead = status.members.iter().filter_map(dead_member);
-    let warnings = health.into_iter().chain(versions);
-    let warnings = warnings.chain(dead);
-    let warnings = warnings.chain(failing_routers(state));
-    let warnings = warnings.chain(shields_report::warnings(state));
-    let warnings = warnings.chain(duplicated_nodes(state));
-    let warnings = warnings.chain(moved_regions(state));
-    let warnings = warnings.chain(nested_domain(state));
-    let warnings = warnings.chain(overridden_keys(state));
-    let warnings = warnings.chain(users_outside_scim(state));
-    let alarms = state.alarms().map(|(subject, text)| format!("{subject}: {text}"));
-    let warnings = warnings.chain(alarms).chain(reserved_names(state));
-    let warnings = warnings.chain(ineffective_attributes(state));
-    let warnings = warnings.chain(nodes_without_relays(state));
-    ClusterReport {
+    findings.extend(differing_versions(&status.members));
+    findings.extend(status.members.iter().filter_map(dead_member));
+    findings.extend(failing_routers(state));
+    findings.extend(shields_report::warnings(state));
+    findings.extend(duplicated_nodes(state));
+    findings.extend(moved_regions(state));
+    findings.extend(nested_domain(state));
+    findings.extend(users_outside_scim(state));
+    findings.extend(alarm_findings(state));
+    findings.extend(reserved_names(state));
+    findings.extend(ineffective_attributes(state));
+    findings.extend(nodes_without_relays(state));
+    findings.extend(sealing(&status, state));
+    let mut report = ClusterReport {
         upgrade: upgrade_status(&status),
-        warnings: warnings.chain(sealing(&status, state)).collect(),
-        notices: Vec::new(),
         overridden_keys: state.overridden_keys().into_iter().map(str::to_owned).collect(),
         status,
-    }
-}
-
-/// Returns a warning that names the keys whose values in the configuration file have no effect.
-fn overridden_keys(state: &State) -> Option<String> {
-    let keys = state.overridden_keys().join(", ");
-    (!keys.is_empty()).then(|| {
-        format!(
-            "{keys}: set through the API; to use the configuration file again, run `dns reset` \
-             or `settings reset`, which also turns off device approval"
-        )
-    })
+        ..ClusterReport::default()
+    };
+    report.add_findings(findings);
+    report
 }
 
 /// Returns a warning that names the first of the routers that fail their probes.
-fn failing_routers(state: &State) -> Option<String> {
+fn failing_routers(state: &State) -> Option<Finding> {
     let nodes = state.failing_routers().filter_map(|id| state.node(id));
     let names = nodes.map(|node| format!("{} ({})", node.given_name, node.id));
     let names: Vec<String> = names.take(NAME_WARNINGS_MAX).collect();
     (!names.is_empty()).then(|| {
-        format!(
-            "subnet routers that do not answer probes: {}, {} in total; check their clients and \
-             networks (`debug ping NODE`)",
+        let problem = format!(
+            "subnet routers that do not answer probes: {}, {} in total",
             names.join(", "),
             state.failing_routers().count()
-        )
+        );
+        Finding::new(FindingCode::RouterFailing, "subnet routers", problem)
     })
 }
 
 /// Returns a warning that names the clients that were refused as too old.
-fn refused_clients(state: &State, now: Timestamp) -> Option<String> {
+fn refused_clients(state: &State, now: Timestamp) -> Option<Finding> {
     let names = state.refused_clients(now).map(|client| {
         let unknown = if client.has_credential { "" } else { ", unauthenticated" };
         let (name, version, source) = (&client.name, &client.version, &client.source);
@@ -121,25 +112,26 @@ fn refused_clients(state: &State, now: Timestamp) -> Option<String> {
     });
     let names = names.collect::<Vec<_>>().join(", ");
     (!names.is_empty()).then(|| {
-        format!("clients refused as too old in the last day: {names}; update Tailscale on them")
+        let problem = format!("clients refused as too old in the last day: {names}");
+        Finding::new(FindingCode::ClientTooOld, "clients", problem)
     })
 }
 
 /// Returns warnings for nodes with whose keys several clients run.
-fn duplicated_nodes(state: &State) -> impl Iterator<Item = String> {
+fn duplicated_nodes(state: &State) -> impl Iterator<Item = Finding> {
     let warnings = state.duplicated_nodes().map(|node| {
-        format!(
-            "node {} ({}) runs on several devices, which peers cannot reach reliably: on each \
-             copy, stop the client, delete its state folder and log in again",
+        let problem = format!(
+            "node {} ({}) runs on several devices, which peers cannot reach reliably",
             node.id, node.given_name
-        )
+        );
+        Finding::new(FindingCode::NodeDuplicated, format!("node {}", node.id), problem)
     });
     warnings.take(NAME_WARNINGS_MAX)
 }
 
 /// Returns a warning if SCIM is in use and has no link to some users. Imported users count until
 /// they log in at a provider without SCIM: the state does not know their provider before.
-fn users_outside_scim(state: &State) -> Option<String> {
+fn users_outside_scim(state: &State) -> Option<Finding> {
     let directories = state.scim().iter().map(|(_, directory)| directory);
     let (used, unused): (Vec<_>, Vec<_>) = directories.partition(|it| it.users().next().is_some());
     used.first()?;
@@ -150,31 +142,33 @@ fn users_outside_scim(state: &State) -> Option<String> {
         };
     let mut users = state.users().filter(|it| !it.is_suspended() && is_outside(&it.provider_id));
     let (first, count) = (users.next()?.id, users.count() + 1);
-    Some(format!(
-        "SCIM cannot deactivate {count} of the users, such as user {first}: provision them with \
-         their ID at the provider as externalId, or run `users suspend`"
-    ))
+    let problem = format!("SCIM cannot deactivate {count} of the users, such as user {first}");
+    Some(Finding::new(FindingCode::ScimUsersUnlinked, "users", problem))
 }
 
 /// Returns a warning for each outside region that has the id of a replica's region.
-fn moved_regions(state: &State) -> impl Iterator<Item = String> {
+fn moved_regions(state: &State) -> impl Iterator<Item = Finding> {
     let ids = state.outside_region_ids().into_iter();
     ids.filter(|(written, id)| written != id).map(|(written, id)| {
-        format!(
+        let problem = format!(
             "region {written} of derp.urls or derp.paths has the id of a replica's region, so \
-                 clients get it as region {id}: write {id} in its source"
-        )
+             clients get it as region {id}"
+        );
+        let remedy = format!("write {id} in its source");
+        Finding::new(FindingCode::DerpRegionRenumbered, format!("region {written}"), problem)
+            .with_remedy(remedy)
     })
 }
 
 /// Returns a warning if the configuration has moved the first base domain into or over another one.
-fn nested_domain(state: &State) -> Option<String> {
+fn nested_domain(state: &State) -> Option<Finding> {
     let other = state.further_tailnets().overlapping(state.base_domain())?;
-    Some(format!(
+    let problem = format!(
         "dns.base_domain overlaps {}, the base domain of the tailnet {}, so one tailnet can get \
-         certificates for names of the other: change dns.base_domain",
+         certificates for names of the other",
         other.base_domain, other.name
-    ))
+    );
+    Some(Finding::new(FindingCode::BaseDomainOverlap, "dns.base_domain", problem))
 }
 
 fn report_member(mut status: MemberStatus, tailnets: &Tailnets) -> MemberReport {
@@ -188,84 +182,85 @@ fn report_member(mut status: MemberStatus, tailnets: &Tailnets) -> MemberReport 
 }
 
 /// Returns a warning if the secrets are not sealed under the key that the key files select.
-fn sealing(status: &Status<MemberReport>, state: &State) -> Option<String> {
-    const ROTATE: &str = "run `cluster rotate-sealing-key`";
+fn sealing(status: &Status<MemberReport>, state: &State) -> Option<Finding> {
+    let outdated = |problem: &str| Finding::new(FindingCode::SealingOutdated, "cluster", problem);
     let noise_key = state.noise_private_key().map(sealed_under);
     if noise_key.is_some_and(|key| key != status.sealing_key) {
-        return Some(format!(
-            "only some of the secrets are sealed under the current key: {ROTATE}"
-        ));
+        return Some(outdated("only some of the secrets are sealed under the current key"));
     }
     let mut members = status.members.iter();
     let keys = |member: &MemberReport| member.status.sealing_keys.clone();
     let first = keys(members.next()?).unwrap_or_default();
     if members.any(|member| keys(member).is_some_and(|keys| keys != first)) {
-        return Some(
-            "replicas have different sealing keys: install the same file on all of them \
-             (cluster.sealing_key_file) and send them SIGHUP"
-                .to_owned(),
-        );
+        let problem = "replicas have different sealing keys";
+        return Some(Finding::new(FindingCode::SealingKeysDiffer, "cluster", problem));
     }
     let wanted = first.first()?;
     match &status.sealing_key {
         Some(key) if key == wanted => None,
-        Some(key) => Some(format!(
+        Some(key) => Some(outdated(&format!(
             "the secrets are sealed under key {key}, but the first key of the key files is \
-             {wanted}: {ROTATE}"
-        )),
-        None => {
-            Some(format!("the secrets are not sealed although key files are configured: {ROTATE}"))
-        }
+             {wanted}"
+        ))),
+        None => Some(outdated("the secrets are not sealed although key files are configured")),
     }
 }
 
 /// Returns warnings for attributes without an effect that were set for single nodes.
-fn ineffective_attributes(state: &State) -> impl Iterator<Item = String> {
+fn ineffective_attributes(state: &State) -> impl Iterator<Item = Finding> {
     let warnings = state.nodes().flat_map(|node| {
         let attributes = node.attributes.of_kind(AttributeKind::Capability);
         attributes.filter_map(|(name, values)| {
             let (id, warning) = (node.id, attribute_warning(name, values.get(0).is_some())?);
-            Some(format!("node {id}: {warning}; see `nodes attributes list -i {id}`"))
+            let problem = format!("node {id}: {warning}");
+            let remedy = format!("see `nodes attributes list -i {id}`");
+            Some(
+                Finding::new(FindingCode::NodeAttributeIneffective, format!("node {id}"), problem)
+                    .with_remedy(remedy),
+            )
         })
     });
     warnings.take(NAME_WARNINGS_MAX)
 }
 
 /// Returns warnings for nodes that got their names before these were reserved.
-fn reserved_names(state: &State) -> impl Iterator<Item = String> {
+fn reserved_names(state: &State) -> impl Iterator<Item = Finding> {
     let warnings = state.nodes().filter_map(|node| {
         let (id, name) = (node.id, &node.given_name);
         let reason = state.reserved_because(name)?;
-        Some(format!(
-            "node {id} has the reserved name {name:?}: {reason}; run `nodes rename -i {id} NAME`"
-        ))
+        let problem = format!("node {id} has the reserved name {name:?}: {reason}");
+        let remedy = format!("run `nodes rename -i {id} NAME`");
+        Some(
+            Finding::new(FindingCode::NodeNameReserved, format!("node {id}"), problem)
+                .with_remedy(remedy),
+        )
     });
     warnings.take(NAME_WARNINGS_MAX)
 }
 
 /// Returns a warning if online nodes cannot accept a relay's self-signed certificate.
-fn nodes_without_relays(state: &State) -> Option<String> {
+fn nodes_without_relays(state: &State) -> Option<Finding> {
     let mut relays = state.replicas().filter_map(|replica| replica.relay.as_ref());
     relays.find(|relay| relay.cert_name.starts_with("sha256-raw:"))?;
     let mut online = state.nodes().filter(|node| state.is_online(node.id));
     let node = online.find(|it| it.capver < PINNED_RELAY_CAPVER || it.hostinfo.is_rust_client)?;
-    Some(format!(
+    let problem = format!(
         "clients before Tailscale 1.82 and the Rust client, such as node {} ({}), cannot use \
-         relays with a self-signed certificate: upgrade old clients, use https in server_url \
-         without a separate relay port, or set cluster.derp.cert_file on all replicas",
+         relays with a self-signed certificate",
         node.id, node.given_name
-    ))
+    );
+    Some(Finding::new(FindingCode::RelayCertificateUnsupported, "clients", problem))
 }
 
 /// Returns a warning for a member that was declared dead.
-fn dead_member(member: &MemberReport) -> Option<String> {
+fn dead_member(member: &MemberReport) -> Option<Finding> {
     let MemberStatus { id, name, .. } = &member.status;
     let has_other_warning = member.status.went_back || member.status.sync_ms.is_some();
     (member.is_dead() && !has_other_warning).then(|| {
-        format!(
-            "replica {id} ({name}) counts as dead: restart it, or replace it with a new one using \
-             `cluster replace {id}`"
-        )
+        let problem = format!("replica {id} ({name}) counts as dead");
+        let remedy =
+            format!("restart it, or replace it with a new one using `cluster replace {id}`");
+        Finding::of_replicas(FindingCode::ReplicaDead, &[*id], problem).with_remedy(remedy)
     })
 }
 
@@ -293,8 +288,8 @@ pub(super) fn count_streams(tailnets: &Tailnets, id: ReplicaId) -> usize {
         .count()
 }
 
-/// Returns a description of each member's version if the versions differ.
-fn differing_versions(members: &[MemberReport]) -> Option<String> {
+/// Returns a warning with each member's version if the versions differ.
+fn differing_versions(members: &[MemberReport]) -> Option<Finding> {
     let announced = |member: &MemberReport| Some(member.announced.as_ref()?.version.clone());
     let mut values = members.iter().filter_map(announced);
     let first = values.next()?;
@@ -306,7 +301,8 @@ fn differing_versions(members: &[MemberReport]) -> Option<String> {
         Some(format!("{} has {value}", member.status.name))
     });
     let each: Vec<String> = each.collect();
-    Some(format!("replicas differ in their version ({})", each.join(", ")))
+    let problem = format!("replicas differ in their version ({})", each.join(", "));
+    Some(Finding::new(FindingCode::VersionsDiffer, "cluster", problem))
 }
 
 #[cfg(test)]
@@ -340,19 +336,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn replicas_with_another_version_are_named() {
+    async fn replicas_with_another_version_are_named_until_the_upgrade_is_finished() {
         let (cluster, _control) = Tailnet::builder().start().await;
         cluster.ok(up(2, "one")).await;
         cluster.ok(up(3, "one")).await;
         cluster.ok(up(1, "one")).await;
-        assert_eq!(report(status(), &cluster.tailnets()).warnings, [""; 0]);
+        assert_eq!(report(status(), &cluster.tailnets(), Vec::new()).warnings, [""; 0]);
 
         cluster.ok(up(2, "two")).await;
-        let seen = report(status(), &cluster.tailnets());
+        let seen = report(status(), &cluster.tailnets(), Vec::new());
         let [warning] = &seen.warnings[..] else {
             panic!("{:?}", seen.warnings);
         };
         assert!(warning.contains("(r1 has one, r2 has two, r3 has one)"), "{warning}");
+
+        cluster.ok(up(1, "two")).await;
+        cluster.ok(up(3, "two")).await;
+        assert_eq!(report(status(), &cluster.tailnets(), Vec::new()).findings, []);
     }
 
     #[tokio::test]
@@ -366,7 +366,7 @@ mod tests {
             for (member, keys) in status.members.iter_mut().zip(files) {
                 member.sealing_keys = Some(keys.iter().copied().map(key).collect());
             }
-            let warnings = report(status, &cluster.tailnets()).warnings;
+            let warnings = report(status, &cluster.tailnets(), Vec::new()).warnings;
             warnings.first().cloned().unwrap_or_default()
         };
         assert_eq!(warning(None, [&[], &[], &[]]), "");
@@ -395,7 +395,7 @@ mod tests {
         let (cluster, _control) = Tailnet::builder().start().await;
         cluster.ok(up(2, "")).await;
         cluster.ok(op::replica_down(2, 1)).await;
-        let seen = report(status(), &cluster.tailnets());
+        let seen = report(status(), &cluster.tailnets(), Vec::new());
         let dead = seen.warnings.iter().find(|text| text.contains("counts as dead"));
         let dead = dead.map(String::as_str).unwrap_or_default();
         assert!(dead.contains("`cluster replace 2`"), "{:?}", seen.warnings);

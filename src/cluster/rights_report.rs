@@ -8,13 +8,13 @@ use hydrascale_state::rights::Area::{AuthKeys, Devices, Routes, Services};
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::SecretKind;
 use hydrascale_state::{Entity, MaxLifetimes, Name, PreAuthKey, State, admits_strangers};
-use hydrascale_types::Timestamp;
+use hydrascale_types::{Finding, FindingCode, Timestamp};
 
 /// Maximum number of warnings of one kind, and of the entries in one warning.
 const LISTED_MAX: usize = 10;
 
 /// Returns the warnings for the status.
-pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<String> {
+pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
     let max = state.settings().map(|it| it.max_lifetimes);
     let max = max.unwrap_or_default();
     let exposed = state.exposed_secrets(now).take(LISTED_MAX);
@@ -42,7 +42,7 @@ fn listed(mut entries: impl Iterator<Item = impl ToString>) -> Option<String> {
 }
 
 /// Returns a warning for each tag that has left `tagOwners` and that something still has.
-pub fn retired_tag_warnings(state: &State, now: Timestamp) -> impl Iterator<Item = String> {
+pub fn retired_tag_warnings(state: &State, now: Timestamp) -> impl Iterator<Item = Finding> {
     // One pass finds the tags in use, so that the other retired tags cost nothing.
     let mut in_use = BTreeSet::new();
     if !state.retired_tags().is_empty() {
@@ -57,35 +57,44 @@ pub fn retired_tag_warnings(state: &State, now: Timestamp) -> impl Iterator<Item
     tags.take(LISTED_MAX).filter_map(move |tag| {
         let holders = state.entities_with_tag(tag);
         let holders = listed(holders.filter(|it| state.is_active(it, now)))?;
-        Some(format!(
-            "{tag} has left tagOwners and joins no new node, but these still have it: {holders}; \
-             delete them, change their tags, or define the tag again"
-        ))
+        let problem = format!(
+            "{tag} has left tagOwners and joins no new node, but these still have it: {holders}"
+        );
+        Some(Finding::new(FindingCode::TagRetired, tag, problem))
     })
 }
 
-fn route_conflicts(state: &State) -> impl Iterator<Item = String> {
+fn route_conflicts(state: &State) -> impl Iterator<Item = Finding> {
     state.route_conflicts().take(LISTED_MAX).map(|it| {
         let (route, router, address) = (it.route, it.router, it.address);
         let effect = match it.carries_others {
             true => "carries only its other addresses",
             false => "carries nothing",
         };
-        format!(
+        let problem = format!(
             "the approved route {route} of node {router} contains {address}, the address of a \
-             node or a service, and {effect}: withdraw it with `nodes approve-routes -i {router}`, \
-             or change that address"
-        )
+             node or a service, and {effect}"
+        );
+        let remedy =
+            format!("withdraw it with `nodes approve-routes -i {router}`, or change that address");
+        Finding::new(FindingCode::RouteConflict, format!("node {router}"), problem)
+            .with_remedy(remedy)
     })
 }
 
-fn open_identities(state: &State) -> impl Iterator<Item = String> {
+fn open_identities(state: &State) -> impl Iterator<Item = Finding> {
     let warnings = state.oauth_clients().filter_map(|client| {
-        let (id, remedy) = (&client.id, admits_strangers(client.trust.as_ref()?)?);
-        Some(format!(
-            "federated identity {id} accepts the tokens of strangers: {remedy} \
-             (`federated-identities update -i {id}`)"
-        ))
+        let (id, advice) = (&client.id, admits_strangers(client.trust.as_ref()?)?);
+        let problem = format!("federated identity {id} accepts the tokens of strangers");
+        let remedy = format!("{advice} (`federated-identities update -i {id}`)");
+        Some(
+            Finding::new(
+                FindingCode::FederatedIdentityOpen,
+                format!("federated identity {id}"),
+                problem,
+            )
+            .with_remedy(remedy),
+        )
     });
     warnings.take(LISTED_MAX)
 }
@@ -107,7 +116,7 @@ fn interface(state: &State, key: &Entity) -> Interface {
     }
 }
 
-fn lasting_keys(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<String> {
+fn lasting_keys(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Finding> {
     let auth_keys = state.pre_auth_keys().map(|it| {
         let kind = SecretKind::PreAuthKey;
         (Entity::AuthKey(it.id), kind, it.created_at, it.expires_at)
@@ -124,35 +133,32 @@ fn lasting_keys(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Str
         let outlasts = end.is_none_or(|end| end.saturating_since(start) > limit);
         outlasts.then(|| format!("{key} ({setting})"))
     }))?;
-    Some(format!(
-        "keys that are valid for longer than their maximum lifetime: {keys}; replace them, and \
-         run `preauthkeys expire` or `apikeys expire`"
-    ))
+    let problem = format!("keys that are valid for longer than their maximum lifetime: {keys}");
+    Some(Finding::new(FindingCode::KeyLifetimeExceeded, "credentials", problem))
 }
 
-fn old_secrets(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<String> {
+fn old_secrets(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Finding> {
     let (limit, setting) = max.of_kind(SecretKind::OauthClient)?;
     let clients = state.oauth_clients().filter(|it| {
         let issued_at = Timestamp::from_unix_ms(it.rotated_at_ms.unwrap_or(it.created_at_ms));
         it.trust.is_none() && now.saturating_since(issued_at) >= limit
     });
     let ids = listed(clients.map(|it| &it.id))?;
-    Some(format!(
-        "OAuth clients that get no tokens, because their secrets are older than {setting}: {ids}; \
-         run `oauth-clients rotate ID`"
-    ))
+    let problem = format!(
+        "OAuth clients that get no tokens, because their secrets are older than {setting}: \
+         {ids}"
+    );
+    Some(Finding::new(FindingCode::ClientSecretExpired, "credentials", problem))
 }
 
-fn beyond_creators(state: &State, now: Timestamp) -> Option<String> {
+fn beyond_creators(state: &State, now: Timestamp) -> Option<Finding> {
     let clients = state.oauth_clients().filter(|it| drops_tags(state, it));
     let clients = clients.map(|it| Entity::Client(it.id.clone()));
     let keys = state.pre_auth_keys().filter(|it| gains_role(state, it));
     let keys = keys.map(|it| Entity::AuthKey(it.id));
     let all = listed(clients.chain(keys).filter(|it| state.is_active(it, now)))?;
-    Some(format!(
-        "credentials with more rights than their creators have: {all}; check each with \
-         `credentials show`, and replace it or run `credentials revoke`"
-    ))
+    let problem = format!("credentials with more rights than their creators have: {all}");
+    Some(Finding::new(FindingCode::CredentialExceedsCreator, "credentials", problem))
 }
 
 /// Returns true if a client is not limited to tags, although the client that created it is, and
@@ -179,7 +185,7 @@ fn gains_role(state: &State, key: &PreAuthKey) -> bool {
 }
 
 /// Returns the warning about people who have logged in with the name or address of another user.
-pub fn namesakes(state: &State) -> Option<String> {
+pub fn namesakes(state: &State) -> Option<Finding> {
     let users = state.users().filter(|it| !it.is_suspended());
     let pairs = listed(users.filter_map(|user| {
         let other = state.namesake(user)?;
@@ -192,22 +198,24 @@ pub fn namesakes(state: &State) -> Option<String> {
         };
         Some(format!("{} as {name}", Entity::User(user.id)))
     }))?;
-    Some(format!(
-        "people who have logged in with the name or e-mail address of another user, and lack that \
-         user's access: {pairs}; if it is the same person, run `users link NAME`"
-    ))
+    let problem = format!(
+        "people who have logged in with the name or e-mail address of another user, and lack \
+         that user's access: {pairs}"
+    );
+    Some(Finding::new(FindingCode::UserNameTaken, "users", problem))
 }
 
-fn nameless_users(state: &State) -> Option<String> {
+fn nameless_users(state: &State) -> Option<Finding> {
     let mut reserved = state.reservations();
     reserved.find(|(name, _)| matches!(name, Name::User(_)))?;
     let users = state.users();
     let users = users.filter(|it| it.name.is_empty() && !it.provider_id.is_empty());
     let users = listed(users.map(|it| Entity::User(it.id)))?;
-    Some(format!(
-        "users of an identity provider who have no name, possibly because it is reserved: {users}; \
-         see `reservations list`, and run `reservations release` if the name is theirs"
-    ))
+    let problem = format!(
+        "users of an identity provider who have no name, possibly because it is reserved: \
+         {users}"
+    );
+    Some(Finding::new(FindingCode::UserNameReserved, "users", problem))
 }
 
 #[cfg(test)]
@@ -229,13 +237,13 @@ mod tests {
     #[test]
     fn a_tailnet_that_keeps_the_rules_has_no_warning() {
         let tailnet = Tailnet::builder().user("alice").nodes(2).build();
-        assert_eq!(warnings(&tailnet.state, tailnet.now), [""; 0]);
+        assert_eq!(warnings(&tailnet.state, tailnet.now), []);
     }
 
     #[track_caller]
     fn assert_warns(tailnet: &Tailnet, part: &str) {
         let all = warnings(&tailnet.state, tailnet.now);
-        assert!(all.iter().any(|it| it.contains(part)), "{all:?}");
+        assert!(all.iter().any(|finding| finding.to_string().contains(part)), "{all:?}");
     }
 
     fn client() -> v1::CreateOauthClient {
@@ -308,6 +316,6 @@ mod tests {
         let max =
             MaxLifetimes { auth_key: Some(Duration::from_secs(1)), ..MaxLifetimes::default() };
         let warning = lasting_keys(&tailnet.state, &max, tailnet.now).unwrap();
-        assert!(warning.contains("auth-key:1 (max_lifetime.auth_key)"), "{warning}");
+        assert!(warning.problem.contains("auth-key:1 (max_lifetime.auth_key)"), "{warning}");
     }
 }

@@ -20,6 +20,7 @@ use bytes::Bytes;
 use hydrascale_config::ServerUrl;
 use hydrascale_proto::introduction::v1::{Introduction, Question, Signed};
 use hydrascale_raft::{Introducer, Lineage};
+use hydrascale_types::Finding;
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::time::Instant;
@@ -59,12 +60,12 @@ pub(super) struct Rivals {
 impl Rivals {
     /// Returns the reason if this replica must leave the clients to a rival.
     pub(super) fn yields(&self) -> Option<String> {
-        self.verdict.load().yields.clone()
+        self.verdict.load().yields.as_ref().map(ToString::to_string)
     }
 
     /// Returns a warning for each rival.
-    pub(super) fn warnings(&self) -> Vec<String> {
-        self.verdict.load().texts().cloned().collect()
+    pub(super) fn warnings(&self) -> Vec<Finding> {
+        self.verdict.load().findings().cloned().collect()
     }
 }
 
@@ -142,7 +143,7 @@ impl Cluster {
 
     /// Returns the number of other clusters that run under this cluster's URL.
     pub fn rival_count(&self) -> usize {
-        self.inner.replica.rivals.verdict.load().texts().count()
+        self.inner.replica.rivals.verdict.load().findings().count()
     }
 
     /// Succeeds unless this replica must not serve; see [`Self::halted`].
@@ -197,12 +198,15 @@ impl Cluster {
         change(&mut sightings);
         let verdict = Arc::new(sightings.verdict(&own));
         let before = self.inner.replica.rivals.verdict.swap(Arc::clone(&verdict));
-        for warning in verdict.texts() {
-            if !before.texts().any(|it| it == warning) {
-                tracing::error!(warning, "another cluster runs under this cluster's URL");
+        for warning in verdict.findings() {
+            if !before.findings().any(|it| it == warning) {
+                tracing::error!(
+                    warning = warning.to_string(),
+                    "another cluster runs under this cluster's URL"
+                );
             }
         }
-        if verdict.texts().next().is_none() && before.texts().next().is_some() {
+        if verdict.findings().next().is_none() && before.findings().next().is_some() {
             tracing::info!("no other cluster runs under this cluster's URL any more");
         }
     }

@@ -229,4 +229,29 @@ mod tests {
         replicas.reload(1, NEW).await;
         assert!(replicas.expires());
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn codes_of_configuration_findings_are_announced_only_after_the_upgrade() {
+        let replicas = Replicas::with(NEW).await;
+        let mut failed = announcement(2, NEW);
+        let summary = failed.up.config.as_mut().unwrap();
+        summary.warnings.push("bad file; fix it".to_owned());
+        summary.findings.push(pb::ConfigFinding {
+            code: "config_reload_failed".to_owned(),
+            problem: "bad file".to_owned(),
+            remedy: "fix it".to_owned(),
+        });
+        replicas.running[1].as_ref().unwrap().0.replace(failed);
+        let code = async || {
+            sleep(Duration::from_secs(1)).await;
+            let findings = replicas.cluster.report().findings;
+            let found = findings.iter().find(|found| found.replicas == [ReplicaId(2)]).unwrap();
+            assert_eq!(found.to_string(), "replica 2: bad file; fix it");
+            found.code.name()
+        };
+        assert_eq!(code().await, "unclassified");
+        replicas.cluster.finalize_upgrade().await.unwrap();
+        replicas.cluster.ok(crate::testing::op::create_user("alice")).await;
+        assert_eq!(code().await, "config_reload_failed");
+    }
 }

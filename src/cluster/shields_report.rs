@@ -3,20 +3,21 @@
 use std::net::IpAddr;
 
 use hydrascale_state::{Name, Node, State};
+use hydrascale_types::{Finding, FindingCode};
 
 /// Maximum number of warnings; the next ones appear when these nodes are mended.
 const WARNINGS_MAX: usize = 10;
 
 /// Returns the warnings for the status.
-pub(super) fn warnings(state: &State) -> impl Iterator<Item = String> {
+pub(super) fn warnings(state: &State) -> impl Iterator<Item = Finding> {
     let shielded = state.nodes().filter(|node| node.hostinfo.shields_up);
     let warnings = shielded.filter_map(move |node| {
         let role = state.shielded_role(node).or_else(|| dns_role(state, node))?;
-        Some(format!(
-            "node {} ({}) is {role}, but blocks incoming connections: run `tailscale set \
-             --shields-up=false` on it",
+        let problem = format!(
+            "node {} ({}) is {role}, but blocks incoming connections",
             node.id, node.given_name
-        ))
+        );
+        Some(Finding::new(FindingCode::NodeShieldsUp, format!("node {}", node.id), problem))
     });
     warnings.take(WARNINGS_MAX)
 }
@@ -54,7 +55,7 @@ mod tests {
             net.report(id, &hostinfo.to_string());
             let warning = warnings(&net.state).next();
             assert_eq!(warning.is_some(), role.is_some(), "{hostinfo}");
-            assert!(warning.zip(role).is_none_or(|(it, role)| it.contains(role)));
+            assert!(warning.zip(role).is_none_or(|(found, role)| found.problem.contains(role)));
         }
     }
 
@@ -64,6 +65,6 @@ mod tests {
         let id = net.join(1, 1, "ann").unwrap();
         net.report(id, r#"{"ShieldsUp": true}"#);
         net.set_extra_record("wiki.example.com", "100.64.0.1");
-        assert!(warnings(&net.state).any(|it| it.contains("DNS record")));
+        assert!(warnings(&net.state).any(|found| found.problem.contains("DNS record")));
     }
 }

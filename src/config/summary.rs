@@ -2,8 +2,9 @@
 
 use hydrascale_netmap::FeatureConfig;
 use hydrascale_netmap::dns::DnsConfig;
-use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
+use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary, KeyDigest};
 use hydrascale_state::Settings;
+use hydrascale_types::{Finding, FindingCode};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -28,34 +29,53 @@ impl Config {
         let own = own.map(|(key, value)| (key.to_owned(), value));
         let providers = self.oidc.providers.iter().flat_map(provider_values);
         let shared_keys = own.chain(providers).map(key_digest);
-        let restart = (!self.pending_keys.is_empty()).then(|| {
-            let keys = self.pending_keys.join(", ");
-            format!("restart the replica to apply the changes of {keys}")
-        });
-        let failure = self.reload_error.as_ref().map(|error| {
-            format!("the last reload failed; correct the file and send SIGHUP again: {error}")
-        });
-        let unsupported = self.unsupported.iter().map(ToString::to_string);
-        let unsupported = unsupported.chain(self.lasting_access_warnings());
+        let findings = self.findings();
+        let stored = |finding: &Finding| ConfigFinding {
+            code: finding.code.name().to_owned(),
+            problem: line(&finding.problem),
+            remedy: line(&finding.remedy),
+        };
         ConfigSummary {
             shared_keys: shared_keys.take(SHARED_KEYS_MAX).collect(),
             notices: lines(self.notices.iter().map(ToString::to_string)),
-            warnings: lines(failure.into_iter().chain(restart).chain(unsupported)),
+            warnings: lines(findings.iter().map(ToString::to_string)),
+            findings: findings.iter().take(LINES_MAX).map(stored).collect(),
         }
     }
 
+    fn findings(&self) -> Vec<Finding> {
+        let finding = |code, problem: &str| Finding::new(code, "configuration", problem);
+        let mut findings = Vec::new();
+        if let Some(error) = &self.reload_error {
+            let problem = format!("the last reload failed: {error}");
+            findings.push(finding(FindingCode::ConfigReloadFailed, &problem));
+        }
+        if !self.pending_keys.is_empty() {
+            let keys = self.pending_keys.join(", ");
+            let remedy = format!("restart the replica to apply the changes of {keys}");
+            let problem = "some keys cannot be reloaded";
+            findings.push(finding(FindingCode::ConfigRestartRequired, problem).with_remedy(remedy));
+        }
+        for notice in &self.unsupported {
+            findings.push(finding(FindingCode::ConfigUnusable, &notice.to_string()));
+        }
+        findings.extend(self.lasting_access_warnings());
+        findings
+    }
+
     /// Returns a warning for each provider whose former users would keep their access.
-    pub fn lasting_access_warnings(&self) -> impl Iterator<Item = String> {
+    pub fn lasting_access_warnings(&self) -> impl Iterator<Item = Finding> {
         let ends = |it: &ProviderConfig| {
             let expires = it.use_expiry_from_token || self.tailnet.node_expiry.is_some();
             it.refresh_interval.is_some() || it.scim.is_some() || expires
         };
         let lasting = self.oidc.providers.iter().filter(move |it| !ends(it));
         lasting.map(ProviderConfig::block).map(|block| {
-            format!(
-                "{block}: a person who is removed at the provider keeps access for ever; set \
-                 {block}.refresh_interval (such as 15m), {block}.scim or node.expiry"
-            )
+            let problem =
+                format!("{block}: a person who is removed at the provider keeps access for ever");
+            let remedy =
+                format!("set {block}.refresh_interval (such as 15m), {block}.scim or node.expiry");
+            Finding::new(FindingCode::OidcAccessUnlimited, block, problem).with_remedy(remedy)
         })
     }
 
@@ -192,9 +212,9 @@ fn digest(value: &impl Serialize) -> String {
 }
 
 fn lines(texts: impl Iterator<Item = String>) -> Vec<String> {
-    let line = |text: String| {
-        let text = text.replace('\n', "; ").replace(char::is_control, " ");
-        text.chars().take(LINE_CHARS_MAX).collect()
-    };
-    texts.take(LINES_MAX).map(line).collect()
+    texts.take(LINES_MAX).map(|text| line(&text)).collect()
+}
+
+fn line(text: &str) -> String {
+    text.replace('\n', "; ").replace(char::is_control, " ").chars().take(LINE_CHARS_MAX).collect()
 }

@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use hydrascale_cluster::Alarm;
 use hydrascale_runtime::timers::next_tick;
+use hydrascale_types::FindingCode;
 use tokio::time::Instant;
 
 use super::context::Control;
@@ -16,8 +18,7 @@ use super::reply::Reply;
 pub(super) const REFUSAL: &str = "this replica is overloaded with new clients; try again later";
 /// Subject of the alarm, before the id of the replica.
 const ALARM: &str = "overload of replica ";
-const ALARM_TEXT: &str = "it has refused new clients in the last minute, and they try again; if \
-    this lasts, add processors, bandwidth or non-voting replicas";
+const ALARM_TEXT: &str = "it has refused new clients in the last minute, and they try again";
 /// Time for which the alarm stays after the last refusal.
 const ALARM_DURATION: Duration = Duration::from_secs(60);
 /// Interval at which the alarm is updated.
@@ -26,6 +27,7 @@ const ALARM_INTERVAL: Duration = Duration::from_secs(2);
 impl Control {
     /// Shows in the status of the cluster that this replica refuses clients. Never returns.
     pub async fn report_overload(self) {
+        let alarm = Alarm::new(FindingCode::ReplicaOverloaded, ALARM_TEXT);
         let (mut seen, mut alarm_until) = (0, Instant::now());
         loop {
             next_tick(ALARM_INTERVAL).await;
@@ -33,8 +35,8 @@ impl Control {
             if std::mem::replace(&mut seen, refusals) != refusals {
                 alarm_until = Instant::now() + ALARM_DURATION;
             }
-            let text = (Instant::now() < alarm_until).then_some(ALARM_TEXT);
-            self.cluster().set_replica_alarm(ALARM, text).await;
+            let raised = (Instant::now() < alarm_until).then_some(&alarm);
+            self.cluster().set_replica_alarm(ALARM, raised).await;
         }
     }
 

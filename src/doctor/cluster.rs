@@ -4,12 +4,14 @@
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
 use hydrascale_cli::{ApiClient, ClientError};
 use hydrascale_config::ClientConfig;
+use hydrascale_types::{Finding, FindingCode};
 
-use crate::report::{Check::Cluster, Report, Severity};
+use crate::relays;
+use crate::report::{Check, Check::Cluster, Report};
 
 pub(crate) async fn fetch(client: ClientConfig) -> Result<ClusterReport, ClientError> {
     let client = ApiClient::new(client)?;
-    client.call(GET_CLUSTER_STATUS.call([])).await
+    Ok(client.call(GET_CLUSTER_STATUS.call([])).await?.with_legacy_warnings())
 }
 
 /// Adds the warnings, and the faults that `cluster status` shows in its headline and its table.
@@ -58,12 +60,59 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
             "add a third replica (`cluster join-token create`)",
         );
     }
-    for warning in &cluster.warnings {
-        let mut faults = status.members.iter().filter_map(|it| it.status.fault.as_ref());
-        let severity = match faults.any(|fault| warning.ends_with(fault)) {
-            true => Severity::Error,
-            false => Severity::Warning,
-        };
-        report.quote(Cluster, severity, warning);
+    add_findings(cluster, report);
+}
+
+fn add_findings(cluster: &ClusterReport, report: &mut Report) {
+    for finding in &cluster.findings {
+        report.include(Cluster, finding, local_check(cluster, finding));
+    }
+    // Version 0.1.0 sends no severities, but a replica that is not ready must still be an error.
+    if cluster.findings.iter().all(|finding| finding.code == FindingCode::Unclassified) {
+        for member in cluster.status.members.iter().map(|member| &member.status) {
+            if member.fault.is_some() && member.sync_ms.is_some() {
+                let problem = format!("replica {} ({}) is not ready", member.id, member.name);
+                report.error(Cluster, problem, "see the warning about this replica");
+            }
+        }
+    }
+}
+
+/// Returns the check on this host that looks for the same problem as `finding`.
+fn local_check(cluster: &ClusterReport, finding: &Finding) -> Option<Check> {
+    let is_in_own_file = finding.replicas.contains(&cluster.status.replica_id)
+        && matches!(finding.code, FindingCode::ConfigUnusable | FindingCode::OidcAccessUnlimited);
+    if is_in_own_file { Some(Check::Configuration) } else { relays::check_of(finding.code) }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn run(status: Value) -> Report {
+        let status: ClusterReport = serde_json::from_value(status).unwrap();
+        let mut report = Report::default();
+        add_findings(&status.with_legacy_warnings(), &mut report);
+        report
+    }
+
+    #[test]
+    fn the_severity_comes_from_the_finding_whatever_its_text_is() {
+        for (code, exit_code) in [(FindingCode::ReplicaNotReady, 1), (FindingCode::DiskSlow, 2)] {
+            let report = run(json!({"findings": [Finding::new(code, "replica 1", "any text")]}));
+            assert_eq!(report.found().unwrap().exit_code(), exit_code);
+        }
+    }
+
+    #[test]
+    fn a_server_without_findings_keeps_its_warnings_and_its_exit_code() {
+        let report = run(json!({
+            "members": [{"id": 1, "name": "a", "fault": "its disk hangs", "syncMs": 9}],
+            "warnings": ["replica 1 (a) is not ready, because its disk hangs"],
+        }));
+        assert!(report.to_string().contains("because its disk hangs"), "{report}");
+        assert_eq!(report.found().unwrap().exit_code(), 1);
     }
 }

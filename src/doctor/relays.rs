@@ -3,8 +3,9 @@
 use hydrascale_config::ServerUrl;
 use hydrascale_control::{Diagnosis, ReplicaRelay};
 use hydrascale_relay::check::{Announced, once};
+use hydrascale_types::FindingCode;
 
-use crate::report::{Check, Report, Severity};
+use crate::report::{Check, Report};
 use crate::server_url::Site;
 
 /// Maximum number of probed relays. Their list comes from the network.
@@ -23,17 +24,17 @@ pub(crate) async fn check(site: Site<'_>, diagnosis: &Diagnosis, report: &mut Re
     let relays: Vec<Announced> = relays.map(announced).collect();
     // The given URL may be the address of one replica.
     let url = ServerUrl::parse(&diagnosis.server_url).unwrap_or_else(|_| site.url.clone());
-    for line in Box::pin(once(&relays, (url.host(), url.port()))).await {
-        let check = subject(&line).unwrap_or(Check::Relays);
-        report.quote(check, Severity::Warning, line);
+    for finding in Box::pin(once(&relays, (url.host(), url.port()))).await {
+        report.include(check_of(finding.code).unwrap_or(Check::Relays), &finding, None);
     }
 }
 
 /// Returns the check to which a warning about an announced address belongs.
-pub(crate) fn subject(warning: &str) -> Option<Check> {
-    match warning.split_once(": ")?.0 {
-        "relay" => Some(Check::Relays),
-        "STUN" => Some(Check::Stun),
-        _ => None,
-    }
+pub(crate) fn check_of(code: FindingCode) -> Option<Check> {
+    [
+        (FindingCode::RelayAddressFailing, Check::Relays),
+        (FindingCode::StunAddressFailing, Check::Stun),
+    ]
+    .into_iter()
+    .find_map(|(known, check)| (known == code).then_some(check))
 }

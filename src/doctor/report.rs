@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 use clap::ValueEnum;
+use hydrascale_types::FindingCode;
+pub(crate) use hydrascale_types::Severity;
 use serde::Serialize;
-
-use crate::relays;
 
 /// Maximum length of a text in characters. It may quote the answer of another server.
 const TEXT_CHARS_MAX: usize = 2000;
@@ -42,22 +42,21 @@ impl Display for Check {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Severity {
-    /// Something fails now, or at the next start.
-    Error,
-    /// Something is slow or at risk, or fails from this host and perhaps not for clients.
-    Warning,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {
     pub(crate) check: Check,
+    /// Code and subject are set for the findings that replicas report too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) code: Option<FindingCode>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) subject: Option<String>,
     pub(crate) severity: Severity,
     pub(crate) problem: String,
-    /// `None` for a line of `configtest` or `cluster status`, which contains its remedy.
+    /// `None` for a line of `configtest` or `policy check`, which contains its remedy.
     pub(crate) remedy: Option<String>,
+    /// Check on this host that looks for the same problem.
+    #[serde(skip)]
+    repeats: Option<Check>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -84,6 +83,24 @@ impl Report {
         self.add(check, severity, &line, None);
     }
 
+    /// Adds a finding of a replica or of its probes. `repeats` is a check that may replace it.
+    pub(crate) fn include(
+        &mut self,
+        check: Check,
+        finding: &hydrascale_types::Finding,
+        repeats: Option<Check>,
+    ) {
+        self.push(Finding {
+            check,
+            code: Some(finding.code),
+            subject: Some(one_line(&finding.subject)),
+            severity: finding.severity,
+            problem: one_line(&finding.problem),
+            remedy: (!finding.remedy.is_empty()).then(|| one_line(&finding.remedy)),
+            repeats,
+        });
+    }
+
     fn add(
         &mut self,
         check: Check,
@@ -93,9 +110,12 @@ impl Report {
     ) {
         self.push(Finding {
             check,
+            code: None,
+            subject: None,
             severity,
             problem: one_line(problem),
             remedy: remedy.map(one_line),
+            repeats: None,
         });
     }
 
@@ -123,14 +143,14 @@ impl Report {
     /// Sorts the findings, and removes those of the `ignored` checks and those warnings of the
     /// cluster that repeat a finding on this host.
     pub(crate) fn finish(&mut self, ignored: &[Check]) {
-        let own = self.findings.iter().filter(|it| it.check != Check::Cluster);
-        let own: Vec<String> = own.map(|it| it.problem.clone()).collect();
-        let is_repeated = |warning: &str| match relays::subject(warning) {
-            Some(check) => !self.not_checked.contains_key(&check),
-            None => own.iter().any(|own| warning.ends_with(own)),
+        // A file that was fixed but not reloaded passes the check, while the replica has the problem.
+        let is_file_valid = self.findings.iter().all(|found| found.check != Check::Configuration);
+        let replaces = |check| match check == Check::Configuration {
+            true => !is_file_valid,
+            false => !self.not_checked.contains_key(&check),
         };
         let findings = &mut self.findings;
-        findings.retain(|it| it.check != Check::Cluster || !is_repeated(&it.problem));
+        findings.retain(|found| !found.repeats.is_some_and(replaces));
         findings.retain(|it| !ignored.contains(&it.check));
         self.findings.sort_by_key(|it| it.check);
         self.skip(ignored, "--skip");
@@ -150,10 +170,7 @@ impl Report {
 impl Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for finding in &self.findings {
-            let severity = match finding.severity {
-                Severity::Error => "Error",
-                Severity::Warning => "Warning",
-            };
+            let severity = finding.severity.label();
             writeln!(f, "{severity} ({}): {}", finding.check, finding.problem)?;
             if let Some(remedy) = &finding.remedy {
                 writeln!(f, "  Remedy: {remedy}")?;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{Relay, Replica, State};
-use hydrascale_types::ReplicaId;
+use hydrascale_types::{Finding, ReplicaId};
 use tokio::time::Instant;
 
 use self::finding::{duplicates, judge};
@@ -157,7 +157,7 @@ impl Target {
 type Answer = Result<Option<Identity>, ProbeError>;
 
 /// Probes all addresses once, and returns the warnings.
-pub async fn once(relays: &[Announced], server: Server<'_>) -> Vec<String> {
+pub async fn once(relays: &[Announced], server: Server<'_>) -> Vec<Finding> {
     let mut history = History::default();
     history.update(relays, server, Target::probe).await;
     // A balancer can send one attempt to a replica whose failure it has not noticed yet.
@@ -174,7 +174,7 @@ pub async fn run(
     state: impl Fn() -> Arc<State>,
     server: Server<'_>,
     should_probe: bool,
-    publish: impl Fn(Vec<String>),
+    publish: impl Fn(Vec<Finding>),
 ) {
     let mut history = History::default();
     loop {
@@ -198,7 +198,7 @@ struct Record {
     starts: Vec<(ReplicaId, u64)>,
     due: Instant,
     failures: u32,
-    warning: Option<String>,
+    warning: Option<Finding>,
 }
 
 impl History {
@@ -234,7 +234,7 @@ impl History {
         }
     }
 
-    fn warnings(&self, failures_min: u32) -> Vec<String> {
+    fn warnings(&self, failures_min: u32) -> Vec<Finding> {
         let failing = self.0.values().filter(|it| it.failures >= failures_min);
         failing.filter_map(|it| it.warning.clone()).collect()
     }

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use hydrascale_cluster::backup::{AtomicFile, check};
-use hydrascale_cluster::{AuditEvent, BackupBytes, Cluster, ProposeError, ReadError};
+use hydrascale_cluster::{Alarm, AuditEvent, BackupBytes, Cluster, ProposeError, ReadError};
 use hydrascale_config::BackupConfig;
 use hydrascale_net::clock::now;
 use hydrascale_raft::BackupError;
 use hydrascale_runtime::chain;
 use hydrascale_runtime::timers::next_tick;
-use hydrascale_types::{ReplicaId, Timestamp};
+use hydrascale_types::{FindingCode, ReplicaId, Timestamp};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use time::OffsetDateTime;
@@ -175,8 +175,9 @@ async fn run(schedule: Schedule, cluster: Cluster, metrics: BackupMetrics) {
                 metrics.failed.inc();
                 let directory = schedule.config.directory.display().to_string();
                 tracing::error!(directory, error = reason, "scheduled backup failed");
-                let text = format!("{reason}; check the directory {directory}");
-                cluster.set_replica_alarm(ALARM, Some(&text)).await;
+                let alarm = Alarm::new(FindingCode::BackupFailed, &reason)
+                    .with_remedy(&format!("check the directory {directory}"));
+                cluster.set_replica_alarm(ALARM, Some(&alarm)).await;
                 sleep(RETRY_DELAY).await;
             }
         }

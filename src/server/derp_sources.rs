@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use hydrascale_cluster::Cluster;
+use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::{Config, DerpLocation, DerpSource, DerpSourcesConfig, ServerUrl};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{SourceRegions, State};
-use hydrascale_types::RegionId;
 use hydrascale_types::tailcfg::{DerpNode, DerpRegion};
+use hydrascale_types::{FindingCode, RegionId};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -148,7 +148,7 @@ impl Updater {
         for Followed { source, alarm, .. } in &self.sources {
             if let Some(text) = alarm {
                 let subject = format!("{ALARM_PREFIX}{}", source.name);
-                cluster.raise_alarm(&subject, text).await;
+                cluster.raise_alarm(&subject, &Alarm::new(FindingCode::DerpMapFailing, text)).await;
             }
         }
         let state = cluster.state();
@@ -210,7 +210,7 @@ impl Followed {
                 let omitted = omit_client_port(&mut regions, &config.server_url).map(|id| {
                     format!(
                         "region {id} is left out, because it has a relay at server_url, which has \
-                         no certificate; remove the region from the source"
+                         no certificate"
                     )
                 });
                 self.alarm = invalid
@@ -228,8 +228,7 @@ impl Followed {
                 self.due = Some(now + self.retry_delay);
                 self.retry_delay = RETRY_DELAY_MAX.min(self.retry_delay * 2);
                 self.alarm = Some(format!(
-                    "replica {} cannot read it: {reason}; regions read earlier stay in use; repair \
-                     the source, or remove it from derp.urls or derp.paths",
+                    "replica {} cannot read it: {reason}; regions read earlier stay in use",
                     cluster.replica_id()
                 ));
             }

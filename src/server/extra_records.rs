@@ -12,13 +12,14 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hydrascale_cluster::Cluster;
+use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::{Config, ExtraRecordsFile};
 use hydrascale_netmap::dns::ExtraRecord;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::ExtraRecords;
+use hydrascale_types::FindingCode;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -97,7 +98,8 @@ impl Follower {
             Err(failure @ NotApplied::File(reason)) if self.logged.as_ref() == Some(failure) => {
                 let path = self.path.display();
                 let text = format!("{path}: {reason}; the previous records stay in use");
-                cluster.set_replica_alarm(ALARM, Some(&text)).await;
+                let alarm = Alarm::new(FindingCode::DnsRecordsFileInvalid, &text);
+                cluster.set_replica_alarm(ALARM, Some(&alarm)).await;
             }
             Err(_) => {}
             Ok(()) => cluster.set_replica_alarm(ALARM, None).await,
@@ -393,10 +395,17 @@ mod tests {
             replica.follower.step(&cluster).await;
             assert_eq!(cluster.state().alarms().count(), alarms);
         }
-        cluster.raise_alarm(&format!("{ALARM}2"), "member").await;
-        cluster.raise_alarm(&format!("{ALARM}7"), "removed").await;
+        let alarm = Alarm::new(FindingCode::DnsRecordsFileInvalid, "no address");
+        cluster.raise_alarm(&format!("{ALARM}2"), &alarm).await;
+        cluster.raise_alarm(&format!("{ALARM}7"), &alarm).await;
         replica.write("100.64.0.9");
         replica.follower.step(&cluster).await;
-        assert!(cluster.state().alarms().map(|(_, text)| text).eq(["member"]));
+        assert!(
+            cluster
+                .state()
+                .alarms()
+                .map(|(subject, _)| subject)
+                .eq(["DNS records file of replica 2"])
+        );
     }
 }

@@ -10,8 +10,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use hydrascale_acme::AcmeMetrics;
 use hydrascale_acme::dns_challenge::DnsMetrics;
-use hydrascale_api::ApiLimits;
 use hydrascale_api::grpc::GrpcMetrics;
+use hydrascale_api::{ApiLimits, cluster_report};
 use hydrascale_budget::Budget;
 use hydrascale_cluster::Cluster;
 use hydrascale_control::ControlMetrics;
@@ -22,9 +22,11 @@ use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_raft::{Replica, Status};
 use hydrascale_relay::derp::RelayMetrics;
 use hydrascale_relay::stun::StunMetrics;
+use hydrascale_types::{Finding, FindingCode};
 use hydrascale_webhooks::WebhookMetrics;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
+use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 use super::backups::BackupMetrics;
@@ -117,6 +119,9 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         let status = cluster.status();
         host_metrics::collect(scrape, &status)?;
         collect_tailnet(scrape, &cluster, &streams)?;
+        // A scrape runs on a blocking thread.
+        let report = Handle::current().block_on(cluster_report(&cluster, &streams));
+        collect_findings(scrape, &report.findings)?;
         collect_status(scrape, &status)
     });
     for budget in budgets {
@@ -225,6 +230,15 @@ fn collect_tailnet(
     let online = state.nodes().filter(|node| state.is_connected(node));
     let help = "Nodes with a map stream on a live replica and a key that has not expired";
     scrape.gauge("nodes_online", help, online.count())
+}
+
+/// Writes a sample for every code, so that a series is 0 and not absent while all is well.
+fn collect_findings(scrape: &mut Scrape<'_>, findings: &[Finding]) -> fmt::Result {
+    let samples = FindingCode::ALL.iter().map(|code| {
+        let labels = [("code", code.name()), ("severity", code.severity().name())];
+        (labels, findings.iter().filter(|finding| finding.code == *code).count())
+    });
+    scrape.gauges("findings", "Warnings and errors that `cluster status` lists", samples)
 }
 
 fn collect_status(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {

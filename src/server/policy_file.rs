@@ -12,13 +12,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_cluster::Cluster;
+use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::{Config, PolicyMode};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_policy::{Document, PolicyErrors, PolicyUsers, hidden_characters};
 use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{POLICY_BYTES_MAX, State};
+use hydrascale_types::FindingCode;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
@@ -265,7 +266,7 @@ async fn run(
     }
     let mut failure = None;
     loop {
-        cluster.set_replica_alarm(ALARM, failure.as_deref()).await;
+        cluster.set_replica_alarm(ALARM, failure.as_ref()).await;
         if timeout_at(next_tick(ALARM_INTERVAL).deadline(), reload.notified()).await.is_err() {
             continue;
         }
@@ -277,7 +278,8 @@ async fn run(
         tracing::info!(path = %file.path.display(), "reloading policy file");
         if let Err(error) = file.reload(cluster).await {
             tracing::error!(%error, "cannot apply policy file, keeping the current policy");
-            failure = Some(format!("not applied; correct it and send SIGHUP: {error}"));
+            failure =
+                Some(Alarm::new(FindingCode::PolicyFileInvalid, &format!("not applied: {error}")));
         }
     }
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use hydrascale_cluster::Cluster;
+use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DequeueEvents, WebhookProvider, WebhookRow};
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
-use hydrascale_types::Timestamp;
+use hydrascale_types::{FindingCode, Timestamp};
 use reqwest::StatusCode;
 use tokio::time::{sleep, timeout};
 
@@ -174,8 +174,9 @@ impl Delivery {
         self.metrics.failures.inc();
         tracing::debug!(webhook.id = id, error = %failure, "webhook request failed");
         if failures >= ALARM_FAILURES && failures.is_power_of_two() && self.cluster.leads() {
-            let text = format!("{failure}; repair the endpoint or run `webhooks delete {id}`");
-            self.cluster.raise_alarm(&failure_alarm(id), &text).await;
+            let alarm = Alarm::new(FindingCode::WebhookFailing, &failure.to_string())
+                .with_remedy(&format!("repair the endpoint or run `webhooks delete {id}`"));
+            self.cluster.raise_alarm(&failure_alarm(id), &alarm).await;
         }
     }
 
@@ -229,11 +230,10 @@ impl Delivery {
         if ids.is_empty() {
             return self.cluster.clear_alarm(DROP_ALARM).await;
         }
-        let text = format!(
-            "events for webhook {} were dropped within the last day; `audit list` shows the changes",
-            ids.join(", ")
-        );
-        self.cluster.raise_alarm(DROP_ALARM, &text).await;
+        let text =
+            format!("events for webhook {} were dropped within the last day", ids.join(", "));
+        let alarm = Alarm::new(FindingCode::WebhookEventsDropped, &text);
+        self.cluster.raise_alarm(DROP_ALARM, &alarm).await;
     }
 
     fn age(&self, at_ms: i64) -> Duration {

@@ -102,7 +102,7 @@ async fn check_patience(replicas: &Replicas, damage: &Damage) {
 async fn observe(one: Running) -> Observation {
     let (outage, status) = (one.cluster.outage(), one.cluster.status());
     let write =
-        Op::SetAlarm(pb::SetAlarm { subject: "x".repeat(WRITE_BYTES), text: String::new() });
+        Op::SetAlarm(pb::SetAlarm { subject: "x".repeat(WRITE_BYTES), ..Default::default() });
     let written = timeout(WRITE_TIMEOUT, one.cluster.propose(write)).await;
     Observation {
         id: status.replica_id.0,

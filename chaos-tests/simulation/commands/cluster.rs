@@ -124,6 +124,8 @@ impl<'a> Draw<'a> {
         Ok(v1::SetAlarm {
             subject: self.text(&["DNS provider", "webhook 1", "identity provider"]),
             text: self.text(&["", "no answer", "status 500"]),
+            code: self.text(&["", "", "webhook_failing"]),
+            remedy: self.text(&["", "", "repair the endpoint"]),
         })
     }
 
@@ -175,6 +177,10 @@ impl<'a> Draw<'a> {
             relay: self.maybe(80, relay),
             config: self.maybe(30, || v1::ConfigSummary {
                 warnings: self.texts(50, &["the certificate expires soon"]),
+                findings: Vec::from_iter(self.maybe(30, || v1::ConfigFinding {
+                    code: "config_reload_failed".into(),
+                    ..Default::default()
+                })),
                 ..Default::default()
             }),
         })

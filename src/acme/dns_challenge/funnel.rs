@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hydrascale_cluster::{Cluster, ProposeError, ReadError};
+use hydrascale_cluster::{Alarm, Cluster, ProposeError, ReadError};
 use hydrascale_netmap::Basis;
 use hydrascale_proto::state::v1::SetFunnelRecords;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
+use hydrascale_types::FindingCode;
 use tokio::time::sleep;
 
 use super::metrics::DnsMetrics;
@@ -130,7 +131,8 @@ impl FunnelPublisher {
             match self.update(name).await {
                 Err(SyncError::Provider(error)) if failure.is_none() => {
                     let text = format!("on replica {}: {error}", self.cluster.replica_id());
-                    self.cluster.raise_alarm(ALARM, &text).await;
+                    let alarm = Alarm::new(FindingCode::FunnelRecordsFailing, &text);
+                    self.cluster.raise_alarm(ALARM, &alarm).await;
                     failure = Some(error);
                 }
                 Ok(()) | Err(SyncError::Provider(_)) => {}

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use governor::clock::{Clock, DefaultClock};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
-use hydrascale_cluster::{Cluster, ProposeError};
+use hydrascale_cluster::{Alarm, Cluster, ProposeError};
 use hydrascale_netmap::dns::challenge_name;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge};
 use hydrascale_state::{Node, State};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_types::{FindingCode, NodeId, Timestamp};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -123,9 +123,9 @@ impl Publisher {
         if let Some(provider) = &self.provider {
             let record = TxtRecord { name, value };
             let added = provider.add(record).await;
-            self.report(UPDATE_ALARM, added).await?;
+            self.report(UPDATE_ALARM, FindingCode::DnsProviderFailing, added).await?;
             let visible = provider.wait_visible(record).await;
-            self.report(PROPAGATION_ALARM, visible).await?;
+            self.report(PROPAGATION_ALARM, FindingCode::DnsPropagationFailed, visible).await?;
         }
         self.metrics.published.inc();
         tracing::info!(node.id = node.id.0, "DNS challenge published");
@@ -202,7 +202,7 @@ impl Publisher {
         if let Some(provider) = &self.provider
             && let Err(error) = provider.delete(TxtRecord { name, value }).await
         {
-            return self.report(UPDATE_ALARM, Err(error)).await;
+            return self.report(UPDATE_ALARM, FindingCode::DnsProviderFailing, Err(error)).await;
         }
         Ok(())
     }
@@ -217,17 +217,18 @@ impl Publisher {
     /// Raises or clears an alarm by the result of the provider.
     async fn report(
         &self,
-        alarm: &str,
+        subject: &str,
+        code: FindingCode,
         result: Result<(), ProviderError>,
     ) -> Result<(), PublishError> {
         if let Err(ProviderError(text)) = result {
             self.metrics.provider_failures.inc();
             // Each replica has its own key file, clock and route to the provider.
             let text = format!("on replica {}: {text}", self.cluster.replica_id());
-            self.cluster.raise_alarm(alarm, &text).await;
+            self.cluster.raise_alarm(subject, &Alarm::new(code, &text)).await;
             return Err(PublishError::Provider);
         }
-        self.cluster.clear_alarm(alarm).await;
+        self.cluster.clear_alarm(subject).await;
         Ok(())
     }
 

@@ -4,7 +4,7 @@
 //! Fields that an older replica does not send have their default value.
 
 use hydrascale_admin::{MemberStatus, Status};
-use hydrascale_types::{RegionId, ReplicaId};
+use hydrascale_types::{Finding, FindingCode, RegionId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 /// Cluster status with the progress of an upgrade and warnings for operators.
@@ -16,8 +16,10 @@ pub struct ClusterReport {
     pub status: Status<MemberReport>,
     /// Progress of an upgrade.
     pub upgrade: UpgradeStatus,
-    /// Conditions that need an operator's attention, one sentence each.
+    /// The findings as lines of text.
     pub warnings: Vec<String>,
+    /// Conditions that need an operator's attention.
+    pub findings: Vec<Finding>,
     /// Configuration keys that have no effect or another name, each with the reason.
     pub notices: Vec<String>,
     /// Keys of the configuration file whose values were replaced through the API.
@@ -26,6 +28,24 @@ pub struct ClusterReport {
 }
 
 impl ClusterReport {
+    /// Appends findings, and their lines in `warnings`.
+    pub fn add_findings(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        for finding in findings {
+            self.warnings.push(finding.to_string());
+            self.findings.push(finding);
+        }
+    }
+
+    /// Fills in the findings of a report from version 0.1.0, which sends only `warnings`.
+    #[must_use]
+    pub fn with_legacy_warnings(mut self) -> Self {
+        if self.findings.is_empty() {
+            let unclassified = |line| Finding::new(FindingCode::Unclassified, "cluster", line);
+            self.findings = self.warnings.iter().map(unclassified).collect();
+        }
+        self
+    }
+
     /// Returns the member with this id.
     pub fn member(&self, id: ReplicaId) -> Option<&MemberReport> {
         let mut members = self.status.members.iter();

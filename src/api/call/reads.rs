@@ -14,7 +14,7 @@ use hydrascale_proto::state::v1::{AddressPools, SetPolicy};
 use hydrascale_raft::{JoinTokenStatus, Status};
 use hydrascale_state::State;
 use hydrascale_tailnets::Tailnets;
-use hydrascale_types::{ReplicaId, Timestamp};
+use hydrascale_types::{Finding, ReplicaId, Timestamp};
 use hydrascale_webhooks::WebhookOptions;
 use tokio::sync::Mutex;
 
@@ -102,15 +102,21 @@ impl Call {
         self.api.cluster.status()
     }
 
-    pub(crate) fn report(&self) -> ClusterReport {
-        self.api.cluster.report()
+    /// Returns the cluster status with all findings.
+    pub(crate) async fn report(&self) -> ClusterReport {
+        crate::cluster_report(&self.api.cluster, &self.api.streams).await
+    }
+
+    /// Returns the findings about DNS profiles.
+    pub(crate) async fn profile_warnings(&self, state: &State) -> Vec<Finding> {
+        crate::dns::profile_warnings(&self.api.cluster, state).await
     }
 
     pub(crate) fn history(&self) -> ClusterHistory {
         self.api.cluster.history().report(self.now())
     }
 
-    pub(crate) fn acme_warnings(&self, state: &State) -> Vec<String> {
+    pub(crate) fn acme_warnings(&self, state: &State) -> Vec<Finding> {
         self.api.cluster.acme_warnings(state)
     }
 

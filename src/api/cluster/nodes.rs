@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hydrascale_api_types::cluster::ClusterReport;
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::Basis;
+use hydrascale_types::{Finding, FindingCode};
 
 /// Maximum number of nodes that are named for one kind of problem.
 const NODES_MAX: usize = 10;
@@ -12,11 +13,13 @@ const NODES_MAX: usize = 10;
 pub(super) fn add_findings(report: &mut ClusterReport, streams: &MapStreams) {
     let (basis, config) = (streams.newest_basis(), streams.config());
     for (node, value) in basis.refused_netmaps(&config.dns).take(NODES_MAX) {
-        report.warnings.push(format!(
-            "node {} ({}) runs Tailscale's Rust client, which refuses its netmap, because {value}; \
-             then restart its program",
+        let problem = format!(
+            "node {} ({}) runs Tailscale's Rust client, which refuses its netmap, because \
+             {value}",
             node.id, node.given_name
-        ));
+        );
+        let subject = format!("node {}", node.id);
+        report.add_findings([Finding::new(FindingCode::NetmapRefused, subject, problem)]);
     }
     add_funnel_problems(report, &basis);
 }
@@ -35,7 +38,11 @@ fn add_funnel_problems(report: &mut ClusterReport, basis: &Basis) {
         let (names, count, text) = (names.join(", "), nodes.len(), problem.text());
         let line = format!("Funnel does not work for {names}, {count} in total. {text}");
         match problem.is_of_ingresses() {
-            true => report.warnings.push(line),
+            true => report.add_findings([Finding::new(
+                FindingCode::FunnelUnavailable,
+                "Funnel",
+                line.trim_end_matches('.'),
+            )]),
             false => report.notices.push(line),
         }
     }

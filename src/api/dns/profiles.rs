@@ -47,7 +47,9 @@ fn show(state: &State, policy: &ParsedPolicy, profile: &DnsProfile) -> ProfileJs
         nameservers: resolvers(&profile.servers),
         split: by_domain(&profile.split, resolvers),
         search_paths: profile.search.clone(),
-        warnings: Vec::from_iter(profile_warning(state, policy, &profile.target)),
+        warnings: Vec::from_iter(
+            profile_warning(state, policy, &profile.target).map(|finding| finding.to_string()),
+        ),
     }
 }
 

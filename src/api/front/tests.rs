@@ -2,14 +2,15 @@ use std::collections::BTreeMap;
 
 use axum::http::Method;
 use hydrascale_api_types::Route;
-use hydrascale_cluster::Cluster;
 use hydrascale_cluster::testing::op;
+use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::PolicyMode;
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::secret::SecretText;
 use hydrascale_state::table_name;
 use hydrascale_state::testing::login;
+use hydrascale_types::FindingCode;
 use hydrascale_webhooks::WebhookOptions;
 use serde_json::{Value, json};
 
@@ -319,4 +320,30 @@ async fn a_repeated_creation_gives_no_second_client() {
     );
     assert!(new["oauthClient"]["secret"].is_string() && again["oauthClient"].is_null());
     assert_eq!((&again["id"], &again["alreadyExists"]), (&new["id"], &json!(true)));
+}
+
+#[tokio::test]
+async fn a_finding_appears_only_in_its_own_tailnet() {
+    let world = World::new().await;
+    world.tailnets["default"].finalize_upgrade().await.unwrap();
+    for (name, cluster) in &world.tailnets {
+        cluster.raise_alarm("webhook 1", &Alarm::new(FindingCode::WebhookFailing, name)).await;
+    }
+    let stranger = world.key("evil", &[]).await;
+    for (name, request) in
+        [("default", "GET /api/v1/cluster/status"), ("acme", "GET /api/v1/tailnet/acme")]
+    {
+        let (_, text) = world.send("", request, &Value::Null).await;
+        let body: Value = serde_json::from_str(&text).unwrap();
+        let expected = json!([{
+            "code": "webhook_failing",
+            "severity": "warning",
+            "subject": "webhook 1",
+            "problem": format!("webhook 1: {name}"),
+            "remedy": "repair the endpoint or run `webhooks delete`",
+        }]);
+        assert_eq!(body["findings"], expected);
+        let (status, text) = world.send(&stranger, request, &Value::Null).await;
+        assert!(matches!(status, 403 | 404), "{request}: {status} {text}");
+    }
 }

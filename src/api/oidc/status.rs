@@ -17,7 +17,7 @@ use crate::routes::Path;
 pub(super) async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OidcStatus> {
     let state = call.state();
     let config = call.oidc();
-    let namesakes = hydrascale_cluster::namesakes(&state);
+    let namesakes = hydrascale_cluster::namesakes(&state).map(|finding| finding.to_string());
     Ok(OidcStatus {
         redirect_url: format!("{}/oidc/callback", split_tailnet_url(call.server_url()).0),
         providers: config.providers.iter().map(|it| provider(&state, it)).collect(),

@@ -1,4 +1,4 @@
-//! Warnings about nodes in the status of the cluster.
+//! Warnings in the status of the cluster.
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::testing::op;
@@ -83,5 +83,32 @@ async fn a_node_whose_funnel_does_not_work_is_listed_with_the_reason() {
         assert!(funnel.to_string().contains(reason), "{funnel}");
         let lines = status(&tailnet).await[list].to_string();
         assert!(lines.contains("web (1)") && lines.contains(reason), "{lines}");
+    }
+}
+
+#[tokio::test]
+async fn ordinary_administration_leaves_no_finding() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("alice", "web", &[]).await;
+    tailnet.node("bob", "laptop", &[]).await;
+    let policy = r#"{"groups": {"group:eng": ["alice@"]}, "tagOwners": {"tag:web": []}}"#;
+    let alias = json!({"name": "git.example", "type": "ALIAS", "value": "web"});
+    for (method, path, body) in [
+        ("PUT", "/policy", json!({"policy": policy})),
+        ("POST", "/api/v2/tailnet/-/dns/nameservers", json!({"dns": ["192.0.2.53"]})),
+        ("PATCH", "/api/v2/tailnet/-/settings", json!({"devicesKeyDurationDays": 30})),
+        ("POST", "/cluster/upgrade/finalize", json!({})),
+        ("PATCH", "/api/v2/tailnet/-/settings", json!({"devicesApprovalOn": true})),
+        ("PUT", "/dns/profile/group:eng", json!({"searchPaths": ["eng.example"]})),
+        ("POST", "/dns/record", alias),
+        ("POST", "/node/1/rename/forge", json!({})),
+        ("POST", "/node/2/tags", json!({"tags": ["tag:web"]})),
+        ("POST", "/node/2/expire", json!({})),
+        ("DELETE", "/node/2", json!({})),
+        ("DELETE", "/user/2", json!({})),
+        ("POST", "/tailnet", json!({"name": "acme"})),
+    ] {
+        tailnet.ok(method, path, body).await;
+        assert_eq!(status(&tailnet).await["findings"], json!([]), "after {method} {path}");
     }
 }

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::table::{Cell, Table, or_empty};
 
 pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let report = follow::status(context).await?;
+    let report = follow::status(context).await?.with_legacy_warnings();
     let table = member_table(&report).render(context.out.has_color());
     let mut text = format!("{}\n{table}", headline(&report));
     text.push_str(&keys::sealing_line(&report));
@@ -22,9 +22,13 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
         text.push_str("\nNotice: ");
         text.push_str(notice);
     }
-    for warning in &report.warnings {
-        text.push_str("\nWarning: ");
-        text.push_str(warning);
+    if !report.overridden_keys.is_empty() {
+        text.push_str("\nNotice: set through the API instead of the file: ");
+        text.push_str(&report.overridden_keys.join(", "));
+    }
+    for finding in &report.findings {
+        let (severity, code) = (finding.severity.label(), finding.code.name());
+        text.push_str(&format!("\n{severity}: {finding} [{code}]"));
     }
     context.out.result(&text, &report)?;
     ensure!(

@@ -4,9 +4,10 @@ use hydrascale_policy::{hidden_characters, references};
 use hydrascale_proto::state::v1::SetPolicyReferences;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::PolicyVersion;
+use hydrascale_types::FindingCode;
 
 use super::JobInput;
-use crate::alarms;
+use crate::alarms::{Alarm, clear_command};
 
 const SUBJECT: &str = "policy in force";
 
@@ -22,12 +23,16 @@ pub(super) fn store_references(input: &JobInput<'_>) -> Vec<Op> {
 
 /// Keeps an alarm raised while the policy can look different from what it means.
 pub(super) fn update_alarm(input: &JobInput<'_>) -> Vec<Op> {
-    let text = input.state.policy().and_then(|policy| alarm_text(policy));
-    Vec::from_iter(alarms::command(input.state, SUBJECT, text.as_deref()).map(Op::SetAlarm))
+    let command = match input.state.policy().and_then(|policy| alarm(policy)) {
+        Some(alarm) => alarm.command(SUBJECT, input.state, input.level),
+        None => clear_command(SUBJECT, input.state),
+    };
+    Vec::from_iter(command.map(Op::SetAlarm))
 }
 
-fn alarm_text(policy: &PolicyVersion) -> Option<String> {
+fn alarm(policy: &PolicyVersion) -> Option<Alarm> {
     let places = hidden_characters(&policy.text);
     let first = places.iter().next()?;
-    Some(format!("it may not mean what it shows, and `policy get` lists the places: {first}"))
+    let problem = format!("it may not mean what it shows: {first}");
+    Some(Alarm::new(FindingCode::PolicyHiddenCharacters, &problem))
 }

@@ -139,8 +139,9 @@ impl Runner {
     fn bind_input(&self) -> impl Fn(&State) -> Vec<Op> + Send + use<> {
         let (due, config) = (self.job.due, self.config.get());
         let (leader, now) = (self.cluster.replica_id(), self.cluster.now());
+        let level = self.cluster.status().feature_level;
         move |state| match state.tailnet() {
-            Some(_) => due(&JobInput { state, config: &config, leader, now }),
+            Some(_) => due(&JobInput { state, config: &config, leader, now, level }),
             // The tailnet is not created yet, or was removed.
             None => Vec::new(),
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_proto::introduction::v1::Introduction;
+use hydrascale_types::{Finding, FindingCode};
 use tokio::time::Instant;
 
 /// Time for which a sighting counts. It outlasts some missed questions, and an election of the rival.
@@ -37,16 +38,16 @@ pub(super) struct Sighting {
 #[derive(Default)]
 pub(super) struct Sightings(Vec<Sighting>);
 
-/// Consequences of the sightings, with one text for each rival.
+/// Consequences of the sightings, with one finding for each rival.
 #[derive(Default)]
 pub(super) struct Verdict {
     /// Reason and remedy if this cluster must not serve.
-    pub(super) yields: Option<String>,
-    pub(super) warnings: Vec<String>,
+    pub(super) yields: Option<Finding>,
+    pub(super) warnings: Vec<Finding>,
 }
 
 impl Verdict {
-    pub(super) fn texts(&self) -> impl Iterator<Item = &String> {
+    pub(super) fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.yields.iter().chain(&self.warnings)
     }
 }
@@ -101,7 +102,7 @@ impl Sighting {
 
     /// Returns the warning. It never advises deleting data: either cluster may have the only copy
     /// of a change.
-    fn describe(&self, own: &Introduction) -> String {
+    fn describe(&self, own: &Introduction) -> Finding {
         let Self { other, at, .. } = self;
         let relation = if own.origins.contains(&other.cluster_id) {
             "; this cluster was restored or recovered from it"
@@ -110,20 +111,22 @@ impl Sighting {
         } else {
             ""
         };
-        let remedy = if self.displaces(own) {
-            "this replica serves no clients while that cluster has a quorum: stop this replica, and \
-             join its host to that cluster (`cluster replace` there); to keep this cluster instead, \
-             stop all replicas of that one"
-        } else if !own.has_quorum && other.has_quorum {
-            "only that cluster has a quorum: if it is the one to keep, stop this replica, and join \
-             its host to that cluster"
-        } else {
-            "stop the replicas of that cluster, and join their hosts to this one (`cluster replace`)"
-        };
-        format!(
-            "another cluster, {}, answers{at} and also serves {}{relation}; {remedy}",
+        let subject = format!("cluster {}", other.cluster_id);
+        let sighting = format!(
+            "another cluster, {}, answers{at} and also serves {}{relation}",
             other.cluster_id, own.server_url
-        )
+        );
+        if self.displaces(own) {
+            let effect = "this replica serves no clients while that cluster has a quorum";
+            Finding::new(FindingCode::ClusterDisplaced, subject, format!("{sighting}; {effect}"))
+        } else if !own.has_quorum && other.has_quorum {
+            let problem = format!("{sighting}; only that cluster has a quorum");
+            let remedy =
+                "if it is the one to keep, stop this replica, and join its host to that cluster";
+            Finding::new(FindingCode::ClusterConflict, subject, problem).with_remedy(remedy)
+        } else {
+            Finding::new(FindingCode::ClusterConflict, subject, sighting)
+        }
     }
 }
 
@@ -195,7 +198,7 @@ mod tests {
             sightings.add(sighting(other, Trust::Proven));
             let verdict = sightings.verdict(&copy);
             assert_eq!(verdict.yields.is_some(), yields);
-            assert_eq!(verdict.texts().count(), 1);
+            assert_eq!(verdict.findings().count(), 1);
         }
     }
 

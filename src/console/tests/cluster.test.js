@@ -23,11 +23,21 @@ const DEGRADED = {
 test('each problem is listed once, with a command or a request that solves it', () => {
   const [down, drained, ...others] = problemsOf({
     ...DEGRADED,
-    warnings: ['replica 2 (r2) counts as dead: restart it'],
+    findings: [{ code: 'replica_dead', severity: 'error', replicas: [2], problem: 'any text', remedy: '' }],
   });
   assert.match(down.text, /r2 does not answer.*`hydrascale cluster replace 2`/);
   assert.equal(drained.remedy.request, 'POST /v1/cluster/replica/1/undrain');
   assert.deepEqual(others, []);
+});
+
+test('an error comes before the warnings, and is in the headline', () => {
+  const findings = [
+    { code: 'config_differs', severity: 'warning', problem: 'node.expiry differs', remedy: 'send SIGHUP' },
+    { code: 'store_damaged', severity: 'error', problem: 'a store is damaged', remedy: 'take a backup' },
+  ];
+  const texts = problemsOf({ ...HEALTHY, findings }).map((problem) => problem.text);
+  assert.deepEqual(texts, ['A store is damaged. Take a backup.', 'node.expiry differs. Send SIGHUP.']);
+  assert.deepEqual(headlineOf({ ...HEALTHY, findings }), { tone: 'bad', text: '1 error, tolerates 1 failure' });
 });
 
 test('without a quorum, no replacement is advised', () => {

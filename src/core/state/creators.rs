@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::CreatorRow;
-use hydrascale_types::{Timestamp, UserId};
+use hydrascale_types::{Finding, FindingCode, Timestamp, UserId};
 use imbl::OrdMap;
 
 use crate::index::OrdMultimap;
@@ -232,12 +232,12 @@ impl State {
     }
 
     /// Returns the warning about one of [`Self::exposed_secrets`].
-    pub fn exposure_warning(&self, entity: &Entity, user: UserId) -> String {
+    pub fn exposure_warning(&self, entity: &Entity, user: UserId) -> Finding {
         let name = |entity: &Entity| {
             let former = || self.creation(entity).map(|row| row.name.clone());
             (self.name_of(entity).or_else(former)).unwrap_or_else(|| entity.to_string())
         };
-        let remedy = match entity {
+        let rotation = match entity {
             Entity::Client(id) => format!("run `oauth-clients rotate {id}`"),
             Entity::Webhook(id) => format!("run `webhooks rotate {id}`"),
             Entity::User(_)
@@ -247,12 +247,13 @@ impl State {
             | Entity::Node(_)
             | Entity::Approval(..) => "replace it".to_owned(),
         };
-        format!(
-            "{} has left, and has seen the secret of {}: {remedy}, or accept that with \
-             `credentials confirm {entity}`",
+        let problem = format!(
+            "{} has left, and has seen the secret of {}",
             name(&Entity::User(user)),
             name(entity)
-        )
+        );
+        let remedy = format!("{rotation}, or accept that with `credentials confirm {entity}`");
+        Finding::new(FindingCode::SecretExposed, entity.to_string(), problem).with_remedy(remedy)
     }
 
     /// Returns the credentials that still work although a user who has left has seen their secrets,

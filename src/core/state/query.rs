@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_proto::state::v1::{ReserveNames, TokenKeysRow};
+use hydrascale_proto::state::v1::{AlarmRow, ReserveNames, TokenKeysRow};
 use hydrascale_types::tailcfg::DnsRecord;
 use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, ReplicaId, Timestamp, UserId};
 use imbl::OrdMap;
@@ -48,7 +48,12 @@ impl State {
 
     /// Returns the subjects and texts of the raised alarms, sorted by subject.
     pub fn alarms(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.alarms.iter().map(|(subject, row)| (&**subject, &*row.text))
+        self.alarm_rows().map(|alarm| (&*alarm.subject, &*alarm.text))
+    }
+
+    /// Returns the raised alarms, sorted by subject.
+    pub fn alarm_rows(&self) -> impl Iterator<Item = &AlarmRow> {
+        self.alarms.values().map(|row| &**row)
     }
 
     /// Returns the tailnet; `None` before the first command of the cluster.

@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
 use hydrascale_config::{Config, Environment};
+use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary};
 use hydrascale_raft::MemberStatus;
 use hydrascale_types::ReplicaId;
 use tokio::net::UnixListener;
@@ -68,9 +69,14 @@ async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_on
     assert_eq!((report.found(), report.not_checked.len()), (None, ELSEWHERE.len()));
     assert!(report.to_string().ends_with("No problems found"));
 
-    cluster.raise_alarm("records", "bad file; correct it").await;
+    let finding = ConfigFinding {
+        code: "config_unusable".to_owned(),
+        problem: "bad file".to_owned(),
+        remedy: "correct it".to_owned(),
+    };
+    cluster.own_config().replace(ConfigSummary { findings: vec![finding], ..Default::default() });
     let report = run(&probe(), &config, VALID).await;
-    assert_names(&report, Check::Cluster, Warning, &[&cluster.report().warnings[0]]);
+    assert_names(&report, Check::Cluster, Warning, &["replica 1: bad file\n  Remedy: correct it"]);
     assert_eq!(report.found().unwrap().exit_code(), 2);
     let refused: Configtest = |_| {
         Ok(ConfigCheck { errors: vec!["bad file; correct it".to_owned()], warnings: Vec::new() })

@@ -7,10 +7,11 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::response::Redirect;
 use hydrascale_acme::{AcmeMetrics, Keys, Responder, challenge_routes};
+use hydrascale_cluster::Alarm;
 use hydrascale_config::{ApiSecret, ServerUrl};
 use hydrascale_net::clock::{Clock, now};
 use hydrascale_raft::{Keyring, SealingKeys};
-use hydrascale_types::ReplicaId;
+use hydrascale_types::{FindingCode, ReplicaId};
 use tokio::net::TcpListener;
 
 use super::world::{
@@ -230,7 +231,7 @@ async fn port_80_is_named_if_it_delays_clients_or_does_not_answer_challenges() {
 #[tokio::test]
 async fn the_api_key_is_sent_only_to_an_address_that_it_is_configured_for() {
     let (cluster, _log) = cluster(1).await;
-    cluster.raise_alarm("webhook", "fails").await;
+    cluster.raise_alarm("webhook", &Alarm::new(FindingCode::WebhookFailing, "fails")).await;
     let status = serde_json::to_string(&cluster.report()).unwrap();
     let addr = web_server(Router::new().fallback(async move || status)).await;
     let folder = tempfile::tempdir().unwrap();

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
+use hydrascale_cluster::{Alarm, alarm_findings};
 use hydrascale_proto::state::v1::RecordRefreshRound;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
+use hydrascale_types::FindingCode;
 use tokio::time::Instant;
 
 use super::context::Sso;
@@ -25,13 +27,21 @@ const ROUND_RECORD_PAUSE: Duration = Duration::from_secs(60);
 
 /// Start of the subjects of all alarms of this module.
 const ALARM: &str = "identity provider ";
-const DISCOVERY: &str = "";
-const LOGIN: &str = ", last login";
-const REFRESH: &str = ", token refresh";
-const UNCHECKED: &str = ", unchecked users";
-const NAMES: &str = ", user names";
-const GROUPS: &str = ", group names";
-const GRACE: &str = ", many refused tokens";
+const DISCOVERY: Part = Part { suffix: "", code: FindingCode::OidcDiscoveryFailed };
+const LOGIN: Part = Part { suffix: ", last login", code: FindingCode::OidcLoginFailed };
+const REFRESH: Part = Part { suffix: ", token refresh", code: FindingCode::OidcRefreshFailed };
+const UNCHECKED: Part = Part { suffix: ", unchecked users", code: FindingCode::OidcUsersUnchecked };
+const NAMES: Part = Part { suffix: ", user names", code: FindingCode::OidcUserNameless };
+const GROUPS: Part = Part { suffix: ", group names", code: FindingCode::OidcGroupMismatch };
+const GRACE: Part = Part { suffix: ", many refused tokens", code: FindingCode::OidcTokensRefused };
+
+/// Part of single sign-on that has its own alarm for each provider.
+#[derive(Clone, Copy)]
+struct Part {
+    /// End of the alarm's subject.
+    suffix: &'static str,
+    code: FindingCode,
+}
 
 impl Sso {
     /// Runs the background work, and follows changes of the configuration; never returns.
@@ -118,7 +128,8 @@ impl Sso {
             }
             if self.cluster.leads() && self.is_on() {
                 let groups = problem_of_users(&provider.config, &self.cluster.state());
-                self.set_alarm(provider, GROUPS, groups).await;
+                let alarm = groups.map(|problem| Alarm::new(GROUPS.code, &problem));
+                self.set_alarm(provider, GROUPS, alarm).await;
                 self.set_alarm(provider, GRACE, self.grace_alarm(provider)).await;
             }
             subjects.extend(
@@ -143,7 +154,7 @@ impl Sso {
         let result = users.first().map_or(Ok(()), |id| {
             Err(Reason::NoRefreshToken.because(format!(
                 "user {id} ({} in all) has no refresh token, and keeps access if disabled at the \
-                 provider; expire the user's nodes to require a login",
+                 provider",
                 users.len()
             )))
         });
@@ -161,14 +172,14 @@ impl Sso {
         found.map_or(Ok(()), |user| {
             Err(Reason::ProviderError.because(format!(
                 "user {} has no name or e-mail address for the policy: they are missing, taken or \
-                 not verified; for Entra ID, set email_verified_required: false (see LOGINS.md)",
+                 not verified",
                 user.id
             )))
         })
     }
 
     /// A user whom another source has suspended needs no decision.
-    fn grace_alarm(&self, provider: &Provider) -> Option<String> {
+    fn grace_alarm(&self, provider: &Provider) -> Option<Alarm> {
         let state = self.cluster.state();
         let users = state.users().filter(|user| {
             let is_open = !user.is_suspended() || user.is_signed_out();
@@ -177,28 +188,35 @@ impl Sso {
         let ends: Vec<_> = users.map(|user| user.must_log_in_by()).collect();
         let waiting = ends.iter().flatten().count();
         Some(match ends.iter().max()? {
-            Some(end) => format!(
-                "{waiting} users must log in again before {end}, or are suspended, and have no \
-                 administrator's rights until then; run `oidc grace end` to suspend them now, or \
-                 `oidc grace lift` to keep their access"
-            ),
-            None => format!(
-                "{} users are suspended until they log in again (`oidc grace list`); run `oidc \
-                 grace lift` to restore all, and `users suspend` for those who have left",
-                ends.len()
-            ),
+            Some(end) => {
+                let problem = format!(
+                    "{waiting} users must log in again before {end}, or are suspended, and have \
+                     no administrator's rights until then"
+                );
+                Alarm::new(GRACE.code, &problem)
+            }
+            None => {
+                let problem = format!(
+                    "{} users are suspended until they log in again (`oidc grace list`)",
+                    ends.len()
+                );
+                Alarm::new(GRACE.code, &problem).with_remedy(
+                    "run `oidc grace lift` to restore all, and `users suspend` for those who have left",
+)
+            }
         })
     }
 
-    async fn report(&self, provider: &Provider, part: &str, result: Result<(), Failure>) {
-        self.set_alarm(provider, part, result.err().map(|it| it.detail)).await;
+    async fn report(&self, provider: &Provider, part: Part, result: Result<(), Failure>) {
+        let alarm = result.err().map(|failure| Alarm::new(part.code, &failure.detail));
+        self.set_alarm(provider, part, alarm).await;
     }
 
-    async fn set_alarm(&self, provider: &Provider, part: &str, text: Option<String>) {
+    async fn set_alarm(&self, provider: &Provider, part: Part, alarm: Option<Alarm>) {
         let subject = subject(provider, part);
-        match text {
+        match alarm {
             None => self.cluster.clear_alarm(&subject).await,
-            Some(text) => self.cluster.raise_alarm(&subject, &text).await,
+            Some(alarm) => self.cluster.raise_alarm(&subject, &alarm).await,
         }
     }
 }
@@ -206,11 +224,12 @@ impl Sso {
 /// Returns the alarms about the provider with this name, each with its subject.
 pub fn alarms_of(state: &State, provider: &str) -> Vec<String> {
     let start = format!("{ALARM}{provider},");
-    let alarms = state.alarms();
-    let own = alarms.filter(|(subject, _)| format!("{subject},").starts_with(&start));
-    own.map(|(subject, text)| format!("{subject}: {text}")).collect()
+    alarm_findings(state)
+        .filter(|alarm| format!("{},", alarm.subject).starts_with(&start))
+        .map(|alarm| alarm.to_string())
+        .collect()
 }
 
-fn subject(provider: &Provider, part: &str) -> String {
-    format!("{ALARM}{}{part}", provider.config.name)
+fn subject(provider: &Provider, part: Part) -> String {
+    format!("{ALARM}{}{}", provider.config.name, part.suffix)
 }

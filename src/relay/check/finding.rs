@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use hydrascale_types::{Finding, FindingCode};
+
 use super::{Address, Announced, Answer, Server, Service};
 use crate::probe::ProbeError;
 
@@ -12,7 +14,7 @@ const OWN_ADDRESS: &str = "write each replica's own address in derp.server.ipv4,
 
 /// Returns a warning for each group of live replicas that announce the same address, unless it is
 /// the one of `server_url`.
-pub(super) fn duplicates(relays: &[Announced], server: Server<'_>) -> Vec<String> {
+pub(super) fn duplicates(relays: &[Announced], server: Server<'_>) -> Vec<Finding> {
     let mut by_address: BTreeMap<Address, Vec<&Announced>> = BTreeMap::new();
     for owner in relays.iter().filter(|it| !it.is_dead) {
         for address in owner.addresses(server) {
@@ -25,12 +27,12 @@ pub(super) fn duplicates(relays: &[Announced], server: Server<'_>) -> Vec<String
         .filter(|(address, owners)| !address.is_shared && owners.len() > 1)
         .filter(|(_, owners)| groups.insert(names(owners)))
         .map(|(address, owners)| {
-            format!(
-                "{}: {} announce the same address, {address}, so the failure of one host may \
-                 disconnect the clients of all: {OWN_ADDRESS}",
-                address.service,
+            let problem = format!(
+                "{} announce the same address, {address}, so the failure of one host may \
+                 disconnect the clients of all",
                 names(&owners)
-            )
+            );
+            finding(address.service, &owners, &problem).with_remedy(OWN_ADDRESS)
         })
         .collect()
 }
@@ -41,9 +43,9 @@ pub(super) fn judge(
     owners: &[&Announced],
     answer: &Answer,
     (relays, server): (&[Announced], Server<'_>),
-) -> Option<String> {
+) -> Option<Finding> {
     let is_balanced = address.is_shared && (address.service == Service::Relay || owners.len() > 1);
-    let (problem, remedy) = match answer {
+    let (symptom, remedy) = match answer {
         Err(ProbeError::NoIpv6) => return None,
         Ok(None) if address.is_shared && address.service == Service::Stun => return None,
         Err(error) => (format!("does not work ({error})"), remedy(address, error)),
@@ -61,8 +63,17 @@ pub(super) fn judge(
             (format!("is answered by {who}"), remedy.to_owned())
         }
     };
-    let (service, owners) = (address.service, names(owners));
-    Some(format!("{service}: {address}, the address of {owners}, {problem}: {remedy}"))
+    let problem = format!("{address}, the address of {}, {symptom}", names(owners));
+    Some(finding(address.service, owners, &problem).with_remedy(remedy))
+}
+
+fn finding(service: Service, owners: &[&Announced], problem: &str) -> Finding {
+    let code = match service {
+        Service::Relay => FindingCode::RelayAddressFailing,
+        Service::Stun => FindingCode::StunAddressFailing,
+    };
+    let ids = Vec::from_iter(owners.iter().map(|owner| owner.id));
+    Finding::of_replicas(code, &ids, format!("{service}: {problem}"))
 }
 
 fn remedy(address: &Address, error: &ProbeError) -> String {

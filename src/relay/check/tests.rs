@@ -37,7 +37,11 @@ async fn warnings(relays: &[Announced], answer: impl Fn(&Address) -> Answer) -> 
     let mut history = History::default();
     let probe = |target: Target| ready(answer(&target.address));
     history.update(relays, SERVER, probe).await;
-    [duplicates(relays, SERVER), history.warnings(1)].concat()
+    [duplicates(relays, SERVER), history.warnings(1)]
+        .iter()
+        .flatten()
+        .map(ToString::to_string)
+        .collect()
 }
 
 fn assert_start(warnings: &[String], expected: &[&str]) {
@@ -112,7 +116,7 @@ async fn a_warning_needs_three_failures_and_ends_with_a_success_or_a_restart() {
             false => ready(Err(ProbeError::Timeout)),
         };
         history.update(relays, SERVER, probe).await;
-        history.warnings(FAILURES_MIN).concat()
+        history.warnings(FAILURES_MIN).iter().map(ToString::to_string).collect::<String>()
     };
     for works in [false, false, true, false, false] {
         assert_eq!(round(&relays, works).await, "");

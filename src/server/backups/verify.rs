@@ -5,8 +5,10 @@ use std::io::{self, BufReader};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use hydrascale_cluster::Alarm;
 use hydrascale_cluster::backup::check;
 use hydrascale_runtime::chain;
+use hydrascale_types::FindingCode;
 use rustix::fs::{Advice, fadvise};
 use tokio::task::spawn_blocking;
 
@@ -23,7 +25,7 @@ const ALARM_DURATION: Duration = Duration::from_secs(24 * 3600);
 #[derive(Default)]
 pub(super) struct Verifier {
     due: Option<Instant>,
-    damage: Option<(Instant, String)>,
+    damage: Option<(Instant, Alarm)>,
 }
 
 impl Verifier {
@@ -39,14 +41,15 @@ impl Verifier {
         self.due = Some(Instant::now() + schedule.verify_interval.unwrap_or(pause));
         let Some(damage) = damage else { return false };
         tracing::error!(damage, "newest backup is damaged and is written again");
-        self.damage = Some((begin, format!("{damage}; a new backup was written, check the disk")));
+        let problem = format!("{damage}; a new backup was written");
+        self.damage = Some((begin, Alarm::new(FindingCode::BackupDamaged, &problem)));
         true
     }
 
-    /// Returns the text of the alarm about a backup that was damaged within a day.
-    pub(super) fn alarm(&self) -> Option<&str> {
+    /// Returns the alarm about a backup that was damaged within a day.
+    pub(super) fn alarm(&self) -> Option<&Alarm> {
         let recent = self.damage.as_ref().filter(|(at, _)| at.elapsed() < ALARM_DURATION);
-        recent.map(|(_, text)| text.as_str())
+        recent.map(|(_, alarm)| alarm)
     }
 }
 

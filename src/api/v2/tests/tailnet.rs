@@ -126,8 +126,8 @@ async fn overrides_are_reported_until_they_are_deleted() {
     assert_eq!(api.ok("GET /device/3").await["expires"], tomorrow);
     api.ok(r#"POST dns/nameservers {"dns":null}"#).await;
     let status = api.0.ok("GET", "/cluster/status", json!({})).await;
-    let warning = "\"dns.nameservers.global, node.expiry: set through the API";
-    assert!(status.to_string().contains(warning), "{status}");
+    assert_eq!(status["overriddenKeys"], json!(["dns.nameservers.global", "node.expiry"]));
+    assert_eq!(status["warnings"], json!([]));
     api.ok("DELETE settings").await;
     api.ok("DELETE dns/configuration").await;
     assert!(api.0.cluster.state().overridden_keys().is_empty());

@@ -1,10 +1,14 @@
 // Problems of a cluster, each with its remedy. Pure.
 
+import type { Finding } from '../openapi';
 import { count } from '../text';
 import type { ClusterStatus, Member } from '../types';
 
 /** Number of log entries by which a replica that keeps up can be behind, as in `cluster status`. */
 const LAG_MAX = 100;
+
+/** Codes of the findings that follow from a replica that does not answer. */
+const SYMPTOMS_OF_OUTAGE = ['replica_dead', 'relay_address_failing', 'stun_address_failing'];
 
 export interface Problem {
   isSevere: boolean;
@@ -17,7 +21,7 @@ export interface Problem {
 export const lagOf = (status: ClusterStatus, member: Member) =>
   member.appliedIndex == null ? null : Math.max(0, status.committedIndex - member.appliedIndex);
 
-/** Returns the problems, the severe ones first. The server's warnings contain their remedy. */
+/** Returns the problems, the severe ones first. */
 export function problemsOf(status: ClusterStatus): Problem[] {
   const problems = status.members.flatMap((member) => problemsOfMember(status, member));
   if (!status.quorum) {
@@ -37,27 +41,29 @@ export function problemsOf(status: ClusterStatus): Problem[] {
       remedy: { label: 'Finalize', request: 'POST /v1/cluster/upgrade/finalize' },
     });
   }
-  // The pages of the settings show which of them override the configuration file.
-  const isProblem = (text: string) =>
-    !isAboutDeadReplica(status, text) && !text.startsWith(`${status.overriddenKeys?.join(', ')}:`);
-  problems.push(...status.warnings.filter(isProblem).map(plainWarning));
+  const findings = findingsOf(status).filter((finding) => !isAboutDeadReplica(status, finding));
+  problems.push(...findings.map(problemOfFinding));
   return problems.sort((a, b) => Number(b.isSevere) - Number(a.isSevere));
 }
 
-/** Returns true for a warning that follows from a replica that does not answer, which has its own problem. */
-function isAboutDeadReplica({ members }: ClusterStatus, text: string) {
-  const dead = members.filter((member) => !member.reachable);
-  return dead.some(
-    ({ id, name }) => text.includes(`replica ${id} (${name})`) && /counts as dead|relay|STUN/.test(text),
-  );
+/** During an upgrade, the status can come from version 0.1.0, which sends only lines of text. */
+const findingsOf = ({ findings, warnings }: ClusterStatus): Finding[] =>
+  findings ??
+  warnings.map((problem) => ({ code: 'unclassified', severity: 'warning', subject: 'cluster', problem, remedy: '' }));
+
+/** Returns true for a finding that follows from replicas that do not answer, which have their own problems. */
+function isAboutDeadReplica({ members }: ClusterStatus, { code, replicas }: Finding) {
+  const isDown = (id: number) => members.some((member) => member.id === id && !member.reachable);
+  return SYMPTOMS_OF_OUTAGE.includes(code) && replicas?.every(isDown);
 }
 
-function plainWarning(warning: string): Problem {
-  const text = warning
-    .replace(/ \(os error \d+\)/g, '')
-    .replace(/^[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1));
-  return { isSevere: false, text };
-}
+/** Capitalizes a plain first word, but not a name such as `dns.base_domain`. */
+const sentence = (text: string) => `${text.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase())}.`;
+
+const problemOfFinding = ({ severity, problem, remedy }: Finding): Problem => ({
+  isSevere: severity === 'error',
+  text: [problem, remedy].filter(Boolean).map(sentence).join(' '),
+});
 
 /** Returns the state of the cluster in a few words. */
 export function headlineOf(status: ClusterStatus): { tone: 'good' | 'warn' | 'bad'; text: string } {
@@ -65,9 +71,11 @@ export function headlineOf(status: ClusterStatus): { tone: 'good' | 'warn' | 'ba
   const down = status.members.filter((member) => !member.reachable).length;
   const tolerance = `tolerates ${status.toleratedFailures ? count(status.toleratedFailures, 'failure') : 'no failure'}`;
   if (down > 0) return { tone: 'bad', text: `${count(down, 'replica')} down, ${tolerance}` };
-  const problems = problemsOf(status).length;
-  return problems > 0
-    ? { tone: 'warn', text: `${count(problems, 'warning')}, ${tolerance}` }
+  const problems = problemsOf(status);
+  const errors = problems.filter((problem) => problem.isSevere).length;
+  if (errors > 0) return { tone: 'bad', text: `${count(errors, 'error')}, ${tolerance}` };
+  return problems.length > 0
+    ? { tone: 'warn', text: `${count(problems.length, 'warning')}, ${tolerance}` }
     : { tone: 'good', text: `Healthy, ${tolerance}` };
 }
 

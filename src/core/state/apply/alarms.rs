@@ -8,23 +8,26 @@ use crate::reason;
 
 /// Maximum number of alarms: more than there are configured services, and few enough to read.
 const ALARMS_MAX: usize = 64;
-/// Maximum size of subject and text together, in bytes.
+/// Maximum size of all fields of an alarm together, in bytes.
 const ALARM_BYTES_MAX: usize = 4096;
 
 impl Txn<'_> {
-    pub(super) fn set_alarm(&mut self, SetAlarm { subject, text }: &SetAlarm) -> OpResult {
-        let current = self.state.alarms.get(subject);
-        if current.map_or("", |row| &row.text) == text {
+    pub(super) fn set_alarm(&mut self, op: &SetAlarm) -> OpResult {
+        let SetAlarm { subject, text, code, remedy } = op.clone();
+        let bytes = subject.len() + text.len() + code.len() + remedy.len();
+        let wanted = (!text.is_empty()).then_some(AlarmRow { subject, text, code, remedy });
+        let current = self.state.alarms.get(&op.subject).map(|row| &**row);
+        if current == wanted.as_ref() {
             return Ok(done(0));
         }
         let is_full = current.is_none() && self.state.alarms.len() >= ALARMS_MAX;
-        if is_full || subject.len() + text.len() > ALARM_BYTES_MAX {
+        if is_full || bytes > ALARM_BYTES_MAX {
             return Err(invalid(reason::too_many_alarms(ALARMS_MAX, ALARM_BYTES_MAX)));
         }
-        if text.is_empty() {
-            self.delete::<AlarmRow>(subject.clone());
+        if let Some(alarm) = wanted {
+            self.put(alarm);
         } else {
-            self.put(AlarmRow { subject: subject.clone(), text: text.clone() });
+            self.delete::<AlarmRow>(op.subject.clone());
         }
         Ok(done(0))
     }
@@ -36,7 +39,7 @@ mod tests {
     use crate::testing::{Tailnet, refusal};
 
     fn alarm(subject: usize, text: &str) -> SetAlarm {
-        SetAlarm { subject: subject.to_string(), text: text.to_owned() }
+        SetAlarm { subject: subject.to_string(), text: text.to_owned(), ..Default::default() }
     }
 
     #[test]

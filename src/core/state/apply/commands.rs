@@ -32,12 +32,12 @@ commands! {
     Audited => audited,      by(audited_level), Tailnet, Always, Unlimited, by(audited_queue), Own;
 
     // Time, audit log, alarms and imports
-    Tick        => tick,         MIN, Tailnet, Always, Unlimited,      Admin, Own;
-    ResetTime   => reset_time,   MIN, Cluster, Ready,  Write(Secrets), Admin, Own;
-    RecordAudit => record_audit, MIN, Tailnet, Always, Unlimited,      Admin, Own;
-    TrimAudit   => trim_audit,   MIN, Tailnet, Always, Unlimited,      Admin, Own;
-    SetAlarm    => set_alarm,    MIN, Tailnet, Ready,  Unlimited,      Admin, Own;
-    ImportRows  => import_rows,  MIN, Tailnet, Always, Unlimited,      Admin, Own;
+    Tick        => tick,         MIN,             Tailnet, Always, Unlimited,      Admin, Own;
+    ResetTime   => reset_time,   MIN,             Cluster, Ready,  Write(Secrets), Admin, Own;
+    RecordAudit => record_audit, MIN,             Tailnet, Always, Unlimited,      Admin, Own;
+    TrimAudit   => trim_audit,   MIN,             Tailnet, Always, Unlimited,      Admin, Own;
+    SetAlarm    => set_alarm,    by(alarm_level), Tailnet, Ready,  Unlimited,      Admin, Own;
+    ImportRows  => import_rows,  MIN,             Tailnet, Always, Unlimited,      Admin, Own;
 
     // Tailnets
     InitTailnet   => init_tailnet,   MIN, Cluster, Always, Unlimited,       Admin, Own;
@@ -51,15 +51,15 @@ commands! {
     SetDeviceApproval => set_device_approval, MIN, Tailnet, Ready, Write(Settings), Admin, Own;
 
     // Replicas and relays
-    ReplicaUp       => replica_up,        MIN, Cluster, Always, Unlimited,      Admin, Own;
-    ReplicaDown     => replica_down,      MIN, Cluster, Always, Unlimited,      Admin, Own;
-    ReplicaStopping => replica_stopping,  MIN, Cluster, Always, Unlimited,      Admin, Own;
-    DrainReplica    => drain_replica,     MIN, Cluster, Always, Write(Cluster), Admin, Own;
-    RemoveReplica   => remove_replica,    MIN, Cluster, Always, Unlimited,      Admin, Own;
-    SetRelaySilent  => set_relay_silent,  MIN, Cluster, Always, Unlimited,      Admin, Own;
-    SetDerpSources  => set_derp_sources,  MIN, Cluster, Always, Unlimited,      Admin, Own;
-    RecordJoinToken => record_join_token, MIN, Cluster, Ready,  Write(Secrets), Admin, Own;
-    ResealNoiseKey  => reseal_noise_key,  MIN, Cluster, Ready,  Unlimited,      Admin, Own;
+    ReplicaUp       => replica_up,        by(up_level), Cluster, Always, Unlimited,      Admin, Own;
+    ReplicaDown     => replica_down,      MIN,          Cluster, Always, Unlimited,      Admin, Own;
+    ReplicaStopping => replica_stopping,  MIN,          Cluster, Always, Unlimited,      Admin, Own;
+    DrainReplica    => drain_replica,     MIN,          Cluster, Always, Write(Cluster), Admin, Own;
+    RemoveReplica   => remove_replica,    MIN,          Cluster, Always, Unlimited,      Admin, Own;
+    SetRelaySilent  => set_relay_silent,  MIN,          Cluster, Always, Unlimited,      Admin, Own;
+    SetDerpSources  => set_derp_sources,  MIN,          Cluster, Always, Unlimited,      Admin, Own;
+    RecordJoinToken => record_join_token, MIN,          Cluster, Ready,  Write(Secrets), Admin, Own;
+    ResealNoiseKey  => reseal_noise_key,  MIN,          Cluster, Ready,  Unlimited,      Admin, Own;
 
     // The cluster's certificate
     ConfigureAcme        => configure_acme,         MIN, Cluster, Ready,  Unlimited,      Admin, Own;
@@ -209,6 +209,14 @@ fn batch_level(batch: &v1::Batch) -> u32 {
 
 fn audited_level(audited: &v1::Audited) -> u32 {
     audited_op(audited).map_or(MIN, required_level)
+}
+
+fn alarm_level(op: &v1::SetAlarm) -> u32 {
+    if op.code.is_empty() && op.remedy.is_empty() { MIN } else { LEVEL_0_2 }
+}
+
+fn up_level(op: &v1::ReplicaUp) -> u32 {
+    if op.config.iter().all(|config| config.findings.is_empty()) { MIN } else { LEVEL_0_2 }
 }
 
 fn audited_queue(audited: &v1::Audited) -> Queue {

@@ -47,7 +47,11 @@ impl Tailnet {
             sources: vec![v1::DerpSource { name: "derp.yaml".into(), regions_json: "{}".into() }],
         });
         net.ok(v1::SetExtraRecords::default());
-        net.ok(v1::SetAlarm { subject: "DNS provider".into(), text: "no answer".into() });
+        net.ok(v1::SetAlarm {
+            subject: "DNS provider".into(),
+            text: "no answer".into(),
+            ..Default::default()
+        });
         net
     }
 

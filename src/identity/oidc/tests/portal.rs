@@ -96,7 +96,7 @@ impl Portal {
 
     pub(super) async fn alarms(&self) -> String {
         self.sso.update_alarms().await;
-        self.sso.cluster.state().alarms().map(|it| it.1).collect()
+        self.sso.cluster.state().alarm_rows().flat_map(|row| [&*row.text, &*row.remedy]).collect()
     }
 
     /// Returns the login link of a new device that requests these tags.

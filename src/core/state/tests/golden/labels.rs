@@ -18,7 +18,11 @@ pub(super) fn scenario() -> Tailnet {
     labels(&mut net);
     net.ok(v1::MoveNode { node_id: 2, user_id: 1 });
     for text in ["no answer", ""] {
-        net.ok(v1::SetAlarm { subject: "DNS provider".into(), text: text.into() });
+        net.ok(v1::SetAlarm {
+            subject: "DNS provider".into(),
+            text: text.into(),
+            ..Default::default()
+        });
     }
     net
 }

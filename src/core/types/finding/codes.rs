@@ -1,0 +1,277 @@
+//! Codes of findings. Their names are stored, and alert rules match them, so a name never changes.
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::Severity;
+
+/// Declares each code with its meaning, name, severity and general remedy.
+macro_rules! codes {
+    ($($(#[doc = $meaning:literal])+ $code:ident = $name:literal, $severity:ident, $remedy:literal;)+) => {
+        /// Kind of a [`Finding`](super::Finding).
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        pub enum FindingCode {
+            $($(#[doc = $meaning])+ #[serde(rename = $name)] $code,)+
+        }
+
+        impl FindingCode {
+            /// All codes.
+            pub const ALL: &[Self] = &[$(Self::$code),+];
+
+            /// Returns the code with this name, or [`Self::Unclassified`] if there is none.
+            pub fn from_name(name: &str) -> Self {
+                match name {
+                    $($name => Self::$code,)+
+                    _ => Self::Unclassified,
+                }
+            }
+
+            /// Returns the name in JSON, in metrics and in the state.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$code => $name,)+ }
+            }
+
+            /// Returns the severity of all findings with this code.
+            pub const fn severity(self) -> Severity {
+                match self { $(Self::$code => Severity::$severity,)+ }
+            }
+
+            /// Returns the remedy of findings that have no specific one.
+            pub const fn remedy(self) -> &'static str {
+                match self { $(Self::$code => $remedy,)+ }
+            }
+
+            #[cfg(test)]
+            pub(super) fn meaning(self) -> &'static str {
+                match self { $(Self::$code => concat!($($meaning),+).trim_start(),)+ }
+            }
+        }
+    };
+}
+
+impl<'de> Deserialize<'de> for FindingCode {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self::from_name(&String::deserialize(deserializer)?))
+    }
+}
+
+codes! {
+    // Replicas and their hosts
+    /// A replica has joined, but the cluster has not admitted it.
+    ReplicaNotAdmitted = "replica_not_admitted", Error,
+        "check that the other replicas reach it at its cluster.peer_advertise_addr";
+    /// Writes through a replica do not commit.
+    ReplicaNotReady = "replica_not_ready", Error, "see the log of that replica for details";
+    /// The cluster has declared a replica dead.
+    ReplicaDead = "replica_dead", Error, "restart it, or run `cluster replace`";
+    /// A replica has stopped serving, because its state differs from the majority's state.
+    ReplicaHalted = "replica_halted", Error,
+        "keep a copy of its data directory, then run `cluster replace`";
+    /// The states of two replicas differ.
+    StateDiffers = "state_differs", Warning,
+        "compare their data, keep copies of both data directories, and replace the wrong one \
+         (`cluster replace`)";
+    /// The data directory of a replica is an outdated copy.
+    DataRolledBack = "data_rolled_back", Error, "run `cluster replace`";
+    /// The stored data of a replica is damaged.
+    StoreDamaged = "store_damaged", Error,
+        "take a backup now (`backup create`). It rejoins if the other replicas have a quorum and \
+         cluster.auto_repair is on; otherwise replace it or restore the backup";
+    /// The configured name or address of a replica cannot be used.
+    ReplicaIdentityConflict = "replica_identity_conflict", Warning,
+        "check the name and the peer address in its configuration";
+    /// A replica has refused new clients in the last minute.
+    ReplicaOverloaded = "replica_overloaded", Warning,
+        "if this lasts, add processors, bandwidth or non-voting replicas";
+    /// A replica has used the rejoin secret within the last day.
+    RejoinSecretUsed = "rejoin_secret_used", Warning,
+        "unless that replica lost its data, remove it and replace the secret";
+    /// A replica has rejoined at least three times within a day.
+    RepeatedRepairs = "repeated_repairs", Warning, "check its disk and its host";
+    /// Large messages from one replica do not reach another.
+    LinkBroken = "link_broken", Warning, "fix the network between the two hosts";
+    /// Large messages between two replicas are slow.
+    LinkSlow = "link_slow", Warning, "check the link for lost packets, and both hosts for load";
+    /// A replica is too far away for the timeouts of the cluster.
+    RoundTripHigh = "round_trip_high", Warning,
+        "move it closer, or raise cluster.raft.timing_multiplier on all replicas";
+    /// The disk of a replica is slow.
+    DiskSlow = "disk_slow", Warning, "check the disk, or move the data directory to a faster one";
+    /// The disk of a replica is nearly full.
+    DiskNearlyFull = "disk_nearly_full", Warning,
+        "free some space or enlarge the disk; the replica stops when it is full";
+    /// The clock of a replica differs from the cluster time.
+    ClockOffset = "clock_offset", Warning, "check the time service of its host";
+
+    // Cluster
+    /// The clocks of the replicas disagree or have jumped.
+    ClusterTimeUnconfirmed = "cluster_time_unconfirmed", Warning,
+        "correct the wrong clock, or run `cluster reset-time` on a replica whose clock is right";
+    /// The cluster time is ahead of the clocks, so keys expire early.
+    ClusterTimeAhead = "cluster_time_ahead", Warning,
+        "if the clocks are right, run `cluster reset-time`";
+    /// Another cluster serves the same URL.
+    ClusterConflict = "cluster_conflict", Warning,
+        "stop the replicas of that cluster, and join their hosts to this one (`cluster replace`)";
+    /// This replica serves no clients, because another cluster with the same URL takes precedence.
+    ClusterDisplaced = "cluster_displaced", Error,
+        "stop this replica, and join its host to that cluster (`cluster replace` there); to keep \
+         this cluster instead, stop all replicas of that one";
+    /// The replicas run different versions.
+    VersionsDiffer = "versions_differ", Warning,
+        "finish the upgrade soon (`cluster upgrade status`)";
+    /// The replicas have different sealing keys.
+    SealingKeysDiffer = "sealing_keys_differ", Warning,
+        "install the same file on all of them (cluster.sealing_key_file) and send them SIGHUP";
+    /// Some secrets are not sealed under the first configured key.
+    SealingOutdated = "sealing_outdated", Warning, "run `cluster rotate-sealing-key`";
+    /// A scheduled backup has failed.
+    BackupFailed = "backup_failed", Warning, "check the backup directory";
+    /// A damaged backup was found and replaced within the last day.
+    BackupDamaged = "backup_damaged", Warning, "check the disk";
+
+    // Configuration
+    /// A key that must be equal on all replicas has different values.
+    ConfigDiffers = "config_differs", Warning,
+        "set the same value on all replicas, and send them SIGHUP";
+    /// A value in the file of a replica is not the one that the tailnet uses.
+    ConfigNotInForce = "config_not_in_force", Warning,
+        "correct the file, or set its value on the other replicas too, and send SIGHUP";
+    /// A replica could not reload its configuration.
+    ConfigReloadFailed = "config_reload_failed", Warning, "correct the file and send SIGHUP again";
+    /// A changed key takes effect only after a restart.
+    ConfigRestartRequired = "config_restart_required", Warning, "restart the replica";
+    /// A configured value cannot be used.
+    ConfigUnusable = "config_unusable", Warning, "correct the file, and check it with `configtest`";
+    /// A replica could not apply its policy file.
+    PolicyFileInvalid = "policy_file_invalid", Warning, "correct the file and send SIGHUP";
+    /// The policy has characters that can mislead its readers.
+    PolicyHiddenCharacters = "policy_hidden_characters", Warning,
+        "remove the characters; `policy get` lists the places";
+
+    // Relays
+    /// A relay address does not answer as its replica, or several replicas announce it.
+    RelayAddressFailing = "relay_address_failing", Warning, "open the port, or correct the address";
+    /// A STUN address does not answer as its replica, or several replicas announce it.
+    StunAddressFailing = "stun_address_failing", Warning, "open the port, or correct the address";
+    /// Some clients cannot use relays with a self-signed certificate.
+    RelayCertificateUnsupported = "relay_certificate_unsupported", Warning,
+        "upgrade old clients, use https in server_url without a separate relay port, or set \
+         cluster.derp.cert_file on all replicas";
+    /// A DERP map cannot be read, or a part of it is left out.
+    DerpMapFailing = "derp_map_failing", Warning,
+        "repair the source, or remove it from derp.urls or derp.paths";
+    /// A region of a DERP map has the id of a replica's region.
+    DerpRegionRenumbered = "derp_region_renumbered", Warning, "write the new id in its source";
+
+    // Certificates and DNS
+    /// ACME is configured but turned off.
+    AcmeDisabled = "acme_disabled", Warning,
+        "run `certificate enable`, or remove tls_letsencrypt_hostname";
+    /// The last attempt to get the cluster's certificate has failed.
+    AcmeOrderFailed = "acme_order_failed", Warning, "run `doctor` to check the name and the ports";
+    /// A replica has other ACME settings than the cluster.
+    AcmeSettingsDiffer = "acme_settings_differ", Warning, "set the same values on all replicas";
+    /// A replica cannot listen for ACME challenges.
+    AcmeListenerFailed = "acme_listener_failed", Warning,
+        "check tls_letsencrypt_listen on that replica";
+    /// The authority does not say when to renew. This delays no renewal.
+    AcmeRenewalInfoMissing = "acme_renewal_info_missing", Warning,
+        "if this lasts, check the status of the authority";
+    /// The DNS provider does not accept changes of challenge records.
+    DnsProviderFailing = "dns_provider_failing", Warning, "check the provider and dns.certificates";
+    /// A challenge record did not become visible.
+    DnsPropagationFailed = "dns_propagation_failed", Warning, "check the name servers of the zone";
+    /// A replica cannot use its file of DNS records.
+    DnsRecordsFileInvalid = "dns_records_file_invalid", Warning, "correct the file";
+    /// The value of a DNS alias is not the name of a node or a service.
+    DnsAliasStale = "dns_alias_stale", Warning, "change or delete the record";
+    /// The group or the tag of a DNS profile does not exist.
+    DnsProfileUnused = "dns_profile_unused", Warning, "define it, or run `dns profiles delete`";
+    /// The base domains of two tailnets overlap.
+    BaseDomainOverlap = "base_domain_overlap", Warning, "change dns.base_domain";
+    /// The DNS provider does not accept changes of Funnel records.
+    FunnelRecordsFailing = "funnel_records_failing", Warning,
+        "check the provider and dns.certificates";
+    /// Nodes have turned Funnel on, but no ingress works.
+    FunnelUnavailable = "funnel_unavailable", Warning, "see FUNNEL.md for how to run an ingress";
+
+    // Nodes
+    /// Clients were refused as too old within the last day.
+    ClientTooOld = "client_too_old", Warning, "update Tailscale on them";
+    /// Tailscale's Rust client refuses a value in its netmap.
+    NetmapRefused = "netmap_refused", Warning,
+        "restart its program after you have changed the value";
+    /// Several devices run with the keys of one node.
+    NodeDuplicated = "node_duplicated", Warning,
+        "on each copy, stop the client, delete its state directory and log in again";
+    /// A node that serves its peers blocks incoming connections.
+    NodeShieldsUp = "node_shields_up", Warning, "run `tailscale set --shields-up=false` on it";
+    /// A node has a name that was reserved later.
+    NodeNameReserved = "node_name_reserved", Warning, "run `nodes rename`";
+    /// An attribute of a node has no effect.
+    NodeAttributeIneffective = "node_attribute_ineffective", Warning, "see `nodes attributes list`";
+    /// Subnet routers do not answer probes.
+    RouterFailing = "router_failing", Warning,
+        "check their clients and networks (`debug ping NODE`)";
+    /// An approved route contains the address of a node or a service.
+    RouteConflict = "route_conflict", Warning, "withdraw the route, or change that address";
+    /// Nodes or credentials have a tag that the policy no longer defines.
+    TagRetired = "tag_retired", Warning, "delete them, change their tags, or define the tag again";
+
+    // Credentials and users
+    /// An off-boarded user has seen a secret that still works.
+    SecretExposed = "secret_exposed", Warning, "rotate the secret, or run `credentials confirm`";
+    /// A federated identity accepts the tokens of strangers.
+    FederatedIdentityOpen = "federated_identity_open", Warning,
+        "restrict it with `federated-identities update`";
+    /// Keys are valid for longer than their maximum lifetime.
+    KeyLifetimeExceeded = "key_lifetime_exceeded", Warning,
+        "replace them, and run `preauthkeys expire` or `apikeys expire`";
+    /// The secrets of OAuth clients are older than their maximum lifetime.
+    ClientSecretExpired = "client_secret_expired", Warning, "run `oauth-clients rotate ID`";
+    /// Credentials have more rights than their creators.
+    CredentialExceedsCreator = "credential_exceeds_creator", Warning,
+        "check each with `credentials show`, and replace it or run `credentials revoke`";
+    /// A person has logged in with the name or e-mail address of another user.
+    UserNameTaken = "user_name_taken", Warning, "if it is the same person, run `users link NAME`";
+    /// A person has logged in with a reserved name.
+    UserNameReserved = "user_name_reserved", Warning,
+        "see `reservations list`, and run `reservations release` if the name is theirs";
+    /// SCIM cannot deactivate some users.
+    ScimUsersUnlinked = "scim_users_unlinked", Warning,
+        "provision them with their ID at the provider as externalId, or run `users suspend`";
+
+    // Identity providers and webhooks
+    /// A person who is removed at the identity provider keeps access.
+    OidcAccessUnlimited = "oidc_access_unlimited", Warning,
+        "set oidc.refresh_interval, oidc.scim or node.expiry";
+    /// The leader cannot read the provider's metadata or the client secret.
+    OidcDiscoveryFailed = "oidc_discovery_failed", Warning,
+        "run `doctor` on the leader to check the provider";
+    /// The last login has failed because of the provider or its settings.
+    OidcLoginFailed = "oidc_login_failed", Warning, "try a login with `oidc test`";
+    /// The last refresh of tokens has failed.
+    OidcRefreshFailed = "oidc_refresh_failed", Warning, "see the provider's log for details";
+    /// Users have no refresh token, so the provider cannot revoke their access.
+    OidcUsersUnchecked = "oidc_users_unchecked", Warning,
+        "expire the user's nodes to require a login";
+    /// A user has neither a name nor an e-mail address.
+    OidcUserNameless = "oidc_user_nameless", Warning,
+        "check the claims with `oidc test`; for Entra ID, set email_verified_required: false (see \
+         LOGINS.md)";
+    /// A configured group does not match the groups that the provider sends.
+    OidcGroupMismatch = "oidc_group_mismatch", Warning,
+        "check the provider's groups with `oidc test`";
+    /// The provider has refused the tokens of many users at once.
+    OidcTokensRefused = "oidc_tokens_refused", Warning,
+        "run `oidc grace end` to suspend them now, or `oidc grace lift` to keep their access";
+    /// The endpoint of a webhook keeps failing.
+    WebhookFailing = "webhook_failing", Warning, "repair the endpoint or run `webhooks delete`";
+    /// Events were dropped within the last day.
+    WebhookEventsDropped = "webhook_events_dropped", Warning, "run `audit list` to see the changes";
+
+    // Other versions
+    /// The warning was recorded without a code, or has the code of a newer version. Its text says
+    /// what to do.
+    Unclassified = "unclassified", Warning, "";
+}
