@@ -122,6 +122,19 @@ pub struct PolicyRequest {
 pub struct CheckResponse {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The same warnings, with their positions as numbers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diagnostics: Vec<PolicyDiagnostic>,
+}
+
+/// Warning about a place in the text of a policy.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct PolicyDiagnostic {
+    /// From 1; 0 for the whole text.
+    pub line: u32,
+    /// In characters, from 1.
+    pub column: u32,
+    pub message: String,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]

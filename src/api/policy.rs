@@ -14,12 +14,13 @@ use axum::http::header::{ETAG, IF_MATCH};
 use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::policy::{
-    self as endpoints, CheckResponse, HistoryResponse, PolicyRequest, PolicyResponse,
-    PolicyVersionJson, RollbackRequest,
+    self as endpoints, CheckResponse, HistoryResponse, PolicyDiagnostic, PolicyRequest,
+    PolicyResponse, PolicyVersionJson, RollbackRequest,
 };
 use hydrascale_api_types::{NoBody, hujson_format};
 use hydrascale_cluster::{ProposeError, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
+use hydrascale_policy::Warnings;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, PolicyVersion, State};
 use hydrascale_types::Finding;
@@ -129,18 +130,25 @@ fn find_version<'a>(
 
 async fn check(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<CheckResponse> {
     let (_, warnings) = validate(call.state(), body.policy).await?;
-    Ok(CheckResponse { warnings })
+    let diagnostics = warnings
+        .shown()
+        .map(|warning| PolicyDiagnostic {
+            line: warning.at.line,
+            column: warning.at.column,
+            message: warning.message,
+        })
+        .collect();
+    Ok(CheckResponse { warnings: warnings.lines(), diagnostics })
 }
 
 /// Validates a policy and returns its text and warnings. Runs on a blocking thread, because it
 /// takes a while for many nodes.
-pub(super) async fn validate(state: Arc<State>, text: String) -> ApiResult<(String, Vec<String>)> {
+pub(super) async fn validate(state: Arc<State>, text: String) -> ApiResult<(String, Warnings)> {
     if text.len() > POLICY_BYTES_MAX {
         let detail = format!("the policy is longer than {POLICY_BYTES_MAX} bytes; shorten it");
         return Err(ApiError::new(ErrorKind::TooLarge, detail).at("body.policy"));
     }
-    let check =
-        move || hydrascale_policy::check(&text, &state).map(|warnings| (text, warnings.lines()));
+    let check = move || hydrascale_policy::check(&text, &state).map(|warnings| (text, warnings));
     let checked = run_blocking(check).await?;
     checked.map_err(|errors| invalid_policy(&errors))
 }
@@ -191,7 +199,8 @@ pub(super) async fn set_policy(
     let (condition, current) = (if_match.cloned(), Arc::clone(&state));
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
     let known = dependent_warnings(call, &state).await;
-    let (text, mut warnings) = validate(state, text).await?;
+    let (text, checked) = validate(state, text).await?;
+    let mut warnings = checked.lines();
     let op = SetPolicy { text, comment, author, replaces, references: None };
     let done = call.propose(call.with_references(op).await).await.map_err(if_match_error)?;
     let state = call.newest_state();

@@ -24,5 +24,5 @@ pub(super) async fn preview(call: Call, _: Path<0>, body: PolicyRequest) -> ApiR
     let (text, warnings) = validate(Arc::clone(&state), body.policy).await?;
     let changes = run_blocking(move || explain::access_changes(&text, &state)).await?;
     let changes = changes.map_err(|errors| invalid_policy(&errors))?;
-    Ok(Preview { gained: changes.gained, lost: changes.lost, warnings })
+    Ok(Preview { gained: changes.gained, lost: changes.lost, warnings: warnings.lines() })
 }

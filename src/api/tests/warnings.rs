@@ -52,6 +52,15 @@ async fn a_rust_client_in_a_tailnet_without_ipv6_is_named() {
 }
 
 #[tokio::test]
+async fn a_warning_about_a_policy_has_its_position_as_numbers() {
+    let tailnet = TestTailnet::new().await;
+    let policy = r#"{"grants": [], "nodeAttrs": [{"target": ["*"], "attr": ["mullvad"]}]}"#;
+    let checked = tailnet.ok("POST", "/policy/check", json!({"policy": policy})).await;
+    let first = &checked["diagnostics"][0];
+    assert_eq!([&first["line"], &first["column"]], [1, 57], "{checked}");
+}
+
+#[tokio::test]
 async fn a_picture_or_an_attribute_that_clients_cannot_use_gets_a_warning() {
     let mut tailnet = TestTailnet::new().await;
     tailnet.node("alice", "laptop", &[]).await;

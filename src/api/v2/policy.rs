@@ -69,7 +69,7 @@ async fn validate(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Resp
     let text = run_blocking(move || whole_policy(text, &current)).await??;
     // Tailscale's tools take warnings in `data` for a failure, so they have a field of their own.
     let (message, warnings) = match policy::validate(state, text).await {
-        Ok((_, warnings)) => (None, warnings),
+        Ok((_, warnings)) => (None, warnings.lines()),
         Err(error) => (Some(error.to_string()), Vec::new()),
     };
     Ok(Json(ValidationResponse { message, warnings }).into_response())

@@ -58,13 +58,19 @@ impl Warnings {
         self
     }
 
-    /// Returns one line per warning, and after the first 100 a line with the number of further
-    /// ones.
-    pub fn lines(&self) -> Vec<String> {
-        let shown = self.0.iter().take(SHOWN_MAX).map(ToString::to_string);
+    /// Returns the first 100 warnings, and then one with the number of the others.
+    pub fn shown(&self) -> impl Iterator<Item = PolicyError> {
         let more = self.0.len().saturating_sub(SHOWN_MAX);
-        let more = (more > 0).then(|| format!("and {more} more warnings"));
-        shown.chain(more).collect()
+        let rest = (more > 0).then(|| PolicyError {
+            at: Position { line: 0, column: 0 },
+            message: format!("and {more} more warnings"),
+        });
+        self.0.iter().take(SHOWN_MAX).cloned().chain(rest)
+    }
+
+    /// Returns [`Self::shown`] as lines of text.
+    pub fn lines(&self) -> Vec<String> {
+        self.shown().map(|warning| warning.to_string()).collect()
     }
 }
 

@@ -4,7 +4,7 @@ import { getLocation } from 'jsonc-parser';
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, asError, call } from '../api';
 import type { CheckPolicyResponse } from '../openapi';
-import { type Finding, findings, offsetOf } from './findings';
+import { type Finding, offsetOf, parseErrors } from './findings';
 import type { Path } from './hujson';
 
 /** Time without typing after which the server checks the text. */
@@ -20,12 +20,14 @@ export interface Check {
 /** Throws if the server cannot check the text now. */
 async function check(text: string): Promise<Check> {
   try {
-    const { warnings = [] } = await call<CheckPolicyResponse>('POST /v1/policy/check', { body: { policy: text } });
-    return { text, isValid: true, found: findings(warnings, false) };
+    const checked = await call<CheckPolicyResponse>('POST /v1/policy/check', { body: { policy: text } });
+    // Version 0.1.0 sends only lines of text.
+    const warnings = checked.diagnostics ?? checked.warnings?.map((message) => ({ line: 0, column: 0, message })) ?? [];
+    return { text, isValid: true, found: warnings.map((warning) => ({ ...warning, isError: false })) };
   } catch (thrown) {
     const { location, status, message } = asError(thrown);
     if (!location && (status === 0 || status >= 429)) throw thrown;
-    return { text, isValid: false, found: findings(message.split('\n'), true) };
+    return { text, isValid: false, found: parseErrors(message.split('\n')) };
   }
 }
 

@@ -12,11 +12,11 @@ export interface Finding extends Place {
   isError: boolean;
 }
 
-/** Parses the lines of the server's errors or warnings. */
-export const findings = (lines: string[], isError: boolean): Finding[] =>
+/** Parses the lines of the server's errors. */
+export const parseErrors = (lines: string[]): Finding[] =>
   lines.map((text) => {
     const [, line = 0, column = 0, message = text] = /^line (\d+), column (\d+): (.*)$/.exec(text) ?? [];
-    return { line: Number(line), column: Number(column), message, isError };
+    return { line: Number(line), column: Number(column), message, isError: true };
   });
 
 /** Returns the offsets of the string or word at a place, given the text and the offset of its line. */
