@@ -206,13 +206,15 @@ pub fn namesakes(state: &State) -> Option<Finding> {
 }
 
 fn nameless_users(state: &State) -> Option<Finding> {
-    let mut reserved = state.reservations();
-    reserved.find(|(name, _)| matches!(name, Name::User(_)))?;
-    let users = state.users();
-    let users = users.filter(|it| it.name.is_empty() && !it.provider_id.is_empty());
-    let users = listed(users.map(|it| Entity::User(it.id)))?;
+    let is_reserved =
+        |name: &str| !name.is_empty() && state.reservation(&Name::user(name)).is_some();
+    let refused = state.users().filter(|user| {
+        user.name.is_empty()
+            && (is_reserved(&user.claimed_name) || is_reserved(&user.claimed_email))
+    });
+    let users = listed(refused.map(|user| Entity::User(user.id)))?;
     let problem = format!(
-        "users of an identity provider who have no name, possibly because it is reserved: \
+        "users of an identity provider who have no name, because it is reserved: \
          {users}"
     );
     Some(Finding::new(FindingCode::UserNameReserved, "users", problem))
@@ -317,5 +319,28 @@ mod tests {
             MaxLifetimes { auth_key: Some(Duration::from_secs(1)), ..MaxLifetimes::default() };
         let warning = lasting_keys(&tailnet.state, &max, tailnet.now).unwrap();
         assert!(warning.problem.contains("auth-key:1 (max_lifetime.auth_key)"), "{warning}");
+    }
+
+    #[test]
+    fn deleting_a_user_causes_no_warning_about_users_whose_provider_sends_no_name() {
+        let mut tailnet = Tailnet::builder().user("ann").build();
+        let references =
+            v1::PolicyReferences { users: vec!["ann".to_owned()], ..Default::default() };
+        tailnet.ok(v1::SetPolicy {
+            text: "{}".to_owned(),
+            references: Some(references),
+            ..Default::default()
+        });
+        tailnet.ok(v1::DestroyUser { user_id: 1 });
+        let login = |account: &str, name: &str| v1::SyncUser {
+            provider_id: format!("https://idp.example/{account}"),
+            email: format!("{account}@example.com"),
+            name: name.to_owned(),
+            ..Default::default()
+        };
+        tailnet.ok(login("bob", ""));
+        assert_eq!(warnings(&tailnet.state, tailnet.now), []);
+        tailnet.ok(login("eve", "ann"));
+        assert_warns(&tailnet, "reserved: user:3;");
     }
 }
