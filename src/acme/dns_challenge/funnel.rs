@@ -22,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// Alarm about records that the provider did not update; cleared when it has all of them.
-const ALARM: &str = "Funnel records";
+pub(super) const ALARM: &str = "Funnel records";
 
 /// Function that returns the input of netmaps as of a log index of a change or later; `None` when
 /// the replica stops.

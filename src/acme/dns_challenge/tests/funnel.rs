@@ -127,3 +127,13 @@ async fn a_failed_update_is_an_alarm_until_it_is_repeated_and_then_nothing_is_se
     leader.sync().await.unwrap();
     assert_eq!(dns.cluster.applied_index(), index);
 }
+
+#[tokio::test]
+async fn the_alarm_does_not_outlast_the_removal_of_the_provider() {
+    let dns = TestDns::with_funnel().await;
+    dns.provider.lock().is_down = true;
+    dns.leader(&ADDRESSES).sync().await.unwrap_err();
+    let without_provider = Publisher::new(dns.cluster.clone(), "tn.example", None);
+    without_provider.clean_up(dns.cluster.now()).await.unwrap();
+    assert_eq!(dns.cluster.report().findings, []);
+}
