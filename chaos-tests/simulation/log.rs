@@ -9,6 +9,7 @@ mod shrink;
 #[cfg(test)]
 mod tests;
 
+use hydrascale_generator::{Coverage, Generator};
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{ApplyContext, State};
@@ -17,7 +18,6 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 pub(crate) use self::machine::{Failure, Run, replay};
-use crate::commands::{Coverage, Generator};
 
 /// Number of commands of a seed. More seeds find more than longer ones, because each has its mix.
 const COMMANDS: usize = 400;

@@ -2,7 +2,6 @@
 
 mod attacker;
 mod cluster;
-mod commands;
 mod log;
 mod netmaps;
 mod planted;

@@ -10,12 +10,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 
+use hydrascale_generator::{ALL, Coverage};
 use hydrascale_machine::{Bug, plant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::commands::{ALL, Coverage};
 use crate::{attacker, cluster, log, tailnets};
 
 /// Number of seeds from which a series must cover every command and every fault.

@@ -7,6 +7,7 @@ mod invariants;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hydrascale_generator::Generator;
 use hydrascale_machine::{Bug, FEATURE_LEVELS, plant};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, Outcome, outcome};
@@ -18,7 +19,6 @@ use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
 
 use self::invariants::Store;
-use crate::commands::Generator;
 use crate::log::{START, later};
 use crate::series::Report;
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_cluster::ProposeError;
+use hydrascale_generator::Coverage;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{ApplyContext, Effects, Row, RowWrite};
@@ -19,7 +20,6 @@ use prost::Message;
 
 use super::process::CLOCK_MS;
 use super::world::{count, note, passed, violation};
-use crate::commands::Coverage;
 use crate::log::{Entry, Run};
 
 /// Greatest error of the replicated time while one clock is wrong: the tolerance of the cluster

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hydrascale_generator::Generator;
 use hydrascale_raft::simulation::{Disk, Secrets};
 use parking_lot::Mutex;
 use tokio::sync::broadcast;
@@ -16,7 +17,6 @@ use super::network::Network;
 use super::plan::Plan;
 use super::process::Running;
 use super::world::{DISK, count, note, passed, random, violation};
-use crate::commands::Generator;
 
 /// Timeout of a start, without the time in which the process is frozen.
 const START_MAX_MS: u64 = 20_000;

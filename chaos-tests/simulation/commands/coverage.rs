@@ -10,19 +10,22 @@ use super::{ALL, name};
 
 /// Counts by the name of a command. The commands inside `Batch` and `Audited` count, too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Coverage(pub(crate) BTreeMap<String, Counts>);
+pub struct Coverage(pub BTreeMap<String, Counts>);
 
 /// Counts of one command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Counts {
-    pub(crate) applied: u64,
-    pub(crate) refused: u64,
-    pub(crate) in_flight: u64,
+pub struct Counts {
+    /// Times that it succeeded.
+    pub applied: u64,
+    /// Times that it was refused.
+    pub refused: u64,
+    /// Times that it was in flight during a fault.
+    pub in_flight: u64,
 }
 
 impl Coverage {
     /// Counts a command as applied or refused.
-    pub(crate) fn record(&mut self, op: &Op, outcome: &Outcome) {
+    pub fn record(&mut self, op: &Op, outcome: &Outcome) {
         let counts = self.of(name(op));
         match &outcome.result {
             Some(outcome::Result::Done(_) | outcome::Result::Batch(_)) => counts.applied += 1,
@@ -38,13 +41,13 @@ impl Coverage {
     }
 
     /// Counts a command as in flight during a fault.
-    pub(crate) fn record_in_flight(&mut self, op: &Op) {
+    pub fn record_in_flight(&mut self, op: &Op) {
         self.of(name(op)).in_flight += 1;
         inner(op).for_each(|op| self.record_in_flight(op));
     }
 
     /// Adds the counts of another run.
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         for (name, more) in &other.0 {
             let counts = self.of(name);
             counts.applied += more.applied;
@@ -54,17 +57,17 @@ impl Coverage {
     }
 
     /// Returns the commands that never succeeded.
-    pub(crate) fn never_applied(&self) -> Vec<&'static str> {
+    pub fn never_applied(&self) -> Vec<&'static str> {
         self.never(|counts| counts.applied)
     }
 
     /// Returns the commands that were never in flight during a fault.
-    pub(crate) fn never_in_flight(&self) -> Vec<&'static str> {
+    pub fn never_in_flight(&self) -> Vec<&'static str> {
         self.never(|counts| counts.in_flight)
     }
 
     /// Returns the commands whose count is zero.
-    pub(crate) fn never(&self, count: fn(&Counts) -> u64) -> Vec<&'static str> {
+    pub fn never(&self, count: fn(&Counts) -> u64) -> Vec<&'static str> {
         let is_zero = |name: &&str| self.0.get(*name).map_or(0, count) == 0;
         ALL.iter().copied().filter(is_zero).collect()
     }
@@ -75,7 +78,7 @@ impl Coverage {
 }
 
 /// Returns the commands that a `Batch` or an `Audited` contains.
-pub(crate) fn inner(op: &Op) -> impl Iterator<Item = &Op> {
+pub fn inner(op: &Op) -> impl Iterator<Item = &Op> {
     let mut commands = Vec::new();
     if let Op::Batch(batch) = op {
         commands.extend(&batch.commands);

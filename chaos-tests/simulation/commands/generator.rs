@@ -24,7 +24,7 @@ const SECRETS_MAX: usize = 1024;
 const NEEDS_MAX: usize = 8;
 
 /// Source of commands. Equal seeds and states give equal commands.
-pub(crate) struct Generator {
+pub struct Generator {
     pub(super) mix: Mix,
     earlier: Vec<State>,
     secrets: Vec<SecretText>,
@@ -39,19 +39,19 @@ pub(crate) struct Generator {
 
 impl Generator {
     /// Creates a generator with the mix of this seed. Any field can have any value.
-    pub(crate) fn new(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         Self::with_mix(seed, |mix| mix)
     }
 
     /// Creates a generator whose commands leave live replicas usable. It damages no field, names
     /// only invented replicas, keeps the Noise key, the prefixes and the grace periods, and sets
     /// the time by at most two seconds.
-    pub(crate) fn for_cluster(seed: u64) -> Self {
+    pub fn for_cluster(seed: u64) -> Self {
         Self::with_mix(seed, Mix::for_cluster)
     }
 
     /// Like [`Self::for_cluster`], but with all commands at their usual weights.
-    pub(crate) fn steady(seed: u64) -> Self {
+    pub fn steady(seed: u64) -> Self {
         Self::with_mix(seed, |mix| mix.for_cluster().with_all_commands())
     }
 
@@ -70,7 +70,7 @@ impl Generator {
     }
 
     /// Returns the next command: `InitTailnet` in most cases in which the state has no tailnet.
-    pub(crate) fn next(&mut self, state: &State, now: Timestamp) -> Op {
+    pub fn next(&mut self, state: &State, now: Timestamp) -> Op {
         let draw = Draw::new(self, state, now);
         let is_first = state.tailnet().is_none() && (self.mix.is_for_cluster || draw.chance(60));
         let op = match is_first {
@@ -82,7 +82,7 @@ impl Generator {
     }
 
     /// Returns a command with this name, or one that creates an object which it needs.
-    pub(crate) fn next_of(&mut self, name: &str, state: &State, now: Timestamp) -> Op {
+    pub fn next_of(&mut self, name: &str, state: &State, now: Timestamp) -> Op {
         let draw = Draw::new(self, state, now);
         let mut op = draw.command(name);
         if needs_caller(&op) {
@@ -93,7 +93,7 @@ impl Generator {
     }
 
     /// Returns the secrets in the commands so far; [`State::has_secret`] tells which exist.
-    pub(crate) fn secrets(&self) -> &[SecretText] {
+    pub fn secrets(&self) -> &[SecretText] {
         &self.secrets
     }
 

@@ -8,7 +8,7 @@ use hydrascale_proto::state::v1::command::Op;
 use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, MessageDescriptor, Value};
 
 /// Returns the descriptor of [`Command`].
-pub(crate) fn descriptor() -> MessageDescriptor {
+pub fn descriptor() -> MessageDescriptor {
     static POOL: LazyLock<DescriptorPool> =
         LazyLock::new(|| DescriptorPool::decode(COMMAND_DESCRIPTORS).expect("valid descriptors"));
     let descriptor = POOL.get_message_by_name("hydrascale.state.v1.Command");
@@ -16,7 +16,7 @@ pub(crate) fn descriptor() -> MessageDescriptor {
 }
 
 /// Converts an operation to a dynamic [`Command`].
-pub(crate) fn to_message(op: &Op) -> DynamicMessage {
+pub fn to_message(op: &Op) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor());
     let op = Some(op.clone());
     message.transcode_from(&Command { op }).expect("the descriptor fits");
@@ -24,28 +24,28 @@ pub(crate) fn to_message(op: &Op) -> DynamicMessage {
 }
 
 /// Converts a dynamic [`Command`] to its operation.
-pub(crate) fn to_op(message: &DynamicMessage) -> Op {
+pub fn to_op(message: &DynamicMessage) -> Op {
     let command: Command = message.transcode_to().expect("the descriptor fits");
     command.op.expect("the command has an operation")
 }
 
 /// Calls `visit` for each field of the operation, also for those that are not set, and for the
 /// fields of the messages in it. Returns the operation with the changes of `visit`.
-pub(crate) fn edit(op: &Op, mut visit: impl FnMut(&mut DynamicMessage, &FieldDescriptor)) -> Op {
+pub fn edit(op: &Op, mut visit: impl FnMut(&mut DynamicMessage, &FieldDescriptor)) -> Op {
     let mut message = to_message(op);
     walk(&mut message, &mut visit);
     to_op(&message)
 }
 
 /// Returns the number of fields that [`edit`] visits.
-pub(crate) fn field_count(op: &Op) -> usize {
+pub fn field_count(op: &Op) -> usize {
     let mut count = 0;
     edit(op, |_, _| count += 1);
     count
 }
 
 /// Like [`edit`], but for only the field at this position.
-pub(crate) fn edit_field(
+pub fn edit_field(
     op: &Op,
     position: usize,
     mut visit: impl FnMut(&mut DynamicMessage, &FieldDescriptor),

@@ -3,13 +3,13 @@
 
 use std::error::Error;
 
+use hydrascale_generator::reflect;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_state::ApplyContext;
 use hydrascale_types::Timestamp;
 use prost_reflect::DynamicMessage;
 
 use super::Entry;
-use crate::commands::reflect;
 
 pub(super) fn write(comment: &str, log: &[Entry]) -> String {
     let comments = comment.lines().map(|line| format!("# {line}\n"));

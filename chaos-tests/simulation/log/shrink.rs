@@ -1,12 +1,12 @@
 //! Reduction of a failing log: fewer entries, then simpler commands.
 
+use hydrascale_generator::{inner, reflect};
 use hydrascale_proto::state::v1::Command;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{LastIds, State};
 use prost_reflect::{FieldDescriptor, Value};
 
 use super::{Entry, machine};
-use crate::commands::{inner, reflect};
 
 /// Number of commands that the attempts may apply together: about a minute.
 const COMMANDS_MAX: usize = 300_000;

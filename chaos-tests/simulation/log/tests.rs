@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
+use hydrascale_generator::{Coverage, Generator, name};
 use hydrascale_machine::{Bug, FEATURE_LEVELS, plant};
 use hydrascale_proto::state::v1::Command;
 use hydrascale_state::{ApplyContext, State};
@@ -13,7 +14,6 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
 use super::{Entry, Run, START, file, replay, run, shrink, shrink_and_save};
-use crate::commands::{Coverage, Generator, name};
 
 /// Seeds that every test run has.
 const FIXED_SEEDS: Range<u64> = 0..24;

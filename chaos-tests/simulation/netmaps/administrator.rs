@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
+use hydrascale_generator::Generator;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::State;
@@ -12,7 +13,6 @@ use tokio::time::{sleep, timeout};
 
 use super::{CLIENTS, Shared};
 use crate::cluster::world;
-use crate::commands::Generator;
 
 /// Time after which the next command does not wait for the response.
 const PATIENCE: Duration = Duration::from_millis(500);

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
+use hydrascale_generator::Generator;
 use hydrascale_machine::{Bug, plant};
 use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
@@ -25,7 +26,6 @@ use tokio::time::{sleep, timeout};
 use super::netmap::{Netmap, Paths, Viewer};
 use super::session::{Body, Session, WIDE_WINDOW};
 use super::{Services, administrator};
-use crate::commands::{self, Generator};
 use crate::series::{chosen_bug, number};
 
 /// Number of comparisons of all netmaps in one seed.
@@ -185,7 +185,7 @@ fn run(seed: u64) -> Result<usize, String> {
             replica.open_stream().await;
             let ops = replica.change().await;
             grants += replica.compare().await.map_err(|difference| {
-                let names: Vec<_> = ops.iter().map(commands::name).collect();
+                let names: Vec<_> = ops.iter().map(hydrascale_generator::name).collect();
                 format!("seed {seed}, round {round}, after {names:?}: {difference}")
             })?;
         }

@@ -2,7 +2,7 @@
 //!
 //! Each command has a function that makes it from a state, as a proposer would. Commands become
 //! invalid in three ways: the function gets an earlier state, it names an object that never
-//! existed, or `damage` changes a field afterwards. Decisions: `commands/DESIGN.md`.
+//! existed, or `damage` changes a field afterwards. Decisions: `DESIGN.md`.
 
 mod access;
 mod cluster;
@@ -18,7 +18,7 @@ mod logins;
 mod mix;
 mod nodes;
 mod policy;
-pub(crate) mod reflect;
+pub mod reflect;
 mod rights;
 mod services;
 mod tailnets;
@@ -31,9 +31,9 @@ mod tests;
 
 use hydrascale_proto::state::v1::command::Op;
 
-pub(crate) use self::coverage::{Coverage, inner};
+pub use self::coverage::{Counts, Coverage, inner};
 use self::draw::{Draw, Drawn};
-pub(crate) use self::generator::Generator;
+pub use self::generator::Generator;
 
 /// Command with its generator.
 struct Kind {
@@ -48,7 +48,7 @@ struct Kind {
 macro_rules! commands {
     ($($variant:ident $weight:literal $function:ident,)*) => {
         /// Names of all commands.
-        pub(crate) const ALL: &[&str] = &[$(stringify!($variant)),*];
+        pub const ALL: &[&str] = &[$(stringify!($variant)),*];
 
         const KINDS: &[Kind] = &[$(Kind {
             name: stringify!($variant),
@@ -57,7 +57,7 @@ macro_rules! commands {
         }),*];
 
         /// Returns the entry of a command in [`ALL`].
-        pub(crate) const fn name(op: &Op) -> &'static str {
+        pub const fn name(op: &Op) -> &'static str {
             match op {
                 $(Op::$variant(_) => stringify!($variant),)*
             }
