@@ -20,7 +20,7 @@
 # Not steps of release-check:
 # make frozen         print the table of a frozen replica and a dead host behind each balancer
 # make coverage       print how many lines of each package the unit tests and the scenarios of CI run
-# make fixtures       store a backup and a data folder of this release for the unit tests of later versions
+# make fixtures       store a backup, a data directory and a log of this release for the unit tests of later versions
 # make report         generate the report from the newest results; the long commands also do this
 
 .PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long soak test-packages advisories \
@@ -155,6 +155,7 @@ coverage: setup-build
 
 fixtures: dist
 	@.ci/fixtures $(DIST)/hydrascale
+	@.ci/record-log
 
 report:
 	@.ci/tools python

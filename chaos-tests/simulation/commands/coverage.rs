@@ -67,8 +67,8 @@ impl Coverage {
     }
 
     /// Returns the commands whose count is zero.
-    pub fn never(&self, count: fn(&Counts) -> u64) -> Vec<&'static str> {
-        let is_zero = |name: &&str| self.0.get(*name).map_or(0, count) == 0;
+    pub fn never(&self, count: impl Fn(&Counts) -> u64) -> Vec<&'static str> {
+        let is_zero = |name: &&str| self.0.get(*name).map_or(0, &count) == 0;
         ALL.iter().copied().filter(is_zero).collect()
     }
 

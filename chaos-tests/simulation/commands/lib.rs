@@ -27,6 +27,8 @@ mod webhooks;
 mod wrappers;
 
 #[cfg(test)]
+mod release_log;
+#[cfg(test)]
 mod tests;
 
 use hydrascale_proto::state::v1::command::Op;

@@ -1,4 +1,6 @@
 use hydrascale_proto::state::v1::command::Op;
+mod releases;
+
 use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue, outcome};
 use hydrascale_state::testing::{Tailnet, op};
 use hydrascale_state::{ApplyContext, Locator};
