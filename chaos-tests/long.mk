@@ -1,7 +1,7 @@
 # Commands that take too long for CI. `make release-check` runs all of them, and each scenario alone.
 #
 # make scenarios      run the client scenarios with all versions of the official client
-# make test-upgrade   upgrade a cluster that runs the previous release, or the revision PREVIOUS
+# make test-upgrade   upgrade replicas of the previous release, or of the revision PREVIOUS, one at a time under load
 # make crash-loop     kill replicas for CRASH_ROUNDS rounds, and check that no registration is lost
 # make audit-kills    check the audit log over 100 kills of the leader
 # make attack         attack every port of a replica from many addresses
@@ -29,12 +29,11 @@
 CRASH_ROUNDS ?= 200
 # End of the name of a folder of results, so that those of another executable do not count.
 OF_EXECUTABLE = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
-# The revision that upgrade tests start from: the newest release before this commit. Development builds may apply the
-# same log differently, so without a release the tests start from the executable under test.
-PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null)
+# The revision that upgrade tests start from: the newest release before this commit. 8f1c640f is 0.1.0, tagged or not.
+PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' --exclude v0.1.0 HEAD^ 2>/dev/null || echo 8f1c640f)
 PREVIOUS_COMMIT = $(shell git rev-parse --short --verify --quiet "$(PREVIOUS)^{commit}" || echo "$(PREVIOUS)")
-BUILD_PREVIOUS = $(if $(PREVIOUS),$(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT))
-PREVIOUS_SERVER = $(if $(PREVIOUS),$(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydrascale)
+BUILD_PREVIOUS = $(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
+PREVIOUS_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydrascale
 
 release-check: test-build
 	@.ci/release-check $(if $(LIST),--list,"$(STEP)")
@@ -44,7 +43,7 @@ scenarios: test-build
 
 test-upgrade: setup-build
 	@$(BUILD_PREVIOUS)
-	@HYDRASCALE_PREDECESSOR=$(or $(PREVIOUS_SERVER),$(HYDRASCALE_BIN),$(SERVER)) $(MAKE) --no-print-directory test TEST=predecessor FILTER=upgrade
+	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(MAKE) --no-print-directory test TEST=predecessor FILTER=upgrade
 
 crash-loop:
 	@HYDRASCALE_CRASH_ROUNDS=$(CRASH_ROUNDS) $(MAKE) --no-print-directory test TEST=crash
@@ -81,7 +80,7 @@ soak: setup-build
 test-packages: packages
 	@.ci/tools installation kubernetes
 	@$(BUILD_PREVIOUS)
-	@HYDRASCALE_PREDECESSOR=$(or $(PREVIOUS_SERVER),$(DIST)/hydrascale) $(STAGE) installation .ci/installation $(DIST) $(FILTER)
+	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(STAGE) installation .ci/installation $(DIST) $(FILTER)
 
 dist-arm64:
 	@$(MAKE) --no-print-directory dist ARCH=arm64 DIST=$(DIST)-arm64

@@ -27,9 +27,15 @@ pub struct Load {
 impl Load {
     /// Starts with one replica; [`Self::add_server`] adds more.
     pub fn start(server: SocketAddr, auth_key: String) -> Self {
-        let servers = Arc::new(Mutex::new(vec![server]));
+        Self::start_paced(vec![server], auth_key, PAUSE)
+    }
+
+    /// Starts with these replicas, and waits for `pause` after each registration.
+    pub fn start_paced(servers: Vec<SocketAddr>, auth_key: String, pause: Duration) -> Self {
+        let servers = Arc::new(Mutex::new(servers));
         let stop = Arc::new(AtomicBool::new(false));
-        let task = tokio::spawn(register_all(Arc::clone(&servers), auth_key, Arc::clone(&stop)));
+        let task =
+            tokio::spawn(register_all(Arc::clone(&servers), auth_key, pause, Arc::clone(&stop)));
         Self { servers, stop, task }
     }
 
@@ -49,6 +55,7 @@ impl Load {
 async fn register_all(
     servers: Arc<Mutex<Vec<SocketAddr>>>,
     auth_key: String,
+    pause: Duration,
     stop: Arc<AtomicBool>,
 ) -> Result<Vec<String>> {
     let nth = |turn: usize| {
@@ -80,7 +87,7 @@ async fn register_all(
             }
             tokio::time::sleep(PAUSE).await;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(pause).await;
     }
     Ok(acknowledged)
 }

@@ -1,5 +1,6 @@
 //! Three replicas behind a balancer, and the clients that join them.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -49,6 +50,15 @@ impl Tailnet {
 
     /// Like [`Self::start`], with the given options.
     pub async fn start_with(context: &Context, options: Options) -> Result<Self> {
+        Self::start_executable(context, &Program::Server.path(), options).await
+    }
+
+    /// Like [`Self::start_with`], with the given executable instead of the one under test.
+    pub async fn start_executable(
+        context: &Context,
+        executable: &Path,
+        options: Options,
+    ) -> Result<Self> {
         let options = Options {
             // Without one, clients up to 1.94 resolve no names in userspace mode.
             global_nameserver: true,
@@ -59,7 +69,7 @@ impl Tailnet {
             true => Some(Links::start(3).await?),
             false => None,
         };
-        let cluster = Cluster::start_with(context, 3, options).await?;
+        let cluster = Cluster::start_executable(context, executable, 3, options).await?;
         let balancer = Balancer::start_with(context, options.tls).await?;
         balancer.wait_checked().await?;
         Ok(Self {

@@ -1,265 +1,217 @@
-//! Three replicas that run the executable of an earlier commit are stopped and started with this
-//! one, while nodes register, map streams are open and an administrator creates users. No
-//! acknowledged write is lost, the streams come back, and older records stay as they are. Then the
-//! feature level is raised and another replica joins.
+//! A rolling upgrade from the executable of the previous release, while official clients exchange
+//! traffic, nodes register and an administrator creates users. Each version leads a round of all
+//! commands, snapshots cross in both directions, one replica is rolled back, and then the feature
+//! level rises. Digests and outcomes stay equal, and no acknowledged write is lost.
 //!
 //! The environment variable `HYDRASCALE_PREDECESSOR` contains the path of the previous executable.
 //! Without it the scenario is reported as skipped, and CI passes.
 
-use std::collections::BTreeSet;
+mod peer;
+mod round;
+mod writes;
+
 use std::env;
-use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use futures::FutureExt as _;
-use hydrascale_kit::cluster::{Cluster, Node, Options, Replica, check_addresses, nodes_of};
-use hydrascale_kit::http::Endpoint;
-use hydrascale_kit::joins::{Load, check_kept};
-use hydrascale_kit::observer::Observer;
+use hydrascale_kit::cluster::{Cluster, Options};
 use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, Group, Scenario, http, wait};
-use serde_json::{Value, json};
-use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use hydrascale_kit::requests::RequestLoop;
+use hydrascale_kit::tailnet::{Paths, Tailnet};
+use hydrascale_kit::{Context, Group, Scenario, homes, wait, web};
+use hydrascale_raft::FEATURE_LEVELS;
+use serde_json::json;
+
+use self::peer::Peer;
+use self::round::Round;
+use self::writes::Writes;
 
 /// Environment variable for the path of the previous version's executable.
 const PREDECESSOR: &str = "HYDRASCALE_PREDECESSOR";
-const LIMIT: Duration = Duration::from_secs(300);
-/// Time limit for map streams and for a membership change.
+const LIMIT: Duration = Duration::from_secs(900);
+/// Time limit for a replica to catch up, and for a membership change.
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
-/// Time limit for a replica to catch up.
-const EQUAL_LIMIT: Duration = Duration::from_secs(30);
-/// Time after which the outcome of an administrator's request is unknown.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-/// Pause between two requests of the administrator.
-const PAUSE: Duration = Duration::from_millis(100);
-const REPLICAS: usize = 3;
-/// Minimum number of writes of each kind; a run with fewer proves nothing.
-const WRITES_MIN: usize = 50;
-/// The feature level is raised by the test alone.
-const NO_AUTO_UPGRADE: &str = "\n  auto_upgrade: false";
-/// Host names of the nodes with map streams.
-const OBSERVERS: [&str; REPLICAS] = ["watcher0", "watcher1", "watcher2"];
-const POLICY: &str = r#"{"acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}]}"#;
-/// Commands that list records, except nodes.
-const LISTS: [[&str; 2]; 4] =
-    [["users", "list"], ["preauthkeys", "list"], ["apikeys", "list"], ["policy", "history"]];
+/// Pause between two requests of a client to its peer.
+const REQUEST_EVERY: Duration = Duration::from_millis(200);
+/// Log entries between two snapshots, and entries kept after one. A round has more.
+const SNAPSHOT_EVERY: u64 = 100;
+/// Indexes of the replicas `a`, `b` and `c`.
+const A: usize = 0;
+const B: usize = 1;
+const C: usize = 2;
 
 pub(crate) fn group() -> Group {
     let scenario = Scenario::new(
-        "the data of the previous version is kept in an upgrade under load",
+        "a rolling upgrade from the previous version keeps states equal and loses no write",
         LIMIT,
-        &[Program::Server],
-        |context| drill(context).boxed_local(),
+        &[Program::Server, Program::Haproxy, Program::Tailscale],
+        |context| Box::pin(drill(context)),
     );
     Group::new("predecessor").release([scenario.with_input(PREDECESSOR)])
 }
 
 async fn drill(context: Context) -> Result<()> {
     let executable = PathBuf::from(env::var_os(PREDECESSOR).context(PREDECESSOR)?);
-    let options = Options { cluster_lines: NO_AUTO_UPGRADE, ..Options::default() };
-    let mut cluster = Cluster::start_executable(&context, &executable, REPLICAS, options).await?;
-    let old_level = cluster.finalize_upgrade(0).await?;
-    let auth_key = cluster.create_auth_key("people").await?;
-    cluster.create_api_key().await?;
-    set_policy(&context, &cluster).await?;
-    let observers = observe(&cluster, &auth_key).await?;
-    let before = Records::read(cluster.replica(0)?).await?;
-
-    let load = Load::start(cluster.replica(0)?.client_address(), auth_key);
-    for replica in cluster.replicas().iter().skip(1) {
-        load.add_server(replica.client_address());
-    }
-    let administrator = Administrator::start(&cluster);
-    upgrade(&context, &mut cluster).await?;
-    raise(&context, &cluster, old_level).await?;
-    cluster.grow().await?;
-    cluster.wait_voters(0, REPLICAS + 1, SETTLE_LIMIT).await?;
-    context.step("another replica has joined the upgraded cluster");
-
-    let registered = load.finish().await?;
-    let created = administrator.finish().await?;
-    wait_streams(&observers).await?;
-    check_records(&cluster, &before, &registered, &created).await?;
-    context.measured(
-        "writes acknowledged and kept during the upgrade from the previous version",
-        format!("{} registrations, {} users", registered.len(), created.len()),
-    );
-    cluster.check_alive()
-}
-
-/// Checks that all replicas have the same state, with the records of `before` and all acknowledged
-/// writes: node keys and names of users.
-async fn check_records(
-    cluster: &Cluster,
-    before: &Records,
-    registered: &[String],
-    created: &[String],
-) -> Result<()> {
-    let nodes = cluster.wait_equal(EQUAL_LIMIT).await?;
-    check_addresses(&nodes)?;
-    check_kept(registered, &nodes)?;
-    for replica in cluster.replicas() {
-        let after = Records::read(replica).await?;
-        let checked = after.check(before, created);
-        checked.with_context(|| format!("records of replica {}", replica.name()))?;
-    }
-    ensure!(
-        registered.len().min(created.len()) >= WRITES_MIN,
-        "too few writes to prove anything: {} registrations, {} users",
-        registered.len(),
-        created.len()
-    );
-    Ok(())
-}
-
-async fn set_policy(context: &Context, cluster: &Cluster) -> Result<()> {
-    let file = context.scratch().join("policy.hujson");
-    std::fs::write(&file, POLICY)?;
-    let file = file.to_str().context("the path is not valid UTF-8")?;
-    let set = ["policy", "set", "--file", file];
-    cluster.replica(0)?.command(&set).await.map(drop)
-}
-
-/// Starts one observer per replica and waits until all are online.
-async fn observe(cluster: &Cluster, auth_key: &str) -> Result<Vec<Observer>> {
-    let mut servers: Vec<SocketAddr> =
-        cluster.replicas().iter().map(|replica| replica.client_address()).collect();
-    let mut observers = Vec::new();
-    for name in OBSERVERS {
-        observers.push(Observer::start(name, &servers, auth_key).await?);
-        servers.rotate_left(1);
-    }
-    wait_streams(&observers).await?;
-    Ok(observers)
-}
-
-/// Waits until every observer sees that the others are online.
-async fn wait_streams(observers: &[Observer]) -> Result<()> {
-    for (observer, name) in observers.iter().zip(OBSERVERS) {
-        let others: Vec<&str> = OBSERVERS.into_iter().filter(|other| *other != name).collect();
-        observer.wait_online(&others, SETTLE_LIMIT).await?;
-    }
-    Ok(())
-}
-
-/// Stops all replicas and starts them with the executable under test.
-async fn upgrade(context: &Context, cluster: &mut Cluster) -> Result<()> {
-    for index in 0..REPLICAS {
-        cluster.terminate(index).await?;
-        cluster.upgrade_executable(index)?;
-    }
-    for index in 0..REPLICAS {
-        cluster.start_replica(index)?;
-    }
-    for index in 0..REPLICAS {
-        cluster.wait_ready(index).await?;
-    }
-    context.step("all replicas run the new version");
-    Ok(())
-}
-
-/// Raises the cluster to the newest feature level.
-async fn raise(context: &Context, cluster: &Cluster, old_level: u64) -> Result<()> {
-    let level = cluster.finalize_upgrade(0).await?;
-    ensure!(level >= old_level, "the feature level fell to {level}");
-    // A follower learns the levels of a restarted replica with its next probe.
-    let is_newest = async || {
-        let status = cluster.status(0).await.ok()?;
-        (status["upgrade"]["supportedLevel"] == level).then_some(())
+    let options = Options {
+        cluster_lines: "\n  auto_upgrade: false",
+        snapshot_every: Some(SNAPSHOT_EVERY),
+        log_level: "info",
+        ..Options::default()
     };
-    wait::until("the feature level is the newest one", SETTLE_LIMIT, is_newest).await?;
-    context.step(&format!("feature level {old_level} was raised to {level}"));
-    Ok(())
+    let mut tailnet = Tailnet::start_executable(&context, &executable, options).await?;
+    let policy = json!({"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]});
+    tailnet.set_policy(&policy).await?;
+    web::serve().await?;
+    let [one, two] = tailnet.join_pair([("one", A), ("two", C)], Paths::Relayed).await?;
+    homes::unpin(one.user(), A)?;
+    homes::unpin(two.user(), C)?;
+    let traffic = RequestLoop::start(one.route("two"), REQUEST_EVERY);
+    let writes = Writes::start(&tailnet.cluster).await?;
+
+    let mut upgrade = Upgrade::new(&context, &mut tailnet.cluster).await?;
+    upgrade.lead_with_both_versions().await?;
+    upgrade.exchange_snapshots().await?;
+    upgrade.roll_back_and_forward().await?;
+    upgrade.raise_level().await?;
+
+    traffic.finish().await?.check(&context, "relayed path")?;
+    let three = tailnet.join("three", "").await?;
+    for client in [&one, &two] {
+        client.route(three.hostname()).reach().await?;
+        client.check_registered_once()?;
+    }
+    tailnet.cluster.grow().await?;
+    context.step("another client and another replica have joined");
+    writes.finish(&context, &tailnet.cluster).await?;
+    tailnet.check_alive()
 }
 
-/// Records of the tailnet, as one replica lists them.
-struct Records {
-    /// Rows of each of [`LISTS`].
-    lists: Vec<Vec<Value>>,
-    nodes: Vec<Node>,
+#[derive(Clone, Copy, Debug)]
+enum Version {
+    Old,
+    New,
 }
 
-impl Records {
-    async fn read(replica: &Replica) -> Result<Self> {
-        let mut lists = Vec::new();
-        for words in LISTS {
-            let listed = replica.command(&words).await?;
-            let rows = listed.as_array().cloned();
-            lists.push(rows.with_context(|| format!("`{}` prints no list", words.join(" ")))?);
-        }
-        let mut nodes = nodes_of(&replica.command(&["nodes", "list"]).await?)?;
-        for node in &mut nodes {
-            // The status may change at any time.
-            node.online = false;
-        }
-        Ok(Self { lists, nodes })
+struct Upgrade<'a> {
+    context: &'a Context,
+    cluster: &'a mut Cluster,
+    old_level: u64,
+}
+
+impl<'a> Upgrade<'a> {
+    async fn new(context: &'a Context, cluster: &'a mut Cluster) -> Result<Self> {
+        let old_level = cluster.finalize_upgrade(A).await?;
+        Ok(Self { context, cluster, old_level })
     }
 
-    /// Checks that all records of `before` are unchanged, and that these users exist.
-    fn check(&self, before: &Self, users: &[String]) -> Result<()> {
-        for ((words, now), before) in LISTS.iter().zip(&self.lists).zip(&before.lists) {
-            ensure!(!before.is_empty(), "`{}` was empty", words.join(" "));
-            for row in before {
-                let command = words.join(" ");
-                ensure!(now.contains(row), "`{command}` no longer contains {row}");
-            }
-        }
-        for node in &before.nodes {
-            ensure!(self.nodes.contains(node), "node {} has changed or is missing", node.hostname);
-        }
-        let rows = self.lists.iter().flatten();
-        let names: BTreeSet<&str> = rows.filter_map(|row| row["name"].as_str()).collect();
-        for name in users {
-            ensure!(names.contains(name.as_str()), "user {name} was acknowledged but is missing");
+    /// Upgrades `a`. Each version leads a round, and the other one confirms its outcomes.
+    async fn lead_with_both_versions(&mut self) -> Result<()> {
+        self.restart(A, Version::New).await?;
+        self.check_no_config_warning().await?;
+        for (leader, witness) in [(B, A), (A, B)] {
+            self.lead(leader).await?;
+            let round = Round::run(self.context, self.cluster).await?;
+            self.lead(witness).await?;
+            round.compare_outcomes(self.cluster).await?;
         }
         Ok(())
     }
-}
 
-/// Creates users through the REST API of one replica after another.
-struct Administrator {
-    stop: Arc<AtomicBool>,
-    task: JoinHandle<Result<Vec<String>>>,
-}
-
-impl Administrator {
-    fn start(cluster: &Cluster) -> Self {
-        let replicas = cluster.replicas().iter();
-        let endpoints = replicas.map(|replica| Endpoint::Local(replica.socket()));
-        let stop = Arc::new(AtomicBool::new(false));
-        let task = tokio::spawn(create_users(endpoints.collect(), Arc::clone(&stop)));
-        Self { stop, task }
-    }
-
-    /// Stops and returns the names of the acknowledged users.
-    async fn finish(self) -> Result<Vec<String>> {
-        self.stop.store(true, Ordering::Relaxed);
-        self.task.await?
-    }
-}
-
-async fn create_users(endpoints: Vec<Endpoint>, stop: Arc<AtomicBool>) -> Result<Vec<String>> {
-    let mut acknowledged = Vec::new();
-    for (number, endpoint) in endpoints.iter().cycle().enumerate() {
-        if stop.load(Ordering::Relaxed) {
-            break;
+    /// Upgrades `b`. Each version misses a round, and gets it in a snapshot of the other one.
+    async fn exchange_snapshots(&mut self) -> Result<()> {
+        for (from, to, version) in [(C, B, Version::New), (A, C, Version::Old)] {
+            self.lead(from).await?;
+            self.stop(to).await?;
+            let behind = self.cluster.status(from).await?["lastLogIndex"].as_u64();
+            Round::run(self.context, self.cluster).await?;
+            wait::until_ok("the leader has purged its log", SETTLE_LIMIT, async || {
+                let purged = self.cluster.status(from).await?["purgedIndex"].as_u64();
+                ensure!(purged > behind, "only up to {purged:?}");
+                Ok(())
+            })
+            .await?;
+            self.start(to, version).await?;
+            let replica = self.cluster.replica(to)?;
+            let installed = replica.metric("hydrascale_raft_snapshots_installed_total").await?;
+            ensure!(installed > 0.0, "replica {} caught up without a snapshot", replica.name());
+            ensure!(self.cluster.leader().await? == from, "the leader has changed");
+            self.context.step(&format!("the {version:?} version installed the other's snapshot"));
         }
-        let name = format!("user{number}");
-        let body = json!({ "name": name }).to_string();
-        let answer = http::post(endpoint, "/api/v1/user", &body, ANSWER_LIMIT).await;
-        // Without an answer, or with a server error, the outcome is unknown.
-        if let Ok(answer) = answer
-            && answer.status < 500
-        {
-            ensure!(answer.status == 200, "the valid user {name} was refused: {answer:?}");
-            acknowledged.push(name);
-        }
-        sleep(PAUSE).await;
+        Ok(())
     }
-    Ok(acknowledged)
+
+    /// Lets the old version lead from the data directory of the new one, then upgrades all replicas.
+    async fn roll_back_and_forward(&mut self) -> Result<()> {
+        self.restart(A, Version::Old).await?;
+        self.lead(A).await?;
+        Round::run(self.context, self.cluster).await?;
+        self.restart(C, Version::New).await?;
+        self.restart(A, Version::New).await
+    }
+
+    async fn raise_level(&mut self) -> Result<()> {
+        let before = self.cluster.status(A).await?["featureLevel"].take();
+        ensure!(before == self.old_level, "the feature level rose early, to {before}");
+        let level = self.cluster.finalize_upgrade(A).await?;
+        ensure!(level == u64::from(FEATURE_LEVELS.max), "the feature level is {level}");
+        self.context.step(&format!("feature level {before} was raised to {level}"));
+        Round::run(self.context, self.cluster).await?;
+        if level > self.old_level {
+            self.stop(C).await?;
+            self.cluster.downgrade_executable(C)?;
+            let reason = format!("the cluster has feature level {level}");
+            self.cluster.start_expecting_exit(C, |line| line.contains(&reason)).await?;
+            self.start(C, Version::New).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that neither version takes the other's equal configuration for a different one.
+    async fn check_no_config_warning(&self) -> Result<()> {
+        for (index, replica) in self.cluster.running() {
+            // A linearizable read, after which the replica has the announcements of the others.
+            replica.get("/user").await?;
+            let status = self.cluster.status(index).await?;
+            let warnings = status["warnings"].as_array().context("the status has no warnings")?;
+            ensure!(
+                !warnings.iter().any(|warning| warning.to_string().contains("SIGHUP")),
+                "replica {} warns about the configuration: {warnings:?}",
+                replica.name()
+            );
+        }
+        Ok(())
+    }
+
+    async fn lead(&self, index: usize) -> Result<()> {
+        if self.cluster.leader().await? != index {
+            let words = ["cluster", "transfer-leader", self.cluster.replica(index)?.name()];
+            self.cluster.retry_command(index, &words).await?;
+        }
+        ensure!(self.cluster.leader().await? == index, "another replica took over");
+        Ok(())
+    }
+
+    async fn restart(&mut self, index: usize, version: Version) -> Result<()> {
+        self.stop(index).await?;
+        self.start(index, version).await
+    }
+
+    async fn stop(&mut self, index: usize) -> Result<()> {
+        self.cluster.wait_restartable(index).await?;
+        self.cluster.terminate(index).await
+    }
+
+    async fn start(&mut self, index: usize, version: Version) -> Result<()> {
+        match version {
+            Version::Old => self.cluster.downgrade_executable(index)?,
+            Version::New => self.cluster.upgrade_executable(index)?,
+        }
+        self.cluster.up(index).await?;
+        self.cluster.wait_restartable(index).await?;
+        let peers = Peer::connect_all(self.cluster).await?;
+        peer::compare_digests(&peers, peers[index].identify(0).await?.applied_index).await?;
+        self.context.step(&format!("replica {} runs the {version:?} version", peers[index].name));
+        Ok(())
+    }
 }

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use super::{
-    Cluster,
+    Cluster, EXECUTABLE,
     config::{BOOTSTRAP_KEY, Options},
     link_executable,
     replica::Replica,
@@ -131,6 +131,15 @@ impl Cluster {
             self.executable.clone_from(&upgraded);
         }
         self.replica_mut(index)?.set_executable(&upgraded);
+        Ok(())
+    }
+
+    /// Gives a stopped replica the executable with which the cluster was started.
+    pub fn downgrade_executable(&mut self, index: usize) -> Result<()> {
+        let original = self.context.scratch().join(EXECUTABLE);
+        let replica = self.replica_mut(index)?;
+        ensure!(!replica.is_up(), "replica {} is running", replica.name());
+        replica.set_executable(&original);
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use hydrascale_proto::COMMAND_DESCRIPTORS;
 use hydrascale_proto::state::v1::Command;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::required_level;
 use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, MessageDescriptor, Value};
 
 /// Returns the descriptor of [`Command`].
@@ -13,6 +14,17 @@ pub fn descriptor() -> MessageDescriptor {
         LazyLock::new(|| DescriptorPool::decode(COMMAND_DESCRIPTORS).expect("valid descriptors"));
     let descriptor = POOL.get_message_by_name("hydrascale.state.v1.Command");
     descriptor.expect("the descriptors have the message")
+}
+
+/// Returns the names of the commands that exist at a feature level.
+pub fn names_at_level(level: u32) -> Vec<&'static str> {
+    let command = descriptor();
+    let empty_ops = command.fields().map(|field| {
+        let mut message = DynamicMessage::new(descriptor());
+        message.set_field(&field, Value::default_value_for_field(&field));
+        to_op(&message)
+    });
+    empty_ops.filter(|op| required_level(op) <= level).map(|op| op.name()).collect()
 }
 
 /// Converts an operation to a dynamic [`Command`].
