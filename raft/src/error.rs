@@ -193,14 +193,16 @@ pub enum ProposeError {
     },
     /// The command needs a feature level that not all replicas support yet, and was not proposed.
     #[error(
-        "this needs feature level {needed} and the cluster has {active}; upgrade all replicas \
-         first (see `cluster upgrade status`)"
+        "this needs feature level {needed} and the cluster has {active}; {}",
+        level_remedy(.outdated)
     )]
     Level {
         /// Feature level that the command needs.
         needed: u32,
         /// Feature level of the cluster.
         active: u32,
+        /// Names of the members that are not known to support the needed level.
+        outdated: Vec<String>,
     },
     /// The command may or may not be committed; the caller must read the state to find out.
     #[error("the outcome of the command is unknown: {reason}")]
@@ -211,6 +213,16 @@ pub enum ProposeError {
     /// The replica has stopped or is stopping, and no log contains the command.
     #[error("the replica has stopped")]
     Stopped,
+}
+
+fn level_remedy(outdated: &[String]) -> String {
+    match outdated {
+        [] => "all replicas support it, so run `cluster upgrade finalize`".to_owned(),
+        [name] => format!("upgrade replica {name} first (see `cluster upgrade status`)"),
+        names => {
+            format!("upgrade replicas {} first (see `cluster upgrade status`)", names.join(", "))
+        }
+    }
 }
 
 impl ProposeError {

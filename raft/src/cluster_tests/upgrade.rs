@@ -157,16 +157,20 @@ async fn one_step_back_is_possible_until_the_level_is_raised_by_command() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_above_the_level_is_in_no_log_before_the_level_is_raised() {
     let mut cluster = old_cluster(|config| config.auto_upgrade = false).await;
-    for at in 0..2 {
-        restart(&mut cluster, at, NEW).await;
-    }
     let newer = || add("new", 1);
-    for replica in &cluster.replicas {
-        let proposed = replica.replica().propose_traced(newer(), NEW.max, "").await;
-        let expected = ProposeError::Level { needed: NEW.max, active: OLD.max };
-        assert_eq!(proposed, Err(expected));
+    let remedies = [
+        "upgrade replicas b, c first",
+        "upgrade replica c first",
+        "run `cluster upgrade finalize`",
+    ];
+    for (at, remedy) in remedies.into_iter().enumerate() {
+        restart(&mut cluster, at, NEW).await;
+        for replica in &cluster.replicas {
+            let error = replica.replica().propose_traced(newer(), NEW.max, "").await.unwrap_err();
+            assert!(matches!(error, ProposeError::Level { .. }), "{error}");
+            assert!(error.to_string().contains(remedy), "{error}");
+        }
     }
-    restart(&mut cluster, 2, NEW).await;
     assert_eq!(finalize(&cluster, 0).await, Ok(NEW.max));
     let mut last = 0;
     for replica in &cluster.replicas {

@@ -112,10 +112,17 @@ impl Core {
     /// could not detect the level.
     fn check_level(&self, needed: u32) -> Result<(), ProposeError> {
         let active = self.records.load().level();
-        match needed <= active {
-            true => Ok(()),
-            false => Err(ProposeError::Level { needed, active }),
+        if needed <= active {
+            return Ok(());
         }
+        let supports = |id: u64| match id == self.id() {
+            true => self.config.levels.max >= needed,
+            false => self.probes.last(id).is_some_and(|answer| answer.levels.max >= needed),
+        };
+        let stored = self.effective_membership();
+        let members = stored.membership().nodes().filter(|(id, _)| !supports(**id));
+        let outdated = members.map(|(_, member)| member.name.clone()).collect();
+        Err(ProposeError::Level { needed, active, outdated })
     }
 
     async fn attempt(
@@ -154,10 +161,8 @@ impl Core {
                     .to_owned(),
             );
         }
-        let active = self.records.load().level();
-        if proposal.level > active {
-            let needed = proposal.level;
-            return Appended::Refused(ProposeError::Level { needed, active }.to_string());
+        if let Err(error) = self.check_level(proposal.level) {
+            return Appended::Refused(error.to_string());
         }
         if self.disk.is_low() {
             return Appended::NotTaken("the leader's disk is nearly full".to_owned());
