@@ -52,6 +52,7 @@ pub(crate) fn required_counts() -> Vec<String> {
         "snapshots installed",
         "backups compared",
         "backups restored",
+        "feature levels raised",
         "linearizable reads",
         "responses compared",
     ];

@@ -31,7 +31,7 @@ const STALL_MAX: Duration = Duration::from_secs(1);
 /// Number of requests after each step. They take 1.5 s, so that a delay that is too long shows.
 const REQUESTS_AFTER: usize = 30;
 /// Feature level of the previous version, with which the replicas start.
-const OLD: &str = "\n  feature_level_max: 3";
+const OLD: &str = "\n  feature_level_max: 4";
 const NEW: &str = "";
 /// Clients with the replicas whose relays are their homes at first.
 const DIRECT: [(&str, usize); 2] = [("one", 0), ("two", 1)];
@@ -155,9 +155,9 @@ async fn upgrade(cluster: &mut Cluster, index: usize) -> Result<Instant> {
 /// Raises the cluster to the new feature level.
 async fn raise(cluster: &Cluster) -> Result<()> {
     let before = cluster.status(0).await?;
-    ensure!(before["featureLevel"] == 3, "the cluster was already raised: {before}");
+    ensure!(before["featureLevel"] == 4, "the cluster was already raised: {before}");
     let level = cluster.finalize_upgrade(0).await?;
-    ensure!(level == 4, "the feature level is {level}, expected 4");
+    ensure!(level == 5, "the feature level is {level}, expected 5");
     Ok(())
 }
 

@@ -177,6 +177,14 @@ impl Ledger {
         let index = entry.ctx.index;
         note(&[7, index, tag as u64, entry.op.encoded_len() as u64]);
         check_time(&entry);
+        if self
+            .entries
+            .values()
+            .next_back()
+            .is_some_and(|last| last.entry.ctx.level < entry.ctx.level)
+        {
+            count("feature levels raised");
+        }
         let proposal = &mut self.proposals[tag];
         if let Some(first) = proposal.index.replace(index) {
             violation(format!(

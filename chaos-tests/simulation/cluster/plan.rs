@@ -126,7 +126,7 @@ impl Plan {
             pause_ms: one_of(&[150, 250, 350]) * if is_long { 3 } else { 1 },
             commands_max: 100_000,
             level: match dice.chance(25) {
-                true => FEATURE_LEVELS.min,
+                true => FEATURE_LEVELS.max - 1,
                 false => FEATURE_LEVELS.max,
             },
             has_clients: dice.chance(75),

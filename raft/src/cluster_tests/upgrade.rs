@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Feature levels of the previous version.
-const OLD: Levels = Levels { max: NEW.min, ..NEW };
+const OLD: Levels = Levels { max: NEW.max - 1, ..NEW };
 /// Feature levels of this version.
 const NEW: Levels = FEATURE_LEVELS;
 
