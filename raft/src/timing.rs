@@ -170,6 +170,7 @@ impl Timing {
             // openraft uses this value as the timeout of a heartbeat, so it must exceed the longest
             // round trip. `keep_heartbeats` requests heartbeats at a shorter interval.
             heartbeat_interval: ms(500),
+            enable_tick: false,
             election_timeout_min: ms(600),
             election_timeout_max: ms(ELECTION_MAX_MS),
             enable_pre_vote: Some(true),

@@ -12,6 +12,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
+use crate::replication::core::elections::ElectionPause;
 use crate::{
     AdminError, ApplyContext, BootstrapError, BootstrapOutcome, DialOverrides, DiskFailure,
     Effects, JoinError, JoinToken, MachineError, Proposed, Replica, ReplicaConfig, ReplicaId, Row,
@@ -207,8 +208,7 @@ impl TestReplica {
 
     /// Allows or prevents that the replica starts an election when its leader is silent.
     pub(super) fn elect(&self, on_silence: bool) {
-        let consensus = &self.replica().core().raft;
-        consensus.runtime_config().elect(on_silence);
+        self.replica().core().pause_elections(ElectionPause::Test, !on_silence);
     }
 
     /// Waits for a status; panics with the current one after the timeout.

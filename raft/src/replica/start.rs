@@ -255,6 +255,7 @@ async fn build_core(
         snapshots: Some(storage.snapshots()).into(),
         contact: LeaderContact::new(),
         is_quiet: Default::default(),
+        election_pauses: Default::default(),
         unresponsive: Default::default(),
         inbound: Inbound::default(),
         activity: Activity::new(timing),

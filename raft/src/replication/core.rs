@@ -5,6 +5,7 @@ mod checks;
 pub(crate) mod clock;
 mod disk;
 mod divergence;
+pub(crate) mod elections;
 mod failover;
 pub(crate) mod health;
 mod heartbeats;
@@ -89,6 +90,7 @@ pub(crate) struct Core {
     pub(crate) contact: LeaderContact,
     /// True while this leader lacks a quorum and sends no heartbeats.
     pub(crate) is_quiet: AtomicBool,
+    pub(crate) election_pauses: elections::ElectionPauses,
     /// Absent leader that has not answered a probe.
     pub(crate) unresponsive: watch::Sender<Option<u64>>,
     pub(crate) inbound: Inbound,

@@ -7,6 +7,7 @@ use hydrascale_proto::raft::v1 as pb;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Core;
+use super::elections::ElectionPause;
 use crate::health::{Outage, Progress, Report, Rest, Scope, Step, View};
 use crate::timing::{millis, now};
 
@@ -32,8 +33,6 @@ pub(crate) struct Health {
     outdone_for: Duration,
     /// Time for which each other member has not committed while this replica did.
     down_for: BTreeMap<u64, Duration>,
-    /// True while this replica requests no votes.
-    abstains: bool,
 }
 
 #[derive(Debug)]
@@ -228,9 +227,7 @@ impl Core {
         });
         health.down_for = down.collect();
         let abstains = !view.stands(self.id()) || (has_leader && health.rest.lasts(now));
-        if std::mem::replace(&mut health.abstains, abstains) != abstains {
-            self.raft.runtime_config().elect(!abstains);
-        }
+        self.pause_elections(ElectionPause::Abstains, abstains);
         let is_urgent = view.reports.values().any(|it| it.fault.is_some());
         let mut steps = health.links.values().chain([&health.disk]);
         if is_urgent || steps.any(|it| it.is_changing(self.timing.slow())) {

@@ -1,9 +1,6 @@
 //! Heartbeats of the leader, and the election timer of the other replicas.
 //!
-//! openraft drives both by a tick every 100 ms. Only an election needs that precision, so the tick
-//! is switched off while there is a working leader.
-//!
-//! Its timers also count the time in which this process is frozen. If a host pauses all replicas,
+//! openraft's timers count the time in which this process is frozen. If a host pauses all replicas,
 //! they would start an election at each resumption, so this task decides when time has run out.
 
 use std::sync::Arc;
@@ -15,6 +12,7 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Core;
+use super::elections::ElectionPause;
 use crate::timing::{HEARTBEAT_INTERVAL, Timing, now};
 
 /// Sends or expects heartbeats, until consensus ends.
@@ -32,7 +30,7 @@ pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
         let leads = server.borrow_and_update().state == ServerState::Leader;
         let follows = core.leader().is_some_and(|leader| leader != core.id())
             && (core.contact.silence() < timing.silence() || now() < waits_until);
-        core.raft.runtime_config().tick(!leads && !follows);
+        core.pause_elections(ElectionPause::HasLeader, leads || follows);
         let has_followers = leads && !core.others().is_empty();
         overdue = match has_followers && core.time_without_leader() > timing.election() {
             true => overdue.saturating_add(pause.min(HEARTBEAT_INTERVAL)),
