@@ -36,6 +36,8 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 const REQUEST_EVERY: Duration = Duration::from_millis(200);
 /// Log entries between two snapshots, and entries kept after one. A round has more.
 const SNAPSHOT_EVERY: u64 = 100;
+/// Command that needs the newest feature level.
+const NEW_COMMAND: [&str; 4] = ["settings", "set", "node.max_per_user", "50000"];
 /// Indexes of the replicas `a`, `b` and `c`.
 const A: usize = 0;
 const B: usize = 1;
@@ -109,6 +111,7 @@ impl<'a> Upgrade<'a> {
     async fn lead_with_both_versions(&mut self) -> Result<()> {
         self.restart(A, Version::New).await?;
         self.check_no_config_warning().await?;
+        self.check_new_command_refused("upgrade replicas b, c first").await?;
         for (leader, witness) in [(B, A), (A, B)] {
             self.lead(leader).await?;
             let round = Round::run(self.context, self.cluster).await?;
@@ -153,9 +156,14 @@ impl<'a> Upgrade<'a> {
     async fn raise_level(&mut self) -> Result<()> {
         let before = self.cluster.status(A).await?["featureLevel"].take();
         ensure!(before == self.old_level, "the feature level rose early, to {before}");
+        self.check_new_command_refused("run `cluster upgrade finalize`").await?;
         let level = self.cluster.finalize_upgrade(A).await?;
         ensure!(level == u64::from(FEATURE_LEVELS.max), "the feature level is {level}");
         self.context.step(&format!("feature level {before} was raised to {level}"));
+        self.cluster.replica(A)?.command(&NEW_COMMAND).await?;
+        let [.., key, value] = NEW_COMMAND;
+        let read = self.cluster.replica(B)?.command(&["settings", "get", key]).await?;
+        ensure!(read["settings"][0]["value"] == value, "{read}");
         Round::run(self.context, self.cluster).await?;
         if level > self.old_level {
             self.stop(C).await?;
@@ -163,6 +171,16 @@ impl<'a> Upgrade<'a> {
             let reason = format!("the cluster has feature level {level}");
             self.cluster.start_expecting_exit(C, |line| line.contains(&reason)).await?;
             self.start(C, Version::New).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_new_command_refused(&self, remedy: &str) -> Result<()> {
+        // A patch release has no new level.
+        if self.old_level < u64::from(FEATURE_LEVELS.max) {
+            let result = self.cluster.replica(A)?.command(&NEW_COMMAND).await;
+            let error = result.err().context("the old level accepted the new command")?;
+            ensure!(error.to_string().contains(remedy), "expected {remedy:?} in: {error}");
         }
         Ok(())
     }
