@@ -1,7 +1,6 @@
 //! Client of the RPCs that consensus sends to another replica.
 
 mod append;
-mod stall;
 
 use std::future::Future;
 use std::sync::Arc;

@@ -1,9 +1,7 @@
 //! Append streams to another replica: entries in order on the log lane, many in flight at once.
 
 use std::collections::VecDeque;
-use std::future::ready;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt, stream};
@@ -16,7 +14,6 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tonic::Streaming;
 
-use super::stall::StallDetector;
 use super::{C, PeerNetwork, malformed};
 use crate::log::starts::Progress;
 use crate::replication::network::lanes::{CallError, Lane};
@@ -32,8 +29,7 @@ impl PeerNetwork {
     where
         S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
     {
-        // openraft pauses after failures while it creates a request. The connection must be opened
-        // after that, or an unreachable replica would be dialled without a pause.
+        // An unreachable replica is not dialled while there is nothing to send.
         let Some(first) = input.next().await else {
             return Ok(Box::pin(stream::empty()));
         };
@@ -41,20 +37,11 @@ impl PeerNetwork {
         let timeout = timing.append_answer();
         let pending = Arc::new(PendingRequests::default());
         let sent = Arc::clone(&pending);
-        let stalled = Arc::new(AtomicBool::new(false));
-        let (mut stall, is_stalled) = (StallDetector::default(), Arc::clone(&stalled));
-        let requests = stream::iter([first]).chain(input);
-        let outbound = requests
-            .take_while(move |request| {
-                let reached = stall.is_reached(request);
-                is_stalled.store(reached, Ordering::Relaxed);
-                ready(!reached)
-            })
-            .map(move |request| {
-                let message = append_to_proto(&request);
-                sent.sent(timing.transfer_time(message.encoded_len()));
-                message
-            });
+        let outbound = stream::iter([first]).chain(input).map(move |request| {
+            let message = append_to_proto(&request);
+            sent.sent(timing.transfer_time(message.encoded_len()));
+            message
+        });
         let request = self.lanes().request(self.target, outbound);
         let mut client = self.lanes().client(self.target, Lane::Log);
         let opened = tokio::time::timeout(timeout, client.append(request)).await;
@@ -76,7 +63,6 @@ impl PeerNetwork {
             replies: response.into_inner(),
             start,
             pending,
-            stalled,
             timeout,
             ended: false,
         };
@@ -115,8 +101,6 @@ struct AppendResponses<'s> {
     /// Start of the other replica that sends the responses.
     start: Progress,
     pending: Arc<PendingRequests>,
-    /// True if the requests were ended because the stream made no progress.
-    stalled: Arc<AtomicBool>,
     timeout: Duration,
     ended: bool,
 }
@@ -128,11 +112,6 @@ impl AppendResponses<'_> {
         }
         let answer = match self.receive().await {
             Ok(Some(reply)) => append_reply_from_proto(reply).map_err(|error| malformed(&error)),
-            Ok(None) if self.stalled.load(Ordering::Relaxed) => {
-                let reason = "the entries that it needs next were purged".to_owned();
-                let error = CallError::Failed { reason };
-                Err(self.network.rpc_error(&error, RPCTypes::AppendEntries))
-            }
             Ok(None) => return None,
             Err(error) => Err(self.network.rpc_error(&error, RPCTypes::AppendEntries)),
         };
@@ -164,14 +143,11 @@ impl AppendResponses<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::AtomicUsize;
+    use std::future::ready;
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use bytes::Bytes;
     use futures::FutureExt as _;
     use futures::future::BoxFuture;
-    use http_body_util::{BodyExt, StreamBody};
-    use hyper::body::Frame;
-    use tonic::Status;
     use tonic::body::Body;
     use tonic::codegen::http;
     use tower::service_fn;
@@ -181,17 +157,15 @@ mod tests {
     use crate::fatal_slot::FatalSlot;
     use crate::log::type_config::Member;
     use crate::replication::network::client::NetworkFactory;
-    use crate::replication::network::envelope::PROGRESS;
     use crate::replication::network::lanes::{Lanes, PeerChannel};
     use crate::replication::network::{AddressBook, ChannelError, Incarnations, Transport};
     use crate::testing::append_request;
     use crate::timing::Timing;
     use crate::trust::tls::PeerName;
 
-    /// A replica that refuses connections, or reads all requests and ends when the sender does.
+    /// A replica that refuses connections.
     #[derive(Clone, Default)]
     struct Other {
-        refuses: bool,
         calls: Arc<AtomicUsize>,
     }
 
@@ -214,39 +188,21 @@ mod tests {
     impl Transport for Other {
         fn open(&self, _: u64, _: Lane) -> PeerChannel {
             let other = self.clone();
-            BoxCloneSyncService::new(service_fn(move |request: http::Request<Body>| {
+            BoxCloneSyncService::new(service_fn(move |_: http::Request<Body>| {
                 other.calls.fetch_add(1, Ordering::Relaxed);
-                ready(match other.refuses {
-                    true => Err(ChannelError("connection refused".into())),
-                    false => Ok(drained(request.into_body())),
-                })
+                ready(Err(ChannelError("connection refused".into())))
             }))
         }
 
         fn is_refused(&self, _: u64) -> BoxFuture<'_, bool> {
-            ready(self.refuses).boxed()
+            ready(true).boxed()
         }
-    }
-
-    fn drained(mut sent: Body) -> http::Response<Body> {
-        let end = async move {
-            while sent.frame().await.is_some() {}
-            let mut status = http::HeaderMap::new();
-            status.insert("grpc-status", http::HeaderValue::from_static("0"));
-            Ok::<_, Status>(Frame::<Bytes>::trailers(status))
-        };
-        http::Response::builder()
-            .header("content-type", "application/grpc")
-            .header(PROGRESS, "1.1.1")
-            .body(Body::new(StreamBody::new(stream::once(end))))
-            .unwrap()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_refuses_connections_is_dialled_once_per_request() {
-        let other = Other { refuses: true, ..Other::default() };
+        let other = Other::default();
         let mut network = other.network();
-        // openraft pauses while it creates the first request.
         assert!(network.pipeline(stream::pending()).now_or_never().is_none());
         assert_eq!(other.calls.load(Ordering::Relaxed), 0);
         for attempt in 1..4 {
@@ -269,15 +225,5 @@ mod tests {
             assert_eq!(pending.longest(), waited);
             pending.answered();
         }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_stream_whose_entries_were_purged_ends_with_an_error() {
-        let mut network = Other::default().network();
-        let input = stream::repeat_with(|| append_request(5, 9, 0));
-        let mut answers = network.pipeline(input).await.unwrap();
-        let error = answers.next().await.unwrap().unwrap_err();
-        assert!(error.to_string().contains("purged"), "{error}");
-        assert!(answers.next().await.is_none());
     }
 }
