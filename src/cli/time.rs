@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hydrascale_net::clock::now;
 use hydrascale_types::Timestamp;
+pub(super) use hydrascale_types::format_duration as duration;
 use time::OffsetDateTime;
 
 use crate::table::Cell;
@@ -12,20 +13,6 @@ use crate::table::Cell;
 /// host may be wrong.
 pub(super) fn lifetime_ms(lifetime: Duration) -> u64 {
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Formats a duration as `--expiration` takes it, such as `1h30m`.
-pub(super) fn duration(duration: Duration) -> String {
-    const UNITS: [(&str, u128); 5] =
-        [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
-    let (mut text, mut rest) = (String::new(), duration.as_millis());
-    for (unit, ms) in UNITS {
-        if rest >= ms {
-            text += &format!("{}{unit}", rest / ms);
-            rest %= ms;
-        }
-    }
-    if text.is_empty() { "0s".to_owned() } else { text }
 }
 
 /// Formats a time as `2006-01-02 15:04:05` in UTC; empty if it is absent or Go's zero time.

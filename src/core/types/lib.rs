@@ -1,6 +1,7 @@
 //! Types that every package shares: identifiers, keys and time, the messages of the control
 //! protocol ([`tailcfg`]), and YAML values with their positions ([`yaml`]).
 
+mod duration;
 mod finding;
 mod go_bool;
 mod ids;
@@ -12,6 +13,7 @@ pub mod yaml;
 
 pub use hydrascale_machine::{ReplicaId, Timestamp, TimestampParseError};
 
+pub use self::duration::format_duration;
 pub use self::finding::{Finding, FindingCode, Severity, describe_replicas};
 pub use self::go_bool::parse_go_bool;
 pub use self::ids::{NodeId, RegionId, TailnetId, UserId};
