@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hydrascale_state::settings::{Setting, Settings};
 use hydrascale_state::{HostinfoSummary, Node, NodeChange, State};
 use hydrascale_types::Timestamp;
 
@@ -182,8 +183,7 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
         ("the DERP map", it.derp_map || old.derp_map() == new.derp_map()),
         ("DERP sources", it.derp_sources || old.derp_sources() == new.derp_sources()),
         ("ACME", it.acme || old.acme() == new.acme()),
-        ("settings", it.settings || old.settings() == new.settings()),
-        ("auto-update", it.settings || old.auto_update(false) == new.auto_update(false)),
+        ("settings", it.settings || settings(old) == settings(new)),
         ("requestable groups", it.self_service || old.requestable_groups() == new.requestable_groups()),
         ("the page for members", it.self_service || old.has_member_page() == new.has_member_page()),
         ("the policy", it.policy || old.policy() == new.policy()),
@@ -199,6 +199,12 @@ fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
         ("hosts", it.services || old.services().reports().eq(new.services().reports())),
         ("alarms", it.alarms || old.alarm_rows().eq(new.alarm_rows())),
     ])
+}
+
+/// Returns the values and sources of the settings. The member page has its own flag in a change.
+fn settings(state: &State) -> impl PartialEq + use<> {
+    let values = state.settings().map(|settings| Settings { member_page: true, ..*settings });
+    (values, Vec::from_iter(Setting::in_file().map(|setting| state.setting_source(setting))))
 }
 
 #[cfg(test)]

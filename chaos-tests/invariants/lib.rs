@@ -20,6 +20,7 @@ mod monitor;
 mod operation;
 pub mod revocation;
 mod rows;
+mod settings;
 mod state;
 mod violation;
 

@@ -11,7 +11,7 @@ use crate::ids::Ids;
 use crate::violation::require;
 use crate::{
     Violation, access, accounts, address_pools, audit, batch, bounds, change, check_state,
-    creators, events, history,
+    creators, events, history, settings,
 };
 
 /// Command with its effect.
@@ -66,6 +66,7 @@ impl Monitor {
             accounts::check(it, &mut found);
             address_pools::check(it, &mut found);
             history::check(it, &mut found);
+            settings::check(it, &mut found);
             self.absences.observe(it, &mut found);
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {

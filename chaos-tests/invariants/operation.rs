@@ -2,6 +2,7 @@
 
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AuditEntry, Audited, Batch, Command, Outcome, Tick, outcome};
+use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Applied, Authority, State};
 use hydrascale_types::{Timestamp, UserId};
 
@@ -17,6 +18,8 @@ pub(crate) struct Operation<'a> {
     pub(crate) entries: Vec<&'a AuditEntry>,
     /// True if the caller's credential is limited to users or tags.
     pub(crate) is_limited: bool,
+    /// True if the operation comes from the cluster itself or from one of its operators.
+    pub(crate) is_operator: bool,
     /// User as whom the caller acts.
     pub(crate) caller: Option<UserId>,
     /// ID in the outcome; `None` if the operation was refused.
@@ -53,6 +56,7 @@ impl Step<'_> {
             op: DEADLINES,
             entries: Vec::new(),
             is_limited: false,
+            is_operator: true,
             caller: None,
             done: Some(0),
             before: self.before.clone(),
@@ -75,6 +79,9 @@ impl Step<'_> {
                 op,
                 entries: audits.iter().filter_map(|it| it.entry.as_ref()).collect(),
                 is_limited: callers.iter().any(Authority::is_limited),
+                is_operator: callers
+                    .first()
+                    .is_none_or(|caller| caller.rights.covers(Rights::write(Area::Tailnets))),
                 caller: callers.first().and_then(Authority::user),
                 done: done_id(outcome),
                 before: std::mem::replace(&mut state, after.clone()),

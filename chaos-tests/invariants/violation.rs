@@ -35,6 +35,8 @@ pub enum Invariant {
     Absence,
     /// Access on request starts by the decision of someone else, and ends on time.
     Access,
+    /// Settings change only as requested, and stay within the operator's limits.
+    Settings,
 }
 
 impl fmt::Display for Invariant {
@@ -55,6 +57,7 @@ impl fmt::Display for Invariant {
             Self::History => "history",
             Self::Absence => "absence",
             Self::Access => "access on request",
+            Self::Settings => "settings",
         })
     }
 }

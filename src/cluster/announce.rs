@@ -8,7 +8,8 @@ use std::time::Duration;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::LEVEL_0_2;
+use hydrascale_raft::{FEATURE_LEVELS, LEVEL_0_2};
+use hydrascale_state::settings::level_of_key;
 use hydrascale_types::ReplicaId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{oneshot, watch};
@@ -23,6 +24,8 @@ use super::settings::File;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// Maximum delay: a replica serves no clients before it is announced.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3);
+/// Interval at which the feature level is checked while an upgrade is not complete.
+const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Data that a replica announces about itself.
 #[derive(Clone, Debug, PartialEq)]
@@ -100,7 +103,11 @@ async fn keep_announced(
     loop {
         let mut announcement = Announcement::clone(&versions.borrow());
         announcement.pin(cert_name.borrow_and_update().clone());
-        loop {
+        let (level, file) = (feature_level(cluster), announcement.init.settings.clone());
+        if let Some(settings) = &mut announcement.init.settings {
+            settings.values.retain(|value| level_of_key(&value.key) <= level);
+        }
+        before_reload = loop {
             announce(cluster, &announcement, before_reload.take().as_ref()).await?;
             tokio::select! {
                 received = changes.recv() => match received {
@@ -109,10 +116,21 @@ async fn keep_announced(
                 },
                 // Without a relay the certificate never changes.
                 Ok(()) = cert_name.changed() => announcement.pin(cert_name.borrow().clone()),
-                Ok(()) = versions.changed() => break,
+                Ok(()) = versions.changed() => break file,
+                () = level_above(cluster, level), if level < FEATURE_LEVELS.max => break None,
             }
-        }
-        before_reload = announcement.init.settings;
+        };
+    }
+}
+
+fn feature_level(cluster: &Cluster) -> u32 {
+    cluster.status().feature_level.unwrap_or(FEATURE_LEVELS.min)
+}
+
+/// Waits until the cluster's feature level is above `level`. No change of the state announces that.
+async fn level_above(cluster: &Cluster, level: u32) {
+    while feature_level(cluster) <= level {
+        sleep(LEVEL_CHECK_INTERVAL).await;
     }
 }
 
@@ -134,7 +152,7 @@ fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
 /// Returns the part of the configuration summary that the cluster's feature level allows.
 fn storable_config(cluster: &Cluster, up: &pb::ReplicaUp) -> Option<pb::ConfigSummary> {
     let mut config = up.config.clone()?;
-    if cluster.status().feature_level < Some(LEVEL_0_2) {
+    if feature_level(cluster) < LEVEL_0_2 {
         config.findings.clear();
     }
     Some(config)

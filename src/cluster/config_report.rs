@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_config::settings_digests;
 use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
-use hydrascale_state::Settings;
+use hydrascale_state::settings::FileSettings;
 use hydrascale_types::{Finding, FindingCode, ReplicaId, describe_replicas};
 
 /// Configurations of the members that have announced one.
@@ -22,7 +22,7 @@ impl<'a> Configs<'a> {
     }
 
     /// Returns one line for the replicas whose files differ from `in_force` in the same keys.
-    pub(super) fn not_in_force(&self, in_force: &Settings) -> Vec<Finding> {
+    pub(super) fn not_in_force(&self, in_force: &FileSettings) -> Vec<Finding> {
         let in_force = settings_digests(in_force);
         let mut by_keys: BTreeMap<Vec<&str>, Vec<ReplicaId>> = BTreeMap::new();
         for (id, config) in &self.0 {

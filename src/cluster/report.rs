@@ -48,9 +48,12 @@ impl Cluster {
         report.add_findings(self.acme_warnings(state));
         report.add_findings(refused_clients(state, self.now()));
         report.add_findings(rights_report::warnings(state, self.now()));
-        report.add_findings(configs.warnings());
+        // A replica judges only its file, but the API may have set the key expiry.
+        report.add_findings(configs.warnings().into_iter().filter(|finding| {
+            finding.code != FindingCode::OidcAccessUnlimited || state.node_expiry().is_none()
+        }));
         report.add_findings(self.unrecorded_damage(state));
-        if let Some(in_force) = state.settings() {
+        if let Some(in_force) = &state.file_settings() {
             report.add_findings(configs.not_in_force(in_force));
         }
         report.add_findings(self.relay_warnings().get().iter().cloned());

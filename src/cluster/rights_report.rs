@@ -15,7 +15,7 @@ const LISTED_MAX: usize = 10;
 
 /// Returns the warnings for the status.
 pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
-    let max = state.settings().map(|it| it.max_lifetimes);
+    let max = state.settings().map(|settings| settings.max_lifetimes());
     let max = max.unwrap_or_default();
     let exposed = state.exposed_secrets(now).take(LISTED_MAX);
     exposed

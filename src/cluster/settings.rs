@@ -3,32 +3,13 @@
 //! A replica may start with an outdated file, so a start alone changes nothing. Each key is decided
 //! by itself, so that the change of one key does not bring along the outdated values of others.
 
+use hydrascale_config::digest_key;
 use hydrascale_proto::state::v1::{ConfigSummary, Settings};
 use hydrascale_state::State;
+use hydrascale_state::settings::{FileSettings, Setting};
 
 use super::config_report::{Configs, digest_of};
 use super::handle::Cluster;
-
-/// Keys of the file, and the function that copies their values.
-type Part = (&'static [&'static str], fn(&mut Settings, &Settings));
-
-#[rustfmt::skip]
-const PARTS: [Part; 10] = [
-    // Both ranges change together, because a tailnet needs one of them.
-    (&["prefixes.v4", "prefixes.v6"], |to, from| {
-        to.ipv4_prefix.clone_from(&from.ipv4_prefix);
-        to.ipv6_prefix.clone_from(&from.ipv6_prefix);
-    }),
-    (&["prefixes.allocation"], |to, from| to.random_allocation = from.random_allocation),
-    (&["node.expiry"], |to, from| to.node_expiry_ms = from.node_expiry_ms),
-    (&["node.ephemeral.inactivity_timeout"], |to, from| to.ephemeral_inactivity_ms = from.ephemeral_inactivity_ms),
-    (&["node.ephemeral.reuse_names"], |to, from| to.reuses_names = from.reuses_names),
-    (&["node.max_per_user"], |to, from| to.nodes_per_user_max = from.nodes_per_user_max),
-    (&["node.prune_after"], |to, from| to.prune_after_ms = from.prune_after_ms),
-    (&["preauth_keys.max_nodes"], |to, from| to.nodes_per_key_max = from.nodes_per_key_max),
-    (&["max_lifetime"], |to, from| to.max_lifetimes = from.max_lifetimes),
-    (&["tuning.register_cache_expiration"], |to, from| to.login_ttl_ms = from.login_ttl_ms),
-];
 
 /// Configuration file of this replica.
 pub(super) struct File<'a> {
@@ -43,31 +24,35 @@ impl File<'_> {
     /// if all replicas have it. After a reload it is also taken if the reload has changed it, or if
     /// most replicas have it.
     pub(super) fn due(&self, state: &State) -> Option<Settings> {
-        let in_force = Settings::from(state.settings()?);
-        let mut next = in_force.clone();
-        for (keys, copy) in PARTS {
-            let differs_from = |other: &Settings| {
-                let mut changed = other.clone();
-                copy(&mut changed, self.settings);
-                changed != *other
-            };
-            if !differs_from(&in_force) {
-                continue;
-            }
+        let in_force = state.file_settings()?;
+        let own = FileSettings::from_proto(self.settings)?;
+        let before = self.before_reload.and_then(FileSettings::from_proto);
+        let is_due = |keys: &[&str], differs: &dyn Fn(&FileSettings) -> bool| {
             let (same, all) = self.count(state, keys);
-            let is_requested = |before| differs_from(before) || 2 * same > all;
-            if same == all || self.before_reload.is_some_and(is_requested) {
-                copy(&mut next, self.settings);
+            same == all || before.as_ref().is_some_and(|before| differs(before) || 2 * same > all)
+        };
+        let mut next = in_force.clone();
+        // Both ranges change together, because a tailnet needs one of them.
+        let prefixes = |file: &FileSettings| (file.fields.ipv4_prefix, file.fields.ipv6_prefix);
+        let differs = |other: &FileSettings| prefixes(other) != prefixes(&own);
+        if differs(&in_force) && is_due(&["prefixes.v4", "prefixes.v6"], &differs) {
+            (next.fields.ipv4_prefix, next.fields.ipv6_prefix) = prefixes(&own);
+        }
+        for setting in Setting::in_file() {
+            let Some(value) = own.get(setting) else { continue };
+            let differs = |other: &FileSettings| other.get(setting).is_some_and(|old| old != value);
+            if in_force.get(setting) != Some(value) && is_due(&[digest_key(setting)], &differs) {
+                next.set(setting, value);
             }
         }
         // The remaining fields are constants of the program.
-        let mut versions = state.replicas().map(|it| &it.version);
+        let mut versions = state.replicas().map(|replica| &replica.version);
         let first = versions.next();
-        if versions.all(|it| Some(it) == first) {
-            next.stream_grace_ms = self.settings.stream_grace_ms;
-            next.replica_grace_ms = self.settings.replica_grace_ms;
+        if versions.all(|version| Some(version) == first) {
+            next.fields.stream_grace = own.fields.stream_grace;
+            next.fields.replica_grace = own.fields.replica_grace;
         }
-        (next != in_force).then_some(next)
+        (next != in_force).then(|| next.to_proto())
     }
 
     /// Returns the number of replicas that have this file's values of `keys`, and of all replicas.
@@ -107,7 +92,7 @@ mod tests {
     use hydrascale_config::{Config, Environment};
     use hydrascale_net::reloadable::Reloadable;
     use hydrascale_proto::state::v1 as pb;
-    use hydrascale_state::testing::init;
+    use hydrascale_state::testing::{init, op};
     use hydrascale_types::ReplicaId;
     use tokio::sync::watch;
     use tokio::task::JoinSet;
@@ -135,7 +120,7 @@ mod tests {
         let config = Config::from_text(&Environment::default(), "/c.yaml".as_ref(), &text).unwrap();
         Announcement {
             init: pb::InitTailnet {
-                settings: Some(Settings::from(&config.tailnet.settings())),
+                settings: Some(FileSettings::new(&config.tailnet.settings).to_proto()),
                 ..init()
             },
             init_check: InitCheck::Passed,
@@ -198,6 +183,27 @@ mod tests {
         let warnings = replicas.cluster.report().warnings.join("\n");
         let expected = "replica 1: node.expiry, node.max_per_user: not in force";
         assert!(warnings.contains(expected), "{warnings}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_settings_are_replicated_only_once_the_cluster_has_their_level() {
+        let mut replicas = Replicas::with(OLD).await;
+        for id in 1..=3 {
+            replicas.restart(id, "expiry: 1h, expiry_warning: 5m").await;
+        }
+        let cluster = &replicas.cluster;
+        assert!(replicas.expires());
+        assert_eq!(cluster.state().file_settings().unwrap().to_proto().values, []);
+        cluster.finalize_upgrade().await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(cluster.state().settings().unwrap().expiry_warning, Duration::from_mins(5));
+
+        cluster.ok(op::change_setting("node.expiry_warning", Some(0))).await;
+        cluster.ok(op::change_setting("node.max_per_user", Some(3))).await;
+        let own = announcement(1, "expiry: 1h, expiry_warning: 5m").up.config.unwrap();
+        cluster.own_config().replace(own);
+        let warnings = cluster.report().warnings.join("\n");
+        assert!(!warnings.contains("node."), "{warnings}");
     }
 
     #[tokio::test(start_paused = true)]

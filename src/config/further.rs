@@ -13,7 +13,7 @@ use ipnet::IpNet;
 
 use super::oidc::{OidcConfig, ProviderConfig, ROLES};
 use super::scim::{ScimConfig, ScimToken};
-use super::tailnet::EXPIRY_WARNING;
+use super::tailnet::defaults;
 use super::{Config, PolicyMode, ProbeConfig};
 
 /// What a replica needs to serve a tailnet.
@@ -59,7 +59,6 @@ impl Config {
             Some(with_rules(provider, rules))
         };
         let providers: Vec<_> = self.oidc.providers.iter().filter_map(selected).collect();
-        let has_short_keys = providers.iter().any(|it| it.use_expiry_from_token);
         let netmap = NetmapConfig {
             tailnet_name: entry.name.clone(),
             dns: DnsConfig {
@@ -68,11 +67,7 @@ impl Config {
                 certificates: entry.certificates && self.dns.certificates,
                 ..DnsConfig::default()
             },
-            features: FeatureConfig {
-                taildrop: true,
-                expiry_warning: if has_short_keys { Default::default() } else { EXPIRY_WARNING },
-                ..FeatureConfig::default()
-            },
+            features: FeatureConfig::from(&defaults(&providers)),
             replicas_serve_server_url: self.replicas_serve_server_url(),
             lists_replicas: self.cluster.dial_plan,
             needs_acme: self.acme.is_some(),

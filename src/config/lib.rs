@@ -40,6 +40,7 @@ mod reload;
 mod retention;
 mod scim;
 mod sealing;
+mod settings;
 mod summary;
 mod tailnet;
 pub mod telemetry;
@@ -92,7 +93,8 @@ use self::reader::Reader;
 pub use self::retention::Retention;
 pub use self::scim::{ScimConfig, ScimToken, ScimTokenError, read_scim_token};
 pub use self::sealing::SealingKeySource;
-pub use self::summary::settings_digests;
+pub use self::settings::{SettingError, find_setting, parse_setting};
+pub use self::summary::{digest_key, settings_digests};
 pub use self::tailnet::TailnetConfig;
 pub use self::telemetry_settings::{LogConfig, LogFormat, OtlpConfig};
 use self::values::Values;
@@ -113,10 +115,8 @@ pub struct Config {
     pub noise_key_import: Option<PathBuf>,
     /// headscale's database, which a new cluster imports; absent = none.
     pub headscale_database: Option<HeadscaleDatabase>,
-    /// Initial settings of the tailnet.
+    /// Settings of the first tailnet.
     pub tailnet: TailnetConfig,
-    /// Feature settings that are sent to clients.
-    pub features: FeatureConfig,
     /// DNS settings that are sent to clients.
     pub dns: DnsConfig,
     /// Publisher of the challenges for certificates of nodes; absent = no certificates.
@@ -200,7 +200,7 @@ impl Config {
         let listeners = Listeners::read(&mut reader);
         let tls = TlsFiles::read(&mut reader);
         let noise_key_import = reader.path("noise.private_key_path");
-        let tailnet = TailnetConfig::read(&mut reader);
+        let mut tailnet = TailnetConfig::read(&mut reader);
         let extra_records_path = reader.path("dns.extra_records_path");
         let mut dns = dns::read(&mut reader, &server_url, extra_records_path.is_some());
         let dns_provider = DnsProviderConfig::read(&mut reader, &dns.base_domain);
@@ -225,7 +225,7 @@ impl Config {
         let derp_sources = DerpSourcesConfig::read(&mut reader, &server_url);
         let backup = BackupConfig::read(&mut reader);
         let oidc = OidcConfig::read(&mut reader);
-        let features = tailnet::read_features(&mut reader, &oidc);
+        tailnet.adapt_to(&oidc, &mut reader);
         let policy = PolicyConfig::read(&mut reader);
         let probes = ProbeConfig::read(&mut reader);
         let webhooks = WebhooksConfig::read(&mut reader);
@@ -247,7 +247,6 @@ impl Config {
             noise_key_import,
             headscale_database,
             tailnet,
-            features,
             dns,
             dns_provider,
             funnel_addresses,
@@ -291,7 +290,7 @@ impl Config {
         NetmapConfig {
             tailnet_name: self.server_url.host().to_owned(),
             dns: self.dns.clone(),
-            features: self.features.clone(),
+            features: FeatureConfig::from(&self.tailnet.settings),
             replicas_serve_server_url: self.replicas_serve_server_url(),
             lists_replicas: self.cluster.dial_plan,
             needs_acme: self.acme.is_some(),

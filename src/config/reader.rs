@@ -10,6 +10,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub(super) use self::unknown_keys::edit_distance;
 use super::compat::newer_name;
 use super::duration::parse_go_duration;
 use super::error::{ConfigError, ConfigErrors, Notice, Origin};
@@ -347,7 +348,7 @@ pub(super) fn single_values(items: &[Tree]) -> Vec<String> {
 }
 
 /// Parses a boolean in the spellings of YAML 1.1 and Go's `strconv.ParseBool`.
-fn parse_bool(text: &str) -> Result<bool, &'static str> {
+pub(super) fn parse_bool(text: &str) -> Result<bool, &'static str> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "t" | "1" | "yes" | "on" => Ok(true),
         "false" | "f" | "0" | "no" | "off" => Ok(false),

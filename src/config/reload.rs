@@ -5,14 +5,16 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_state::settings::Setting;
+
 use super::compat::renamed;
 use super::error::{ConfigError, ConfigErrors, Notice, Origin};
 use super::file::{self, Source};
 use super::reader::Reader;
 use super::{Config, Values};
 
-/// Keys and groups that take effect without a restart. All others name sockets, storage or the
-/// identity of a replica, or are read by a part that runs only once.
+/// Keys and groups that take effect without a restart, as all tailnet settings do. The others name
+/// sockets, storage or the identity of a replica, or are read by a part that runs only once.
 const RELOADABLE: &[&str] = &[
     "audit",
     "auto_update",
@@ -113,7 +115,8 @@ impl Config {
     }
 
     fn reloadable_keys(&self, wanted: &Self) -> Vec<&'static str> {
-        let mut keys = RELOADABLE.to_vec();
+        let mut keys: Vec<_> = Setting::in_file().map(Setting::key).collect();
+        keys.extend(RELOADABLE);
         // A DNS provider serves the zone of the domain that it started with.
         if self.dns_provider.is_none() {
             keys.push("dns.base_domain");

@@ -1,17 +1,21 @@
 //! Data about its configuration that a replica announces to the cluster.
 
+use std::time::Duration;
+
 use hydrascale_netmap::FeatureConfig;
 use hydrascale_netmap::dns::DnsConfig;
 use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary, KeyDigest};
-use hydrascale_state::Settings;
+use hydrascale_state::settings::{FileSettings, Setting};
+use hydrascale_state::{MaxLifetimes, Settings};
 use hydrascale_types::{Finding, FindingCode};
+use ipnet::{Ipv4Net, Ipv6Net};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::derp_sources::DerpLocation;
 use super::dns_provider::DnsProviderConfig;
 use super::oidc::ProviderConfig;
-use super::{Config, PolicyMode, TailnetConfig};
+use super::{Config, PolicyMode};
 
 /// Maximum number of notices, and of warnings: the summary is part of a replica's row.
 const LINES_MAX: usize = 32;
@@ -19,12 +23,13 @@ const LINES_MAX: usize = 32;
 const LINE_CHARS_MAX: usize = 512;
 /// Maximum number of compared keys: enough for 16 identity providers.
 const SHARED_KEYS_MAX: usize = 256;
+const MAX_LIFETIME: &str = "max_lifetime";
 
 impl Config {
     /// Returns the digests of the keys that must be equal on all replicas, and the messages for
     /// `cluster status`.
     pub fn summary(&self) -> ConfigSummary {
-        let own = settings_values(&self.tailnet.settings()).into_iter();
+        let own = settings_values(&self.tailnet.settings).into_iter();
         let own = own.chain(self.shared_values());
         let own = own.map(|(key, value)| (key.to_owned(), value));
         let providers = self.oidc.providers.iter().flat_map(provider_values);
@@ -66,7 +71,7 @@ impl Config {
     /// Returns a warning for each provider whose former users would keep their access.
     pub fn lasting_access_warnings(&self) -> impl Iterator<Item = Finding> {
         let ends = |it: &ProviderConfig| {
-            let expires = it.use_expiry_from_token || self.tailnet.node_expiry.is_some();
+            let expires = it.use_expiry_from_token || self.tailnet.settings.node_expiry.is_some();
             it.refresh_interval.is_some() || it.scim.is_some() || expires
         };
         let lasting = self.oidc.providers.iter().filter(move |it| !ends(it));
@@ -84,16 +89,16 @@ impl Config {
         #[derive(Serialize)]
         struct Shared<'a> {
             server_url: &'a str,
-            tailnet: &'a TailnetConfig,
-            features: &'a FeatureConfig,
+            tailnet: SharedSettings,
+            features: FeatureConfig,
             dns: &'a DnsConfig,
             verify_clients: bool,
             policy_mode: PolicyMode,
         }
         digest(&Shared {
             server_url: self.server_url.as_str(),
-            tailnet: &self.tailnet,
-            features: &self.features,
+            tailnet: SharedSettings::from(&self.tailnet.settings),
+            features: FeatureConfig::from(&self.tailnet.settings),
             dns: &self.dns,
             verify_clients: self.derp.verify_clients,
             policy_mode: self.policy.mode,
@@ -104,7 +109,7 @@ impl Config {
     /// no paths, which may differ, and no secrets, which could be guessed from a digest.
     #[rustfmt::skip]
     fn shared_values(&self) -> Vec<(&'static str, Value)> {
-        let Self { tailnet, features, dns, probes, .. } = self;
+        let Self { tailnet, dns, probes, .. } = self;
         let sources = self.derp_sources.sources.iter();
         let (urls, paths): (Vec<_>, Vec<_>) =
             sources.partition(|source| matches!(source.location, DerpLocation::Url(_)));
@@ -115,16 +120,10 @@ impl Config {
         });
         vec![
             ("server_url", json!(self.server_url.as_str())),
-            ("node.expiry_warning", json!(features.expiry_warning)),
-            ("node.client_version.minimum", json!(features.minimum_release)),
-            ("node.client_version.recommended", json!(features.recommended_release)),
             ("node.routes.ha.probe_interval", json!(probes.enabled.then_some(probes.interval))),
             ("node.routes.ha.probe_timeout", json!(probes.timeout)),
             ("preauth_keys.expired_retention", json!(tailnet.expired_retention)),
             ("preauth_keys.revoked_retention", json!(tailnet.revoked_retention)),
-            ("logtail.enabled", json!(features.logtail)),
-            ("taildrop.enabled", json!(features.taildrop)),
-            ("auto_update.enabled", json!(features.auto_update)),
             ("dns.magic_dns", json!(dns.magic_dns)),
             ("dns.base_domain", json!(dns.base_domain)),
             ("dns.override_local_dns", json!(dns.override_local_dns)),
@@ -148,27 +147,74 @@ impl Config {
     }
 }
 
-/// Returns the digests that [`Config::summary`] has for a file with these settings of the tailnet.
-pub fn settings_digests(settings: &Settings) -> Vec<KeyDigest> {
-    let digest = |(key, value): (&str, Value)| key_digest((key.to_owned(), value));
-    settings_values(settings).into_iter().map(digest).collect()
+/// Returns the digests that [`Config::summary`] has for the values that are present in `file`.
+pub fn settings_digests(file: &FileSettings) -> Vec<KeyDigest> {
+    let (mut settings, mut absent) = (file.fields.clone(), Vec::new());
+    for setting in Setting::in_file() {
+        match file.get(setting) {
+            Some(value) => settings.set(setting, value),
+            None => absent.push(setting.key()),
+        }
+    }
+    let present = settings_values(&settings).into_iter().filter(|(key, _)| !absent.contains(key));
+    present.map(|(key, value)| key_digest((key.to_owned(), value))).collect()
 }
 
-#[rustfmt::skip]
+/// Returns the key under which replicas compare a setting. The five maximum lifetimes share one.
+pub fn digest_key(setting: Setting) -> &'static str {
+    let is_lifetime = !setting.is_keyed() && setting.key().starts_with(MAX_LIFETIME);
+    if is_lifetime { MAX_LIFETIME } else { setting.key() }
+}
+
 fn settings_values(settings: &Settings) -> Vec<(&'static str, Value)> {
-    vec![
+    let mut values = vec![
         ("prefixes.v4", json!(settings.ipv4_prefix)),
         ("prefixes.v6", json!(settings.ipv6_prefix)),
-        ("prefixes.allocation", json!(settings.random_allocation)),
-        ("node.expiry", json!(settings.node_expiry)),
-        ("node.ephemeral.inactivity_timeout", json!(settings.ephemeral_inactivity)),
-        ("node.ephemeral.reuse_names", json!(settings.reuses_names)),
-        ("node.max_per_user", json!(settings.nodes_per_user_max)),
-        ("node.prune_after", json!(settings.prune_after)),
-        ("preauth_keys.max_nodes", json!(settings.nodes_per_key_max)),
-        ("max_lifetime", json!(settings.max_lifetimes)),
-        ("tuning.register_cache_expiration", json!(settings.login_ttl)),
-    ]
+        (MAX_LIFETIME, json!(settings.max_lifetimes())),
+    ];
+    let defaults = Settings::default();
+    for setting in Setting::in_file().filter(|setting| digest_key(*setting) != MAX_LIFETIME) {
+        // The default of a newer setting has no digest, as on a replica that does not know the key.
+        let is_in_0_1 = !setting.is_keyed() || FeatureConfig::SETTINGS.contains(&setting);
+        if is_in_0_1 || settings.get(setting) != defaults.get(setting) {
+            values.push((setting.key(), settings.json(setting)));
+        }
+    }
+    values
+}
+
+/// Input of [`Config::shared_digest`]. It never changes, so that all versions get the same digest.
+#[derive(Serialize)]
+struct SharedSettings {
+    ipv4_prefix: Option<Ipv4Net>,
+    ipv6_prefix: Option<Ipv6Net>,
+    random_allocation: bool,
+    ephemeral_inactivity: Duration,
+    node_expiry: Option<Duration>,
+    login_ttl: Duration,
+    nodes_per_user_max: u32,
+    nodes_per_key_max: u32,
+    max_lifetimes: MaxLifetimes,
+    prune_after: Option<Duration>,
+    reuses_names: bool,
+}
+
+impl From<&Settings> for SharedSettings {
+    fn from(settings: &Settings) -> Self {
+        Self {
+            ipv4_prefix: settings.ipv4_prefix,
+            ipv6_prefix: settings.ipv6_prefix,
+            random_allocation: settings.random_allocation,
+            ephemeral_inactivity: settings.ephemeral_inactivity,
+            node_expiry: settings.node_expiry,
+            login_ttl: settings.login_ttl,
+            nodes_per_user_max: settings.nodes_per_user_max,
+            nodes_per_key_max: settings.nodes_per_key_max,
+            max_lifetimes: settings.max_lifetimes(),
+            prune_after: settings.prune_after,
+            reuses_names: settings.reuses_names,
+        }
+    }
 }
 
 fn key_digest((key, value): (String, Value)) -> KeyDigest {

@@ -1,150 +1,113 @@
-//! Initial settings of the tailnet, and feature settings that are sent to clients.
+//! Settings of the first tailnet.
 
 use std::time::Duration;
 
-use hydrascale_netmap::FeatureConfig;
-use hydrascale_state::{MaxLifetimes, PRUNE_AFTER_MIN, Settings};
-use hydrascale_types::Release;
+use hydrascale_state::Settings;
+use hydrascale_state::settings::{Kind, Setting};
+use hydrascale_types::format_duration;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use serde::Serialize;
 
 use super::compat::is_set;
 use super::duration::parse_prometheus_duration;
-use super::oidc::OidcConfig;
+use super::oidc::{OidcConfig, ProviderConfig};
 use super::reader::Reader;
+use super::settings::parse;
 
 /// Range of a file of headscale 0.22 that names none.
 pub(super) const DEFAULT_PREFIX: &str = "100.64.0.0/10";
 /// Lifetime that headscale 0.22 uses if `oidc.expiry` is invalid.
 const FORMER_EXPIRY: Duration = Duration::from_hours(180 * 24);
-/// Default of `node.ephemeral.inactivity_timeout`.
-const EPHEMERAL_INACTIVITY: Duration = Duration::from_secs(120);
 /// Lower limit, so that an ephemeral node survives a missed keep-alive (60 s) and the reconnection.
 const EPHEMERAL_INACTIVITY_MIN: Duration = Duration::from_secs(65);
-/// Default of `node.expiry_warning`.
-pub(super) const EXPIRY_WARNING: Duration = Duration::from_hours(7 * 24);
-/// Default of `tuning.register_cache_expiration`.
-const LOGIN_TTL: Duration = Duration::from_secs(15 * 60);
-/// Time for which a node counts as online after its map stream closed.
-const STREAM_GRACE: Duration = Duration::from_secs(10);
-/// Time for which a node counts as online after its replica died.
-const REPLICA_GRACE: Duration = Duration::from_secs(25);
 /// Default of `preauth_keys.revoked_retention`.
 const REVOKED_RETENTION: Duration = Duration::from_secs(168 * 3600);
 /// Default of `preauth_keys.expired_retention`.
 const EXPIRED_RETENTION: Duration = Duration::from_secs(720 * 3600);
 
-/// Address ranges and lifetimes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// Settings of the first tailnet in this replica's file.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TailnetConfig {
-    /// IPv4 range of the nodes (`prefixes.v4`); at least one of the two ranges is set.
-    pub ipv4_prefix: Option<Ipv4Net>,
-    /// IPv6 range of the nodes (`prefixes.v6`).
-    pub ipv6_prefix: Option<Ipv6Net>,
-    /// True if addresses are allocated randomly (`prefixes.allocation: random`), else in sequence.
-    pub random_allocation: bool,
-    /// Time offline after which ephemeral nodes are deleted (`node.ephemeral.inactivity_timeout`).
-    pub ephemeral_inactivity: Duration,
-    /// Lifetime of node keys (`node.expiry`); absent = they do not expire.
-    pub node_expiry: Option<Duration>,
-    /// Lifetime of a pending login (`tuning.register_cache_expiration`).
-    pub login_ttl: Duration,
+    /// Values that are replicated once the replicas agree on them.
+    pub settings: Settings,
     /// Time for which revoked pre-auth keys are kept (`preauth_keys.revoked_retention`); absent =
     /// forever. The leader's value is in effect.
-    #[serde(skip)]
     pub revoked_retention: Option<Duration>,
     /// The same for keys that have expired or are used up (`preauth_keys.expired_retention`).
-    #[serde(skip)]
     pub expired_retention: Option<Duration>,
-    /// Maximum number of nodes of one user (`node.max_per_user`); 0 = no limit.
-    pub nodes_per_user_max: u32,
-    /// Maximum number of nodes of one pre-auth key (`preauth_keys.max_nodes`); 0 = no limit.
-    pub nodes_per_key_max: u32,
-    /// Maximum lifetimes of credentials (`max_lifetime`).
-    pub max_lifetimes: MaxLifetimes,
-    /// Absence after which the cluster deletes a node (`node.prune_after`); absent = never.
-    pub prune_after: Option<Duration>,
-    /// True if an ephemeral node gets the name of the node that it replaces
-    /// (`node.ephemeral.reuse_names`).
-    pub reuses_names: bool,
 }
 
 impl TailnetConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         let (ipv4_prefix, ipv6_prefix) = read_prefixes(reader);
-        let random_allocation = reader
-            .parse("prefixes.allocation", |text| match text {
-                "sequential" => Ok(false),
-                "random" => Ok(true),
-                _ => Err("must be sequential or random"),
-            })
-            .unwrap_or(false);
-        let retention = reader.duration("preauth_keys.expired_retention");
-        let retention = retention.unwrap_or(EXPIRED_RETENTION);
+        let mut settings = Settings { ipv4_prefix, ipv6_prefix, ..Settings::default() };
+        for setting in Setting::in_file() {
+            read_setting(reader, setting, &mut settings);
+        }
+        let expired = reader.duration("preauth_keys.expired_retention").or(Some(EXPIRED_RETENTION));
         Self {
-            ipv4_prefix,
-            ipv6_prefix,
-            random_allocation,
-            ephemeral_inactivity: read_ephemeral_inactivity(reader),
-            node_expiry: read_node_expiry(reader),
+            settings,
             revoked_retention: read_revoked_retention(reader),
-            expired_retention: Some(retention).filter(|it| !it.is_zero()),
-            nodes_per_user_max: reader.integer("node.max_per_user", 0, u32::MAX).unwrap_or(0),
-            nodes_per_key_max: reader.integer("preauth_keys.max_nodes", 0, u32::MAX).unwrap_or(0),
-            max_lifetimes: read_max_lifetimes(reader),
-            prune_after: read_prune_after(reader),
-            reuses_names: reader.bool("node.ephemeral.reuse_names").unwrap_or(false),
-            login_ttl: reader
-                .duration("tuning.register_cache_expiration")
-                .filter(|ttl| ttl.as_millis() > 0)
-                .unwrap_or(LOGIN_TTL),
+            expired_retention: expired.filter(|retention| !retention.is_zero()),
         }
     }
 
-    /// Returns the settings that the replicated state has for all replicas.
-    pub fn settings(&self) -> Settings {
-        Settings {
-            ipv4_prefix: self.ipv4_prefix,
-            ipv6_prefix: self.ipv6_prefix,
-            random_allocation: self.random_allocation,
-            ephemeral_inactivity: self.ephemeral_inactivity,
-            node_expiry: self.node_expiry,
-            login_ttl: self.login_ttl,
-            stream_grace: STREAM_GRACE,
-            replica_grace: REPLICA_GRACE,
-            nodes_per_user_max: self.nodes_per_user_max,
-            nodes_per_key_max: self.nodes_per_key_max,
-            max_lifetimes: self.max_lifetimes,
-            prune_after: self.prune_after,
-            reuses_names: self.reuses_names,
+    /// Applies the default of `node.expiry_warning`, which depends on the identity providers.
+    pub(super) fn adapt_to(&mut self, oidc: &OidcConfig, reader: &mut Reader<'_>) {
+        let written = reader.setting(Setting::ExpiryWarning.key());
+        if written.is_none_or(|value| value.text().is_none_or(str::is_empty)) {
+            self.settings.expiry_warning = defaults(&oidc.providers).expiry_warning;
         }
     }
 }
 
-fn read_max_lifetimes(reader: &mut Reader<'_>) -> MaxLifetimes {
-    let default = MaxLifetimes::default();
-    let mut read = |key, default: Option<Duration>| {
-        let max = reader.parse(key, parse_prometheus_duration).or(default);
-        max.filter(|max| !max.is_zero())
-    };
-    MaxLifetimes {
-        auth_key: read("max_lifetime.auth_key", default.auth_key),
-        api_key: read("max_lifetime.api_key", default.api_key),
-        client_secret: read("max_lifetime.client_secret", default.client_secret),
-        api_v2: read("max_lifetime.api_v2", default.api_v2),
-        console: read("max_lifetime.console", default.console),
+/// Returns the default settings of a tailnet with these identity providers.
+pub(super) fn defaults(providers: &[ProviderConfig]) -> Settings {
+    let mut settings = Settings::default();
+    // Keys that expire with an ID token would have the warning all the time.
+    if providers.iter().any(|provider| provider.use_expiry_from_token) {
+        settings.expiry_warning = Duration::ZERO;
+    }
+    settings
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "only headscale's keys have their own syntax")]
+fn read_setting(reader: &mut Reader<'_>, setting: Setting, settings: &mut Settings) {
+    match setting {
+        Setting::EphemeralInactivity => {
+            settings.ephemeral_inactivity =
+                read_ephemeral_inactivity(reader).unwrap_or(settings.ephemeral_inactivity);
+        }
+        Setting::LoginTtl => {
+            let ttl = reader.duration(setting.key()).filter(|ttl| ttl.as_millis() > 0);
+            settings.login_ttl = ttl.unwrap_or(settings.login_ttl);
+        }
+        Setting::NodeExpiry => settings.node_expiry = read_node_expiry(reader),
+        _ => {
+            if let Some(value) = read_value(reader, setting) {
+                settings.set(setting, value);
+            }
+        }
     }
 }
 
-fn read_prune_after(reader: &mut Reader<'_>) -> Option<Duration> {
-    const KEY: &str = "node.prune_after";
-    let after = reader.parse(KEY, parse_prometheus_duration);
-    let after = after.filter(|it| !it.is_zero())?;
-    if after < PRUNE_AFTER_MIN {
-        let setting = reader.setting(KEY)?;
-        reader.fail(setting.error("must be at least 1d, such as 90d, or 0 for never"));
+fn read_value(reader: &mut Reader<'_>, setting: Setting) -> Option<u64> {
+    let (key, kind) = (setting.key(), setting.definition().kind);
+    match kind {
+        Kind::Switch => reader.bool(key).map(u64::from),
+        Kind::Order | Kind::Count | Kind::Version => reader.parse(key, |text| {
+            parse(kind, text).ok_or_else(|| format!("must be {}", kind.expected()))
+        }),
+        // Unlike the API, the file has no longest period.
+        Kind::Period(min) | Kind::OptionalPeriod(min) => reader.parse(key, |text| {
+            let period = parse_prometheus_duration(text).map_err(|error| error.to_string())?;
+            let value = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
+            if period < min && !kind.accepts(value) {
+                let or_off = if kind.accepts(0) { ", or 0 to turn it off" } else { "" };
+                return Err(format!("must be at least {}{or_off}", format_duration(min)));
+            }
+            Ok(value)
+        }),
     }
-    Some(after)
 }
 
 fn read_prefixes(reader: &mut Reader<'_>) -> (Option<Ipv4Net>, Option<Ipv6Net>) {
@@ -222,7 +185,7 @@ fn read_revoked_retention(reader: &mut Reader<'_>) -> Option<Duration> {
     reader.duration(KEY).filter(|it| !it.is_zero())
 }
 
-fn read_ephemeral_inactivity(reader: &mut Reader<'_>) -> Duration {
+fn read_ephemeral_inactivity(reader: &mut Reader<'_>) -> Option<Duration> {
     const KEY: &str = "node.ephemeral.inactivity_timeout";
     let read = |reader: &mut Reader<'_>| {
         let timeout = reader.duration(KEY)?;
@@ -234,11 +197,10 @@ fn read_ephemeral_inactivity(reader: &mut Reader<'_>) -> Duration {
         Some(timeout)
     };
     // headscale 0.29 never reads the former key, so it starts with any value there.
-    let timeout = match reader.lookup(KEY) {
+    match reader.lookup(KEY) {
         Some(_) => read(reader),
         None => reader.tolerating("the default is used", read),
-    };
-    timeout.unwrap_or(EPHEMERAL_INACTIVITY)
+    }
 }
 
 /// Reads `node.expiry`. An invalid value has the effect that it has in headscale.
@@ -251,22 +213,4 @@ fn read_node_expiry(reader: &mut Reader<'_>) -> Option<Duration> {
     let read = |reader: &mut Reader<'_>| reader.parse(KEY, parse_prometheus_duration);
     let expiry = reader.tolerating(consequence, read).or(fallback);
     expiry.filter(|expiry| !expiry.is_zero())
-}
-
-/// Reads the features that are announced to clients.
-pub(super) fn read_features(reader: &mut Reader<'_>, oidc: &OidcConfig) -> FeatureConfig {
-    let release =
-        |text: &str| Release::parse(text).ok_or("must be a release of Tailscale, such as 1.90.0");
-    // Keys that expire with an ID token would have the warning all the time.
-    let has_short_keys = oidc.providers.iter().any(|it| it.use_expiry_from_token);
-    let expiry_warning = reader.parse("node.expiry_warning", parse_prometheus_duration);
-    let expiry_warning = expiry_warning.or_else(|| (!has_short_keys).then_some(EXPIRY_WARNING));
-    FeatureConfig {
-        minimum_release: reader.parse("node.client_version.minimum", release),
-        recommended_release: reader.parse("node.client_version.recommended", release),
-        expiry_warning: expiry_warning.unwrap_or_default(),
-        logtail: reader.bool("logtail.enabled").unwrap_or(false),
-        taildrop: reader.bool("taildrop.enabled").unwrap_or(true),
-        auto_update: reader.bool("auto_update.enabled").unwrap_or(false),
-    }
 }

@@ -88,11 +88,11 @@ fn defaults_are_those_of_headscale_and_of_the_design() {
     assert_eq!(config.listeners.client.to_string(), "127.0.0.1:8080");
     assert_eq!(config.listeners.metrics.unwrap().to_string(), "127.0.0.1:9090");
     assert_eq!(config.listeners.unix_socket_mode, 0o770);
-    assert_eq!(config.tailnet.ephemeral_inactivity, Duration::from_secs(120));
-    assert_eq!(config.tailnet.node_expiry, None);
-    assert!(!config.tailnet.reuses_names);
+    assert_eq!(config.tailnet.settings.ephemeral_inactivity, Duration::from_secs(120));
+    assert_eq!(config.tailnet.settings.node_expiry, None);
+    assert!(!config.tailnet.settings.reuses_names);
     assert!(config.dns.magic_dns && config.dns.override_local_dns);
-    assert!(config.features.taildrop && !config.features.logtail);
+    assert!(config.tailnet.settings.taildrop && !config.tailnet.settings.logtail);
     assert_eq!(config.cluster.peer_listen.to_string(), "127.0.0.1:7443");
     assert_eq!(config.cluster.peer_advertise.to_string(), "127.0.0.1:7443");
     assert_eq!(config.cluster.replica_name, "host-1");
@@ -123,7 +123,7 @@ fn environment_beats_file_and_ours_beats_headscales() {
     assert_eq!(config.dns.global, ["9.9.9.9", "https://dns.example.net/q"]);
     assert_eq!(config.dns.split["corp.example"], ["10.0.0.53"]);
     assert_eq!(config.cluster.data_dir, Path::new("/data"));
-    assert!(config.features.logtail && config.features.taildrop);
+    assert!(config.tailnet.settings.logtail && config.tailnet.settings.taildrop);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn an_unknown_variable_of_either_prefix_is_a_notice() {
 #[test]
 fn pruning_is_off_by_default_and_needs_at_least_a_day() {
     let with = |value: &str| format!("{MINIMAL}\nnode: {{prune_after: {value}}}\n");
-    let after = |text: &str| check(text).unwrap().tailnet.prune_after;
+    let after = |text: &str| check(text).unwrap().tailnet.settings.prune_after;
     assert_eq!([after(MINIMAL), after(&with("0"))], [None, None]);
     assert_eq!(after(&with("90d")), Some(Duration::from_hours(90 * 24)));
     assert!(errors(&with("90m")).contains("node.prune_after: \"90m\" must be at least 1d"));
@@ -304,9 +304,9 @@ fn a_configuration_of_headscale_0_22_is_translated_with_notices() {
          randomize_client_port: false\n",
     )
     .unwrap();
-    assert_eq!(config.tailnet.ipv4_prefix.unwrap().to_string(), "100.64.0.0/10");
-    assert_eq!(config.tailnet.ipv6_prefix.unwrap().to_string(), "fd7a:115c:a1e0::/48");
-    assert_eq!(config.tailnet.ephemeral_inactivity, Duration::from_secs(1800));
+    assert_eq!(config.tailnet.settings.ipv4_prefix.unwrap().to_string(), "100.64.0.0/10");
+    assert_eq!(config.tailnet.settings.ipv6_prefix.unwrap().to_string(), "fd7a:115c:a1e0::/48");
+    assert_eq!(config.tailnet.settings.ephemeral_inactivity, Duration::from_secs(1800));
     assert_eq!(config.dns.base_domain, "example.com");
     assert!(config.dns.magic_dns && !config.dns.override_local_dns);
     let notices = notices(&config);
@@ -394,12 +394,12 @@ fn backups_need_a_directory_and_have_defaults_for_the_rest() {
 
 #[test]
 fn messages_to_users_have_defaults_and_are_validated() {
-    let features = check(MINIMAL).unwrap().features;
+    let features = check(MINIMAL).unwrap().tailnet.settings;
     assert_eq!((features.minimum_release, features.recommended_release), (None, None));
     assert_eq!(features.expiry_warning.as_secs(), 7 * 86_400);
     let with = |keys: &str| format!("{MINIMAL}\nnode: {{{keys}}}\n");
     let keys = "expiry_warning: 0, client_version: {minimum: 1.90, recommended: 1.102.5}";
-    let features = check(&with(keys)).unwrap().features;
+    let features = check(&with(keys)).unwrap().tailnet.settings;
     assert_eq!(features.minimum_release.unwrap().to_string(), "1.90.0");
     assert_eq!(features.recommended_release.unwrap().to_string(), "1.102.5");
     assert!(features.expiry_warning.is_zero());

@@ -296,7 +296,7 @@ pub(crate) fn init_tailnet(
     let mut pepper = vec![0; 32];
     rand::rng().fill_bytes(&mut pepper);
     Ok(pb::InitTailnet {
-        settings: Some(pb::Settings::from(&config.tailnet.settings())),
+        settings: Some(pb::Settings::from(&config.tailnet.settings)),
         noise_private_key: seal_noise_key(keys, noise_key)?.into(),
         secret_pepper: pepper.into(),
     })

@@ -14,6 +14,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
 use hydrascale_relay::derp::RelayHandle;
+use hydrascale_state::settings::FileSettings;
 use hydrascale_types::RegionId;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -52,7 +53,7 @@ pub(super) fn spawn_cluster_tasks(
     let init = boot::init_tailnet(config, &noise_key, keys)?;
     let of = move |config: &Config| Announcement {
         init: pb::InitTailnet {
-            settings: Some(pb::Settings::from(&config.tailnet.settings())),
+            settings: Some(FileSettings::new(&config.tailnet.settings).to_proto()),
             ..init.clone()
         },
         init_check: init_check.clone(),

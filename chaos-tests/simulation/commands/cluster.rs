@@ -55,8 +55,38 @@ impl<'a> Draw<'a> {
                 client_secret_ms: self.one_of([0, 60 * DAY_MS]),
                 ..Default::default()
             }),
+            values: Vec::from_iter(self.maybe(20, || v1::SettingValue {
+                key: self.text(&["taildrop.enabled", "auto_update.enabled"]),
+                value: self.one_of([0, 1]),
+            })),
             ..settings
         }
+    }
+
+    pub(super) fn change_settings(&self) -> Drawn<v1::ChangeSettings> {
+        Ok(v1::ChangeSettings { changes: self.several(3, || self.setting_change()) })
+    }
+
+    fn setting_change(&self) -> v1::SettingChange {
+        let (switch, lifetime) = ([0, 1, 1], [0, 60 * DAY_MS, 400 * DAY_MS]);
+        let (key, values) = self.one_of([
+            ("auto_update.enabled", switch),
+            ("device_approval", [0, 0, 1]),
+            ("max_lifetime.api_v2", lifetime),
+            ("max_lifetime.auth_key", lifetime),
+            ("member_page", switch),
+            ("node.client_version.minimum", [0, 1, 0x0001_0002_0000]),
+            ("node.ephemeral.inactivity_timeout", [0, 2 * MINUTE_MS, DAY_MS]),
+            ("node.ephemeral.reuse_names", switch),
+            ("node.expiry", [0, DAY_MS, 60 * DAY_MS]),
+            ("node.max_per_user", [0, 3, 50]),
+            ("node.prune_after", [0, MINUTE_MS, DAY_MS]),
+            ("preauth_keys.max_nodes", [0, 2, 50]),
+            ("prefixes.allocation", switch),
+            ("taildrop.enabled", switch),
+            ("tuning.register_cache_expiration", [0, MINUTE_MS, 15 * MINUTE_MS]),
+        ]);
+        v1::SettingChange { key: key.to_owned(), value: self.maybe(60, || self.one_of(values)) }
     }
 
     pub(super) fn override_settings(&self) -> Drawn<v1::OverrideSettings> {

@@ -78,6 +78,7 @@ commands! {
     Tick 4 tick,
     ResetTime 2 reset_time,
     UpdateSettings 2 update_settings,
+    ChangeSettings 4 change_settings,
     OverrideSettings 2 override_settings,
     SetDeviceApproval 2 set_device_approval,
     ResealNoiseKey 1 reseal_noise_key,

@@ -14,7 +14,9 @@ use super::generator::is_wrapper;
 const OF_CLIENTS: [&str; 4] = ["RegisterNode", "UpdateNode", "OpenMapStream", "CloseMapStream"];
 
 /// Commands whose effect depends most on their caller.
-const OF_CALLERS: [&str; 19] = [
+const OF_CALLERS: [&str; 21] = [
+    "ChangeSettings",
+    "OverrideSettings",
     "CreateApiKey",
     "CreatePreAuthKey",
     "CreateOauthClient",

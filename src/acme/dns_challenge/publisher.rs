@@ -152,7 +152,7 @@ impl Publisher {
         if self.provider.is_none() {
             self.cluster.clear_alarm(UPDATE_ALARM).await;
             self.cluster.clear_alarm(PROPAGATION_ALARM).await;
-self.cluster.clear_alarm(super::funnel::ALARM).await;
+            self.cluster.clear_alarm(super::funnel::ALARM).await;
         }
         let state = self.cluster.state();
         let challenges: Vec<_> = state.dns_challenges().collect();

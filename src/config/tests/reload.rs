@@ -43,7 +43,7 @@ fn renaming_keys_changes_nothing() {
 fn the_environment_still_overrides_the_file_after_a_reload() {
     let started = check_with(&[("HEADSCALE_TAILDROP_ENABLED", "false")], MINIMAL).unwrap();
     let config = reload(&started, &format!("{MINIMAL}taildrop: {{enabled: true}}")).unwrap();
-    assert!(!config.features.taildrop);
+    assert!(!config.tailnet.settings.taildrop);
 }
 
 #[test]
@@ -108,4 +108,45 @@ fn a_typing_error_does_not_replace_a_working_value() {
 fn an_error_does_not_quote_a_url_with_credentials() {
     let error = check(&format!("{MINIMAL}otlp: {{endpoint: 'htp://u:hush@x'}}")).unwrap_err();
     assert!(!error.to_string().contains("hush"), "{error}");
+}
+
+/// Sets each tailnet setting of version 0.1.0 to a value other than its default.
+const TAILNET_SETTINGS: &str = "
+node:
+  expiry: 30d
+  expiry_warning: 2d
+  client_version: {minimum: 1.90.0, recommended: 1.100.2}
+  max_per_user: 4
+  prune_after: 20y
+  ephemeral: {inactivity_timeout: 65.5s, reuse_names: true}
+preauth_keys: {max_nodes: 7}
+max_lifetime: {auth_key: 1d, api_key: 2d, client_secret: 3d, api_v2: 0, console: 5d}
+tuning: {register_cache_expiration: 1.5m}
+logtail: {enabled: true}
+taildrop: {enabled: false}
+auto_update: {enabled: true}
+";
+
+fn with_tailnet_settings() -> String {
+    MINIMAL.replace("{v4:", "{allocation: random, v4:") + TAILNET_SETTINGS
+}
+
+#[test]
+fn a_reload_applies_all_tailnet_settings() {
+    let config = reload(&check(MINIMAL).unwrap(), &with_tailnet_settings()).unwrap();
+    assert_eq!(config.pending_keys, [""; 0]);
+    assert_eq!(config.tailnet, check(&with_tailnet_settings()).unwrap().tailnet);
+}
+
+/// Other digests would be reported as a difference between the replicas during an upgrade.
+#[test]
+fn a_file_has_the_digests_that_version_0_1_0_computes() {
+    let digests = [MINIMAL, &with_tailnet_settings()].map(|text| {
+        let config = check(text).unwrap();
+        let mut keys = config.summary().shared_keys;
+        keys.sort_by(|one, other| one.key.cmp(&other.key));
+        let keys: String = keys.into_iter().flat_map(|entry| [entry.key, entry.digest]).collect();
+        format!("{} {:.32}", config.shared_digest(), blake3::hash(keys.as_bytes()).to_hex())
+    });
+    assert_eq!(digests, ["OLD1", "OLD2"]);
 }

@@ -36,7 +36,7 @@ fn settings(config: &Config) -> Value {
         "{listeners:?} {derp:?} {probes:?} {client:?} {log:?} {tls:?} {policy:?} {derp_sources:?}"
     );
     let tailnet = format!("{:?}", config.tailnet);
-    json!([config.dns, config.features, tailnet, providers, rest])
+    json!([config.dns, tailnet, providers, rest])
 }
 
 /// Lines with an invalid value, and valid lines that have the same effect.
@@ -259,7 +259,7 @@ fn a_base_domain_may_cover_the_server_only_where_the_move_changes_nothing() {
 #[test]
 fn a_file_of_0_22_has_the_defaults_of_that_version() {
     let config = read("server_url: http://10.0.0.1\ndb_type: sqlite3\n");
-    let prefix = config.tailnet.ipv4_prefix.unwrap();
+    let prefix = config.tailnet.settings.ipv4_prefix.unwrap();
     assert_eq!(prefix.to_string(), "100.64.0.0/10");
     assert!(!config.dns.magic_dns && !config.dns.override_local_dns);
     let config = read(&format!("{BASE}dns_config: {{base_domain: t.test}}"));

@@ -194,7 +194,10 @@ fn viewer_fields(
         ssh_policy: Some(basis.ssh_policy(viewer.id)),
         control_time: Some(clock),
         tka_info: state.lock().info(),
-        debug: Some(Debug { disable_log_tail: !config.features.logtail, ..Debug::default() }),
+        debug: Some(Debug {
+            disable_log_tail: !config.features.settings(state).logtail,
+            ..Debug::default()
+        }),
         control_dial_plan: dial_plan(state, config),
         ..Default::default()
     }

@@ -11,6 +11,7 @@ mod delta;
 mod dial_plan;
 pub mod dns;
 pub mod explain;
+mod features;
 mod frame;
 mod full_map;
 mod funnel;
@@ -30,12 +31,9 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
-
-use serde::Serialize;
-
 pub use self::basis::Basis;
 pub use self::delta::{Audience, Delta, DeltaFrames, Group};
+pub use self::features::FeatureConfig;
 pub use self::frame::{Encoding, KeepAlive, encode};
 pub use self::full_map::{FullMapBuilder, Page};
 pub use self::funnel::FunnelProblem;
@@ -46,31 +44,10 @@ pub use self::profile::{owner, picture_url, user_profile};
 pub use self::rust_client::{RefusedValue, rust_client_takes_resolver};
 pub use self::service_routes::Placement;
 
-use hydrascale_types::Release;
-
 use crate::dns::DnsConfig;
 
 /// Name of the only chunk of the packet filter (`tailcfg.MapResponse.PacketFilters`).
 const BASE_FILTER: &str = "base";
-
-/// Feature settings that are sent to clients, apart from the netmap proper.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct FeatureConfig {
-    /// True if clients may upload logs (`logtail.enabled`).
-    pub logtail: bool,
-    /// True if nodes have the file-sharing capability (`taildrop.enabled`).
-    pub taildrop: bool,
-    /// Default of the clients' automatic updates (`auto_update.enabled`).
-    pub auto_update: bool,
-    /// Release below which clients cannot log in, and running ones get a warning
-    /// (`node.client_version.minimum`).
-    pub minimum_release: Option<Release>,
-    /// Release below which clients get a notice (`node.client_version.recommended`).
-    pub recommended_release: Option<Release>,
-    /// Time before the expiry of its key from which a node gets a warning (`node.expiry_warning`);
-    /// zero = never.
-    pub expiry_warning: Duration,
-}
 
 /// Configuration of netmaps; equal on all replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -194,20 +194,18 @@ const LONG_EXPIRED: Timestamp = Timestamp::from_unix_ms(123_000);
 
 /// Returns the capabilities of every node, without the capabilities that the policy adds.
 fn capabilities(config: &NetmapConfig, state: &State) -> CapMap {
+    let settings = config.features.settings(state);
     let none = Vec::<Value>::new;
     let mut map = CapMap::from([
         (STORE_NETMAP.to_owned(), none()),
         (SHOW_SUGGESTION.to_owned(), none()),
-        (
-            "default-auto-update".to_owned(),
-            vec![json!(state.auto_update(config.features.auto_update))],
-        ),
+        ("default-auto-update".to_owned(), vec![json!(settings.auto_update)]),
     ]);
     map.extend(ATTRIBUTES_OF_ALL.map(|name| (name.to_owned(), none())));
     if config.dns.certificates {
         map.insert("https".to_owned(), none());
     }
-    if config.features.taildrop {
+    if settings.taildrop {
         map.insert("https://tailscale.com/cap/file-sharing".to_owned(), none());
     }
     map

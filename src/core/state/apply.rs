@@ -19,6 +19,7 @@ mod audit;
 mod authorization;
 mod batch;
 mod caller;
+mod change_settings;
 mod cli_logins;
 mod commands;
 mod creators;

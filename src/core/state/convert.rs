@@ -37,12 +37,14 @@ pub(super) fn timestamp(ms: Option<i64>) -> Option<Timestamp> {
     ms.map(Timestamp::from_unix_ms)
 }
 
+/// Decodes the fields that version 0.1.0 stores. Newer settings are stored by key, and need no code.
 pub(super) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, FieldError> {
     let ipv4_prefix = prefix::<Ipv4Net>("ipv4_prefix", &settings.ipv4_prefix)?;
     let ipv6_prefix = prefix::<Ipv6Net>("ipv6_prefix", &settings.ipv6_prefix)?;
     if ipv4_prefix.is_none() && ipv6_prefix.is_none() {
         return Err(FieldError(reason::prefixes_empty()));
     }
+    let lifetimes = MaxLifetimes::from_proto(settings.max_lifetimes);
     Ok(Settings {
         ipv4_prefix: ipv4_prefix.map(|net| net.trunc()),
         ipv6_prefix: ipv6_prefix.map(|net| net.trunc()),
@@ -58,10 +60,15 @@ pub(super) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, F
         replica_grace: Duration::from_millis(settings.replica_grace_ms),
         nodes_per_user_max: settings.nodes_per_user_max,
         nodes_per_key_max: settings.nodes_per_key_max,
-        max_lifetimes: MaxLifetimes::from_proto(settings.max_lifetimes),
+        auth_key_lifetime_max: lifetimes.auth_key,
+        api_key_lifetime_max: lifetimes.api_key,
+        client_secret_lifetime_max: lifetimes.client_secret,
+        api_v2_lifetime_max: lifetimes.api_v2,
+        console_lifetime_max: lifetimes.console,
         reuses_names: settings.reuses_names,
         prune_after: (settings.prune_after_ms != 0)
             .then_some(Duration::from_millis(settings.prune_after_ms)),
+        ..Settings::default()
     })
 }
 
@@ -77,9 +84,10 @@ pub(super) fn settings_to_proto(settings: &Settings) -> v1::Settings {
         replica_grace_ms: millis(settings.replica_grace),
         nodes_per_user_max: settings.nodes_per_user_max,
         nodes_per_key_max: settings.nodes_per_key_max,
-        max_lifetimes: settings.max_lifetimes.to_proto(),
+        max_lifetimes: settings.max_lifetimes().to_proto(),
         reuses_names: settings.reuses_names,
         prune_after_ms: settings.prune_after.map_or(0, millis),
+        values: Vec::new(),
     }
 }
 

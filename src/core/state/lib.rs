@@ -72,7 +72,7 @@ mod schedule;
 mod scim;
 pub mod secret;
 mod services;
-mod settings;
+pub mod settings;
 mod sign_ins;
 mod ssh_checks;
 mod ssh_login_limit;

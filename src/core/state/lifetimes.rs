@@ -5,9 +5,8 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::{self, Interface};
 use serde::Serialize;
 
+use crate::Settings;
 use crate::secret::SecretKind;
-
-const DAY: Duration = Duration::from_hours(24);
 
 /// Maximum lifetimes; `None` means no limit. A key must meet the limit of its kind, and that of the
 /// interface through which it is created.
@@ -26,14 +25,20 @@ pub struct MaxLifetimes {
 }
 
 impl Default for MaxLifetimes {
-    /// headscale has no limits, and Tailscale's API has 90 days.
     fn default() -> Self {
-        Self {
-            auth_key: None,
-            api_key: None,
-            client_secret: None,
-            api_v2: Some(90 * DAY),
-            console: Some(365 * DAY),
+        Settings::default().max_lifetimes()
+    }
+}
+
+impl Settings {
+    /// Returns the settings under `max_lifetime`.
+    pub const fn max_lifetimes(&self) -> MaxLifetimes {
+        MaxLifetimes {
+            auth_key: self.auth_key_lifetime_max,
+            api_key: self.api_key_lifetime_max,
+            client_secret: self.client_secret_lifetime_max,
+            api_v2: self.api_v2_lifetime_max,
+            console: self.console_lifetime_max,
         }
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::{DnsOverrides, DnsProfile, OverridesRow};
 
+use super::settings::{Setting, Source};
 use super::{Change, State};
 
 impl State {
@@ -22,18 +23,9 @@ impl State {
         !self.overrides.member_page_off
     }
 
-    /// Returns true if clients update themselves by default, given `auto_update.enabled`.
-    pub fn auto_update(&self, configured: bool) -> bool {
-        self.overrides.auto_update.unwrap_or(configured)
-    }
-
     /// Returns the lifetime of the node keys of new logins; `None` means unlimited.
     pub fn node_expiry(&self) -> Option<Duration> {
-        match self.overrides.node_expiry_ms {
-            Some(0) => None,
-            Some(ms) => Some(Duration::from_millis(ms)),
-            None => self.settings()?.node_expiry,
-        }
+        self.settings()?.node_expiry
     }
 
     /// Returns the keys of the configuration file that are replaced.
@@ -46,10 +38,10 @@ impl State {
             dns.search.as_ref().and(Some("dns.search_domains")),
             dns.magic_dns.and(Some("dns.magic_dns")),
             dns.override_local_dns.and(Some("dns.override_local_dns")),
-            self.overrides.auto_update.and(Some("auto_update.enabled")),
-            self.overrides.node_expiry_ms.and(Some("node.expiry")),
         ];
-        keys.into_iter().flatten().collect()
+        let settings =
+            Setting::in_file().filter(|setting| self.setting_source(*setting) == Some(Source::Api));
+        keys.into_iter().flatten().chain(settings.map(Setting::key)).collect()
     }
 
     pub(crate) fn index_overrides(
@@ -64,6 +56,7 @@ impl State {
         {
             self.refresh_references();
         }
+        self.resolve_settings();
     }
 }
 
@@ -79,9 +72,16 @@ impl Change {
             node_expiry_ms,
             member_page_off,
             requestable_groups,
+            file_values,
+            operator_limits,
+            api_values,
         } = new.unwrap_or(&empty);
         self.dns_overrides |= old.dns != *dns || old.dns_profiles != *dns_profiles;
-        self.settings |= old.auto_update != *auto_update || old.node_expiry_ms != *node_expiry_ms;
+        self.settings |= old.auto_update != *auto_update
+            || old.node_expiry_ms != *node_expiry_ms
+            || old.file_values != *file_values
+            || old.operator_limits != *operator_limits
+            || old.api_values != *api_values;
         self.self_service |= old.member_page_off != *member_page_off
             || old.requestable_groups != *requestable_groups;
     }

@@ -13,8 +13,7 @@ use super::difference::changed_keys;
 use super::extra_records::record_to_proto;
 use super::{
     ApiKey, Directories, ExtraRecords, MapStream, Name, Node, PendingLogin, PolicyVersion,
-    PreAuthKey, Replica, Settings, SshCheck, SshLogin, State, Tailnet, User, UserKey, Users,
-    hostinfo, names,
+    PreAuthKey, Replica, SshCheck, SshLogin, State, Tailnet, User, UserKey, Users, hostinfo, names,
 };
 
 /// Maximum number of pending interactive logins in the tailnet; a new login replaces the oldest.
@@ -67,11 +66,6 @@ impl State {
     pub fn effective_now(&self, clock: Timestamp) -> Timestamp {
         let announced = self.tailnet().map(|tailnet| tailnet.announced_until);
         announced.map_or(clock, |announced| announced.max(clock))
-    }
-
-    /// Returns the settings; `None` before the first command of the cluster.
-    pub fn settings(&self) -> Option<&Settings> {
-        self.tailnet().map(|tailnet| &tailnet.settings)
     }
 
     /// Returns the Noise private key of the control plane as stored: 32 raw bytes, or the sealed

@@ -389,6 +389,14 @@ hydrascale_machine::reasons! {
     service_report_too_long(max, max_bytes)
         "a node can advertise at most {max} services in {max_bytes} bytes: remove some";
     service_too_long(max) "a service can have at most {max} bytes: shorten its annotations";
+    setting_beyond_limit(key, value, limit)
+        "cannot set {key} to {value}: the operator's limit is {limit}; choose a value that is at \
+         least as strict, or ask the operator of the server to change the limit";
+    setting_of_all_nodes(key)
+        "{key} affects all nodes: use a credential that is not limited to users or tags";
+    setting_of_operator(key) "only an operator can change {key}: ask the operator of the server";
+    setting_out_of_range(key, value) "{value} is out of range for the setting {key}";
+    setting_unknown(key) "unknown setting {key:?}: see `settings get`";
     sign_in_details_invalid(max) "a sign-in needs details, and has at most {max} bytes";
     sign_in_not_found() "the sign-in was used or has expired: sign in again";
     sign_in_of_other_account() "the sign-in belongs to another account";

@@ -1,38 +1,136 @@
-//! Settings of a tailnet.
+//! Settings of a tailnet: their table, and the rule that selects the value in effect.
+//!
+//! The first of these applies: the value set through the API, if the operator's limit allows it;
+//! the limit that an operator has set through the API; the configuration file; the default.
 
-use std::time::Duration;
+mod definition;
+mod file;
+mod kind;
+mod table;
+#[cfg(test)]
+mod tests;
 
-use ipnet::{Ipv4Net, Ipv6Net};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::MaxLifetimes;
+use hydrascale_proto::state::v1::SettingValue;
 
-/// Part of the configuration that apply needs, replicated through the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// Prefix from which nodes get IPv4 addresses.
-    pub ipv4_prefix: Option<Ipv4Net>,
-    /// Prefix from which nodes get IPv6 addresses.
-    pub ipv6_prefix: Option<Ipv6Net>,
-    /// True if addresses are allocated at random instead of sequentially.
-    pub random_allocation: bool,
-    /// Time offline after which an ephemeral node is deleted.
-    pub ephemeral_inactivity: Duration,
-    /// Default lifetime of a node key; `None` means unlimited.
-    pub node_expiry: Option<Duration>,
-    /// Time for which an interactive login or an SSH login can be pending.
-    pub login_ttl: Duration,
-    /// Time for which a node stays online after its map stream closed.
-    pub stream_grace: Duration,
-    /// Time for which a node stays online after its replica died.
-    pub replica_grace: Duration,
-    /// Number of nodes above which a login adds no node to a user; 0 means unlimited.
-    pub nodes_per_user_max: u32,
-    /// The same for the nodes that registered with one pre-auth key.
-    pub nodes_per_key_max: u32,
-    /// Maximum lifetimes of credentials.
-    pub max_lifetimes: MaxLifetimes,
-    /// Absence after which the cluster deletes a node; `None` means never.
-    pub prune_after: Option<Duration>,
-    /// True if an ephemeral node gets the label of the node that it replaces.
-    pub reuses_names: bool,
+pub use self::definition::{Definition, Limit, SetBy};
+pub(crate) use self::file::level_of_file;
+pub use self::file::{FileSettings, level_of_key};
+pub use self::kind::Kind;
+pub use self::table::{Setting, Settings};
+use crate::State;
+
+/// Origin of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// An administrator or an operator has set it through the API.
+    Api,
+    /// It is the value of the configuration file, which may be the default.
+    File,
+}
+
+/// Values in effect, derived from the rows.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Resolved {
+    values: Settings,
+    sources: BTreeMap<Setting, Source>,
+}
+
+impl State {
+    /// Returns the settings in effect; `None` before the tailnet exists.
+    pub fn settings(&self) -> Option<&Settings> {
+        Some(&self.settings.as_ref()?.values)
+    }
+
+    /// Returns the origin of a value in effect; `None` if the state stores no value.
+    pub fn setting_source(&self, setting: Setting) -> Option<Source> {
+        self.settings.as_ref()?.sources.get(&setting).copied()
+    }
+
+    /// Returns the operator's limit on what the tailnet's administrators may set, if there is one.
+    pub fn setting_limit(&self, setting: Setting) -> Option<u64> {
+        // Since 0.1.0, Terraform and the console can replace the key expiry of the file.
+        let file_is_limit =
+            setting.definition().limit != Limit::Free && setting != Setting::NodeExpiry;
+        let from_file =
+            || self.file_value(setting).unwrap_or_else(|| Settings::default().get(setting));
+        find(&self.overrides.operator_limits, setting)
+            .or_else(|| file_is_limit.then(from_file))
+            .filter(|limit| *limit != 0)
+    }
+
+    /// Recomputes the values in effect after a change of the rows that store them.
+    pub(crate) fn resolve_settings(&mut self) {
+        let Some(tailnet) = self.tailnet() else { return };
+        let (mut values, mut sources) = (tailnet.settings.clone(), BTreeMap::new());
+        for setting in Setting::all() {
+            if let Some((value, source)) = self.resolve(setting) {
+                values.set(setting, value);
+                sources.insert(setting, source);
+            }
+        }
+        let has_changed = self.settings() != Some(&values);
+        self.settings = Some(Arc::new(Resolved { values, sources }));
+        if has_changed {
+            self.refresh_all_deadlines();
+        }
+    }
+
+    fn resolve(&self, setting: Setting) -> Option<(u64, Source)> {
+        self.api_value(setting)
+            // The limit in the file may have become stricter since the value was set.
+            .filter(|value| self.exceeded_limit(setting, *value).is_none())
+            .or_else(|| find(&self.overrides.operator_limits, setting))
+            .map(|value| (value, Source::Api))
+            .or_else(|| Some((self.file_value(setting)?, Source::File)))
+    }
+
+    /// Returns the operator's limit if it forbids `value`.
+    pub(crate) fn exceeded_limit(&self, setting: Setting, value: u64) -> Option<u64> {
+        self.setting_limit(setting)
+            .filter(|limit| !setting.definition().limit.allows(value, *limit))
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "only 0.1.0's settings have their own field"
+    )]
+    fn api_value(&self, setting: Setting) -> Option<u64> {
+        match setting {
+            Setting::AutoUpdate => self.overrides.auto_update.map(u64::from),
+            Setting::DeviceApproval => self.requires_device_approval().then_some(1),
+            Setting::MemberPage => self.overrides.member_page_off.then_some(0),
+            Setting::NodeExpiry => self.overrides.node_expiry_ms,
+            _ => find(&self.overrides.api_values, setting),
+        }
+    }
+
+    fn file_value(&self, setting: Setting) -> Option<u64> {
+        match setting.is_keyed() {
+            true => find(&self.overrides.file_values, setting),
+            false => Some(self.tailnet()?.settings.get(setting)),
+        }
+    }
+}
+
+/// Returns the settings in a stored list, with their values.
+pub(crate) fn decode(list: &[SettingValue]) -> impl Iterator<Item = (Setting, u64)> {
+    list.iter().filter_map(|entry| Some((Setting::from_key(&entry.key)?, entry.value)))
+}
+
+/// Returns the value of a setting in a stored list.
+pub(crate) fn find(list: &[SettingValue], setting: Setting) -> Option<u64> {
+    list.iter().find(|entry| entry.key == setting.key()).map(|entry| entry.value)
+}
+
+/// Sets or removes a value in a stored list, which stays sorted by key.
+pub(crate) fn store(list: &mut Vec<SettingValue>, setting: Setting, value: Option<u64>) {
+    let key = setting.key();
+    list.retain(|entry| entry.key != key);
+    if let Some(value) = value {
+        let position = list.partition_point(|entry| entry.key.as_str() < key);
+        list.insert(position, SettingValue { key: key.to_owned(), value });
+    }
 }

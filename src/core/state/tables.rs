@@ -32,6 +32,7 @@ use crate::lock_state::{LockUpdate, NodeLock};
 use crate::reservations::Registry;
 use crate::routers::Primary;
 use crate::services::ServiceRegion;
+use crate::settings::Resolved;
 use crate::{
     ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords, FurtherTailnets, Lock, MapStream,
     Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Service, Services, SshApproval,
@@ -54,6 +55,8 @@ tables! {
         further_tailnets: FurtherTailnets,
         /// `None` in the first tailnet.
         cluster_rows: Option<Arc<ClusterRows>>,
+        /// Values in effect; `None` before the tailnet exists.
+        settings: Option<Arc<Resolved>>,
         index: Index,
     }
 

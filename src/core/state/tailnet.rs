@@ -16,7 +16,7 @@ use super::{Change, Settings, State};
 /// Tailnet-wide data, created by the first command of a cluster.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Tailnet {
-    /// Part of the configuration that apply needs.
+    /// Values from the configuration file. [`crate::State::settings`] has the values in effect.
     pub settings: Settings,
     /// True if new nodes wait for the approval of an administrator.
     pub(super) device_approval: bool,
@@ -139,8 +139,10 @@ impl State {
         old: Option<&Tailnet>,
         new: Option<&Tailnet>,
     ) {
-        if old.map(|row| &row.settings) != new.map(|row| &row.settings) {
-            self.refresh_all_deadlines();
+        if old.zip(new).is_none_or(|(old, new)| {
+            old.settings != new.settings || old.device_approval != new.device_approval
+        }) {
+            self.resolve_settings();
         }
     }
 }

@@ -18,6 +18,18 @@ impl Release {
         let patch = numbers.next().unwrap_or(Some(0))?;
         (major > 0 && numbers.next().is_none()).then_some(Self([major, minor, patch]))
     }
+
+    /// Decodes the result of [`Self::to_number`]; `None` for any other number.
+    pub fn from_number(number: u64) -> Option<Self> {
+        let parts = [number >> 32, (number >> 16) & 0xffff, number & 0xffff];
+        let [major, minor, patch] = parts.map(|part| u16::try_from(part).ok());
+        Some(Self([major.filter(|major| *major > 0)?, minor?, patch?]))
+    }
+
+    /// Encodes the release with 16 bits for each part, so that a later release is a larger number.
+    pub fn to_number(self) -> u64 {
+        self.0.into_iter().fold(0, |number, part| (number << 16) | u64::from(part))
+    }
 }
 
 impl fmt::Display for Release {

@@ -54,13 +54,14 @@ impl Notices {
         now: Timestamp,
     ) -> (Self, Option<Timestamp>) {
         let state = &basis.state;
+        let settings = features.settings(state);
         let account = AccountNotice::of(state, node);
         let above =
             |wanted: Option<Release>| wanted.filter(|_| release.is_some() && release < wanted);
-        let required = above(features.minimum_release).map(VersionNotice::Required);
-        let recommended = above(features.recommended_release).map(VersionNotice::Recommended);
+        let required = above(settings.minimum_release).map(VersionNotice::Required);
+        let recommended = above(settings.recommended_release).map(VersionNotice::Recommended);
         let longest = state.node_expiry().map(|life| life / WARNED_PART_OF_LIFE);
-        let warning = features.expiry_warning.min(longest.unwrap_or(Duration::MAX));
+        let warning = settings.expiry_warning.min(longest.unwrap_or(Duration::MAX));
         // The message about the account already asks for a login, and clients report an expired key.
         let valid = state.node(node).filter(|it| !it.is_expired(state.effective_now(now)));
         let expiry = valid.and_then(|it| it.expires_at);

@@ -1,10 +1,38 @@
-//! Netmaps with DNS settings of the API.
+//! Netmaps with settings of the API.
 
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::op::change_setting;
 
 use crate::testing::client::Client;
 use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
+
+#[test]
+fn client_settings_come_from_the_state_or_else_from_the_own_file() {
+    let mut net = Netmaps::new();
+    let id = net.join(1, 11, "alice").unwrap();
+    net.config.features.logtail = true;
+    net.config.features.auto_update = true;
+    for (key, text) in [
+        ("taildrop.enabled", "cap/file-sharing"),
+        ("auto_update.enabled", r#""default-auto-update":[true]"#),
+        ("logtail.enabled", r#""Debug":{}"#),
+    ] {
+        for (value, is_on) in [(Some(0), false), (None, true)] {
+            net.ok(change_setting(key, value));
+            net.take_delta();
+            let map = serde_json::to_string(&full_map(
+                &net.basis(),
+                &net.config,
+                id,
+                net.now,
+                Encoding::Raw,
+            ))
+            .unwrap();
+            assert_eq!(map.contains(text), is_on, "{key}: {map}");
+        }
+    }
+}
 
 #[test]
 fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {

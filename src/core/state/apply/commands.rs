@@ -12,7 +12,9 @@ use self::columns::Queue::{Admin, Registration, Report};
 use self::columns::Right::{Needs, NoScope, OwnNodesOr, Unlimited, Write};
 pub(super) use self::columns::{Phase, Place, Right, SavepointUse};
 use self::columns::{cell, commands};
+use super::change_settings::change_level;
 use super::result::OpResult;
+use super::settings::{init_level, update_level};
 use super::txn::Txn;
 use crate::rights::Area::{
     Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Services, Settings, Tailnets, Users,
@@ -40,15 +42,16 @@ commands! {
     ImportRows  => import_rows,  MIN,             Tailnet, Always, Unlimited,      Admin, Own;
 
     // Tailnets
-    InitTailnet   => init_tailnet,   MIN, Cluster, Always, Unlimited,       Admin, Own;
+    InitTailnet   => init_tailnet,   by(init_level), Cluster, Always, Unlimited,       Admin, Own;
     CreateTailnet => create_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
     UpdateTailnet => update_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
     DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
 
     // Settings
-    UpdateSettings    => update_settings,     MIN, Cluster, Ready, Unlimited,       Admin, Own;
-    OverrideSettings  => override_settings,   MIN, Tailnet, Ready, Write(Settings), Admin, Own;
-    SetDeviceApproval => set_device_approval, MIN, Tailnet, Ready, Write(Settings), Admin, Own;
+    UpdateSettings    => update_settings,     by(update_level), Cluster, Ready, Unlimited,       Admin, Own;
+    ChangeSettings    => change_settings,     by(change_level), Tailnet, Ready, Write(Settings), Admin, Own;
+    OverrideSettings  => override_settings,   MIN,              Tailnet, Ready, Write(Settings), Admin, Own;
+    SetDeviceApproval => set_device_approval, MIN,              Tailnet, Ready, Write(Settings), Admin, Own;
 
     // Replicas and relays
     ReplicaUp       => replica_up,        by(up_level), Cluster, Always, Unlimited,      Admin, Own;

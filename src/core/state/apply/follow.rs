@@ -77,10 +77,6 @@ pub(super) fn settings_of(entry: &TailnetEntry) -> Result<Settings, Refusal> {
     Ok(settings_from_proto(&v1::Settings {
         ipv4_prefix: entry.ipv4_prefix.clone(),
         ipv6_prefix: entry.ipv6_prefix.clone(),
-        ephemeral_inactivity_ms: 120_000,
-        login_ttl_ms: 900_000,
-        stream_grace_ms: 10_000,
-        replica_grace_ms: 25_000,
-        ..v1::Settings::default()
+        ..v1::Settings::from(&Settings::default())
     })?)
 }

@@ -133,7 +133,7 @@ impl Txn<'_> {
         kind: SecretKind,
         expires_at: Option<Timestamp>,
     ) -> Result<(), Refusal> {
-        let max = self.settings()?.max_lifetimes;
+        let max = self.settings()?.max_lifetimes();
         let interface = self.caller.as_ref().map(|it| it.interface);
         let session = self.caller_key().filter(|key| key.is_session);
         let interfaces = interface.into_iter().chain(session.map(|_| Interface::Console));

@@ -141,7 +141,7 @@ impl Txn<'_> {
         let client = self.existing_oauth_client(id)?.clone();
         let issued_at =
             Timestamp::from_unix_ms(client.rotated_at_ms.unwrap_or(client.created_at_ms));
-        let limit = self.settings()?.max_lifetimes.of_kind(SecretKind::OauthClient);
+        let limit = self.settings()?.max_lifetimes().of_kind(SecretKind::OauthClient);
         if let Some((max, _)) = limit.filter(|_| client.trust.is_none())
             && self.now().saturating_since(issued_at) >= max
         {

@@ -1,10 +1,9 @@
-//! Changes of the settings that replace keys of the configuration file.
+//! Changes of the DNS settings that replace keys of the configuration file.
 
 use std::collections::BTreeMap;
 
 use hydrascale_proto::state::v1::{
-    DnsOverrides, OverrideDns, OverrideSettings, OverridesRow, PatchSplitDns, SetDeviceApproval,
-    SplitDns,
+    DnsOverrides, OverrideDns, OverridesRow, PatchSplitDns, SplitDns,
 };
 use prost::Message;
 
@@ -42,27 +41,6 @@ impl Txn<'_> {
         let domains = domains.into_values().cloned().collect();
         dns.split = Some(SplitDns { domains });
         self.put_dns_overrides(Some(dns))
-    }
-
-    pub(super) fn override_settings(&mut self, op: &OverrideSettings) -> OpResult {
-        if let Some(required) = op.device_approval {
-            self.set_device_approval(&SetDeviceApproval { required })?;
-        }
-        let mut row = (*self.state.overrides).clone();
-        if op.reset {
-            (row.auto_update, row.node_expiry_ms) = (None, None);
-        }
-        row.auto_update = op.auto_update.or(row.auto_update);
-        row.node_expiry_ms = op.node_expiry_ms.or(row.node_expiry_ms);
-        if row != *self.state.overrides {
-            self.put(row);
-        }
-        if let Some(is_on) = op.member_page {
-            self.put(OverridesRow { member_page_off: !is_on, ..(*self.state.overrides).clone() });
-            // Readers are notified even if the value stays the same.
-            self.change.self_service = true;
-        }
-        Ok(done(0))
     }
 
     fn put_dns_overrides(&mut self, dns: Option<DnsOverrides>) -> OpResult {

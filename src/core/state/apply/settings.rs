@@ -3,15 +3,25 @@
 use std::collections::BTreeMap;
 
 use hydrascale_proto::state::v1::{
-    BackfillAddresses, InitTailnet, RefusalCode, ResealNoiseKey, UpdateSettings,
+    self, BackfillAddresses, InitTailnet, RefusalCode, ResealNoiseKey, UpdateSettings,
 };
 use hydrascale_types::{NodeId, TailnetId};
 
+use super::change_settings::known_setting;
 use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::convert::settings_from_proto;
 use crate::reason;
+use crate::settings::{level_of_file, store};
 use crate::{Node, Settings, Tailnet};
+
+pub(super) fn init_level(op: &InitTailnet) -> u32 {
+    level_of_file(op.settings.as_ref())
+}
+
+pub(super) fn update_level(op: &UpdateSettings) -> u32 {
+    level_of_file(op.settings.as_ref())
+}
 
 impl Txn<'_> {
     pub(super) fn init_tailnet(&mut self, op: &InitTailnet) -> OpResult {
@@ -31,13 +41,24 @@ impl Txn<'_> {
             noise_private_key: op.noise_private_key.clone(),
             ..Tailnet::new(TailnetId::FIRST, settings, secret_pepper)
         });
-        Ok(done(0))
+        self.put_file_values(op.settings.as_ref())
     }
 
     pub(super) fn update_settings(&mut self, op: &UpdateSettings) -> OpResult {
         let settings = settings_from_proto(&op.settings.clone().unwrap_or_default())?;
-        if settings != self.settings()? {
+        if self.state.tailnet().is_none_or(|tailnet| tailnet.settings != settings) {
             self.with_tailnet(|tailnet| tailnet.settings = settings)?;
+        }
+        self.put_file_values(op.settings.as_ref())
+    }
+
+    fn put_file_values(&mut self, settings: Option<&v1::Settings>) -> OpResult {
+        let mut values = Vec::new();
+        for entry in settings.into_iter().flat_map(|settings| &settings.values) {
+            store(&mut values, known_setting(&entry.key)?, Some(entry.value));
+        }
+        if values != self.state.overrides.file_values {
+            self.put(v1::OverridesRow { file_values: values, ..(*self.state.overrides).clone() });
         }
         Ok(done(0))
     }

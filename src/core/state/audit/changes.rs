@@ -15,7 +15,9 @@ use imbl::OrdMap;
 use super::AUDIT_TEXT_BYTES_MAX;
 use crate::authority::role_text;
 use crate::difference::differing;
-use crate::{ApiKey, Change, Node, PreAuthKey, Replica, Service, State, User, quota_name};
+use crate::{
+    ApiKey, Change, Node, PreAuthKey, Replica, Service, State, User, quota_name, settings,
+};
 
 /// Maximum number of changed fields in a record: enough for a new user and a new node.
 const CHANGES_MAX: usize = 32;
@@ -137,6 +139,12 @@ fn tailnet(state: &State) -> Fields {
         ("name servers", servers(&dns.global.unwrap_or_default().servers)),
         ("search domains", list(dns.search.unwrap_or_default().domains)),
     ]);
+    for (setting, value) in settings::decode(&overrides.api_values) {
+        all.insert(setting.key().to_owned(), setting.format(value));
+    }
+    for (setting, value) in settings::decode(&overrides.operator_limits) {
+        all.insert(format!("limit of {}", setting.key()), setting.format(value));
+    }
     for split in dns.split.unwrap_or_default().domains {
         all.insert(format!("name servers of {}", split.domain), servers(&split.servers));
     }

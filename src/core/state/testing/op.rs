@@ -137,6 +137,11 @@ pub fn with_key(key_id: u64, op: impl Into<Op>) -> Op {
     with_caller(Credential::ApiKeyId(key_id), op)
 }
 
+/// Sets a setting to an encoded value, or resets it.
+pub fn change_setting(key: &str, value: Option<u64>) -> Op {
+    v1::ChangeSettings { changes: vec![v1::SettingChange { key: key.to_owned(), value }] }.into()
+}
+
 /// Wraps a command as the API does for a request with this credential.
 pub fn with_caller(credential: Credential, op: impl Into<Op>) -> Op {
     let entry = v1::AuditEntry { actor: "caller".to_owned(), ..Default::default() };

@@ -23,6 +23,7 @@ mod rights;
 mod routers;
 mod scim;
 mod services;
+mod settings;
 mod sign_ins;
 mod users;
 mod webhooks;
@@ -43,7 +44,7 @@ use crate::{ApplyContext, State};
 type Scenario = fn() -> Tailnet;
 
 /// Files of the recorded logs, and the scenarios that they contain.
-const LOGS: [(&str, Scenario); 21] = [
+const LOGS: [(&str, Scenario); 22] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
@@ -60,6 +61,7 @@ const LOGS: [(&str, Scenario); 21] = [
     ("commands_sign_ins.log", sign_ins::scenario),
     ("commands_scim.log", scim::scenario),
     ("commands_overrides.log", overrides::scenario),
+    ("commands_settings.log", settings::scenario),
     ("commands_dns.log", dns::scenario),
     ("commands_rights.log", rights::scenario),
     ("commands_routers.log", routers::scenario),

@@ -1,0 +1,87 @@
+//! The table of tailnet settings. Reading the file, comparing replicas, reloading, the API, the
+//! command line, the audit log and the reference in `deploy/docs/SETTINGS.md` all use these rows.
+//!
+//! Apply depends on every column, so a row does not change after its release.
+
+use std::time::Duration;
+
+use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
+
+use super::definition::settings;
+use crate::PRUNE_AFTER_MIN;
+
+const MIN: u32 = FEATURE_LEVELS.min;
+const MILLISECOND: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_mins(1);
+const DAY: Duration = Duration::from_hours(24);
+/// An ephemeral node must survive a missed keep-alive (60 s) and the reconnection.
+const INACTIVITY_MIN: Duration = Duration::from_secs(66);
+
+// Name => field: kind(minimum) = default,
+//     key, who may set it, limit, feature level;
+settings! {
+    /// Clients install updates automatically, unless they have their own preference.
+    AutoUpdate => auto_update: Switch = false,
+        "auto_update.enabled", SettingsScope, Free, LEVEL_0_2;
+    /// New nodes wait for `nodes approve`.
+    DeviceApproval => device_approval: Switch = false,
+        "device_approval", SettingsScope, Free, MIN;
+    /// Clients may upload their logs to Tailscale. Running clients need a restart to begin.
+    Logtail => logtail: Switch = false,
+        "logtail.enabled", SettingsScope, Free, LEVEL_0_2;
+    /// Maximum lifetime of new API keys; 0 means no limit.
+    ApiKeyLifetime => api_key_lifetime_max: OptionalPeriod(MILLISECOND) = None,
+        "max_lifetime.api_key", AllScope, Maximum, MIN;
+    /// Maximum lifetime of keys created through API v2; 0 means no limit.
+    ApiV2Lifetime => api_v2_lifetime_max: OptionalPeriod(MILLISECOND) = Some(90 * DAY),
+        "max_lifetime.api_v2", AllScope, Maximum, MIN;
+    /// Maximum lifetime of new pre-auth keys; 0 means no limit.
+    AuthKeyLifetime => auth_key_lifetime_max: OptionalPeriod(MILLISECOND) = None,
+        "max_lifetime.auth_key", AllScope, Maximum, MIN;
+    /// Age at which the secret of an OAuth client must be rotated; 0 means no limit.
+    ClientSecretLifetime => client_secret_lifetime_max: OptionalPeriod(MILLISECOND) = None,
+        "max_lifetime.client_secret", AllScope, Maximum, MIN;
+    /// Maximum lifetime of keys created in the console or after `login`; 0 means no limit.
+    ConsoleLifetime => console_lifetime_max: OptionalPeriod(MILLISECOND) = Some(365 * DAY),
+        "max_lifetime.console", AllScope, Maximum, MIN;
+    /// Users without a role can sign in, to manage their own nodes and request access.
+    MemberPage => member_page: Switch = true,
+        "member_page", SettingsScope, Free, MIN;
+    /// Oldest client version that can log in.
+    MinimumRelease => minimum_release: Version = None,
+        "node.client_version.minimum", SettingsScope, Minimum, LEVEL_0_2;
+    /// Clients older than this version ask their users to update.
+    RecommendedRelease => recommended_release: Version = None,
+        "node.client_version.recommended", SettingsScope, Free, LEVEL_0_2;
+    /// Time offline after which an ephemeral node is deleted.
+    EphemeralInactivity => ephemeral_inactivity: Period(INACTIVITY_MIN) = 2 * MINUTE,
+        "node.ephemeral.inactivity_timeout", DevicesScope, Free, MIN;
+    /// An ephemeral node takes over the name of the node that it replaces.
+    ReuseNames => reuses_names: Switch = false,
+        "node.ephemeral.reuse_names", DevicesScope, Free, MIN;
+    /// Lifetime of a node key, from the node's next login; 0 means no expiry.
+    NodeExpiry => node_expiry: OptionalPeriod(SECOND) = None,
+        "node.expiry", SettingsScope, Maximum, MIN;
+    /// How long before its key expires a client shows a warning; 0 means never.
+    ExpiryWarning => expiry_warning: Period(Duration::ZERO) = 7 * DAY,
+        "node.expiry_warning", SettingsScope, Free, LEVEL_0_2;
+    /// Maximum number of untagged nodes per user; 0 means no limit.
+    NodesPerUser => nodes_per_user_max: Count = 0,
+        "node.max_per_user", SettingsScope, Maximum, MIN;
+    /// Time offline after which any node is deleted; 0 means never.
+    PruneAfter => prune_after: OptionalPeriod(PRUNE_AFTER_MIN) = None,
+        "node.prune_after", DevicesScope, Free, MIN;
+    /// Maximum number of nodes per pre-auth key; 0 means no limit.
+    NodesPerKey => nodes_per_key_max: Count = 0,
+        "preauth_keys.max_nodes", SettingsScope, Maximum, MIN;
+    /// Order in which new nodes get their addresses: `sequential` or `random`.
+    Allocation => random_allocation: Order = false,
+        "prefixes.allocation", SettingsScope, Free, MIN;
+    /// Nodes can send files with Taildrop.
+    Taildrop => taildrop: Switch = true,
+        "taildrop.enabled", SettingsScope, Free, LEVEL_0_2;
+    /// Time within which a user must complete an interactive login or an SSH check.
+    LoginTtl => login_ttl: Period(SECOND) = 15 * MINUTE,
+        "tuning.register_cache_expiration", Operator, Free, MIN;
+}
