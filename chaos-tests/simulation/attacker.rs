@@ -18,6 +18,7 @@ mod oracle;
 mod policy;
 mod replica;
 mod requests;
+mod settings;
 mod start;
 mod world;
 

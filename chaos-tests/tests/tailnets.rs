@@ -8,6 +8,7 @@ mod isolation;
 mod life_cycle;
 mod logins;
 mod relay;
+mod settings;
 
 use std::time::Duration;
 
@@ -29,6 +30,7 @@ pub(crate) fn group() -> Group {
         .ci(scenarios! {
             LIMIT, NEEDS;
             "two tailnets with equal addresses and routes stay apart over a kill and a restore" => isolation::equal_addresses,
+            "the settings of an additional tailnet take effect, within the operator's limits" => settings::take_effect,
             "a system policy requires a tailnet" => logins::required_tailnet,
             "a second database of headscale becomes a further tailnet, and its clients move" => import::second_database,
         })

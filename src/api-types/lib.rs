@@ -38,6 +38,7 @@ pub mod preauthkeys;
 pub mod reservations;
 mod schema;
 pub mod session;
+pub mod settings;
 pub mod tailnets;
 pub mod users;
 pub mod v2;

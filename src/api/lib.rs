@@ -51,6 +51,7 @@ mod recheck;
 mod reservations;
 mod routes;
 mod session;
+mod settings;
 mod state;
 mod tailnets;
 mod users;
@@ -141,6 +142,7 @@ fn v1_routes() -> Routes {
         .merge(inventory::routes())
         .merge(logins::routes())
         .merge(device_approval::routes())
+        .merge(settings::routes())
         .merge(dns::routes())
         .merge(policy::routes())
         .merge(access::routes())

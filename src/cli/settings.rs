@@ -1,5 +1,7 @@
 //! The `settings` commands.
 
+mod by_key;
+
 use clap::{Args, Subcommand};
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::settings::{
@@ -13,20 +15,39 @@ use crate::table::{Table, on_or_off};
 /// The `settings` commands.
 #[derive(Debug, Subcommand)]
 pub enum SettingsCommand {
-    /// Show the settings in effect
-    #[command(visible_aliases = ["get", "list", "ls"])]
+    /// Show all settings or one, with the source of each value
+    #[command(visible_aliases = ["list", "ls"])]
+    Get {
+        /// Key of the setting, such as node.expiry
+        key: Option<String>,
+    },
+    /// Show only the key lifetime, automatic updates, device approval and the member page
     Show,
-    /// Change the given settings; the new values override the configuration file
+    /// Change a setting; the new value overrides the configuration file
     #[command(visible_alias = "update")]
     Set(SetArgs),
-    /// Turn off device approval, and take the other settings from the configuration file again
-    Reset,
+    /// Return a setting to the operator's limit, the configuration file or its default
+    Reset {
+        /// Key of the setting; without it, reset key lifetime, automatic updates and device approval
+        key: Option<String>,
+    },
 }
 
 /// Arguments of `settings set`.
 #[derive(Debug, Args)]
-#[group(required = true, multiple = true)]
 pub struct SetArgs {
+    /// Key of the setting, as `settings get` lists it
+    #[arg(requires = "value", required_unless_present = "SetFlags", conflicts_with = "SetFlags")]
+    key: Option<String>,
+    /// New value, such as true, 10 or 90d
+    value: Option<String>,
+    #[command(flatten)]
+    flags: SetFlags,
+}
+
+/// Settings of API v2.
+#[derive(Debug, Args)]
+struct SetFlags {
     /// Lifetime of node keys, from the next login of each node; 0 for no expiry
     #[arg(long, value_name = "DAYS")]
     key_lifetime_days: Option<u64>,
@@ -41,7 +62,7 @@ pub struct SetArgs {
     member_page: Option<Switch>,
 }
 
-impl SetArgs {
+impl SetFlags {
     /// Returns a request in which the settings that are not given are null, which keeps them.
     fn into_request(self) -> UpdateRequest {
         let switch = |value: Option<Switch>| serde_json::Value::from(value.map(Switch::is_on));
@@ -59,21 +80,23 @@ impl SetArgs {
 /// Runs a command of this group.
 pub async fn run(command: SettingsCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
-        SettingsCommand::Show => {
-            let call = GET_SETTINGS.call([&OWN_TAILNET]);
-            let settings = context.api()?.call(call).await?;
-            let text = table(&settings).render(context.out.has_color());
-            context.out.result(&text, &settings)
+        SettingsCommand::Get { key: None } => by_key::list(context).await,
+        SettingsCommand::Get { key: Some(key) } => by_key::get(&key, context).await,
+        SettingsCommand::Show => show(context).await,
+        SettingsCommand::Set(SetArgs { key: Some(key), value, .. }) => {
+            by_key::change(key, value, context).await
         }
-        SettingsCommand::Set(args) => {
+        SettingsCommand::Set(SetArgs { key: None, flags, .. }) => {
             let call = GET_SETTINGS.call([&OWN_TAILNET]);
             let before = context.api()?.call(call).await?;
             let call = UPDATE_SETTINGS.call([&OWN_TAILNET]);
-            let settings = context.api()?.send(call, &args.into_request()).await?;
+            let settings = context.api()?.send(call, &flags.into_request()).await?;
             context.out.result(&changes(&before, &settings), &settings)
         }
-        SettingsCommand::Reset => {
-            let question = "Turn off device approval, and take the other settings from the configuration file?";
+        SettingsCommand::Reset { key: Some(key) } => by_key::change(key, None, context).await,
+        SettingsCommand::Reset { key: None } => {
+            let question =
+                "Turn off device approval, and reset the key lifetime and automatic updates?";
             if !context.confirm(question, "Settings not changed")? {
                 return Ok(());
             }
@@ -87,6 +110,13 @@ pub async fn run(command: SettingsCommand, context: &mut Context<'_, '_>) -> any
             context.out.result(&text, &settings)
         }
     }
+}
+
+async fn show(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let call = GET_SETTINGS.call([&OWN_TAILNET]);
+    let settings = context.api()?.call(call).await?;
+    let text = table(&settings).render(context.out.has_color());
+    context.out.result(&text, &settings)
 }
 
 fn table(settings: &SettingsJson) -> Table {

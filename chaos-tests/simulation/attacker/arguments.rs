@@ -54,6 +54,13 @@ impl World {
             "service" => json!(dice.of(&SERVICES)),
             "seconds" => json!(dice.of(&DAYS) * 86_400),
             "ms" => json!(dice.of(&DAYS) * 86_400_000),
+            "node-limit" => json!(dice.of(&[None, Some(0), Some(500), Some(1001)])),
+            "period" => json!(dice.of(&[None, Some("0"), Some("90d"), Some("91d")])),
+            "period-setting" => json!(dice.of(&[
+                "max_lifetime.api_v2",
+                "node.prune_after",
+                "tuning.register_cache_expiration"
+            ])),
             "access-ms" => json!(dice.of(&[10_000, 600_000, 3_600_000, 3_600_001])),
             "time" => json!(self.after(dice.of(&DAYS) * 86_400)),
             "tags" => json!([self.tag()]),

@@ -157,6 +157,7 @@ impl Oracle {
         self.check_decisions(&change)?;
         self.check_gifts(&change)?;
         self.check_member(&change)?;
+        self.check_settings(&change)?;
         if tables.iter().any(|table| !CREDENTIALS.contains(table)) || !change.is_by_attacker() {
             let network = Network::of(change.after, change.now);
             self.names.follow(&change, &network, &self.given)?;

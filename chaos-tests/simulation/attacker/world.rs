@@ -12,7 +12,7 @@ use super::devices::{ACCOUNT, Device, profile};
 use super::dice::Dice;
 use super::oracle::{Oracle, Step, Violation};
 use super::replica::Replica;
-use super::{STEPS, start};
+use super::{STEPS, settings, start};
 use crate::cluster::entropy;
 
 /// Everything that the attacker holds.
@@ -67,6 +67,7 @@ pub(super) struct World {
 impl World {
     pub(super) async fn start(seed: u64) -> Self {
         let (replica, dice) = (Replica::start().await, Dice::new(seed, 0));
+        settings::set_limits(&replica).await;
         Box::pin(start::tailnet(&replica, &dice)).await;
         let (attacker, given, text) = Box::pin(start::attacker(&replica, &dice)).await;
         replica.settle().await;

@@ -97,7 +97,7 @@ pub enum CommonCommand {
     /// Manage DNS settings and additional records
     #[command(subcommand)]
     Dns(DnsCommand),
-    /// Manage the lifetime of node keys, updates, device approval and the page for members
+    /// Show and change the settings of the tailnet
     #[command(subcommand)]
     Settings(SettingsCommand),
     /// Manage services, which have one address on several hosts

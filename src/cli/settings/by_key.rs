@@ -1,0 +1,70 @@
+//! The forms of the `settings` commands that address a setting by its key.
+
+use hydrascale_api_types::settings::{
+    CHANGE_SETTINGS, LIST_SETTINGS, SettingChanges, SettingJson, SettingList, SettingSource,
+};
+use hydrascale_api_types::v2::OWN_TAILNET;
+use hydrascale_api_types::v2::settings::{GET_SETTINGS, SettingsJson};
+use hydrascale_config::find_setting;
+use serde::Serialize;
+
+use crate::client::ClientError;
+use crate::context::Context;
+use crate::table::Table;
+
+/// JSON of `settings get`, which includes the fields of `settings show`.
+#[derive(Serialize)]
+struct AllSettings {
+    #[serde(flatten)]
+    v2: SettingsJson,
+    settings: Vec<SettingJson>,
+}
+
+pub(super) async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let SettingList { settings } = match context.api()?.call(LIST_SETTINGS.call([])).await {
+        // A replica of version 0.1.0 lacks the route. Any other refusal is repeated there.
+        Err(ClientError::Refused(_)) => return super::show(context).await,
+        result => result?,
+    };
+    let v2 = context.api()?.call(GET_SETTINGS.call([&OWN_TAILNET])).await?;
+    let text = table(&settings).render(context.out.has_color());
+    context.out.result(&text, &AllSettings { v2, settings })
+}
+
+pub(super) async fn get(key: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let mut list = context.api()?.call(LIST_SETTINGS.call([])).await?;
+    list.settings.retain(|setting| setting.key == key);
+    let Some(SettingJson { description, default, set_by, .. }) = list.settings.first() else {
+        find_setting(key)?;
+        anyhow::bail!("the server does not have the setting {key}: upgrade the server");
+    };
+    let table = table(&list.settings).render(context.out.has_color());
+    let text = format!("{table}\n{description}\nDefault: {default}. A change needs: {set_by}.");
+    context.out.result(&text, &list)
+}
+
+/// Sets a setting, or resets it if there is no value. Prints the value that is then in effect.
+pub(super) async fn change(
+    key: String,
+    value: Option<String>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let changes = SettingChanges([(key, value.into())].into_iter().collect());
+    let list = context.api()?.send(CHANGE_SETTINGS.call([]), &changes).await?;
+    let text = table(&list.settings).render(context.out.has_color());
+    context.out.result(&text, &list)
+}
+
+fn table(settings: &[SettingJson]) -> Table {
+    let mut table = Table::new(&["Setting", "Value", "Source", "Operator's limit"]);
+    for setting in settings {
+        let source = match setting.source {
+            SettingSource::Api => "API",
+            SettingSource::File => "file",
+            SettingSource::Default => "default",
+        };
+        let limit = setting.limit.as_deref().unwrap_or_default();
+        table.row([setting.key.as_str(), &setting.value, source, limit].map(Into::into));
+    }
+    table
+}
