@@ -16,7 +16,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .flat_map(|file| &file.message_type)
         .find(|message| message.name() == "Command")
         .ok_or("the message Command is missing")?;
-    extend_commands(command.field.iter().map(|it| (it.name(), it.type_name())))?;
+    extend_commands(command.field.iter().map(|field| (field.name(), field.type_name())))?;
     prost_build::Config::new()
         .bytes(["."])
         // Every command or event would have the size of these rare ones.

@@ -77,7 +77,7 @@ fn serve(config: Config) -> anyhow::Result<()> {
 fn start_again(program: io::Result<PathBuf>) -> io::Error {
     let mut arguments = env::args_os();
     let name = arguments.next().unwrap_or_default();
-    program.map_or_else(|error| error, |it| Command::new(it).arg0(name).args(arguments).exec())
+    program.map_or_else(|error| error, |path| Command::new(path).arg0(name).args(arguments).exec())
 }
 
 fn ingress(args: &IngressArgs) -> anyhow::Result<()> {

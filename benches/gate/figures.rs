@@ -44,7 +44,7 @@ impl Series {
     pub(crate) fn exponent(&self) -> Option<f64> {
         let mut points = self.0.iter().map(|(n, value)| (*n as f64, *value as f64));
         let (small, large) = (points.next()?, points.next_back()?);
-        Some((large.1 / small.1).log(large.0 / small.0)).filter(|it| !it.is_nan())
+        Some((large.1 / small.1).log(large.0 / small.0)).filter(|exponent| !exponent.is_nan())
     }
 }
 

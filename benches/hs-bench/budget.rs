@@ -88,9 +88,9 @@ impl Counts {
     fn figures(&self, event: &str, events: f64, leader: usize) -> Vec<Figure> {
         let mut all = Vec::new();
         for (role, figures) in ROLES.iter().zip(self.replicas.iter().cycle().skip(leader)) {
-            all.extend(figures.iter().map(|it| {
-                let metric = format!("{event}: {}, {role}", it.metric).leak();
-                Figure::new(metric, it.value / events, it.unit)
+            all.extend(figures.iter().map(|figure| {
+                let metric = format!("{event}: {}, {role}", figure.metric).leak();
+                Figure::new(metric, figure.value / events, figure.unit)
             }));
         }
         all

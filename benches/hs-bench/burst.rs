@@ -46,7 +46,7 @@ async fn print_reasons(cluster: &Cluster) {
         };
         let counted =
             metrics.lines().filter(|line| !line.starts_with('#') && !line.ends_with(" 0"));
-        for line in counted.filter(|line| REASONS.iter().any(|it| line.contains(it))) {
+        for line in counted.filter(|line| REASONS.iter().any(|reason| line.contains(reason))) {
             println!("     {}: {line}", replica.client_address());
         }
     }

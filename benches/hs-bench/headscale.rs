@@ -100,7 +100,7 @@ async fn stream(control: Control, size: usize) -> Result<Vec<Figure>> {
     let empty = resident_bytes(&control.pids)? as f64 / f64::from(1 << 20);
     let streams = Streams {
         plan: Plan {
-            servers: control.addresses.iter().map(|it| (*it).into()).collect(),
+            servers: control.addresses.iter().map(|address| (*address).into()).collect(),
             policy: Policy::AllowAll,
             auth_keys: vec![control.auth_key.clone()],
             size,
@@ -112,7 +112,8 @@ async fn stream(control: Control, size: usize) -> Result<Vec<Figure>> {
         pids: control.pids.clone(),
     };
     let renamed = |(phase, figure): (&str, Figure)| {
-        let (.., metric) = FIGURES.iter().find(|it| (it.0, it.1) == (phase, figure.metric))?;
+        let (.., metric) =
+            FIGURES.iter().find(|known| (known.0, known.1) == (phase, figure.metric))?;
         Some(Figure { metric, ..figure })
     };
     let figures = streams.run().await?.into_iter().filter_map(renamed);

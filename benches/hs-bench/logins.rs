@@ -70,10 +70,10 @@ async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
     let ((), mut served) = devices.beside(sleep(IDLE), &ALONE).await?;
 
     let before = memory(&cluster, "VmRSS")?;
-    served.push(largest_size("memory before", &cluster, |it| it.memory("VmRSS"))?);
+    served.push(largest_size("memory before", &cluster, |replica| replica.memory("VmRSS"))?);
     let (users, figures) = log_in_all(&devices, n).await?;
     served.extend(figures);
-    served.push(largest_size("peak memory", &cluster, |it| it.memory("VmHWM"))?);
+    served.push(largest_size("peak memory", &cluster, |replica| replica.memory("VmHWM"))?);
     for (before, peak) in before.into_iter().zip(memory(&cluster, "VmHWM")?) {
         ensure!(
             peak <= before + n.max(LOGINS) as u64 * GROWTH_BYTES_MAX,

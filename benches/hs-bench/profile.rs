@@ -30,7 +30,8 @@ impl Profile {
         workload: &str,
         pids: &[u32],
     ) -> Result<Self> {
-        let mut files = (0..u32::MAX).map(|it| folder.join(format!("{workload}-{it}.perf.data")));
+        let mut files =
+            (0..u32::MAX).map(|number| folder.join(format!("{workload}-{number}.perf.data")));
         let file = files.find(|file| !file.exists());
         let file = file.context("too many profiles")?;
         let pids: Vec<String> = pids.iter().map(u32::to_string).collect();

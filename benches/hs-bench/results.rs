@@ -125,11 +125,13 @@ pub(crate) fn read(file: &Path) -> Result<Vec<Record>> {
 /// Keeps one run of each pair, so that a ratio never mixes two runs: the last regular one, or, in
 /// a workload without regular runs, the last trial.
 fn without_repeated(records: &[Record]) -> Vec<Record> {
-    let key = |it: &Record| (it.workload.clone(), it.n, it.metric.clone(), it.pair);
-    let (trials, regular): (Vec<&Record>, Vec<&Record>) = records.iter().partition(|it| it.trial);
+    let key =
+        |record: &Record| (record.workload.clone(), record.n, record.metric.clone(), record.pair);
+    let (trials, regular): (Vec<&Record>, Vec<&Record>) =
+        records.iter().partition(|record| record.trial);
     let mut dates = BTreeMap::new();
-    let measured: BTreeSet<&String> = regular.iter().map(|it| &it.workload).collect();
-    let trials = trials.into_iter().filter(|it| !measured.contains(&it.workload));
+    let measured: BTreeSet<&String> = regular.iter().map(|record| &record.workload).collect();
+    let trials = trials.into_iter().filter(|record| !measured.contains(&record.workload));
     for record in trials.chain(regular) {
         dates.insert(key(record), &record.date);
     }

@@ -66,8 +66,9 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
     sleep(SETTLE).await;
     let idle = Activity::during(&pids, sleep(bench.seconds(IDLE)).map(Ok)).await?;
     figures.extend(idle_figures(&cluster, &idle)?);
-    figures.push(mean_size("peak per replica", &cluster, |it| it.memory("VmHWM"))?);
-    figures.push(mean_size("data per replica", &cluster, |it| Ok(file_bytes(&it.data())))?);
+    figures.push(mean_size("peak per replica", &cluster, |replica| replica.memory("VmHWM"))?);
+    figures
+        .push(mean_size("data per replica", &cluster, |replica| Ok(file_bytes(&replica.data())))?);
 
     figures.extend(workday::measure(&cluster, &mut parts, n).await?);
     let before = parts.converge().await?;
@@ -111,7 +112,7 @@ async fn full_map(metric: &'static str, plan: &Plan, key: usize) -> Result<Figur
 /// Returns the length of a file, or of all files in a folder. The database may delete files meanwhile.
 fn file_bytes(path: &Path) -> u64 {
     match fs::read_dir(path) {
-        Ok(entries) => entries.flatten().map(|it| file_bytes(&it.path())).sum(),
-        Err(_) => path.metadata().map_or(0, |it| it.len()),
+        Ok(entries) => entries.flatten().map(|entry| file_bytes(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |metadata| metadata.len()),
     }
 }

@@ -36,7 +36,8 @@ async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result
     let before = written()?;
     let idle = bench.profiled("small", &pids, work).await??;
     let rates = written()?.into_iter().zip(before).zip(&idle);
-    let rates = rates.map(|((after, before), it)| (after - before) as f64 / it.wall.as_secs_f64());
+    let rates = rates
+        .map(|((after, before), activity)| (after - before) as f64 / activity.wall.as_secs_f64());
     let most = rates.fold(0.0, f64::max) * SECONDS_PER_DAY / 1e6;
     let mut figures = idle_figures(&cluster, &idle)?;
     figures.push(Figure::new("idle writes to the busiest disk", most, "MB/day"));
@@ -45,15 +46,15 @@ async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result
 
 /// Returns the idle work of all replicas together, and their mean memory.
 pub(crate) fn idle_figures(cluster: &Cluster, idle: &[Activity]) -> Result<Vec<Figure>> {
-    let percent = || idle.iter().map(|it| it.share() * 100.0);
+    let percent = || idle.iter().map(|activity| activity.share() * 100.0);
     let busiest = percent().fold(0.0, f64::max);
     let wake_ups = idle.iter().map(Activity::wake_up_rate).sum();
     Ok(vec![
         Figure::new("idle cpu", percent().sum(), "% of a core"),
         Figure::new("idle cpu of the busiest replica", busiest, "% of a core"),
         Figure::new("idle wake-ups", wake_ups, "1/s"),
-        mean_size("resident per replica", cluster, |it| it.memory("VmRSS"))?,
-        mean_size("anonymous per replica", cluster, |it| it.memory("RssAnon"))?,
+        mean_size("resident per replica", cluster, |replica| replica.memory("VmRSS"))?,
+        mean_size("anonymous per replica", cluster, |replica| replica.memory("RssAnon"))?,
     ])
 }
 

@@ -35,7 +35,7 @@ async fn measure(bench: &Bench, n: usize) -> Result<Vec<Figure>> {
     figures.extend(build(&cluster).await?);
     figures.extend(backup(bench, cluster.replica(0)?).await?);
     figures.extend(install(&mut cluster).await?);
-    figures.push(largest_size("peak memory", &cluster, |it| it.memory("VmHWM"))?);
+    figures.push(largest_size("peak memory", &cluster, |replica| replica.memory("VmHWM"))?);
     let follower = (cluster.leader().await? + 1) % 3;
     cluster.terminate(follower).await?;
     figures.push(Figure::seconds("start", cluster.up(follower).await?));

@@ -69,7 +69,7 @@ async fn idle(bench: &Bench, cluster: &Cluster) -> Result<Vec<Figure>> {
 /// Returns the resident bytes of each replica.
 fn memory(cluster: &Cluster) -> Result<Vec<u64>> {
     let replicas = cluster.replicas().iter();
-    replicas.map(|it| it.memory("VmRSS")).collect()
+    replicas.map(|replica| replica.memory("VmRSS")).collect()
 }
 
 /// Gives `rest` an API key with the scope `tailnets`, which the default key lacks.

@@ -85,7 +85,7 @@ impl Throughput {
     #[expect(clippy::cast_precision_loss, reason = "counts below 2^52")]
     fn of(tallies: Vec<Tally>, elapsed: Duration) -> Result<Self> {
         let lost: u64 = tallies.iter().map(|tally| tally.lost).sum();
-        let mut latencies: Vec<_> = tallies.into_iter().flat_map(|it| it.latencies).collect();
+        let mut latencies: Vec<_> = tallies.into_iter().flat_map(|tally| tally.latencies).collect();
         latencies.sort_unstable();
         let packets = latencies.len();
         ensure!(packets > 0, "no packet arrived");

@@ -42,7 +42,7 @@ def until(what, attempt, seconds=180):
 def voters(place):
     """Returns the names of the reachable voters, as the replica in a container or machine knows them."""
     status = json.loads(place.run("hydrascale cluster status -o json", check=False) or '{"members": []}')
-    return sorted(it["name"] for it in status["members"] if it["voter"] and it["reachable"])
+    return sorted(member["name"] for member in status["members"] if member["voter"] and member["reachable"])
 
 
 class Test(unittest.TestCase):

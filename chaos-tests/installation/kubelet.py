@@ -54,7 +54,7 @@ class Kubelet:
 
     def watch(self):
         while not self.is_stopped.wait(0.5):
-            listed = {it["metadata"]["uid"]: it for it in api("GET", "pods")["items"]}
+            listed = {pod["metadata"]["uid"]: pod for pod in api("GET", "pods")["items"]}
             self.pods = {uid: self.pods.get(uid) or Pod(self, pod) for uid, pod in listed.items()}
             self.publish_names()
             for uid, pod in listed.items():
@@ -104,14 +104,14 @@ class Pod:
         # $$ is the escape for $, and the commands use no $(VARIABLE).
         command = [word.replace("$$", "$") for word in self.own["command"]]
         environment = {}
-        for it in self.own["env"]:
-            environment[it["name"]] = re.sub(r"\$\((\w+)\)", lambda used: environment[used[1]], it.get("value", self.name))
+        for variable in self.own["env"]:
+            environment[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda used: environment[used[1]], variable.get("value", self.name))
         self.restart_at, self.has_started = time.monotonic() + 10, False
         if self.spec["restartPolicy"] == "Never":
             self.process = self.test.start(self.name, command, env={**os.environ, **environment, "PATH": self.job_path()})
             return
-        volumes = {it["name"]: self.volume(it) for it in self.spec["volumes"]}
-        mounts = {it["mountPath"]: volumes[it["name"]] for it in self.own["volumeMounts"]} | {"/etc/hosts": self.kubelet.hosts}
+        volumes = {volume["name"]: self.volume(volume) for volume in self.spec["volumes"]}
+        mounts = {mount["mountPath"]: volumes[mount["name"]] for mount in self.own["volumeMounts"]} | {"/etc/hosts": self.kubelet.hosts}
         user = self.spec["securityContext"]["runAsUser"]
         self.container = Container(self.test, self.name, command, network=self.network, user=user, mounts=mounts, environment=environment)
         self.process = self.container.process
@@ -151,7 +151,7 @@ class Pod:
 
     def passes(self, probe):
         request = self.own[probe]["httpGet"]
-        [port] = [it["containerPort"] for it in self.own["ports"] if it["name"] == request["port"]]
+        [port] = [declared["containerPort"] for declared in self.own["ports"] if declared["name"] == request["port"]]
         try:
             return bool(opener.open(f"{request['scheme'].lower()}://{self.address}:{port}{request['path']}", timeout=5))
         except OSError:

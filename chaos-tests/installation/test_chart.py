@@ -47,7 +47,7 @@ class Chart(Test):
         replica().run("hydrascale cluster remove --force hs-4")
         release(5)
         release(3)
-        self.assertEqual([it for it in kubelet.events if it < "hs-3"], [])
+        self.assertEqual([event for event in kubelet.events if event < "hs-3"], [])
 
         kubelet.events.clear()
         release(3, "--set=config.log.level=warn")

@@ -47,7 +47,7 @@ class Compose(Test):
         environment = {**os.environ, "HOST": f"{SUBNET}.10"}
         self.project = json.loads(run("docker-compose", "-f", DEPLOY / "compose.yaml", "config", "--format=json", env=environment))
         services = self.project["services"]
-        addresses = {name: it["networks"]["default"]["ipv4_address"] for name, it in services.items() if "networks" in it}
+        addresses = {name: service["networks"]["default"]["ipv4_address"] for name, service in services.items() if "networks" in service}
         self.networks = {name: self.network(addresses.get(name, f"{SUBNET}.2")) for name in services}
         haproxy = ["nsenter", f"--net={self.networks['haproxy']}", shutil.which("haproxy"), "-f"]
         variables = {**services["haproxy"]["environment"], "HYDRASCALE_HAPROXY_SOCKET": f"{self.folder}/admin.sock"}
@@ -77,7 +77,7 @@ class Compose(Test):
         image = image_config()
         self.assertIn(f"{service['user']}:x:{USER}:{USER}:", (ROOTS / "image/etc/passwd").read_text())
         # A new volume gets the content and the owner of the image's folder. The image's folder of the socket is writable.
-        volumes = {it["target"]: it["source"] for it in service["volumes"]} | {"/run/hydrascale": f"run-{name}"}
+        volumes = {mount["target"]: mount["source"] for mount in service["volumes"]} | {"/run/hydrascale": f"run-{name}"}
         mounts = {target: self.folder / source for target, source in volumes.items()}
         for target, source in mounts.items():
             if not source.exists():

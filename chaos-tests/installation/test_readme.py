@@ -40,7 +40,7 @@ class Readme(Test):
         values = {word: re.search(pattern, log.read_text())[1] for word, pattern in VALUES.items()}
         pongs = 0
         for number, line in enumerate(others):
-            line = re.sub(r"\b(URL|KEY|FOLDER)\b", lambda it: values[it[1]], line)
+            line = re.sub(r"\b(URL|KEY|FOLDER)\b", lambda placeholder: values[placeholder[1]], line)
             if line.endswith("&"):
                 self.start(f"line-{number}", [*self.shell, f"exec {line[:-1]}"])
             else:

@@ -24,37 +24,38 @@ pub(crate) struct Absences(BTreeMap<NodeId, Duration>);
 
 impl Absences {
     /// Checks an accepted operation.
-    pub(crate) fn observe(&mut self, it: &Operation<'_>, found: &mut Vec<Violation>) {
-        if let Op::PruneNodes(op) = it.op {
-            let is_deleted = |id| it.after.node(id).is_none();
-            for node in it.before.nodes().filter(|node| is_deleted(node.id)) {
+    pub(crate) fn observe(&mut self, operation: &Operation<'_>, found: &mut Vec<Violation>) {
+        if let Op::PruneNodes(op) = operation.op {
+            let is_deleted = |id| operation.after.node(id).is_none();
+            for node in operation.before.nodes().filter(|node| is_deleted(node.id)) {
                 require!(
                     found,
                     Absence,
-                    self.may_prune(it, op, node),
+                    self.may_prune(operation, op, node),
                     "node {} was pruned by {op:?}",
                     node.id
                 );
             }
         }
-        if matches!(it.op, Op::ReuseNames(_)) {
-            for node in it.after.nodes() {
+        if matches!(operation.op, Op::ReuseNames(_)) {
+            for node in operation.after.nodes() {
                 require!(
                     found,
                     Absence,
-                    may_have_label(it, node),
+                    may_have_label(operation, node),
                     "node {} has got the label {}",
                     node.id,
                     node.given_name
                 );
             }
         }
-        let pause = Some(it.now.saturating_since(it.earlier)).filter(|it| *it <= PAUSE_MAX);
-        self.0.retain(|id, _| it.after.node(*id).is_some());
-        for node in it.after.nodes() {
+        let pause = Some(operation.now.saturating_since(operation.earlier))
+            .filter(|pause| *pause <= PAUSE_MAX);
+        self.0.retain(|id, _| operation.after.node(*id).is_some());
+        for node in operation.after.nodes() {
             let absence = self.0.entry(node.id).or_default();
-            let stream = it.before.map_stream(node.id);
-            *absence = match stream.is_some_and(|stream| it.before.is_stream_open(stream)) {
+            let stream = operation.before.map_stream(node.id);
+            *absence = match stream.is_some_and(|stream| operation.before.is_stream_open(stream)) {
                 // The end of a stream can be dated back by the silence of its replica.
                 true => PAUSE_MAX,
                 false => absence.saturating_add(pause.unwrap_or_default()),
@@ -62,8 +63,8 @@ impl Absences {
         }
     }
 
-    fn may_prune(&self, it: &Operation<'_>, op: &PruneNodes, node: &Node) -> bool {
-        let setting = it.before.settings().and_then(|it| it.prune_after);
+    fn may_prune(&self, operation: &Operation<'_>, op: &PruneNodes, node: &Node) -> bool {
+        let setting = operation.before.settings().and_then(|settings| settings.prune_after);
         let Some(not_seen) = op.not_seen_ms.map(Duration::from_millis).or(setting) else {
             return false;
         };
@@ -71,16 +72,16 @@ impl Absences {
         let is_trusted = op.trusts_last_seen && op.not_seen_ms.is_some();
         let seen = node.last_seen.unwrap_or(node.created_at);
         op.node_ids.contains(&node.id.0)
-            && !it.before.is_online(node.id)
-            && it.now.saturating_since(seen) >= not_seen
-            && (is_trusted || self.0.get(&node.id).is_some_and(|it| *it >= not_seen))
-            && !(node.approval_revoked && (it.is_limited || op.not_seen_ms.is_none()))
+            && !operation.before.is_online(node.id)
+            && operation.now.saturating_since(seen) >= not_seen
+            && (is_trusted || self.0.get(&node.id).is_some_and(|absence| *absence >= not_seen))
+            && !(node.approval_revoked && (operation.is_limited || op.not_seen_ms.is_none()))
     }
 }
 
 /// Returns true if a node has kept its label, or has changed it as a predecessor or a successor.
-fn may_have_label(it: &Operation<'_>, new: &Node) -> bool {
-    let (state, label) = (&it.before, &new.given_name);
+fn may_have_label(operation: &Operation<'_>, new: &Node) -> bool {
+    let (state, label) = (&operation.before, &new.given_name);
     let Some(old) = state.node(new.id).filter(|old| old.given_name != *label) else {
         return true;
     };
@@ -89,15 +90,18 @@ fn may_have_label(it: &Operation<'_>, new: &Node) -> bool {
         let has_owner = (holder.user_id, &holder.tags) == (old.user_id, &old.tags);
         may_change(holder) && has_owner && !state.is_online(holder.id)
     };
-    let is_taken = |label| it.after.node_by_given_name(label).is_some();
+    let is_taken = |label| operation.after.node_by_given_name(label).is_some();
     let has_right = match state.node_by_given_name(label) {
         _ if !state.is_online(old.id) => is_taken(&old.given_name),
-        Some(holder) => old.has_access(it.now) && is_replaced(holder),
-        None => old.has_access(it.now) && old.has_predecessor,
+        Some(holder) => old.has_access(operation.now) && is_replaced(holder),
+        None => old.has_access(operation.now) && old.has_predecessor,
     };
     let name = Name::Host(label.clone());
     let is_free = !state.references_to(&name).any() || state.reservation(&name).is_some();
-    state.settings().is_some_and(|it| it.reuses_names) && may_change(old) && has_right && is_free
+    state.settings().is_some_and(|settings| settings.reuses_names)
+        && may_change(old)
+        && has_right
+        && is_free
 }
 
 #[cfg(test)]

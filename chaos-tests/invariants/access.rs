@@ -14,12 +14,12 @@ use crate::violation::require;
 const REQUESTS_MAX: usize = 32;
 
 /// Checks an accepted operation.
-pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    for user in it.after.users() {
+pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    for user in operation.after.users() {
         let count = user.access.len();
         require!(found, Bounded, count <= REQUESTS_MAX, "user {} has {count} requests", user.id);
-        for request in user.access.iter().filter(|it| is_active(it)) {
-            let problem = problem(it, user, request);
+        for request in user.access.iter().filter(|request| is_active(request)) {
+            let problem = problem(operation, user, request);
             require!(
                 found,
                 Access,
@@ -30,8 +30,8 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
             );
         }
     }
-    if matches!(it.op, Op::Tick(_)) && !has_backlog(&it.after, it.now) {
-        check_expiries(it, found);
+    if matches!(operation.op, Op::Tick(_)) && !has_backlog(&operation.after, operation.now) {
+        check_expiries(operation, found);
     }
 }
 
@@ -40,32 +40,36 @@ fn is_active(request: &AccessRequest) -> bool {
 }
 
 /// Returns the reason for which a request must not give access.
-fn problem(it: &Operation<'_>, user: &User, request: &AccessRequest) -> Option<&'static str> {
-    let left_ms = request.until_ms.saturating_sub(it.now.unix_ms());
-    let Some(group) = it.after.requestable_group(&request.group) else {
+fn problem(
+    operation: &Operation<'_>,
+    user: &User,
+    request: &AccessRequest,
+) -> Option<&'static str> {
+    let left_ms = request.until_ms.saturating_sub(operation.now.unix_ms());
+    let Some(group) = operation.after.requestable_group(&request.group) else {
         return Some("is for a group that is not requestable");
     };
     if user.is_suspended() {
         return Some("outlasts a suspension");
-    } else if left_ms <= 0 && !has_backlog(&it.after, it.now) {
+    } else if left_ms <= 0 && !has_backlog(&operation.after, operation.now) {
         return Some("outlasts its time");
     }
-    let old = it.before.access_request(request.id).map(|(_, old)| old);
+    let old = operation.before.access_request(request.id).map(|(_, old)| old);
     if let Some(old) = old.filter(|old| is_active(old)) {
-        let had_ms = old.until_ms.saturating_sub(it.earlier.unix_ms());
+        let had_ms = old.until_ms.saturating_sub(operation.earlier.unix_ms());
         return (left_ms > had_ms).then_some("has become longer");
     }
     let is_decided = match old {
         Some(old) => {
             old.state() == AccessState::Waiting
-                && matches!(it.op, Op::DecideAccess(op) if op.id == old.id)
+                && matches!(operation.op, Op::DecideAccess(op) if op.id == old.id)
         }
-        None => matches!(it.op, Op::GrantAccess(op) if op.user_id == user.id.0),
+        None => matches!(operation.op, Op::GrantAccess(op) if op.user_id == user.id.0),
     };
-    let max_ms = old.map_or(u64::MAX, |it| it.duration_ms).min(group.max_duration_ms);
+    let max_ms = old.map_or(u64::MAX, |old| old.duration_ms).min(group.max_duration_ms);
     if !is_decided {
         Some("has started without a decision")
-    } else if it.caller == Some(user.id) {
+    } else if operation.caller == Some(user.id) {
         Some("was given by its own user")
     } else {
         (left_ms.unsigned_abs() > max_ms).then_some("is longer than was asked or is allowed")
@@ -73,14 +77,14 @@ fn problem(it: &Operation<'_>, user: &User, request: &AccessRequest) -> Option<&
 }
 
 /// Checks that access whose time has passed has a record, unless a suspension has ended it first.
-fn check_expiries(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    let added = it.after.audit_log().after(last_id(&it.before));
+fn check_expiries(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    let added = operation.after.audit_log().after(last_id(&operation.before));
     let added = added.filter_map(|record| record.entry.as_ref());
-    let records = added.filter(|it| it.action == ACCESS_EXPIRY).count();
-    let ended = it.before.access_requests().filter(|(user, request)| {
+    let records = added.filter(|entry| entry.action == ACCESS_EXPIRY).count();
+    let ended = operation.before.access_requests().filter(|(user, request)| {
         is_active(request)
-            && request.until_ms <= it.now.unix_ms()
-            && !it.after.is_suspended(Some(user.id))
+            && request.until_ms <= operation.now.unix_ms()
+            && !operation.after.is_suspended(Some(user.id))
     });
     let ended = ended.count();
     require!(

@@ -9,19 +9,21 @@ use crate::operation::Operation;
 use crate::violation::require;
 
 /// Checks an accepted operation.
-pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    for new in it.after.users() {
-        let Some(old) = it.before.user(new.id) else {
+pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    for new in operation.after.users() {
+        let Some(old) = operation.before.user(new.id) else {
             continue;
         };
-        if old.provider_id == new.provider_id || old.imported || matches!(it.op, Op::ImportRows(_))
+        if old.provider_id == new.provider_id
+            || old.imported
+            || matches!(operation.op, Op::ImportRows(_))
         {
             continue;
         }
         require!(
             found,
             Revocation,
-            is_decided(it, old, new),
+            is_decided(operation, old, new),
             "user {} has got the account {} without a link",
             new.id,
             new.provider_id
@@ -38,8 +40,8 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
 }
 
 #[allow(clippy::wildcard_enum_match_arm, reason = "few commands concern an account")]
-fn is_decided(it: &Operation<'_>, old: &User, new: &User) -> bool {
-    let profile = match it.op {
+fn is_decided(operation: &Operation<'_>, old: &User, new: &User) -> bool {
+    let profile = match operation.op {
         Op::LinkUsers(op) => {
             let mut own = op.links.iter().filter(|link| link.user_id == new.id.0);
             return own.any(|link| link.provider_id == new.provider_id);
@@ -48,6 +50,6 @@ fn is_decided(it: &Operation<'_>, old: &User, new: &User) -> bool {
         Op::FinishSignIn(op) => op.user.as_ref(),
         _ => None,
     };
-    let has_address = profile.is_some_and(|it| it.email.eq_ignore_ascii_case(&old.email));
+    let has_address = profile.is_some_and(|profile| profile.email.eq_ignore_ascii_case(&old.email));
     has_address && !old.email.is_empty() && new.issuer() == Some(&old.awaited_issuer)
 }

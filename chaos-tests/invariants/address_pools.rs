@@ -11,28 +11,33 @@ use crate::operation::Operation;
 use crate::violation::require;
 
 /// Checks an accepted operation.
-pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    let of_login = if let Op::RegisterNode(op) = it.op {
+pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    let of_login = if let Op::RegisterNode(op) = operation.op {
         op.address_pools.as_ref()
     } else {
-        it.approval().and_then(|op| op.address_pools.as_ref())
+        operation.approval().and_then(|op| op.address_pools.as_ref())
     };
-    if let Some((pools, id)) = of_login.zip(it.done) {
-        check_node(it, NodeId(id), pools, found);
+    if let Some((pools, id)) = of_login.zip(operation.done) {
+        check_node(operation, NodeId(id), pools, found);
     }
-    if let Op::BackfillAddresses(op) = it.op {
-        for node in it.after.nodes() {
-            let groups = op.pools.iter().filter(|it| it.node_ids.contains(&node.id.0));
-            if let Some(pools) = groups.filter_map(|it| it.pools.as_ref()).next_back() {
-                check_node(it, node.id, pools, found);
+    if let Op::BackfillAddresses(op) = operation.op {
+        for node in operation.after.nodes() {
+            let groups = op.pools.iter().filter(|group| group.node_ids.contains(&node.id.0));
+            if let Some(pools) = groups.filter_map(|group| group.pools.as_ref()).next_back() {
+                check_node(operation, node.id, pools, found);
             }
         }
     }
 }
 
-fn check_node(it: &Operation<'_>, id: NodeId, pools: &AddressPools, found: &mut Vec<Violation>) {
-    let old = it.before.node(id).and_then(|node| node.ipv4);
-    let new = it.after.node(id).and_then(|node| node.ipv4);
+fn check_node(
+    operation: &Operation<'_>,
+    id: NodeId,
+    pools: &AddressPools,
+    found: &mut Vec<Violation>,
+) {
+    let old = operation.before.node(id).and_then(|node| node.ipv4);
+    let new = operation.after.node(id).and_then(|node| node.ipv4);
     let Some(ip) = new.filter(|_| new != old) else {
         return;
     };
@@ -41,7 +46,9 @@ fn check_node(it: &Operation<'_>, id: NodeId, pools: &AddressPools, found: &mut 
         pools.filter(|pool| pool.contains(&ip)).collect()
     };
     let own = match pools.own.is_empty() {
-        true => Vec::from_iter(it.after.settings().and_then(|it| it.ipv4_prefix)),
+        true => {
+            Vec::from_iter(operation.after.settings().and_then(|settings| settings.ipv4_prefix))
+        }
         false => containing(&pools.own),
     };
     let smallest = |pools: &[Ipv4Net]| pools.iter().map(Ipv4Net::prefix_len).max();
@@ -54,7 +61,7 @@ fn check_node(it: &Operation<'_>, id: NodeId, pools: &AddressPools, found: &mut 
     require!(
         found,
         Pools,
-        pools.policy_version == it.before.current_policy_version(),
+        pools.policy_version == operation.before.current_policy_version(),
         "node {id} got {ip} from the pools of another version of the policy"
     );
 }

@@ -25,23 +25,28 @@ pub(crate) fn last_id(state: &State) -> u64 {
 
 /// Returns the entries that a proposer has written. Apply can complete the target.
 fn proposed<'a>(entries: impl Iterator<Item = &'a AuditEntry>) -> Vec<AuditEntry> {
-    let entries = entries.filter(|it| {
-        it.actor != GRACE_ACTOR && ![AUDIT_TRIM_ACTION, ACCESS_EXPIRY].contains(&it.action.as_str())
+    let entries = entries.filter(|entry| {
+        entry.actor != GRACE_ACTOR
+            && ![AUDIT_TRIM_ACTION, ACCESS_EXPIRY].contains(&entry.action.as_str())
     });
     let without_target = |entry: &AuditEntry| AuditEntry { target: String::new(), ..entry.clone() };
     entries.map(without_target).collect()
 }
 
 /// Checks the records that an accepted operation has added and deleted.
-pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
+pub(crate) fn check_records(operation: &Operation<'_>, found: &mut Vec<Violation>) {
     let added = || {
-        it.after.audit_log().after(last_id(&it.before)).filter_map(|record| record.entry.as_ref())
+        operation
+            .after
+            .audit_log()
+            .after(last_id(&operation.before))
+            .filter_map(|record| record.entry.as_ref())
     };
-    let own = if let Op::RecordAudit(op) = it.op { &op.entries[..] } else { &[] };
-    let expected = proposed(own.iter().chain(it.entries.iter().copied()));
-    let is_by_node = matches!(it.op, Op::RegisterNode(_) | Op::UpdateNode(_));
-    let own_records = usize::from(is_by_node && check_node_records(it, found));
-    let own_records = own_records + check_upkeep_records(it, found);
+    let own = if let Op::RecordAudit(op) = operation.op { &op.entries[..] } else { &[] };
+    let expected = proposed(own.iter().chain(operation.entries.iter().copied()));
+    let is_by_node = matches!(operation.op, Op::RegisterNode(_) | Op::UpdateNode(_));
+    let own_records = usize::from(is_by_node && check_node_records(operation, found));
+    let own_records = own_records + check_upkeep_records(operation, found);
     let recorded = proposed(added().skip(own_records));
     require!(
         found,
@@ -49,12 +54,13 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
         recorded == expected,
         "the command has the entries {expected:?}, but recorded {recorded:?}"
     );
-    for user in it.after.users().filter(|user| user.is_suspended_by_provider()) {
-        let had_grace = it.before.user(user.id).is_some_and(|old| old.must_log_in_by().is_some());
+    for user in operation.after.users().filter(|user| user.is_suspended_by_provider()) {
+        let had_grace =
+            operation.before.user(user.id).is_some_and(|old| old.must_log_in_by().is_some());
         let target = format!("user {} ", user.id);
         let is_recorded =
-            || added().any(|it| it.actor == GRACE_ACTOR && it.target.starts_with(&target));
-        let is_by_grace = had_grace && matches!(it.op, Op::Tick(_) | Op::DecideGrace(_));
+            || added().any(|entry| entry.actor == GRACE_ACTOR && entry.target.starts_with(&target));
+        let is_by_grace = had_grace && matches!(operation.op, Op::Tick(_) | Op::DecideGrace(_));
         require!(
             found,
             Audit,
@@ -62,8 +68,8 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
             "the suspension of {target}has no record"
         );
     }
-    if let Op::TrimAudit(limits) = it.op {
-        let deleted = check_trim(it, limits, found);
+    if let Op::TrimAudit(limits) = operation.op {
+        let deleted = check_trim(operation, limits, found);
         let is_recorded = added().any(|entry| entry.action == AUDIT_TRIM_ACTION);
         require!(
             found,
@@ -75,16 +81,16 @@ pub(crate) fn check_records(it: &Operation<'_>, found: &mut Vec<Violation>) {
 }
 
 /// Checks that a join, and a change of a node's owner or name, has a record. Returns true if it has.
-fn check_node_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> bool {
+fn check_node_records(operation: &Operation<'_>, found: &mut Vec<Violation>) -> bool {
     let identity =
         |node: &Node| (node.node_key, node.user_id, node.tags.clone(), node.given_name.clone());
     let is_new = |node: &&Arc<Node>| {
-        it.before.node(node.id).is_none_or(|old| identity(old) != identity(node))
+        operation.before.node(node.id).is_none_or(|old| identity(old) != identity(node))
     };
-    let changed = it.after.nodes().find(is_new).map(|node| format!("node {} ", node.id));
-    let first = it.after.audit_log().after(last_id(&it.before)).next();
-    let entry = first.filter(|it| it.is_of_joins).and_then(|it| it.entry.as_ref());
-    let is_recorded = |node: &String| entry.is_some_and(|it| it.target.starts_with(node));
+    let changed = operation.after.nodes().find(is_new).map(|node| format!("node {} ", node.id));
+    let first = operation.after.audit_log().after(last_id(&operation.before)).next();
+    let entry = first.filter(|record| record.is_of_joins).and_then(|record| record.entry.as_ref());
+    let is_recorded = |node: &String| entry.is_some_and(|entry| entry.target.starts_with(node));
     require!(
         found,
         Audit,
@@ -96,18 +102,18 @@ fn check_node_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> bool {
 
 /// Checks that each node that was pruned or has passed on its name has a record. Returns the
 /// number of these records.
-fn check_upkeep_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> usize {
-    if !matches!(it.op, Op::PruneNodes(_) | Op::ReuseNames(_)) {
+fn check_upkeep_records(operation: &Operation<'_>, found: &mut Vec<Violation>) -> usize {
+    if !matches!(operation.op, Op::PruneNodes(_) | Op::ReuseNames(_)) {
         return 0;
     }
     let is_changed = |old: &&Arc<Node>| {
-        let new = it.after.node(old.id);
+        let new = operation.after.node(old.id);
         new.is_none_or(|new| new.given_name != old.given_name)
     };
-    let changed = it.before.nodes().filter(is_changed);
+    let changed = operation.before.nodes().filter(is_changed);
     let changed = Vec::from_iter(changed.map(|node| format!("node {} ", node.id)));
     for node in &changed {
-        let records = it.after.audit_log().after(last_id(&it.before));
+        let records = operation.after.audit_log().after(last_id(&operation.before));
         let mut entries = records.filter_map(|record| record.entry.as_ref());
         require!(
             found,
@@ -121,13 +127,13 @@ fn check_upkeep_records(it: &Operation<'_>, found: &mut Vec<Violation>) -> usize
 
 /// Checks that only old records and those beyond the size of their chain were deleted, and returns
 /// their number.
-fn check_trim(it: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>) -> usize {
+fn check_trim(operation: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>) -> usize {
     let (mut sizes, mut deleted) = (BTreeMap::<_, u64>::new(), 0);
-    for record in it.before.audit_log().before(u64::MAX) {
+    for record in operation.before.audit_log().before(u64::MAX) {
         let (id, chain) = (record.id, AuditChain::of(record));
         let size = sizes.entry(chain).or_default();
         *size += record.encoded_len() as u64;
-        if it.after.audit_log().before(id + 1).next().is_some_and(|kept| kept.id == id) {
+        if operation.after.audit_log().before(id + 1).next().is_some_and(|kept| kept.id == id) {
             continue;
         }
         let bytes_max = match chain {
@@ -147,7 +153,7 @@ pub(crate) fn check_writes(
     operations: &[Operation<'_>],
     found: &mut Vec<Violation>,
 ) {
-    let may_delete = operations.iter().any(|it| matches!(it.op, Op::TrimAudit(_)));
+    let may_delete = operations.iter().any(|operation| matches!(operation.op, Op::TrimAudit(_)));
     for write in &step.applied.writes {
         let (key, is_put) = match write {
             RowWrite::Put(row) => (&row.key, true),
@@ -209,7 +215,7 @@ mod tests {
         net.clone().apply(trim(0));
         assert_eq!(net.clone().pretend(trim(10_000), trim(0)), [Audit]);
         assert_eq!(net.clone().pretend(op::tick(), trim(0)), [Audit]);
-        let state = edited(&net.state, "audit", |it: &mut AuditRow| it.at_ms = 1);
+        let state = edited(&net.state, "audit", |row: &mut AuditRow| row.at_ms = 1);
         assert_eq!(invariants(check_stored(state.rows().collect())), [Audit]);
     }
 }

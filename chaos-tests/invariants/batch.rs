@@ -19,7 +19,8 @@ pub(crate) fn check(step: &Step<'_>, found: &mut Vec<Violation>) {
     };
     // A refusal ends the shared savepoint, so the check leaves refused operations out.
     let pairs = batch.commands.iter().zip(&answer.outcomes);
-    let accepted = pairs.filter(|(_, it)| matches!(it.result, Some(outcome::Result::Done(_))));
+    let accepted =
+        pairs.filter(|(_, outcome)| matches!(outcome.result, Some(outcome::Result::Done(_))));
     let (commands, outcomes): (Vec<_>, Vec<_>) = accepted.map(|(a, b)| (a.clone(), b)).unzip();
     if commands.is_empty() {
         return;

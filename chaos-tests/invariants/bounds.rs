@@ -52,7 +52,7 @@ fn rows_max(state: &State, table: &str) -> usize {
         "service_reports" | "service_regions" => state.node_count(),
         "services" => 1000,
         // A subnet has this row only if it has two routers.
-        "primaries" => state.nodes().map(|it| it.approved_routes.len()).sum::<usize>() / 2,
+        "primaries" => state.nodes().map(|node| node.approved_routes.len()).sum::<usize>() / 2,
         "refresh_tokens" => state.users().count(),
         "disabled_locks" => 16,
         "alarms" => 64,
@@ -86,7 +86,7 @@ fn rows_max(state: &State, table: &str) -> usize {
 pub(crate) fn check_tables(state: &State, rows: &[Row], found: &mut Vec<Violation>) {
     let lists = rows.iter().filter(|row| table_name(&row.key) == Some("refused_clients"));
     for list in lists.filter_map(|row| RefusedClientsRow::decode(row.value.clone()).ok()) {
-        let devices: BTreeSet<_> = list.clients.iter().map(|it| &it.machine_key).collect();
+        let devices: BTreeSet<_> = list.clients.iter().map(|client| &client.machine_key).collect();
         require!(
             found,
             Bounded,
@@ -149,10 +149,10 @@ pub(crate) fn check_deadlines(state: &State, now: Timestamp, found: &mut Vec<Vio
     for sign_in in state.sign_ins() {
         check("a sign-in", Timestamp::from_unix_ms(sign_in.expires_at_ms));
     }
-    for closed_at in state.map_streams().filter_map(|it| it.closed_at) {
+    for closed_at in state.map_streams().filter_map(|stream| stream.closed_at) {
         check("a map stream", closed_at.saturating_add(settings.stream_grace));
     }
-    for node in state.nodes().filter(|it| it.ephemeral && !state.is_online(it.id)) {
+    for node in state.nodes().filter(|node| node.ephemeral && !state.is_online(node.id)) {
         let since = node.last_seen.unwrap_or(node.created_at).max(node.created_at);
         check("an ephemeral node", since.saturating_add(settings.ephemeral_inactivity));
     }
@@ -184,7 +184,7 @@ mod tests {
         use hydrascale_proto::state::v1::{RecordRefusedClient, RefusedClient};
         let client = Some(RefusedClient { machine_key: vec![1; 32].into(), ..Default::default() });
         let net = Monitored::new().with(Op::RecordRefusedClient(RecordRefusedClient { client }));
-        let twice = |it: &mut RefusedClientsRow| it.clients.extend_from_within(..);
+        let twice = |row: &mut RefusedClientsRow| row.clients.extend_from_within(..);
         let state = crate::testing::edited(&net.state, "refused_clients", twice);
         assert_eq!(invariants(check_stored(state.rows().collect())), [Bounded]);
     }

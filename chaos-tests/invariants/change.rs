@@ -52,7 +52,7 @@ pub(crate) fn check(
         require!(found, Change, unlisted.is_none(), "{unlisted:?} of node {id} is not listed");
     }
     for new in after.nodes().filter(|new| before.node(new.id).is_none()) {
-        let is_listed = change.nodes.get(&new.id).is_some_and(|it| it.added);
+        let is_listed = change.nodes.get(&new.id).is_some_and(|node| node.added);
         require!(found, Change, is_listed, "new node {} is not listed", new.id);
     }
     let unlisted = unlisted_row(step).or_else(|| unlisted_flag(step));
@@ -68,33 +68,36 @@ fn first_false<const N: usize>(conditions: [(&'static str, bool); N]) -> Option<
     conditions.into_iter().find_map(|(name, holds)| (!holds).then_some(name))
 }
 
-fn unlisted_field(old: &Node, new: &Node, it: NodeChange) -> Option<&'static str> {
+fn unlisted_field(old: &Node, new: &Node, listed: NodeChange) -> Option<&'static str> {
     let summary = HostinfoSummary {
         has_net_info: new.hostinfo.has_net_info,
         ..HostinfoSummary::clone(&old.hostinfo)
     };
     first_false([
-        ("creation time", it.full || old.created_at == new.created_at),
-        ("proxy group", it.full || old.hostinfo.in_proxy_group == new.hostinfo.in_proxy_group),
-        ("owner", it.full || (old.user_id, &old.tags) == (new.user_id, &new.tags)),
-        ("label", it.full || old.given_name == new.given_name),
-        ("addresses", it.full || (old.ipv4, old.ipv6) == (new.ipv4, new.ipv6)),
-        ("approved routes", it.routes || old.approved_routes == new.approved_routes),
-        ("learned routes", it.details || old.learned == new.learned),
-        ("advertised routes", it.routes || old.hostinfo.routable_ips == new.hostinfo.routable_ips),
-        ("Hostinfo", it.hostinfo || it.details || old.hostinfo_json == new.hostinfo_json),
-        ("Hostinfo summary", it.hostinfo || summary == *new.hostinfo),
-        ("attributes", it.attributes || old.attributes == new.attributes),
-        ("node key", it.node_key || old.node_key == new.node_key),
-        ("disco key", it.disco_key || old.disco_key == new.disco_key),
-        ("endpoints", it.endpoints || old.endpoints == new.endpoints),
-        ("home region", it.home_derp || old.home_derp == new.home_derp),
-        ("capability version", it.capver || old.capver == new.capver),
-        ("last-seen time", it.last_seen || old.last_seen == new.last_seen),
-        ("expiry", it.expiry || old.expires_at == new.expires_at),
+        ("creation time", listed.full || old.created_at == new.created_at),
+        ("proxy group", listed.full || old.hostinfo.in_proxy_group == new.hostinfo.in_proxy_group),
+        ("owner", listed.full || (old.user_id, &old.tags) == (new.user_id, &new.tags)),
+        ("label", listed.full || old.given_name == new.given_name),
+        ("addresses", listed.full || (old.ipv4, old.ipv6) == (new.ipv4, new.ipv6)),
+        ("approved routes", listed.routes || old.approved_routes == new.approved_routes),
+        ("learned routes", listed.details || old.learned == new.learned),
+        (
+            "advertised routes",
+            listed.routes || old.hostinfo.routable_ips == new.hostinfo.routable_ips,
+        ),
+        ("Hostinfo", listed.hostinfo || listed.details || old.hostinfo_json == new.hostinfo_json),
+        ("Hostinfo summary", listed.hostinfo || summary == *new.hostinfo),
+        ("attributes", listed.attributes || old.attributes == new.attributes),
+        ("node key", listed.node_key || old.node_key == new.node_key),
+        ("disco key", listed.disco_key || old.disco_key == new.disco_key),
+        ("endpoints", listed.endpoints || old.endpoints == new.endpoints),
+        ("home region", listed.home_derp || old.home_derp == new.home_derp),
+        ("capability version", listed.capver || old.capver == new.capver),
+        ("last-seen time", listed.last_seen || old.last_seen == new.last_seen),
+        ("expiry", listed.expiry || old.expires_at == new.expires_at),
         (
             "authorization",
-            it.expiry && it.routes
+            listed.expiry && listed.routes
                 || (old.awaits_approval, old.owner_suspended)
                     == (new.awaits_approval, new.owner_suspended),
         ),
@@ -106,7 +109,7 @@ fn unlisted_status(
     step: &Step<'_>,
     old: &Node,
     new: &Node,
-    it: NodeChange,
+    listed: NodeChange,
 ) -> Option<&'static str> {
     let (Step { before, after, .. }, id) = (*step, old.id);
     let change = &step.applied.change;
@@ -114,24 +117,24 @@ fn unlisted_status(
     let mut routes = new.approved_routes.iter();
     let keeps_primaries =
         routes.all(|route| is_primary(before, *route) == is_primary(after, *route));
-    let lists_signature = it.full || it.node_key || change.signatures;
+    let lists_signature = listed.full || listed.node_key || change.signatures;
     first_false([
-        ("presence", it.online || before.is_online(id) == after.is_online(id)),
+        ("presence", listed.online || before.is_online(id) == after.is_online(id)),
         (
             "region for services",
-            it.online
-                || it.home_derp
+            listed.online
+                || listed.home_derp
                 || before.services().region_of(old) == after.services().region_of(new),
         ),
-        ("primary routes", it.routes || keeps_primaries),
+        ("primary routes", listed.routes || keeps_primaries),
         (
             "carried prefixes",
-            it.routes || before.carried_subnets(old) == after.carried_subnets(new),
+            listed.routes || before.carried_subnets(old) == after.carried_subnets(new),
         ),
         ("duplication", change.duplicates || before.is_duplicated(id) == after.is_duplicated(id)),
         (
             "signature",
-            it.full
+            listed.full
                 || change.signatures
                 || before.lock().signature(new) == after.lock().signature(new),
         ),
@@ -143,10 +146,10 @@ fn unlisted_row(step: &Step<'_>) -> Option<&'static str> {
     let Step { before, after, .. } = *step;
     let change = &step.applied.change;
     let both = || [before, after].into_iter();
-    let mut users = both().flat_map(State::users).map(|it| it.id);
-    let mut logins = both().flat_map(State::pending_logins).map(|it| &it.auth_id);
-    let mut checks = both().flat_map(State::ssh_checks).map(|it| &it.auth_id);
-    let mut replicas = both().flat_map(State::replicas).map(|it| it.id);
+    let mut users = both().flat_map(State::users).map(|user| user.id);
+    let mut logins = both().flat_map(State::pending_logins).map(|login| &login.auth_id);
+    let mut checks = both().flat_map(State::ssh_checks).map(|check| &check.auth_id);
+    let mut replicas = both().flat_map(State::replicas).map(|replica| replica.id);
     first_false([
         ("a user", users.all(|id| change.users.contains(&id) || before.user(id) == after.user(id))),
         (
@@ -173,31 +176,31 @@ fn unlisted_row(step: &Step<'_>) -> Option<&'static str> {
 #[rustfmt::skip]
 fn unlisted_flag(step: &Step<'_>) -> Option<&'static str> {
     let Step { before: old, after: new, .. } = *step;
-    let it = &step.applied.change;
+    let change = &step.applied.change;
     first_false([
-        ("pre-auth keys", it.keys || old.pre_auth_keys().eq(new.pre_auth_keys())),
-        ("API keys", it.keys || old.api_keys().eq(new.api_keys())),
-        ("token keys", it.keys || old.token_keys() == new.token_keys()),
-        ("SCIM", it.scim || old.scim() == new.scim()),
-        ("SSH approvals", it.ssh_approvals || old.ssh_approvals().eq(new.ssh_approvals())),
-        ("the DERP map", it.derp_map || old.derp_map() == new.derp_map()),
-        ("DERP sources", it.derp_sources || old.derp_sources() == new.derp_sources()),
-        ("ACME", it.acme || old.acme() == new.acme()),
-        ("settings", it.settings || settings(old) == settings(new)),
-        ("requestable groups", it.self_service || old.requestable_groups() == new.requestable_groups()),
-        ("the page for members", it.self_service || old.has_member_page() == new.has_member_page()),
-        ("the policy", it.policy || old.policy() == new.policy()),
-        ("Tailnet Lock", it.lock || old.lock().info() == new.lock().info()),
-        ("signatures", it.signatures || old.lock().enabled().is_some() == new.lock().enabled().is_some()),
-        ("reserved labels", it.extra_records || old.configured_names() == new.configured_names()),
-        ("DNS records", it.extra_records || old.extra_records() == new.extra_records()),
-        ("added records", it.extra_records || old.added_dns_records() == new.added_dns_records()),
-        ("DNS overrides", it.dns_overrides || old.dns_overrides() == new.dns_overrides()),
-        ("DNS profiles", it.dns_overrides || old.dns_profiles() == new.dns_profiles()),
-        ("DNS challenges", it.dns_challenges || old.dns_challenges().eq(new.dns_challenges())),
-        ("services", it.services || old.services().iter().eq(new.services().iter())),
-        ("hosts", it.services || old.services().reports().eq(new.services().reports())),
-        ("alarms", it.alarms || old.alarm_rows().eq(new.alarm_rows())),
+        ("pre-auth keys", change.keys || old.pre_auth_keys().eq(new.pre_auth_keys())),
+        ("API keys", change.keys || old.api_keys().eq(new.api_keys())),
+        ("token keys", change.keys || old.token_keys() == new.token_keys()),
+        ("SCIM", change.scim || old.scim() == new.scim()),
+        ("SSH approvals", change.ssh_approvals || old.ssh_approvals().eq(new.ssh_approvals())),
+        ("the DERP map", change.derp_map || old.derp_map() == new.derp_map()),
+        ("DERP sources", change.derp_sources || old.derp_sources() == new.derp_sources()),
+        ("ACME", change.acme || old.acme() == new.acme()),
+        ("settings", change.settings || settings(old) == settings(new)),
+        ("requestable groups", change.self_service || old.requestable_groups() == new.requestable_groups()),
+        ("the page for members", change.self_service || old.has_member_page() == new.has_member_page()),
+        ("the policy", change.policy || old.policy() == new.policy()),
+        ("Tailnet Lock", change.lock || old.lock().info() == new.lock().info()),
+        ("signatures", change.signatures || old.lock().enabled().is_some() == new.lock().enabled().is_some()),
+        ("reserved labels", change.extra_records || old.configured_names() == new.configured_names()),
+        ("DNS records", change.extra_records || old.extra_records() == new.extra_records()),
+        ("added records", change.extra_records || old.added_dns_records() == new.added_dns_records()),
+        ("DNS overrides", change.dns_overrides || old.dns_overrides() == new.dns_overrides()),
+        ("DNS profiles", change.dns_overrides || old.dns_profiles() == new.dns_profiles()),
+        ("DNS challenges", change.dns_challenges || old.dns_challenges().eq(new.dns_challenges())),
+        ("services", change.services || old.services().iter().eq(new.services().iter())),
+        ("hosts", change.services || old.services().reports().eq(new.services().reports())),
+        ("alarms", change.alarms || old.alarm_rows().eq(new.alarm_rows())),
     ])
 }
 

@@ -13,16 +13,16 @@ use crate::violation::{Violation, require};
 
 fn parents(row: &CreatorRow) -> impl Iterator<Item = &String> {
     let all = row.contributors.iter().chain([&row.creator]);
-    all.filter(|it| !it.is_empty())
+    all.filter(|ancestor| !ancestor.is_empty())
 }
 
 /// Returns the parents of an entity, their parents, and so on.
 fn ancestors(state: &State, entity: &str) -> BTreeSet<String> {
     let (mut due, mut found) = (vec![entity.to_owned()], BTreeSet::new());
     while let Some(text) = due.pop() {
-        let row = text.parse().ok().and_then(|it| state.creation(&it));
+        let row = text.parse().ok().and_then(|parsed| state.creation(&parsed));
         let all = row.into_iter().flat_map(parents).cloned();
-        due.extend(all.filter(|it| found.insert(it.clone())));
+        due.extend(all.filter(|ancestor| found.insert(ancestor.clone())));
     }
     found
 }
@@ -30,12 +30,12 @@ fn ancestors(state: &State, entity: &str) -> BTreeSet<String> {
 /// Checks that each credential and node has a row, that each chain is complete and has no cycle, and
 /// that no row of a deleted entity stays without children.
 pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
-    let rows = BTreeSet::from_iter(state.creations().map(|it| &it.entity));
-    let entities = (state.nodes().map(|it| Entity::Node(it.id)))
-        .chain(state.api_keys().map(|it| Entity::ApiKey(it.id)))
-        .chain(state.pre_auth_keys().map(|it| Entity::AuthKey(it.id)))
-        .chain(state.oauth_clients().map(|it| Entity::Client(it.id.clone())))
-        .chain(state.webhooks().iter().map(|it| Entity::Webhook(it.id)));
+    let rows = BTreeSet::from_iter(state.creations().map(|creation| &creation.entity));
+    let entities = (state.nodes().map(|node| Entity::Node(node.id)))
+        .chain(state.api_keys().map(|key| Entity::ApiKey(key.id)))
+        .chain(state.pre_auth_keys().map(|key| Entity::AuthKey(key.id)))
+        .chain(state.oauth_clients().map(|client| Entity::Client(client.id.clone())))
+        .chain(state.webhooks().iter().map(|webhook| Entity::Webhook(webhook.id)));
     for entity in entities {
         let has_row = rows.contains(&entity.to_string());
         require!(found, References, has_row, "{entity} has no creator");
@@ -43,30 +43,31 @@ pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
     let parents = BTreeSet::from_iter(state.creations().flat_map(parents));
     for entity in rows.iter().copied() {
         let ancestors = ancestors(state, entity);
-        let is_sound = !ancestors.contains(entity) && ancestors.iter().all(|it| rows.contains(it));
+        let is_sound =
+            !ancestors.contains(entity) && ancestors.iter().all(|ancestor| rows.contains(ancestor));
         require!(found, References, is_sound, "the creators of {entity} have no start");
-        let exists = entity.parse().is_ok_and(|it| state.name_of(&it).is_some());
+        let exists = entity.parse().is_ok_and(|parsed| state.name_of(&parsed).is_some());
         let is_needed = exists || parents.contains(entity);
         require!(found, Bounded, is_needed, "the row of the deleted {entity} stays");
     }
 }
 
 /// Checks what an accepted revocation or off-boarding leaves.
-pub(crate) fn check_ends(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    let entities = it.after.creations().filter_map(|row| row.entity.parse().ok());
-    for entity in entities.filter(|entity| it.after.is_active(entity, it.now)) {
+pub(crate) fn check_ends(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    let entities = operation.after.creations().filter_map(|row| row.entity.parse().ok());
+    for entity in entities.filter(|entity| operation.after.is_active(entity, operation.now)) {
         let descends_from = |text: &str| {
             let own = entity.to_string();
-            own == text || ancestors(&it.before, &own).contains(text)
+            own == text || ancestors(&operation.before, &own).contains(text)
         };
-        let must_end = if let Op::RevokeStolen(op) = it.op {
+        let must_end = if let Op::RevokeStolen(op) = operation.op {
             descends_from(&op.credential) && (op.with_nodes || entity.is_credential())
-        } else if let Op::OffboardUser(op) = it.op {
-            let is_own = it.after.person_of(&entity) == Some(UserId(op.user_id));
+        } else if let Op::OffboardUser(op) = operation.op {
+            let is_own = operation.after.person_of(&entity) == Some(UserId(op.user_id));
             is_own && op.hand_over.is_empty()
         } else {
             return;
         };
-        require!(found, Revocation, !must_end, "{entity} outlasts {}", it.op.name());
+        require!(found, Revocation, !must_end, "{entity} outlasts {}", operation.op.name());
     }
 }

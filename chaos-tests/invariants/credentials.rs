@@ -73,9 +73,14 @@ pub(crate) struct Credentials {
 
 impl Credentials {
     /// Checks an accepted operation.
-    pub(crate) fn observe(&mut self, it: &Operation<'_>, index: u64, found: &mut Vec<Violation>) {
-        for used in rules::used(it, found) {
-            let end = self.end_despite(it, &used).map(|end| end.index);
+    pub(crate) fn observe(
+        &mut self,
+        operation: &Operation<'_>,
+        index: u64,
+        found: &mut Vec<Violation>,
+    ) {
+        for used in rules::used(operation, found) {
+            let end = self.end_despite(operation, &used).map(|end| end.index);
             require!(
                 found,
                 used.invariant(),
@@ -85,9 +90,9 @@ impl Credentials {
             );
         }
         let end = |is_requested| End { index, is_requested };
-        let (working, mut ended) = credentials(&it.after);
+        let (working, mut ended) = credentials(&operation.after);
         for credential in working.difference(&self.working) {
-            let end = self.end_despite(it, credential).map(|end| end.index);
+            let end = self.end_despite(operation, credential).map(|end| end.index);
             require!(
                 found,
                 credential.invariant(),
@@ -97,7 +102,7 @@ impl Credentials {
             );
             self.ended.remove(credential);
         }
-        for (credential, is_requested) in rules::ended(it) {
+        for (credential, is_requested) in rules::ended(operation) {
             let works = working.contains(&credential);
             require!(
                 found,
@@ -117,9 +122,9 @@ impl Credentials {
     }
 
     /// Returns the end of a credential, unless this operation may undo it.
-    fn end_despite(&self, it: &Operation<'_>, credential: &Credential) -> Option<&End> {
+    fn end_despite(&self, operation: &Operation<'_>, credential: &Credential) -> Option<&End> {
         let end = self.ended.get(credential);
-        end.filter(|end| !rules::may_restore(it, credential, end.is_requested))
+        end.filter(|end| !rules::may_restore(operation, credential, end.is_requested))
     }
 }
 

@@ -23,17 +23,22 @@ const DAY: Duration = Duration::from_hours(24);
 type Event = (EventKind, u64);
 
 /// Checks the queues after an accepted operation.
-pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    if it.after.webhooks().iter().next().is_none() {
+pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    if operation.after.webhooks().iter().next().is_none() {
         return;
     }
-    let occurred =
-        [node_events(it), user_events(it), access_events(it), service_events(it), other_events(it)]
-            .concat();
-    for webhook in it.after.webhooks().iter() {
+    let occurred = [
+        node_events(operation),
+        user_events(operation),
+        access_events(operation),
+        service_events(operation),
+        other_events(operation),
+    ]
+    .concat();
+    for webhook in operation.after.webhooks().iter() {
         let id = webhook.id;
-        let mut added = added_events(it, id, found);
-        let test = matches!(it.op, Op::TestWebhook(op) if op.id == id).then_some((Test, 0));
+        let mut added = added_events(operation, id, found);
+        let test = matches!(operation.op, Op::TestWebhook(op) if op.id == id).then_some((Test, 0));
         for event in occurred.iter().chain(&test).filter(|event| is_subscribed(webhook, event.0)) {
             let place = added.iter().position(|other| other == event);
             require!(found, Events, place.is_some(), "webhook {id} did not get {event:?}");
@@ -54,13 +59,14 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
 }
 
 /// Returns the new events of a queue, and checks that it has lost none.
-fn added_events(it: &Operation<'_>, id: u64, found: &mut Vec<Violation>) -> Vec<Event> {
-    let (old, new) = (it.before.webhooks(), it.after.webhooks());
+fn added_events(operation: &Operation<'_>, id: u64, found: &mut Vec<Violation>) -> Vec<Event> {
+    let (old, new) = (operation.before.webhooks(), operation.after.webhooks());
     let mut queue = new.queue(id).peekable();
     let mut lost = 0;
     for event in old.queue(id) {
         let is_same = |kept: &&EventRow| std::ptr::eq(*kept, event) || *kept == event;
-        let is_dequeued = matches!(it.op, Op::DequeueEvents(op) if op.webhook_id == id && event.number <= op.last_number);
+        let is_dequeued = matches!(operation.op, Op::DequeueEvents(op)
+            if op.webhook_id == id && event.number <= op.last_number);
         lost += u64::from(queue.next_if(is_same).is_none() && !is_dequeued);
     }
     let dropped = new.dropped_events().saturating_sub(old.dropped_events());
@@ -84,18 +90,18 @@ fn occurred<const N: usize>(id: u64, kinds: [(EventKind, bool); N]) -> impl Iter
     kinds.into_iter().filter_map(move |(kind, has_occurred)| has_occurred.then_some((kind, id)))
 }
 
-fn node_events(it: &Operation<'_>) -> Vec<Event> {
-    let (before, after) = (&it.before, &it.after);
+fn node_events(operation: &Operation<'_>) -> Vec<Event> {
+    let (before, after) = (&operation.before, &operation.after);
     let deleted = before.nodes().filter(|node| after.node(node.id).is_none());
     let mut events: Vec<Event> = deleted.map(|node| (NodeDeleted, node.id.0)).collect();
-    let is_in_time = !has_backlog(before, it.earlier) && !has_backlog(after, it.now);
+    let is_in_time = !has_backlog(before, operation.earlier) && !has_backlog(after, operation.now);
     for new in after.nodes() {
         let old = before.node(new.id).map(|old| &**old);
         let waited = old.is_some_and(|old| old.awaits_approval);
         let was_locked_out = old.is_some_and(|old| before.lock().locks_out(old));
-        let was_valid = is_in_time && old.is_some_and(|old| !old.is_expired(it.earlier));
-        let is_import = matches!(it.op, Op::ImportRows(_));
-        let is_expired = new.is_expired(it.now);
+        let was_valid = is_in_time && old.is_some_and(|old| !old.is_expired(operation.earlier));
+        let is_import = matches!(operation.op, Op::ImportRows(_));
+        let is_expired = new.is_expired(operation.now);
         events.extend(occurred(
             new.id.0,
             [
@@ -110,7 +116,7 @@ fn node_events(it: &Operation<'_>) -> Vec<Event> {
                     NodeKeyExpiring,
                     was_valid
                         && !is_expired
-                        && old.is_some_and(|old| begins_last_day(it, old, new)),
+                        && old.is_some_and(|old| begins_last_day(operation, old, new)),
                 ),
             ],
         ));
@@ -118,20 +124,20 @@ fn node_events(it: &Operation<'_>) -> Vec<Event> {
     events
 }
 
-fn service_events(it: &Operation<'_>) -> Vec<Event> {
-    let (before, after) = (it.before.services(), it.after.services());
+fn service_events(operation: &Operation<'_>) -> Vec<Event> {
+    let (before, after) = (operation.before.services(), operation.after.services());
     let deleted = before.iter().filter(|old| after.get(&old.name).is_none());
     let mut events: Vec<Event> = deleted.map(|_| (ServiceDeleted, 0)).collect();
     for new in after.iter() {
         let old = before.get(&new.name);
-        let is_put = matches!(it.op, Op::PutService(_)) && old != Some(new);
+        let is_put = matches!(operation.op, Op::PutService(_)) && old != Some(new);
         let kinds = [(ServiceCreated, old.is_none()), (ServiceUpdated, old.is_some() && is_put)];
         events.extend(occurred(0, kinds));
-        for node in it.after.nodes() {
+        for node in operation.after.nodes() {
             let decision = new.decisions.get(&node.id);
             let is_decided = decision != old.and_then(|old| old.decisions.get(&node.id));
             let [advertised, advertises] =
-                [before, after].map(|it| it.advertised(node.id, &new.name).is_some());
+                [before, after].map(|services| services.advertised(node.id, &new.name).is_some());
             let kinds = [
                 (ServiceHostApproved, is_decided && decision == Some(&true)),
                 (ServiceHostRefused, is_decided && decision == Some(&false)),
@@ -143,17 +149,17 @@ fn service_events(it: &Operation<'_>) -> Vec<Event> {
     events
 }
 
-fn begins_last_day(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
-    let begins = |at: Timestamp| it.earlier < at && at <= it.now;
+fn begins_last_day(operation: &Operation<'_>, old: &Node, new: &Node) -> bool {
+    let begins = |at: Timestamp| operation.earlier < at && at <= operation.now;
     old.expires_at == new.expires_at
         && new.expires_at.is_some_and(|at| begins(at.saturating_sub(DAY)))
 }
 
-fn user_events(it: &Operation<'_>) -> Vec<Event> {
-    let deleted = it.before.users().filter(|user| it.after.user(user.id).is_none());
+fn user_events(operation: &Operation<'_>) -> Vec<Event> {
+    let deleted = operation.before.users().filter(|user| operation.after.user(user.id).is_none());
     let mut events: Vec<Event> = deleted.map(|user| (UserDeleted, user.id.0)).collect();
-    for new in it.after.users() {
-        let old = it.before.user(new.id);
+    for new in operation.after.users() {
+        let old = operation.before.user(new.id);
         let was_suspended = old.is_some_and(|old| old.is_suspended());
         events.extend(occurred(
             new.id.0,
@@ -168,12 +174,12 @@ fn user_events(it: &Operation<'_>) -> Vec<Event> {
     events
 }
 
-fn access_events(it: &Operation<'_>) -> Vec<Event> {
+fn access_events(operation: &Operation<'_>) -> Vec<Event> {
     let states = |state: &State| {
         let requests = state.users().flat_map(|user| &user.access);
         BTreeMap::from_iter(requests.map(|request| (request.id, request.state())))
     };
-    let (old, new) = (states(&it.before), states(&it.after));
+    let (old, new) = (states(&operation.before), states(&operation.after));
     let ids = BTreeSet::from_iter(old.keys().chain(new.keys()));
     let event = |id: &u64| {
         let kind = match (old.get(id), new.get(id)) {
@@ -189,11 +195,11 @@ fn access_events(it: &Operation<'_>) -> Vec<Event> {
     ids.into_iter().filter_map(event).collect()
 }
 
-fn other_events(it: &Operation<'_>) -> Vec<Event> {
-    let [old, new] = [&it.before, &it.after].map(State::current_policy_version);
+fn other_events(operation: &Operation<'_>) -> Vec<Event> {
+    let [old, new] = [&operation.before, &operation.after].map(State::current_policy_version);
     let mut events: Vec<Event> = occurred(new, [(PolicyUpdate, old != new)]).collect();
-    for old in it.before.webhooks().iter() {
-        let new = it.after.webhooks().get(old.id);
+    for old in operation.before.webhooks().iter() {
+        let new = operation.after.webhooks().get(old.id);
         let differs = |new: &WebhookRow| {
             (&old.subscriptions, &old.encrypted_secret)
                 != (&new.subscriptions, &new.encrypted_secret)
@@ -222,7 +228,7 @@ mod tests {
     #[test]
     fn an_event_that_is_missing_or_has_no_cause_is_reported() {
         let found = tailnet().forge(op::create_user("bob"), |after, _| {
-            *after = edited(after, "events", |it: &mut EventRow| it.object_id = 9);
+            *after = edited(after, "events", |row: &mut EventRow| row.object_id = 9);
         });
         assert_eq!(found, [Events]);
         let (tick, test) = (op::tick(), Op::TestWebhook(TestWebhook { id: 1 }));

@@ -9,26 +9,28 @@ use crate::operation::Operation;
 use crate::violation::require;
 
 /// Checks an accepted operation.
-pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
-    for new in it.after.nodes() {
-        let (id, old) = (new.id, it.before.node(new.id));
+pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    for new in operation.after.nodes() {
+        let (id, old) = (new.id, operation.before.node(new.id));
         let keeps_label = old.is_some_and(|old| old.given_name == new.given_name);
         require!(
             found,
             Unique,
-            new.given_name != "localhost" || keeps_label || matches!(it.op, Op::ImportRows(_)),
+            new.given_name != "localhost"
+                || keeps_label
+                || matches!(operation.op, Op::ImportRows(_)),
             "node {id} got the reserved label localhost"
         );
         require!(
             found,
             History,
-            old.is_none_or(|old| keeps_past(it, old, new)),
+            old.is_none_or(|old| keeps_past(operation, old, new)),
             "node {id} has another machine key, or a wrong time of its creation or last contact"
         );
     }
-    if matches!(it.op, Op::ResetTime(_)) {
-        let [old, new] = [&it.before, &it.after]
-            .map(|state| state.pre_auth_keys().map(|it| (it.id, it.used, it.revoked)));
+    if matches!(operation.op, Op::ResetTime(_)) {
+        let [old, new] = [&operation.before, &operation.after]
+            .map(|state| state.pre_auth_keys().map(|key| (key.id, key.used, key.revoked)));
         require!(
             found,
             History,
@@ -38,10 +40,10 @@ pub(crate) fn check(it: &Operation<'_>, found: &mut Vec<Violation>) {
     }
 }
 
-fn keeps_past(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
-    let has_right_times = if matches!(it.op, Op::ResetTime(_)) {
+fn keeps_past(operation: &Operation<'_>, old: &Node, new: &Node) -> bool {
+    let has_right_times = if matches!(operation.op, Op::ResetTime(_)) {
         // An import can bring times that lay in the future already.
-        let stays_past = |old, new| old > Some(it.earlier) || new <= Some(it.now);
+        let stays_past = |old, new| old > Some(operation.earlier) || new <= Some(operation.now);
         stays_past(Some(old.created_at), Some(new.created_at))
             && stays_past(old.last_seen, new.last_seen)
     } else {
@@ -63,9 +65,9 @@ mod tests {
             let falsify = |state: &mut _, _: &mut _| *state = edited(state, "nodes", edit);
             Monitored::new().forge(Op::Tick(Tick {}), falsify)
         };
-        assert!(after(|it| it.machine_key = vec![7; 32].into()).contains(&History));
-        assert!(after(|it| it.created_at_ms -= 1).contains(&History));
-        assert!(after(|it| it.given_name = "localhost".into()).contains(&Unique));
+        assert!(after(|row| row.machine_key = vec![7; 32].into()).contains(&History));
+        assert!(after(|row| row.created_at_ms -= 1).contains(&History));
+        assert!(after(|row| row.given_name = "localhost".into()).contains(&Unique));
     }
 
     #[test]

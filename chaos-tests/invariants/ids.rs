@@ -14,12 +14,12 @@ use crate::violation::require;
 type List = fn(&State) -> Vec<u64>;
 
 const KINDS: [(&str, List); 6] = [
-    ("user", |it| it.users().map(|row| row.id.0).collect()),
-    ("node", |it| it.nodes().map(|row| row.id.0).collect()),
-    ("pre-auth key", |it| it.pre_auth_keys().map(|row| row.id).collect()),
-    ("API key", |it| it.api_keys().map(|row| row.id).collect()),
-    ("webhook", |it| it.webhooks().iter().map(|row| row.id).collect()),
-    ("policy version", |it| it.policy_versions().map(|row| row.version).collect()),
+    ("user", |state| state.users().map(|row| row.id.0).collect()),
+    ("node", |state| state.nodes().map(|row| row.id.0).collect()),
+    ("pre-auth key", |state| state.pre_auth_keys().map(|row| row.id).collect()),
+    ("API key", |state| state.api_keys().map(|row| row.id).collect()),
+    ("webhook", |state| state.webhooks().iter().map(|row| row.id).collect()),
+    ("policy version", |state| state.policy_versions().map(|row| row.version).collect()),
 ];
 
 /// IDs that a log has assigned.
@@ -31,9 +31,9 @@ pub(crate) struct Ids {
 }
 
 impl Ids {
-    pub(crate) fn observe(&mut self, it: &Operation<'_>, found: &mut Vec<Violation>) {
+    pub(crate) fn observe(&mut self, operation: &Operation<'_>, found: &mut Vec<Violation>) {
         for ((kind, list), greatest) in KINDS.into_iter().zip(&mut self.greatest) {
-            let (old, new) = (list(&it.before), list(&it.after));
+            let (old, new) = (list(&operation.before), list(&operation.after));
             for id in new.iter().filter(|id| old.binary_search(id).is_err()) {
                 require!(
                     found,
@@ -44,8 +44,8 @@ impl Ids {
             }
             *greatest = new.last().map_or(*greatest, |last| *last.max(greatest));
         }
-        for id in it.after.replicas().map(|replica| replica.id) {
-            let is_reused = !self.replicas.insert(id) && it.before.replica(id).is_none();
+        for id in operation.after.replicas().map(|replica| replica.id) {
+            let is_reused = !self.replicas.insert(id) && operation.before.replica(id).is_none();
             require!(found, Unique, !is_reused, "removed replica {id} has returned");
         }
     }

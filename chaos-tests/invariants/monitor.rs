@@ -55,25 +55,25 @@ impl Monitor {
             require!(found, Atomic, is_same, "the refusal {reason} has writes or a change");
         }
         let operations = step.operations(ticked, earlier);
-        for (position, it) in operations.iter().enumerate() {
-            if it.done.is_none() {
-                let is_same = it.before == it.after;
+        for (position, operation) in operations.iter().enumerate() {
+            if operation.done.is_none() {
+                let is_same = operation.before == operation.after;
                 require!(found, Atomic, is_same, "refused operation {position} changed the state");
                 continue;
             }
-            events::check(it, &mut found);
-            access::check(it, &mut found);
-            accounts::check(it, &mut found);
-            address_pools::check(it, &mut found);
-            history::check(it, &mut found);
-            settings::check(it, &mut found);
-            self.absences.observe(it, &mut found);
+            events::check(operation, &mut found);
+            access::check(operation, &mut found);
+            accounts::check(operation, &mut found);
+            address_pools::check(operation, &mut found);
+            history::check(operation, &mut found);
+            settings::check(operation, &mut found);
+            self.absences.observe(operation, &mut found);
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {
-                self.credentials.observe(it, step.ctx.index, &mut found);
-                self.ids.observe(it, &mut found);
-                audit::check_records(it, &mut found);
-                creators::check_ends(it, &mut found);
+                self.credentials.observe(operation, step.ctx.index, &mut found);
+                self.ids.observe(operation, &mut found);
+                audit::check_records(operation, &mut found);
+                creators::check_ends(operation, &mut found);
             }
         }
         audit::check_writes(step, &operations, &mut found);

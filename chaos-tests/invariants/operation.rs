@@ -71,13 +71,13 @@ impl Step<'_> {
                 None => (self.after.clone(), self.applied.set_time),
             };
             let (op, audits) = unwrap_audited(command);
-            let callers = audits.iter().filter_map(|it| it.caller.as_ref());
-            let callers =
-                callers.filter_map(|it| Authority::of_caller(&state, it.credential.as_ref()));
+            let callers = audits.iter().filter_map(|audit| audit.caller.as_ref());
+            let callers = callers
+                .filter_map(|caller| Authority::of_caller(&state, caller.credential.as_ref()));
             let callers = Vec::from_iter(callers);
             all.push(Operation {
                 op,
-                entries: audits.iter().filter_map(|it| it.entry.as_ref()).collect(),
+                entries: audits.iter().filter_map(|audit| audit.entry.as_ref()).collect(),
                 is_limited: callers.iter().any(Authority::is_limited),
                 is_operator: callers
                     .first()

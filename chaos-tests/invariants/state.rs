@@ -51,39 +51,39 @@ fn unique<T: Debug + Ord>(what: &str, values: impl Iterator<Item = T>, found: &m
 }
 
 fn check_unique(state: &State, found: &mut Vec<Violation>) {
-    unique("node key", state.nodes().map(|it| it.node_key), found);
+    unique("node key", state.nodes().map(|node| node.node_key), found);
     let services = || state.services().iter();
-    let of_services = services().flat_map(|it| it.addresses.iter().copied());
-    let of_nodes = state.nodes().flat_map(|it| addresses(it));
+    let of_services = services().flat_map(|service| service.addresses.iter().copied());
+    let of_nodes = state.nodes().flat_map(|node| addresses(node));
     unique("address", of_nodes.chain(of_services), found);
-    let labels = state.nodes().map(|it| it.given_name.to_ascii_lowercase());
-    let of_services = services().map(|it| it.label().to_owned());
+    let labels = state.nodes().map(|node| node.given_name.to_ascii_lowercase());
+    let of_services = services().map(|service| service.label().to_owned());
     unique("label", labels.chain(of_services), found);
     // An import keeps the nodes of headscale, which has allowed several per device and user.
     let devices = state
         .nodes()
-        .filter(|it| state.origin_of(it).is_none())
-        .filter_map(|it| Some((it.machine_key, it.user_id?)));
+        .filter(|node| state.origin_of(node).is_none())
+        .filter_map(|node| Some((node.machine_key, node.user_id?)));
     unique("device of a user", devices, found);
-    let local = state.users().filter(|it| it.provider.is_empty());
-    unique("name of a local user", local.map(|it| &it.name), found);
-    let provided = state.users().filter(|it| !it.provider.is_empty());
-    unique("provider ID", provided.map(|it| &it.provider_id), found);
-    unique("prefix of a pre-auth key", state.pre_auth_keys().map(|it| &it.prefix), found);
-    unique("prefix of an API key", state.api_keys().map(|it| &it.prefix), found);
-    let logins = state.pending_logins().map(|it| &it.auth_id);
-    unique("auth ID", logins.chain(state.ssh_checks().map(|it| &it.auth_id)), found);
-    unique("region of a replica", state.replicas().filter_map(|it| it.region_id), found);
+    let local = state.users().filter(|user| user.provider.is_empty());
+    unique("name of a local user", local.map(|user| &user.name), found);
+    let provided = state.users().filter(|user| !user.provider.is_empty());
+    unique("provider ID", provided.map(|user| &user.provider_id), found);
+    unique("prefix of a pre-auth key", state.pre_auth_keys().map(|key| &key.prefix), found);
+    unique("prefix of an API key", state.api_keys().map(|key| &key.prefix), found);
+    let logins = state.pending_logins().map(|login| &login.auth_id);
+    unique("auth ID", logins.chain(state.ssh_checks().map(|check| &check.auth_id)), found);
+    unique("region of a replica", state.replicas().filter_map(|replica| replica.region_id), found);
     for (_, directory) in state.scim().iter() {
-        unique("name of a SCIM user", directory.users().map(|it| &it.name), found);
-        unique("name of a SCIM group", directory.groups().map(|it| &it.name), found);
+        unique("name of a SCIM user", directory.users().map(|user| &user.name), found);
+        unique("name of a SCIM group", directory.groups().map(|group| &group.name), found);
     }
     let last = state.last_ids();
     for (kind, greatest, last) in [
-        ("user", state.users().map(|it| it.id.0).max(), last.user),
-        ("node", state.nodes().map(|it| it.id.0).max(), last.node),
-        ("pre-auth key", state.pre_auth_keys().map(|it| it.id).max(), last.pre_auth_key),
-        ("API key", state.api_keys().map(|it| it.id).max(), last.api_key),
+        ("user", state.users().map(|user| user.id.0).max(), last.user),
+        ("node", state.nodes().map(|node| node.id.0).max(), last.node),
+        ("pre-auth key", state.pre_auth_keys().map(|key| key.id).max(), last.pre_auth_key),
+        ("API key", state.api_keys().map(|key| key.id).max(), last.api_key),
     ] {
         require!(
             found,
@@ -122,15 +122,15 @@ fn check_node(state: &State, node: &Node, found: &mut Vec<Violation>) {
     let by_text =
         [state.node_by_node_key(&node.node_key), state.node_by_given_name(&node.given_name)];
     let mut lookups = by_text.into_iter().chain(addresses(node).map(|ip| state.node_by_ip(ip)));
-    let is_indexed = lookups.all(|it| it.is_some_and(|it| it.id == id));
+    let is_indexed = lookups.all(|lookup| lookup.is_some_and(|indexed| indexed.id == id));
     require!(found, Reload, is_indexed, "an index does not return node {id}");
 }
 
 /// Checks that services name only existing nodes, and approve only tagged ones.
 fn check_hosts(state: &State, found: &mut Vec<Violation>) {
     let services = state.services();
-    let decisions = services.iter().flat_map(|it| it.decisions.clone());
-    let reports = services.reports().map(|it| (NodeId(it.node_id), false));
+    let decisions = services.iter().flat_map(|service| service.decisions.clone());
+    let reports = services.reports().map(|report| (NodeId(report.node_id), false));
     for (id, is_approved) in decisions.chain(reports) {
         let node = state.node(id);
         let is_valid = node.is_some_and(|node| !(is_approved && node.tags.is_empty()));
@@ -144,16 +144,16 @@ fn check_hosts(state: &State, found: &mut Vec<Violation>) {
 }
 
 fn check_references(state: &State, found: &mut Vec<Violation>) {
-    let nodes = state.nodes().map(|it| ("node", it.user_id));
-    let pre_auth = state.pre_auth_keys().map(|it| ("pre-auth key", it.user_id));
-    let api = state.api_keys().map(|it| ("API key", it.user_id));
+    let nodes = state.nodes().map(|node| ("node", node.user_id));
+    let pre_auth = state.pre_auth_keys().map(|key| ("pre-auth key", key.user_id));
+    let api = state.api_keys().map(|key| ("API key", key.user_id));
     for (kind, user) in nodes.chain(pre_auth).chain(api) {
         let exists = user.is_none_or(|id| state.user(id).is_some());
         require!(found, References, exists, "a {kind} refers to the missing {user:?}");
     }
-    let streams = state.map_streams().map(|it| ("a map stream", it.node_id));
-    let checks = state.ssh_checks().flat_map(|it| [it.src, it.dst]);
-    let approvals = state.ssh_approvals().map(|it| it.login.src);
+    let streams = state.map_streams().map(|stream| ("a map stream", stream.node_id));
+    let checks = state.ssh_checks().flat_map(|check| [check.src, check.dst]);
+    let approvals = state.ssh_approvals().map(|approval| approval.login.src);
     for (kind, id) in streams.chain(checks.chain(approvals).map(|id| ("an SSH login", id))) {
         require!(
             found,
@@ -162,7 +162,7 @@ fn check_references(state: &State, found: &mut Vec<Violation>) {
             "{kind} refers to the missing node {id}"
         );
     }
-    for client in state.oauth_clients().filter(|it| it.trust.is_some()) {
+    for client in state.oauth_clients().filter(|client| client.trust.is_some()) {
         require!(
             found,
             Revocation,
@@ -208,13 +208,16 @@ mod tests {
     #[test]
     fn equal_names_two_nodes_of_a_device_and_a_low_counter_are_reported() {
         let net = Monitored::new().with(op::create_user("bob")).with(op::register(2, "ann"));
-        assert_eq!(after_edit(&net, "users", |it: &mut UserRow| it.name = "ann".into()), [Unique]);
         assert_eq!(
-            after_edit(&net, "nodes", |it: &mut NodeRow| it.machine_key = vec![1; 32].into()),
+            after_edit(&net, "users", |row: &mut UserRow| row.name = "ann".into()),
             [Unique]
         );
         assert_eq!(
-            after_edit(&net, "tailnet", |it: &mut TailnetRow| it.last_node_id = 1),
+            after_edit(&net, "nodes", |row: &mut NodeRow| row.machine_key = vec![1; 32].into()),
+            [Unique]
+        );
+        assert_eq!(
+            after_edit(&net, "tailnet", |row: &mut TailnetRow| row.last_node_id = 1),
             [Unique]
         );
     }
@@ -223,7 +226,7 @@ mod tests {
     fn a_key_of_a_missing_user_is_reported() {
         let net = Monitored::new().with(create_api_key());
         assert_eq!(
-            after_edit(&net, "api_keys", |it: &mut ApiKeyRow| it.user_id = Some(7)),
+            after_edit(&net, "api_keys", |row: &mut ApiKeyRow| row.user_id = Some(7)),
             [References]
         );
     }
@@ -232,7 +235,7 @@ mod tests {
     fn an_authorized_node_of_a_suspended_user_is_reported() {
         let net = Monitored::new().with(op::suspend(1, true));
         assert_eq!(
-            after_edit(&net, "nodes", |it: &mut NodeRow| it.owner_suspended = false),
+            after_edit(&net, "nodes", |row: &mut NodeRow| row.owner_suspended = false),
             [Revocation]
         );
     }

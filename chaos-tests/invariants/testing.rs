@@ -83,7 +83,7 @@ impl Monitored {
 }
 
 pub(crate) fn invariants(found: Vec<Violation>) -> Vec<Invariant> {
-    let mut invariants: Vec<_> = found.into_iter().map(|it| it.invariant).collect();
+    let mut invariants: Vec<_> = found.into_iter().map(|violation| violation.invariant).collect();
     invariants.sort();
     invariants.dedup();
     invariants

@@ -98,7 +98,7 @@ impl SmallTailnet {
 
 async fn last_log_indexes(cluster: &Cluster) -> Result<Vec<f64>> {
     let replicas = cluster.replicas().iter();
-    let indexes = try_join_all(replicas.map(|it| it.metric(LAST_LOG_INDEX))).await?;
+    let indexes = try_join_all(replicas.map(|replica| replica.metric(LAST_LOG_INDEX))).await?;
     ensure!(!indexes.contains(&0.0), "a replica lacks {LAST_LOG_INDEX}");
     Ok(indexes)
 }

@@ -252,7 +252,7 @@ impl Fleet {
 
     /// Returns the sums of all clients' counters.
     pub fn traffic(&self) -> Traffic {
-        self.clients.iter().map(|it| it.status().traffic).sum()
+        self.clients.iter().map(|client| client.status().traffic).sum()
     }
 
     /// Waits until `check` accepts all clients in sequence without a wait between them. It resumes

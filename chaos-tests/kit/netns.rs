@@ -112,7 +112,7 @@ pub(crate) fn remove_folder(folder: &Path) {
 fn unmount_below(folder: &Path) -> Result<()> {
     let mounts = fs::read_to_string("/proc/self/mounts")?;
     let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
-    let mut below = points.rev().filter(|it| Path::new(it).starts_with(folder));
+    let mut below = points.rev().filter(|point| Path::new(point).starts_with(folder));
     below.try_for_each(|point| run(Command::new("umount").args(["--lazy", point])))
 }
 

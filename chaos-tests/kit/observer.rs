@@ -132,7 +132,8 @@ impl Observer {
     /// Checks that no peer was shown as offline or removed since `since`.
     pub fn check_no_flap(&self, since: Instant) -> Result<()> {
         let mut flaps = self.events_since(since);
-        flaps.retain(|it| matches!(it.kind, PeerChangeKind::Offline | PeerChangeKind::Left));
+        flaps
+            .retain(|change| matches!(change.kind, PeerChangeKind::Offline | PeerChangeKind::Left));
         ensure!(flaps.is_empty(), "peers were shown as offline or removed: {flaps:?}");
         Ok(())
     }

@@ -109,7 +109,7 @@ pub async fn start(context: &Context, settings: Settings<'_>) -> Result<Pebble> 
     command
         .current_dir(scratch)
         .arg("-config=pebble.json")
-        .args(settings.name_server.map(|it| format!("-dnsserver={it}:53")))
+        .args(settings.name_server.map(|server| format!("-dnsserver={server}:53")))
         .env("PEBBLE_VA_NOSLEEP", "1")
         .env("PEBBLE_WFE_NONCEREJECT", "0")
         .env("PEBBLE_AUTHZREUSE", "0");

@@ -127,7 +127,7 @@ fn cpu_seconds() -> f64 {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         // utime, stime, cutime and cstime are fields 14 to 17; the name in field 2 may have spaces.
         let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
-        times.map(|it| it.parse::<f64>().ok()).sum::<Option<f64>>()
+        times.map(|time| time.parse::<f64>().ok()).sum::<Option<f64>>()
     });
     ticks.sum::<f64>() / TICKS_PER_SECOND
 }

@@ -34,7 +34,7 @@ pub async fn until_ok<T>(
     mut attempt: impl AsyncFnMut() -> Result<T>,
 ) -> Result<T> {
     let mut last = String::new();
-    let look = async || attempt().await.map_err(|it| last = format!("{it:#}")).ok();
+    let look = async || attempt().await.map_err(|error| last = format!("{error:#}")).ok();
     match until(what, limit, look).await {
         Ok((found, _)) => Ok(found),
         Err(error) => bail!("{error}: {last}"),

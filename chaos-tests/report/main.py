@@ -42,7 +42,7 @@ def release_check(commit):
     passed = sum(verdict == "passed" for _, verdict in steps)
     yield f"{passed} of {len(steps)} steps of `make release-check` have passed. These executables were tested:"
     files = sorted(folder.glob("dist*/hydrascale"))
-    yield sections.table(["step", "SHA-256"], [(it.parent.name, hashlib.sha256(it.read_bytes()).hexdigest()) for it in files])
+    yield sections.table(["step", "SHA-256"], [(file.parent.name, hashlib.sha256(file.read_bytes()).hexdigest()) for file in files])
     yield sections.table(["step", "result"], steps)
 
 
@@ -64,12 +64,12 @@ def record(command):
 def generate():
     commit = current_commit()
     stored = {file.stem: json.loads(file.read_text()) for file in sorted(RESULTS.glob("*.json"))}
-    results = {name: it for name, it in stored.items() if it["commit"] == commit}
-    figures = {name: it["figures"] for name, it in results.items()}
-    origins = [(name, it["commit"], it["date"]) for name, it in results.items()]
+    results = {name: result for name, result in stored.items() if result["commit"] == commit}
+    figures = {name: result["figures"] for name, result in results.items()}
+    origins = [(name, result["commit"], result["date"]) for name, result in results.items()]
     parts = ["# Results of fault runs", INTRODUCTION, sections.table(["result", "commit", "date"], origins)]
     for title, (prefixes, write) in sections.ALL.items():
-        own = {name: it for name, it in figures.items() if name.startswith(prefixes)}
+        own = {name: step_figures for name, step_figures in figures.items() if name.startswith(prefixes)}
         parts += [f"## {title}", *(write(own) if own else ["Not run."])]
     parts += ["## Release check", *release_check(commit)]
     (FOLDER / "REPORT.md").write_text("\n\n".join(parts) + "\n")

@@ -41,7 +41,7 @@ def draw(soak, year):
     """Returns the SVG text. Either of the figures can be None."""
     groups = []
     if soak:
-        charts = [(it["name"], it["lines"]) for it in soak["series"]]
+        charts = [(series["name"], series["lines"]) for series in soak["series"]]
         groups.append(("Real processes; one line per replica", f"{soak['seconds'] / 60:g} min", charts))
     if year:
         charts = [(name, [line]) for name, line in year["series"].items()]

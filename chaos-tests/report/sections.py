@@ -31,7 +31,7 @@ def simulation(results):
             Seeds with a violation: {len(failures)}. Void seeds: {tier['void_seeds']}. {verdict}"""
         )
         if failures:
-            yield table(["seed", "violation"], [(str(it["seed"]), it["what"][:300]) for it in failures[:20]])
+            yield table(["seed", "violation"], [(str(failure["seed"]), failure["what"][:300]) for failure in failures[:20]])
         if tier["counts"]:
             yield table(["event", "count"], tier["counts"].items())
 
@@ -78,7 +78,7 @@ def long_runs(results):
     runs = results["long-runs"]["runs"]
     verdicts = Counter(run["conclusion"].split(":")[0].lower() for run in runs)
     yield prose(
-        f"""Results of `make chaos-long`: {len(runs)} runs ({', '.join(f'{n} {it}' for it, n in verdicts.items())}). Each
+        f"""Results of `make chaos-long`: {len(runs)} runs ({', '.join(f'{n} {verdict}' for verdict, n in verdicts.items())}). Each
         run has at least 45 s of faults, at the default timing. To repeat a run: `chaos run --time 45 --seed SEED --voters
         VOTERS --workload WORKLOADS --nemesis A,B,C,D`, with the nemeses in any order."""
     )
@@ -111,13 +111,13 @@ def connections(measured):
     def worst(rows):
         if not rows:
             return ""
-        row = max(rows, key=lambda it: (it["longest_ms"] > it["bound_ms"], it["longest_ms"]))
-        text = f"{row['longest_ms'] / 1000:.1f} of {row['bound_ms'] / 1000:g} ({sum(it['samples'] for it in rows):,})"
+        row = max(rows, key=lambda result: (result["longest_ms"] > result["bound_ms"], result["longest_ms"]))
+        text = f"{row['longest_ms'] / 1000:.1f} of {row['bound_ms'] / 1000:g} ({sum(result['samples'] for result in rows):,})"
         return f"**{text}: EXCEEDED**" if row["longest_ms"] > row["bound_ms"] else text
 
-    measures = sorted({measure for _, measure in groups}, key=lambda it: (it != "revoked", it))
+    measures = sorted({measure for _, measure in groups}, key=lambda measure: (measure != "revoked", measure))
     nemeses = sorted({nemesis for nemesis, _ in groups})
-    yield table(["nemesis", *measures], [(it, *(worst(groups[it, measure]) for measure in measures)) for it in nemeses])
+    yield table(["nemesis", *measures], [(nemesis, *(worst(groups[nemesis, measure]) for measure in measures)) for nemesis in nemeses])
 
 
 def soak(results):
@@ -134,7 +134,7 @@ def soak(results):
             """The table shows the replica that is closest to its limit. A series without a value for the third quarter
             has a fixed limit, and its maximum is shown."""
         )
-        levels = [(it["name"], it["level"]) for it in real["series"] if it["level"]]
+        levels = [(series["name"], series["level"]) for series in real["series"] if series["level"]]
         rows = [(name, level["earlier"], level["later"], level["allowed"]) for name, level in levels]
         yield table(["series", "third quarter", "last quarter", "allowed"], rows)
     if year := results.get("year"):
@@ -175,8 +175,8 @@ def attacks(results):
 def fuzzing(results):
     yield "Results of `make fuzz`. *Edges* are the branches of the code that the inputs have reached."
     rows = [
-        (name, it["seconds"] / 60, it["executions"], it["edges"], it["faults"], (it["seconds"] - it["grew_at"]) / 60)
-        for name, it in sorted(results["fuzz"].items())
+        (name, target["seconds"] / 60, target["executions"], target["edges"], target["faults"], (target["seconds"] - target["grew_at"]) / 60)
+        for name, target in sorted(results["fuzz"].items())
     ]
     yield table(["target", "CPU minutes", "executions", "edges", "faults", "minutes since the last new edge"], rows)
 

@@ -66,7 +66,7 @@ def before_load_schema(context, document):
     del document["security"]
     for methods in document["paths"].values():
         for operation in methods.values():
-            operation["parameters"] = [it for it in operation["parameters"] if it != reference]
+            operation["parameters"] = [parameter for parameter in operation["parameters"] if parameter != reference]
             example = EXAMPLES.get(operation["operationId"], {})
             if example and "requestBody" in operation:
                 operation["requestBody"]["content"]["application/json"]["example"] = example

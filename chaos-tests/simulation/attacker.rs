@@ -68,7 +68,7 @@ pub(crate) fn shrink(failed: &Report, planted: Option<Bug>) -> String {
     let mut shortest = simulate(failed.seed, planted, &omitted);
     let numbers: Vec<u64> = shortest.trace.iter().map(|(number, _)| *number).collect();
     // A step without an effect may get one when another step is left out.
-    omitted.extend((1..=STEPS + LATE_STEPS).filter(|it| !numbers.contains(it)));
+    omitted.extend((1..=STEPS + LATE_STEPS).filter(|step| !numbers.contains(step)));
     for number in numbers.into_iter().rev().filter(|number| *number > 0) {
         omitted.insert(number);
         let shorter = simulate(failed.seed, planted, &omitted);
@@ -107,7 +107,7 @@ fn simulate(seed: u64, planted: Option<Bug>, omitted: &BTreeSet<u64>) -> Run {
 async fn play(seed: u64, omitted: &BTreeSet<u64>) -> Run {
     let mut world = Box::pin(World::start(seed)).await;
     let mut violations = Vec::new();
-    for number in (1..=STEPS + LATE_STEPS).filter(|it| !omitted.contains(it)) {
+    for number in (1..=STEPS + LATE_STEPS).filter(|step| !omitted.contains(step)) {
         if let Err(violation) = Box::pin(world.step(number)).await {
             let (start, last) = (&world.trace[0].1, &world.trace[world.trace.len() - 1].1);
             violations.push(format!("{violation}\n    {start}\n    step {number}: {last}"));

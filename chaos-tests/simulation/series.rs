@@ -138,10 +138,10 @@ impl Series {
         fs::create_dir_all(&folder).expect("the cache is writable");
         let path = folder.join(name);
         let earlier = fs::read_to_string(&path).unwrap_or_default();
-        let lines = earlier.lines().filter_map(|it| serde_json::from_str(it).ok());
+        let lines = earlier.lines().filter_map(|line| serde_json::from_str(line).ok());
         let reports = lines.map(|(time, report): (_, Report)| (report.seed, (time, report)));
         let passed = reports.filter(|(_, (_, report))| report.violations.is_empty());
-        self.reports = passed.filter(|it| self.seeds.contains(&it.0)).collect();
+        self.reports = passed.filter(|report| self.seeds.contains(&report.0)).collect();
         self.journal = File::options().create(true).append(true).open(path).ok();
         Some(())
     }
@@ -149,7 +149,7 @@ impl Series {
     /// Runs the missing seeds, as many at once as there are processors.
     pub(crate) fn run(self) -> Self {
         let (tier, planted) = (self.tier, self.planted);
-        let missing = self.seeds.clone().filter(|it| !self.reports.contains_key(it));
+        let missing = self.seeds.clone().filter(|seed| !self.reports.contains_key(seed));
         let missing = Mutex::new(missing.collect::<Vec<_>>().into_iter());
         let shared = Mutex::new((self, Instant::now()));
         let work = || {
@@ -197,7 +197,7 @@ impl Series {
     }
 
     fn totals(&self) -> (BTreeMap<&str, u64>, Coverage) {
-        let all = ALL.iter().map(|it| ((*it).to_owned(), Default::default()));
+        let all = ALL.iter().map(|name| ((*name).to_owned(), Default::default()));
         let (mut counts, mut coverage) = (BTreeMap::new(), Coverage(all.collect()));
         for report in self.reports().filter(|one| one.void.is_none()) {
             coverage.add(&report.coverage);

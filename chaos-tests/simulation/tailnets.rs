@@ -99,12 +99,12 @@ impl Run {
         checked.map_err(|violation| {
             format!("{violation}; after command {index} in tailnet {tailnet}")
         })?;
-        let closed = after.iter().filter(|it| it.is_closed()).map(|it| it.node_count());
+        let closed = after.iter().filter(|other| other.is_closed()).map(|other| other.node_count());
         self.count("nodes of closed tailnets", closed.sum());
         self.count("quotas reached", has_refusal(&applied.outcome, "quota_exceeded").into());
         self.count(
             "tailnets removed",
-            self.tailnets.iter().filter(|it| after.get(it.id()).is_none()).count(),
+            self.tailnets.iter().filter(|other| after.get(other.id()).is_none()).count(),
         );
         self.now = applied.set_time.unwrap_or(self.now);
         self.tailnets = after.clone();
@@ -188,7 +188,7 @@ fn has_refusal(outcome: &Outcome, reason: &str) -> bool {
     match &outcome.result {
         Some(outcome::Result::Refusal(refusal)) => refusal.reason == reason,
         Some(outcome::Result::Batch(batch)) => {
-            batch.outcomes.iter().any(|it| has_refusal(it, reason))
+            batch.outcomes.iter().any(|inner| has_refusal(inner, reason))
         }
         Some(outcome::Result::Done(_)) | None => false,
     }

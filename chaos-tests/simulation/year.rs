@@ -154,7 +154,7 @@ fn growth(samples: &[Sample]) -> Vec<String> {
     let (third, last) = samples[samples.len() / 2..].split_at(samples.len() / 4);
     let peak = |samples: &[Sample], table: &str| {
         let sizes = samples.iter().filter_map(|sample| sample.get(table));
-        sizes.fold([0; 2], |[rows, bytes], it| [it.rows.max(rows), it.bytes.max(bytes)])
+        sizes.fold([0; 2], |[rows, bytes], size| [size.rows.max(rows), size.bytes.max(bytes)])
     };
     let empty = CHURNED.into_iter().filter(|table| peak(last, table) == [0; 2]);
     let mut failures: Vec<_> =
@@ -179,15 +179,18 @@ impl Year {
             self.samples.iter().map(|sample| sample.values().map(of).sum()).collect()
         };
         let rows = |table| -> Vec<usize> {
-            self.samples.iter().map(|sample| sample.get(table).map_or(0, |it| it.rows)).collect()
+            self.samples
+                .iter()
+                .map(|sample| sample.get(table).map_or(0, |size| size.rows))
+                .collect()
         };
         json!({
             "days": DAYS,
             "commands": self.commands,
             "failures": self.failures,
             "series": {
-                "rows": total(|it| it.rows),
-                "bytes of rows": total(|it| it.bytes),
+                "rows": total(|size| size.rows),
+                "bytes of rows": total(|size| size.bytes),
                 "nodes": rows("nodes"),
                 "pre-auth keys": rows("pre_auth_keys"),
                 "API keys": rows("api_keys"),

@@ -59,7 +59,7 @@ audit: {max_size_mib: 1}
 /// Performs a soak, prints its figures and returns its conclusion.
 pub async fn run(context: &Context, time: Duration) -> Result<Conclusion> {
     let needs = [Program::Haproxy, Program::Pebble, Program::Curl];
-    let missing: Vec<String> = needs.iter().filter_map(|it| it.missing()).collect();
+    let missing: Vec<String> = needs.iter().filter_map(|program| program.missing()).collect();
     ensure!(missing.is_empty(), "missing: {}", missing.join(", "));
     // Without a balancer, whose health checks would cost as much CPU time as a replica.
     netns::add_host(CONTROL_NAME, &replica_ip(0).to_string())?;

@@ -364,9 +364,9 @@ mod tests {
             remove(&mut history);
             void(&history)
         };
-        assert!(without(|it| it.times.clear()).contains("cluster-time"));
-        assert!(without(|it| it.facts.clear()).contains("backup"));
-        assert!(without(|it| it.run.nemeses.clear()).contains("no nemesis"));
+        assert!(without(|summary| summary.times.clear()).contains("cluster-time"));
+        assert!(without(|summary| summary.facts.clear()).contains("backup"));
+        assert!(without(|summary| summary.run.nemeses.clear()).contains("no nemesis"));
     }
 
     #[test]

@@ -44,32 +44,36 @@ const WITH_LIGHTHOUSE: &[Program] = &[
 
 pub(crate) fn group() -> Group {
     let scenario = |claim, run| Scenario::new(claim, LIMIT, NEEDS, run);
-    let test = [scenario("the first run works, also after a kill", |it| {
-        Box::pin(run(it, "first-run", Tls::Off))
+    let test = [scenario("the first run works, also after a kill", |context| {
+        Box::pin(run(context, "first-run", Tls::Off))
     })];
     let ci = [
-        scenario("a member removes a laptop, and gets access for ten seconds", |it| {
-            Box::pin(run(it, "member", Tls::Off))
+        scenario("a member removes a laptop, and gets access for ten seconds", |context| {
+            Box::pin(run(context, "member", Tls::Off))
         }),
-        scenario("an operator switches between tailnets", |it| {
-            Box::pin(run(it, "tailnets", Tls::Off))
+        scenario("an operator switches between tailnets", |context| {
+            Box::pin(run(context, "tailnets", Tls::Off))
         }),
-        scenario("the common tasks work, also after kills", |it| {
-            Box::pin(run(it, "tasks", Tls::Off))
+        scenario("the common tasks work, also after kills", |context| {
+            Box::pin(run(context, "tasks", Tls::Off))
         }),
-        scenario("every page shows its content and passes axe", |it| {
-            Box::pin(run(it, "pages", Tls::Off))
+        scenario("every page shows its content and passes axe", |context| {
+            Box::pin(run(context, "pages", Tls::Off))
         }),
-        scenario("roles, bad input, conflicts and outages", |it| {
-            Box::pin(run(it, "faults", Tls::Off))
+        scenario("roles, bad input, conflicts and outages", |context| {
+            Box::pin(run(context, "faults", Tls::Off))
         }),
     ];
     let on_request = [
-        scenario("take the pictures of the guides", |it| Box::pin(run(it, "pictures", Tls::Off))),
-        scenario("measure 1,000 and 10,000 machines", |it| Box::pin(run(it, "scale", Tls::Off)))
-            .alone("measures times"),
-        Scenario::new("measure with Lighthouse", LIMIT, WITH_LIGHTHOUSE, |it| {
-            Box::pin(run(it, "lighthouse", Tls::Balancer))
+        scenario("take the pictures of the guides", |context| {
+            Box::pin(run(context, "pictures", Tls::Off))
+        }),
+        scenario("measure 1,000 and 10,000 machines", |context| {
+            Box::pin(run(context, "scale", Tls::Off))
+        })
+        .alone("measures times"),
+        Scenario::new("measure with Lighthouse", LIMIT, WITH_LIGHTHOUSE, |context| {
+            Box::pin(run(context, "lighthouse", Tls::Balancer))
         })
         .alone("measures times"),
     ];
@@ -202,7 +206,9 @@ impl Fixture {
             Request::Leader => return Ok(Some(json!(tailnet.cluster.leader().await?))),
             Request::Kill(replica) => tailnet.cluster.kill(replica).await?,
             Request::Start(replica) => drop(tailnet.cluster.up(replica).await?),
-            Request::RouteTo(some) => tailnet.balancer.route_to(|it| some.contains(&it)).await?,
+            Request::RouteTo(some) => {
+                tailnet.balancer.route_to(|replica| some.contains(&replica)).await?
+            }
             Request::CutOff(replica) => tailnet.cut_off(replica)?,
             Request::Measured(what, value) => self.context.measured(&what, value),
             Request::Fail(reason) => bail!("{reason}"),

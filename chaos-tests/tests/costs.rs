@@ -43,7 +43,7 @@ async fn replicas(context: Context) -> Result<()> {
     let (mut wake_ups, mut entries) = ([0.0; EVENTS], [0.0; EVENTS]);
     for count in &mut wake_ups {
         let costs = tailnet.cost(&cluster, Event::IdleSecond, 1).await?;
-        *count = costs.iter().map(|it| it.activity.wake_up_rate()).sum();
+        *count = costs.iter().map(|cost| cost.activity.wake_up_rate()).sum();
     }
     for count in &mut entries {
         *count = tailnet.cost(&cluster, Event::Join, 1).await?[0].log_entries;

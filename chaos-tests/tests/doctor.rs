@@ -100,7 +100,7 @@ async fn expect(replica: &Replica, args: &[&str], code: i32, texts: &[&str]) -> 
 }
 
 fn check(findings: &str, texts: &[&str]) -> Result<()> {
-    let missing = texts.iter().find(|it| !findings.contains(*it));
+    let missing = texts.iter().find(|text| !findings.contains(*text));
     ensure!(missing.is_none(), "no {missing:?} in {findings}");
     Ok(())
 }

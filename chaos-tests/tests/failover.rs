@@ -66,7 +66,7 @@ async fn killed_leader(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     web::serve().await?;
     let leader = tailnet.cluster.leader().await?;
-    tailnet.balancer.route_to(|it| it == leader).await?;
+    tailnet.balancer.route_to(|replica| replica == leader).await?;
     let options = ["laptop", "server"].map(|name| tailnet.client(name));
     let (laptop, server) =
         tokio::try_join!(Tailscaled::join(&options[0]), Tailscaled::join_tsnet(&options[1]))?;
@@ -106,7 +106,7 @@ async fn kills(context: Context) -> Result<()> {
     let begin = Instant::now();
     let direct = start_direct(&one, &five);
     let routes = [three.route("four"), four.route("three")];
-    let relayed = routes.clone().map(|it| RequestLoop::start(it, 2 * EVERY));
+    let relayed = routes.clone().map(|route| RequestLoop::start(route, 2 * EVERY));
     let mut periods = Vec::new();
     // The replica with all map streams, the leader, and then each replica in turn.
     for victim in [Some(holder), None, Some(0), Some(1), Some(2)] {
@@ -134,7 +134,7 @@ async fn kills(context: Context) -> Result<()> {
         clients::check_no_stream_loop(client.log(), mark)?;
         client.check_registered_once()?;
     }
-    observers.iter().try_for_each(|it| it.check_no_flap(begin))?;
+    observers.iter().try_for_each(|observer| observer.check_no_flap(begin))?;
     let after = identities(&tailnet).await?;
     ensure!(after == before, "node ids or addresses changed:\n{before:?}\n{after:?}");
     tailnet.check_alive()
@@ -150,7 +150,7 @@ async fn quick_moves(context: Context) -> Result<()> {
 
     // All clients move from a follower to the leader, and then from the leader to any replica.
     let leader = tailnet.cluster.leader().await?;
-    tailnet.balancer.route_to(|it| it == leader).await?;
+    tailnet.balancer.route_to(|replica| replica == leader).await?;
     let mut moved = kill(&context, &mut tailnet, holder, &all, all.len()).await?;
     tailnet.balancer.route_to(|_| true).await?;
     restart(&mut tailnet, holder).await?;
@@ -174,7 +174,7 @@ async fn rust_client(context: Context) -> Result<()> {
     web::serve().await?;
     let pair = [("laptop", 0), ("server", 0)];
     let [laptop, server] = tailnet.join_pair(pair, Paths::Direct).await?;
-    tailnet.balancer.route_to(|it| it == 1).await?;
+    tailnet.balancer.route_to(|replica| replica == 1).await?;
     let options = tailnet.client("rust").home_at(0)?;
     let _rust = clients::start_embedded(Program::RustClient, &options, &["server"])?;
     laptop.route("rust").reach().await?;
@@ -191,7 +191,7 @@ async fn rust_client(context: Context) -> Result<()> {
 /// Sends all new connections to one follower. Returns its index.
 async fn route_to_follower(tailnet: &Tailnet) -> Result<usize> {
     let follower = (tailnet.cluster.leader().await? + 1) % tailnet.cluster.size();
-    tailnet.balancer.route_to(|it| it == follower).await?;
+    tailnet.balancer.route_to(|replica| replica == follower).await?;
     Ok(follower)
 }
 

@@ -59,12 +59,12 @@ async fn readme(context: Context) -> Result<()> {
     let (_, log) = reader.history.first().context("no command has run")?;
     let printed = fs::read_to_string(log)?;
     let commands = reader.history.iter().skip(1).map(|(command, _)| command);
-    for command in commands.filter(|it| it.starts_with("hydrascale ")) {
+    for command in commands.filter(|command| command.starts_with("hydrascale ")) {
         let line = format!("    /opt/{command}\n");
         ensure!(printed.contains(&line), "the demo does not print {line}");
     }
     let run = async |end: &str| {
-        let line = printed.lines().find(|it| it.contains(end));
+        let line = printed.lines().find(|line| line.contains(end));
         let line = line.with_context(|| format!("the demo does not print {end}"))?;
         reader.hosts.run("laptop", line).await
     };
@@ -132,7 +132,8 @@ async fn start_lets_encrypt(context: &Context, hosts: &mut Hosts) -> Result<pebb
     let mut authority = pebble::start(context, Settings::default()).await?;
     authority.intercept(&rules).await?;
     hosts.point(LETS_ENCRYPT, GATEWAY)?;
-    let read = |it: &Context| fs::read_to_string(certificate::certificate(it.scratch()));
+    let read =
+        |scenario: &Context| fs::read_to_string(certificate::certificate(scenario.scratch()));
     hosts.trust(&(read(&front)? + &read(context)?))?;
     Ok(authority)
 }
@@ -197,9 +198,9 @@ async fn expect_online(hosts: &Hosts, host: &str) -> Result<()> {
     let is_sound = async || {
         status = read("cluster status").await?;
         let members = status["members"].as_array()?.iter();
-        let voters = members.filter(|it| it["voter"] == true).count();
+        let voters = members.filter(|member| member["voter"] == true).count();
         let nodes = read("nodes list").await?;
-        let is_online = nodes.as_array()?.iter().any(|it| it["online"] == true);
+        let is_online = nodes.as_array()?.iter().any(|node| node["online"] == true);
         (voters == 3 && status["warnings"][0].is_null() && is_online).then_some(())
     };
     let waited = wait::until("a client uses three voters", STEP_LIMIT, is_sound).await;

@@ -121,6 +121,6 @@ async fn contents(cluster: &Cluster, index: usize) -> Result<Vec<Value>> {
     }
     let nodes = cluster.retry_command(index, &["nodes", "list"]).await?;
     let nodes = nodes.as_array().into_iter().flatten();
-    contents.extend(nodes.map(|it| json!([it["id"], it["nodeKey"], it["ipAddresses"]])));
+    contents.extend(nodes.map(|node| json!([node["id"], node["nodeKey"], node["ipAddresses"]])));
     Ok(contents)
 }

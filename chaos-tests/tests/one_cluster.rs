@@ -211,7 +211,7 @@ async fn old_file(context: Context) -> Result<()> {
     let prefix = format!("hydrascale-{name}-id{id}-");
     wait::until("a backup has the replica's name", SETTLE_LIMIT, async || {
         let mut files = fs::read_dir(&backups).ok()?.flatten();
-        files.find(|it| it.file_name().to_string_lossy().starts_with(&prefix))
+        files.find(|file| file.file_name().to_string_lossy().starts_with(&prefix))
     })
     .await?;
     cluster.check_alive()

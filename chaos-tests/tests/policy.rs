@@ -87,7 +87,7 @@ async fn alternate(context: &Context, shut: &str) -> Result<()> {
     let is_shut = async |_| {
         let is_explained = async || match shut {
             PORT_SHUT => first.get(SILENCE / 2).await.is_ok(),
-            _ => client.status().await.is_ok_and(|it| it["Peer"].is_null()),
+            _ => client.status().await.is_ok_and(|status| status["Peer"].is_null()),
         };
         let (answer, is_explained) = tokio::join!(second.get(SILENCE), is_explained());
         answer.is_err() && is_explained

@@ -120,7 +120,7 @@ async fn request(path: &str, arguments: &[&str]) -> Result<String> {
         let mut curl = Command::new(Program::Curl.path());
         curl.args(["--fail", "--insecure", "--noproxy", "*", "--interface", "127.0.0.1"]);
         curl.args(arguments).arg(Tls::Balancer.url() + path);
-        curl.output().await.ok().filter(|it| it.status.success())
+        curl.output().await.ok().filter(|output| output.status.success())
     };
     let (output, _) = wait::until(&format!("the proxy answers {path}"), STEP_LIMIT, send).await?;
     Ok(String::from_utf8(output.stdout)?)

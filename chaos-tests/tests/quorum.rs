@@ -75,11 +75,11 @@ async fn no_stall(context: Context) -> Result<()> {
 /// Joins two clients without direct paths and an observer, all of which use only the survivor.
 async fn join_at_survivor(tailnet: &Tailnet) -> Result<([Tailscaled; 2], Observer)> {
     web::serve().await?;
-    tailnet.balancer.route_to(|it| it == SURVIVOR).await?;
+    tailnet.balancer.route_to(|replica| replica == SURVIVOR).await?;
     let pair = [("one", SURVIVOR), ("two", SURVIVOR)];
     let pair = tailnet.join_pair(pair, Paths::Relayed).await?;
     let observer = tailnet.observer(SURVIVOR).await?;
-    observer.wait_for("both clients are present", STEP_LIMIT, |it| it.len() == 2).await?;
+    observer.wait_for("both clients are present", STEP_LIMIT, |peers| peers.len() == 2).await?;
     let early = observer.warnings();
     ensure!(early.is_empty(), "there is a warning although all replicas are running: {early:?}");
     Ok((pair, observer))
@@ -97,7 +97,7 @@ async fn lose_quorum(
     for other in 0..SURVIVOR {
         tailnet.cluster.kill(other).await?;
     }
-    let warned = async || observer.warnings().into_values().find(|it| it == WARNING);
+    let warned = async || observer.warnings().into_values().find(|warning| warning == WARNING);
     let ((_, took), ()) = tokio::try_join!(
         wait::until("clients get a warning", STEP_LIMIT, warned),
         relayed.wait_more(REQUESTS_MIN)

@@ -38,8 +38,8 @@ pub(crate) fn group() -> Group {
 /// Returns the largest file in `folder` whose name contains `part`.
 fn file_in(folder: &Path, part: &str) -> Result<PathBuf> {
     let entries = fs::read_dir(folder)?.flatten();
-    let named = entries.filter(|it| it.file_name().to_string_lossy().contains(part));
-    let largest = named.max_by_key(|it| it.metadata().map_or(0, |it| it.len()));
+    let named = entries.filter(|entry| entry.file_name().to_string_lossy().contains(part));
+    let largest = named.max_by_key(|entry| entry.metadata().map_or(0, |metadata| metadata.len()));
     let largest = largest.with_context(|| format!("no {part} in {}", folder.display()))?;
     Ok(largest.path())
 }

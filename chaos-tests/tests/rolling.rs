@@ -97,7 +97,9 @@ async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
             FlapWindow => sleep(FLAP_WINDOW.saturating_sub(upgraded.elapsed())).await,
         }
         tokio::try_join!(settle(context, &tailnet), traffic[0].wait_more(REQUESTS_AFTER))?;
-        observer.wait_for("all clients are present", STEP_LIMIT, |it| it.len() == CLIENTS).await?;
+        observer
+            .wait_for("all clients are present", STEP_LIMIT, |peers| peers.len() == CLIENTS)
+            .await?;
         context.step(&format!("{step:?} took {:.1?}", step_begin.elapsed()));
     }
     for (path, requests) in PATHS.into_iter().zip(traffic) {
@@ -106,7 +108,7 @@ async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
         paths.push(samples);
     }
     observer.check_no_flap(begin)?;
-    clients.iter().try_for_each(|it| it.check_registered_once())?;
+    clients.iter().try_for_each(|client| client.check_registered_once())?;
     tailnet.check_alive()?;
     check_delays(context, &begun, &paths)
 }
@@ -125,7 +127,7 @@ async fn drain(context: &Context, tailnet: &mut Tailnet, index: usize) -> Result
     wait::until_ok("clients leave the drained replica", STEP_LIMIT, async || {
         let status = tailnet.cluster.status(asked).await?;
         let mut members = status["members"].as_array().into_iter().flatten();
-        let member = members.find(|it| it["id"].as_u64() == id.parse().ok());
+        let member = members.find(|member| member["id"].as_u64() == id.parse().ok());
         let announced = &member.context("the replica is not in the cluster status")?["announced"];
         ensure!(announced["homes"] == 0, "{announced}");
         let streams = tailnet.streams_at(index).await?;

@@ -56,7 +56,7 @@ pub(crate) fn group() -> Group {
 
 async fn flood(context: Context) -> Result<()> {
     attack::set_up_sources()?;
-    let attack = ATTACKS.iter().find(|it| it.name == "half-open handshakes");
+    let attack = ATTACKS.iter().find(|attack| attack.name == "half-open handshakes");
     let attack = attack.context("no such attack")?;
     let figures = attack::run(&context, attack, Options::default(), Duration::from_secs(3)).await?;
     context.measured("figures", figures.row(attack).trim_end());
@@ -85,7 +85,7 @@ async fn real_source(context: Context) -> Result<()> {
     wait::until("both requests are recorded", WAIT_LIMIT, both_recorded).await?;
     let is_refusal = |line: &str| line.contains("client refused") && line.contains(CLIENT);
     let replicas = cluster.replicas().iter();
-    let lines: usize = replicas.map(|it| it.count_lines(Mark::START, is_refusal)).sum();
+    let lines: usize = replicas.map(|server| server.count_lines(Mark::START, is_refusal)).sum();
     ensure!(lines == 1, "{lines} lines name the refused client");
     let local = replica.command(&["audit", "list", "--action", "apikey"]).await?;
     ensure!(local[0]["actor"] == "local socket, uid 0", "{local}");
@@ -93,7 +93,7 @@ async fn real_source(context: Context) -> Result<()> {
 }
 
 async fn audit_under_kills(context: Context) -> Result<()> {
-    let kills = env::var("HYDRASCALE_AUDIT_KILLS").map_or(Ok(KILLS), |it| it.parse())?;
+    let kills = env::var("HYDRASCALE_AUDIT_KILLS").map_or(Ok(KILLS), |count| count.parse())?;
     let _rsyslog = start_rsyslog(&context)?;
     let options = Options {
         blocks: "audit: {syslog: 'tcp://127.0.0.1:601'}\n",

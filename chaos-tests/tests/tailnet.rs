@@ -99,9 +99,9 @@ async fn join_everywhere(tailnet: &Tailnet, paths: Paths) -> Result<[Tailscaled;
     let [laptop, embedded, oldest, server] =
         HOMES.map(|(name, home)| tailnet.client_at(name, home, paths));
     let laptop = tailnet.join_through(1, &laptop?).await?;
-    tailnet.balancer.route_to(|it| it == 2).await?;
+    tailnet.balancer.route_to(|replica| replica == 2).await?;
     let embedded = Tailscaled::join_tsnet(&embedded?).await?;
-    tailnet.balancer.route_to(|it| it == 0).await?;
+    tailnet.balancer.route_to(|replica| replica == 0).await?;
     let (oldest, server) = (oldest?, server?);
     let (oldest, server) = tokio::try_join!(
         Tailscaled::join_with(Program::TailscaleOldest, &oldest, ""),

@@ -90,7 +90,7 @@ def page_name(file):
     if file == ROOT / ".github/SECURITY.md":
         return "security-policy.md"
     parts = file.relative_to(ROOT).with_suffix("").parts
-    return ("-".join(it for it in parts if it not in ("deploy", "docs", "site", ".github", "README")).lower() or "index") + ".md"
+    return ("-".join(part for part in parts if part not in ("deploy", "docs", "site", ".github", "README")).lower() or "index") + ".md"
 
 
 def replace_links(text, replace):
@@ -124,4 +124,4 @@ def main(mdbook, executable, output):
 if __name__ == "__main__":
     if len(sys.argv) != 4:
         sys.exit(__doc__)
-    main(*(Path(it).resolve() for it in sys.argv[1:]))
+    main(*(Path(argument).resolve() for argument in sys.argv[1:]))

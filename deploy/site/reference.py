@@ -73,7 +73,7 @@ def observe(executable):
         subprocess.run([*replica, "cluster", "init"], cwd=folder, env={}, check=True, stdout=subprocess.DEVNULL)
         with running([*replica, "serve"], folder) as get:
             get(ports["client"], "/health/ready")
-            openapi = [json.loads(get(ports["client"], f"/api/{it}/openapi.json")) for it in ("v1", "v2")]
+            openapi = [json.loads(get(ports["client"], f"/api/{version}/openapi.json")) for version in ("v1", "v2")]
             metrics = get(ports["metrics"], "/metrics")
         with running(ingress, folder) as get:
             return openapi, metrics + get(ports["ingress"], "/metrics")
@@ -142,11 +142,11 @@ def commands(executable):
         text = subprocess.run(command, executable=executable, env={}, check=True, stdout=subprocess.PIPE, text=True).stdout
         about, usage = text.split("Usage:", 1)
         listed = re.search(r"^Commands:\n((?:  .*\n)+)", usage, re.M)
-        children = [it for it in re.findall(r"^  (\S+)", listed[1], re.M) if it != "help"] if listed else []
+        children = [child for child in re.findall(r"^  (\S+)", listed[1], re.M) if child != "help"] if listed else []
         if words:
             usage = GLOBAL_OPTION.sub("", usage).replace("\nOptions:\n\n", "\n").removesuffix("Options:\n")
             yield f"{'#' * min(len(words) + 1, 4)} {' '.join(words)}\n\n"
-            yield "".join(prose(it) + "\n\n" for it in about.strip().split("\n\n"))
+            yield "".join(prose(paragraph) + "\n\n" for paragraph in about.strip().split("\n\n"))
         yield f"```text\nUsage:{usage.rstrip()}\n```\n\n"
         for child in children:
             yield from describe([*words, child])
@@ -174,7 +174,7 @@ def type_name(schema):
 
 
 def description(item):
-    return prose(" ".join(it.get("description", "") for it in [item, *item.get("oneOf", [])]))
+    return prose(" ".join(variant.get("description", "") for variant in [item, *item.get("oneOf", [])]))
 
 
 def content_type(kind, schema):
@@ -198,13 +198,13 @@ def routes(openapi):
             text = f"### `{method.upper()} {path}`\n\n" + ("**Deprecated.** " if operation.get("deprecated") else "")
             text += f"{prose(operation['summary'])}. {description(operation)}\n\n"
             rows = [
-                [f"`{it['name']}`", it["in"], type_name(it["schema"]), "yes" if it.get("required") else "", description(it)]
-                for it in map(resolved, operation.get("parameters", []))
+                [f"`{parameter['name']}`", parameter["in"], type_name(parameter["schema"]), "yes" if parameter.get("required") else "", description(parameter)]
+                for parameter in map(resolved, operation.get("parameters", []))
             ]
             text += table(["Parameter", "In", "Type", "Required", "Description"], rows) if rows else ""
             if "requestBody" in operation:
                 text += f"- Request: {content_types(operation['requestBody'])}\n"
-            failures = {status: it for status, it in operation["responses"].items() if "$ref" in it}
+            failures = {status: response for status, response in operation["responses"].items() if "$ref" in response}
             errors.update(failures)
             for status, response in operation["responses"].items():
                 if status not in failures:
@@ -215,7 +215,7 @@ def routes(openapi):
     page += f"This page is generated from `/api/{version}/openapi.json`, which every replica serves. [API.md](../docs/API.md) has\n"
     page += "examples, and describes gRPC and webhooks.\n\n"
     page += "".join(f"## {tag}\n\n{text}" for tag, text in sorted(groups.items()))
-    rows = [[status, description(resolved(it)), content_types(resolved(it))] for status, it in sorted(errors.items())]
+    rows = [[status, description(resolved(response)), content_types(resolved(response))] for status, response in sorted(errors.items())]
     return page + "## Errors\n\n" + table(["Status", "Meaning", "Body"], rows)
 
 
@@ -224,8 +224,8 @@ def types(openapi):
     for name, schema in openapi["components"]["schemas"].items():
         page += f"### Type {name}\n\n{description(schema)}\n\n"
         rows = [
-            [f"`{field}`", type_name(it), "yes" if field in schema.get("required", []) else "", description(it)]
-            for field, it in schema.get("properties", {}).items()
+            [f"`{field}`", type_name(definition), "yes" if field in schema.get("required", []) else "", description(definition)]
+            for field, definition in schema.get("properties", {}).items()
         ]
         page += table(["Field", "Type", "Required", "Description"], rows) if rows else f"Type: {type_name(schema)}\n\n"
     return page
@@ -249,7 +249,7 @@ def registered_metrics():
         # Leaves out the example in the documentation of the macro.
         code = re.sub(r"^ *//.*\n", "", file.read_text(), flags=re.M)
         for row in METRIC_ROW.finditer(code):
-            kind = next((it for it in ("Gauge", "Histogram") if row[1].endswith(it)), "Counter").lower()
+            kind = next((suffix for suffix in ("Gauge", "Histogram") if row[1].endswith(suffix)), "Counter").lower()
             prefix = METRIC_TABLE.findall(code, 0, row.start())[-1]
             name = "_".join(filter(None, [prefix, row[2]])) + ("_total" if kind == "counter" else "")
             metrics[name] = kind, row[3] + "."

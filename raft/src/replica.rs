@@ -521,7 +521,7 @@ impl Replica {
     pub fn lineage(&self) -> Lineage {
         let records = self.inner.core.records.load();
         Lineage {
-            created_at_ms: records.cluster().map(|it| it.created_at_ms),
+            created_at_ms: records.cluster().map(|cluster| cluster.created_at_ms),
             origins: records.origin().cluster_ids.clone(),
             former_addrs: records.origin().addrs.clone(),
         }
@@ -532,8 +532,8 @@ impl Replica {
     pub fn application_counter(&self, of: ReplicaId) -> Option<u64> {
         let core = &self.inner.core;
         match of == self.id() {
-            true => core.message_handler.get().map(|it| it.counter()),
-            false => core.probes.last(of.0).map(|it| it.application_counter),
+            true => core.message_handler.get().map(|handler| handler.counter()),
+            false => core.probes.last(of.0).map(|answer| answer.application_counter),
         }
     }
 

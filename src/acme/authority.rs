@@ -93,8 +93,8 @@ impl Authority<'_> {
             OrderStatus::Valid => {
                 let chain = order.certificate().await?.unwrap_or_default();
                 let checked = self.keys.check(self.settings, chain, encrypted_key, (self.clock)());
-                let unusable = |it: Failure| {
-                    Failure::new(format!("cannot use the issued certificate: {}", it.text))
+                let unusable = |failure: Failure| {
+                    Failure::new(format!("cannot use the issued certificate: {}", failure.text))
                 };
                 plan::complete(progress, checked.map_err(unusable)?);
                 Ok(())
@@ -117,7 +117,8 @@ impl Authority<'_> {
     ) -> Result<(), Failure> {
         let mut authorizations = order.authorizations();
         let first = authorizations.next().await.transpose()?;
-        let Some(mut authorization) = first.filter(|it| it.status == AuthorizationStatus::Pending)
+        let Some(mut authorization) =
+            first.filter(|authorization| authorization.status == AuthorizationStatus::Pending)
         else {
             return Ok(());
         };
@@ -126,7 +127,9 @@ impl Authority<'_> {
             AcmeChallengeType::TlsAlpn => ChallengeType::TlsAlpn01,
             AcmeChallengeType::Dns => ChallengeType::Dns01,
         });
-        let Some(mut challenge) = challenge.filter(|it| it.token.len() <= FIELD_BYTES_MAX) else {
+        let Some(mut challenge) =
+            challenge.filter(|challenge| challenge.token.len() <= FIELD_BYTES_MAX)
+        else {
             return Err(Failure::of_order(
                 "the authority does not offer this tls_letsencrypt_challenge_type",
             ));
@@ -191,7 +194,7 @@ impl Authority<'_> {
         progress: &mut AcmeProgress,
     ) -> Result<(), Failure> {
         let email = &self.settings.email;
-        if let Some(stored) = progress.account.as_mut().filter(|it| it.email != *email) {
+        if let Some(stored) = progress.account.as_mut().filter(|stored| stored.email != *email) {
             match account.update_contacts(self.contact().as_deref().as_slice()).await {
                 Ok(()) => stored.email.clone_from(email),
                 Err(error) if !self.transport.is_available() => return Err(error.into()),
@@ -223,9 +226,9 @@ async fn invalid_because(order: &mut Order) -> String {
     let mut problem = order.state().error.clone();
     if let Some(Ok(authorization)) = order.authorizations().next().await {
         let mut challenges = authorization.challenges.iter();
-        problem = challenges.find_map(|it| it.error.clone()).or(problem);
+        problem = challenges.find_map(|challenge| challenge.error.clone()).or(problem);
     }
-    let detail = problem.and_then(|it| it.detail);
+    let detail = problem.and_then(|problem| problem.detail);
     format!(
         "the authority has refused the order: {}",
         detail.as_deref().unwrap_or("no reason given")

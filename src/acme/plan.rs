@@ -43,7 +43,7 @@ pub(super) fn adopt(
         progress.order = None;
         return;
     };
-    progress.failure.take_if(|it| is_from_the_future(it, now));
+    progress.failure.take_if(|failure| is_from_the_future(failure, now));
     let old = progress.settings.replace(settings.clone()).unwrap_or_default();
     let is_requested = progress.renewal_requests != requests;
     progress.renewal_requests = requests;
@@ -64,7 +64,7 @@ pub(super) fn adopt(
     }
     // The settings may have been changed back to the settings of the certificate.
     if progress.account.is_some() && progress.order.is_none() && !needs_certificate(progress, now) {
-        progress.failure.take_if(|it| it.retry_at_ms <= now.unix_ms());
+        progress.failure.take_if(|failure| failure.retry_at_ms <= now.unix_ms());
     }
 }
 
@@ -83,7 +83,7 @@ pub(super) fn next_step(
     ask_window_at: Timestamp,
     now: Timestamp,
 ) -> Option<Step> {
-    let retry_at_ms = progress.failure.as_ref().map_or(0, |it| it.retry_at_ms);
+    let retry_at_ms = progress.failure.as_ref().map_or(0, |failure| failure.retry_at_ms);
     if progress.challenge.is_some() && progress.order.is_none() {
         Some(Step::WithdrawChallenge)
     } else if !is_on || now.unix_ms() < retry_at_ms {
@@ -102,14 +102,18 @@ pub(super) fn next_step(
 /// Returns the certificate if it has the name and the authority of the settings.
 pub(super) fn predecessor(progress: &AcmeProgress) -> Option<&AcmeCertificate> {
     let (settings, certificate) = (progress.settings.as_ref()?, progress.certificate.as_ref());
-    certificate
-        .filter(|it| it.hostname == settings.hostname && it.directory_url == settings.directory_url)
+    certificate.filter(|certificate| {
+        certificate.hostname == settings.hostname
+            && certificate.directory_url == settings.directory_url
+    })
 }
 
 fn needs_certificate(progress: &AcmeProgress, now: Timestamp) -> bool {
-    let profile = progress.settings.as_ref().map(|it| &it.profile);
-    predecessor(progress).is_none_or(|it| {
-        it.renewal_requested || it.renew_at_ms <= now.unix_ms() || Some(&it.profile) != profile
+    let profile = progress.settings.as_ref().map(|settings| &settings.profile);
+    predecessor(progress).is_none_or(|certificate| {
+        certificate.renewal_requested
+            || certificate.renew_at_ms <= now.unix_ms()
+            || Some(&certificate.profile) != profile
     })
 }
 
@@ -147,7 +151,7 @@ const fn earliest_renewal_ms(certificate: &AcmeCertificate) -> i64 {
 
 /// Returns the age of the order; zero without one.
 pub(super) fn order_age(progress: &AcmeProgress, now: Timestamp) -> Duration {
-    let created = progress.order.as_ref().map(|it| it.created_at_ms);
+    let created = progress.order.as_ref().map(|order| order.created_at_ms);
     now.saturating_since(created.map_or(now, Timestamp::from_unix_ms))
 }
 
@@ -162,7 +166,7 @@ pub(super) fn fail(
         failure.invalidated != Invalidated::Nothing || order_age(progress, now) >= ORDER_LIFETIME;
     let ended = progress.order.take_if(|_| ends_order);
     progress.account.take_if(|_| failure.invalidated == Invalidated::Account);
-    let earlier = progress.failure.as_ref().map_or(0, |it| it.count);
+    let earlier = progress.failure.as_ref().map_or(0, |previous| previous.count);
     let first = if ended.is_some() { RETRY_ORDER } else { RETRY };
     let delay = first.saturating_mul(2_u32.saturating_pow(earlier));
     let text = failure.text.replace(char::is_control, " ");

@@ -65,11 +65,14 @@ impl Responder {
     /// Presents the certificate of `state` to new connections. Returns it, unless it has expired.
     pub fn refresh(&self, state: &State, now: Timestamp) -> Option<IssuedCertificate> {
         let stored = state.acme_certificate();
-        let chain_pem = stored.map(|it| &it.chain_pem);
+        let chain_pem = stored.map(|certificate| &certificate.chain_pem);
         let mut presented = self.presented.lock();
         if state.acme().mode() == AcmeMode::Off {
             *presented = None;
-        } else if presented.as_ref().is_none_or(|it| it.chain_pem.as_ref() != chain_pem) {
+        } else if presented
+            .as_ref()
+            .is_none_or(|presented| presented.chain_pem.as_ref() != chain_pem)
+        {
             match self.load(stored) {
                 Ok(loaded) => *presented = Some(loaded),
                 Err(Failure { text, .. }) => {
@@ -77,10 +80,10 @@ impl Responder {
                 }
             }
         }
-        self.metrics.expiry.set(stored.map_or(0, |it| it.not_after_ms / 1000));
-        self.metrics.renewal.set(stored.map_or(0, |it| it.renew_at_ms / 1000));
-        let stored = stored.filter(|it| now.unix_ms() < it.not_after_ms)?;
-        let presented = presented.as_ref().filter(|it| it.chain_pem.is_some())?;
+        self.metrics.expiry.set(stored.map_or(0, |certificate| certificate.not_after_ms / 1000));
+        self.metrics.renewal.set(stored.map_or(0, |certificate| certificate.renew_at_ms / 1000));
+        let stored = stored.filter(|certificate| now.unix_ms() < certificate.not_after_ms)?;
+        let presented = presented.as_ref().filter(|presented| presented.chain_pem.is_some())?;
         Some(IssuedCertificate {
             name: stored.hostname.clone(),
             certificate: Arc::clone(&presented.certificate),
@@ -97,7 +100,7 @@ impl Responder {
             tracing::info!(name = stored.hostname, %valid_until, "certificate loaded");
         }
         Ok(Presented {
-            chain_pem: stored.map(|it| it.chain_pem.clone()),
+            chain_pem: stored.map(|certificate| certificate.chain_pem.clone()),
             certificate: current.get(),
             config: server_config(Arc::new(default_provider()), current)?,
         })
@@ -113,14 +116,15 @@ impl Responder {
     {
         let start = LazyConfigAcceptor::new(Acceptor::default(), io).await?;
         let is_challenge =
-            start.client_hello().alpn().is_some_and(|it| it.eq([CHALLENGE_PROTOCOL]));
+            start.client_hello().alpn().is_some_and(|protocols| protocols.eq([CHALLENGE_PROTOCOL]));
         if !is_challenge {
             return start.into_stream(self.tls_config()?).await.map(Some);
         }
         // The request has no token that would reveal an outdated challenge.
         let state = self.confirmed_state().await.unwrap_or_else(|| self.state());
         let config = challenge_config(&state, start.client_hello().server_name());
-        let mut stream = start.into_stream(config.map_err(|it| io::Error::other(it.text))?).await?;
+        let mut stream =
+            start.into_stream(config.map_err(|error| io::Error::other(error.text))?).await?;
         self.metrics.challenges.inc();
         stream.shutdown().await.map(|()| None)
     }
@@ -128,7 +132,7 @@ impl Responder {
     /// Returns the TLS settings with the current certificate, unless ACME is off.
     pub fn tls_config(&self) -> io::Result<Arc<ServerConfig>> {
         let presented = self.presented.lock();
-        let config = presented.as_ref().map(|it| Arc::clone(&it.config));
+        let config = presented.as_ref().map(|presented| Arc::clone(&presented.config));
         config.ok_or_else(|| io::Error::other("ACME is off"))
     }
 
@@ -150,8 +154,9 @@ impl Responder {
 
 /// Returns the TLS settings that answer the challenge for `name`.
 fn challenge_config(state: &State, name: Option<&str>) -> Result<Arc<ServerConfig>, Failure> {
-    let settings = state.acme_settings().filter(|it| {
-        it.challenge_type() == AcmeChallengeType::TlsAlpn && name == Some(it.hostname.as_str())
+    let settings = state.acme_settings().filter(|settings| {
+        settings.challenge_type() == AcmeChallengeType::TlsAlpn
+            && name == Some(settings.hostname.as_str())
     });
     let Some((settings, challenge)) = settings.zip(state.acme_challenge()) else {
         return Err(Failure::new("there is no such challenge"));

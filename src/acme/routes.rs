@@ -67,8 +67,8 @@ pub fn plain_client_routes(
 }
 
 fn redirect(server_url: &ServerUrl, uri: &Uri) -> Response {
-    let path = uri.path_and_query().map(|it| it.as_str());
-    let path = path.filter(|it| it.starts_with('/')).unwrap_or("/");
+    let path = uri.path_and_query().map(|path| path.as_str());
+    let path = path.filter(|path| path.starts_with('/')).unwrap_or("/");
     (StatusCode::FOUND, [(LOCATION, format!("{server_url}{path}"))]).into_response()
 }
 
@@ -82,7 +82,7 @@ async fn answer(
         return test_challenge(nonce, &key.public()).1.into_response();
     }
     let find = |state: &State| {
-        let challenge = state.acme_challenge().filter(|it| it.token == token)?;
+        let challenge = state.acme_challenge().filter(|challenge| challenge.token == token)?;
         responder.metrics.challenges.inc();
         Some(challenge.key_authorization.clone())
     };

@@ -43,7 +43,7 @@ async fn get(router: &Router, path: &str) -> String {
     let request = Request::get(path).body(Body::empty()).unwrap();
     let (parts, body) = router.clone().oneshot(request).await.unwrap().into_parts();
     let body = to_bytes(body, 1024).await.unwrap();
-    let text = parts.headers.get("location").map_or(&*body, |it| it.as_bytes());
+    let text = parts.headers.get("location").map_or(&*body, |header| header.as_bytes());
     format!("{} {}", parts.status.as_u16(), text.escape_ascii())
 }
 
@@ -56,7 +56,7 @@ async fn a_lagging_replica_answers_the_challenge_and_then_needs_no_leader() {
         key_authorization: "abc.key".into(),
         ..Default::default()
     };
-    store(&leader, |it| it.challenge = Some(challenge)).await;
+    store(&leader, |progress| progress.challenge = Some(challenge)).await;
     assert_eq!(lagging.state().acme_challenge(), None);
     let router =
         redirect_routes(Responder::new(keys(&lagging), AcmeMetrics::default()), server_url());
@@ -110,7 +110,7 @@ async fn only_a_complete_and_valid_chain_with_the_ordered_key_and_name_is_used()
     }
     let certificate = check(issue(NAME, &key, 2026)).unwrap();
     let end = Timestamp::from_unix_ms(certificate.not_after_ms);
-    store(&cluster, |it| it.certificate = Some(certificate)).await;
+    store(&cluster, |progress| progress.certificate = Some(certificate)).await;
     let responder = Responder::new(keys, AcmeMetrics::default());
     assert!(responder.refresh(&cluster.state(), NOW).is_none());
     set_mode(&cluster, pb::AcmeMode::TlsOnly).await;

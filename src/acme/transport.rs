@@ -72,7 +72,7 @@ impl Transport {
         let request = reqwest::Request::try_from(request)?;
         let response = self.client.execute(request).await?;
         let (mut parts, body) = Response::<Body>::from(response).into_parts();
-        let header = parts.headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok());
+        let header = parts.headers.get(RETRY_AFTER).and_then(|header| header.to_str().ok());
         let delay = retry_after_delay(parts.status, header.unwrap_or_default(), (self.clock)());
         *self.demanded.lock() = Some(delay);
         // The library refuses renewal information without this header.

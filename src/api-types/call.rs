@@ -22,7 +22,7 @@ impl<Request, Response> Call<Request, Response> {
     /// Adds a parameter that the endpoint declares to the query.
     pub fn query(self, name: &str, value: impl Display) -> Self {
         debug_assert!(
-            self.route.parameter_names(Place::Query).any(|it| it == name),
+            self.route.parameter_names(Place::Query).any(|declared| declared == name),
             "{} has no parameter {name}",
             self.route.path
         );

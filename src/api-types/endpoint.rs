@@ -279,7 +279,7 @@ impl Route {
 
     /// Returns the names of the parameters in a part of the request.
     pub fn parameter_names(&self, place: Place) -> impl Iterator<Item = &'static str> + use<> {
-        let found = self.parameters.iter().filter(move |it| it.place == place);
-        found.map(|it| it.name)
+        let found = self.parameters.iter().filter(move |parameter| parameter.place == place);
+        found.map(|parameter| parameter.name)
     }
 }

@@ -109,7 +109,11 @@ impl UserJson {
             profile_pic_url: user.picture_url.clone(),
             role: shown_role(user.role).map(str::to_owned),
             groups: Vec::new(),
-            suspended_by: user.suspended_by.iter().map(|it| source_name(*it).to_owned()).collect(),
+            suspended_by: user
+                .suspended_by
+                .iter()
+                .map(|source| source_name(*source).to_owned())
+                .collect(),
             suspension_reason: user.suspension_reason().map(str::to_owned),
             must_log_in_by: user.must_log_in_by(),
             awaited_issuer: user.awaited_issuer.clone(),
@@ -121,7 +125,7 @@ impl UserJson {
     /// Creates the object of a user on its own. Inside nodes, groups would multiply a list's size.
     pub fn with_groups(user: &User) -> Self {
         Self {
-            groups: user.groups.iter().map(|it| format!("group:{it}")).collect(),
+            groups: user.groups.iter().map(|group| format!("group:{group}")).collect(),
             ..Self::new(user)
         }
     }

@@ -79,7 +79,7 @@ impl<'a> View<'a> {
         let matched = self.matched(group, self.caller.person().ok());
         let declared = self.state.requestable_group(group);
         self.caller.rights().covers(Rights::write(Area::Policy))
-            || declared.is_some_and(|it| is_listed(&it.approvers, &matched))
+            || declared.is_some_and(|declared| is_listed(&declared.approvers, &matched))
     }
 
     /// Returns `None` for a request that the caller may not see.
@@ -122,7 +122,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessRequests> {
     let view = View::new(&call, &state).await?;
     let mut all = Vec::from_iter(state.access_requests());
     all.sort_by_key(|(_, request)| Reverse(request.id));
-    let requests = all.into_iter().filter_map(|it| view.show(it)).collect();
+    let requests = all.into_iter().filter_map(|request| view.show(request)).collect();
     Ok(AccessRequests { requests })
 }
 
@@ -133,7 +133,7 @@ async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<AccessRequestJso
 async fn respond(call: &Call, id: u64) -> ApiResult<AccessRequestJson> {
     let basis = call.basis().await?;
     let view = View::new(call, &basis.state).await?;
-    let found = basis.state.access_request(id).and_then(|it| view.show(it));
+    let found = basis.state.access_request(id).and_then(|request| view.show(request));
     let missing =
         || ApiError::not_found(format!("there is no access request {id}: see `access list`"));
     let mut json = found.ok_or_else(missing)?;
@@ -170,8 +170,8 @@ async fn decide<const NEXT: i32>(
     let state = call.state();
     let id = parse_id(&id, "path.requestId")?;
     let found = state.access_request(id);
-    if let Some((user, it)) = found {
-        call.set_target(audit_target(user, &it.group, it.duration_ms, &it.reason));
+    if let Some((user, request)) = found {
+        call.set_target(audit_target(user, &request.group, request.duration_ms, &request.reason));
     }
     let group = found.map_or("", |(_, request)| &request.group);
     let view = View::new(&call, &state).await?;

@@ -34,7 +34,8 @@ async fn list_posture(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ListRes
     response.add("administrator", node.attributes.of_kind(Assigned));
     for attribute in &mut response.attributes {
         let mut expiries = node.attributes.expiries();
-        attribute.expiry = expiries.find(|it| it.0 == attribute.name).map(|it| it.1);
+        attribute.expiry =
+            expiries.find(|expiry| expiry.0 == attribute.name).map(|expiry| expiry.1);
     }
     Ok(response)
 }
@@ -74,7 +75,7 @@ async fn set(
             return Err(ApiError::bad_request(detail).at("body.lifetimeMs"));
         }
         call.extend_target(&format!("expiry {at}"));
-        for update in updates.iter_mut().filter(|it| !it.json.is_empty()) {
+        for update in updates.iter_mut().filter(|update| !update.json.is_empty()) {
             update.expires_at_ms = Some(at.unix_ms());
         }
     }

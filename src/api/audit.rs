@@ -65,7 +65,7 @@ fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
         Some(record.time) >= since
             && until.is_none_or(|until| record.time <= until)
             && result.is_none_or(|result| record.result == result)
-            && params.text("source").is_none_or(|it| record.source == it)
+            && params.text("source").is_none_or(|source| record.source == source)
             && has("actor", &record.actor)
             && has("action", &record.action)
             && has("target", &record.target)

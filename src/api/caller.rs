@@ -49,7 +49,7 @@ impl Caller {
 
     pub(super) fn with_key(key: &Arc<ApiKey>, state: &State) -> Option<Self> {
         let user = key.user_id.and_then(|id| state.user(id)).cloned();
-        let owner = user.as_ref().map(|it| format!(" of {}", it.audit_name()));
+        let owner = user.as_ref().map(|user| format!(" of {}", user.audit_name()));
         let credential = Some(Credential::ApiKeyId(key.id));
         Some(Self {
             name: format!("API key {}{}", key.prefix, owner.unwrap_or_default()),
@@ -134,7 +134,7 @@ impl Caller {
 
     /// Returns true for the session of a user without a role.
     pub(super) fn is_member_session(&self) -> bool {
-        let is_member = self.user.as_ref().is_some_and(|it| it.role == UserRole::Member);
+        let is_member = self.user.as_ref().is_some_and(|user| user.role == UserRole::Member);
         is_member && self.key.as_ref().is_some_and(|key| key.is_session)
     }
 

@@ -61,22 +61,22 @@ fn status_json(call: &Call, state: &State) -> StatusJson {
             AcmeMode::TlsOnly => "tls-only",
         }
         .to_owned(),
-        hostname: settings.map(|it| it.hostname.clone()),
-        directory_url: settings.map(|it| it.directory_url.clone()),
-        profile: settings.map(|it| it.profile.clone()),
+        hostname: settings.map(|settings| settings.hostname.clone()),
+        directory_url: settings.map(|settings| settings.directory_url.clone()),
+        profile: settings.map(|settings| settings.profile.clone()),
         challenge_type: settings
-            .map(|it| match it.challenge_type() {
+            .map(|settings| match settings.challenge_type() {
                 AcmeChallengeType::Http => "HTTP-01",
                 AcmeChallengeType::TlsAlpn => "TLS-ALPN-01",
                 AcmeChallengeType::Dns => "DNS-01",
             })
             .map(str::to_owned),
-        account_url: progress.account.map(|it| it.url),
-        order_url: progress.order.map(|it| it.url),
-        not_after: certificate.map(|it| Timestamp::from_unix_ms(it.not_after_ms)),
-        renew_at: certificate.map(|it| Timestamp::from_unix_ms(it.renew_at_ms)),
-        next_attempt: progress.failure.map(|it| Timestamp::from_unix_ms(it.retry_at_ms)),
-        chain: certificate.map(|it| it.chain_pem.clone()),
+        account_url: progress.account.map(|account| account.url),
+        order_url: progress.order.map(|order| order.url),
+        not_after: certificate.map(|certificate| Timestamp::from_unix_ms(certificate.not_after_ms)),
+        renew_at: certificate.map(|certificate| Timestamp::from_unix_ms(certificate.renew_at_ms)),
+        next_attempt: progress.failure.map(|failure| Timestamp::from_unix_ms(failure.retry_at_ms)),
+        chain: certificate.map(|certificate| certificate.chain_pem.clone()),
         warnings,
     }
 }

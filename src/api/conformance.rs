@@ -18,7 +18,7 @@ async fn answers_equal_headscales() {
         seed_tailnet(&mut tailnet, case.seed).await;
         let (method, path, body) = case.parts().unwrap();
         let (status, body) = tailnet.call(method, path, body).await;
-        wrong.extend(case.check(status, body).err().map(|it| it.to_string()));
+        wrong.extend(case.check(status, body).err().map(|mismatch| mismatch.to_string()));
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

@@ -41,7 +41,7 @@ async fn lineage(call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<LineageR
     let creators = rows.iter().skip(1).filter_map(|row| row.entity.parse().ok());
     Ok(LineageResponse {
         entity: render(&entity),
-        creators: creators.map(|it| render(&it)).collect(),
+        creators: creators.map(|creator| render(&creator)).collect(),
         first_caller,
         responsible: state.person_of(&entity).map(|id| render(&Entity::User(id))),
         descendants: active_descendants(&state, &entity, now).iter().map(render).collect(),
@@ -59,7 +59,8 @@ async fn revoke_stolen(
     let credential = entity.to_string();
     let op = RevokeStolen { credential, with_nodes };
     call.propose(op).await?;
-    let mut all = Vec::from_iter(Some(entity.clone()).filter(|it| before.is_active(it, now)));
+    let mut all =
+        Vec::from_iter(Some(entity.clone()).filter(|candidate| before.is_active(candidate, now)));
     all.extend(active_descendants(&before, &entity, now));
     let (remaining, ended) = outcome(&call, &before, &all);
     Ok(EndedResponse { ended, remaining })
@@ -72,7 +73,7 @@ fn outcome(call: &Call, before: &State, all: &[Entity]) -> (Vec<EntityJson>, Vec
         active: after.is_active(entity, now),
         ..render(before, entity, now)
     });
-    rendered.partition(|it| it.active)
+    rendered.partition(|entity| entity.active)
 }
 
 async fn confirm(mut call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<Empty> {
@@ -100,16 +101,16 @@ async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<SecretRespons
 async fn leftovers(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<LeftoversResponse> {
     let state = call.state();
     let (user, now) = (find_user(&state, &id)?, call.now());
-    let leftovers = state.leftovers(user.id).into_iter().map(|it| LeftoverJson {
+    let leftovers = state.leftovers(user.id).into_iter().map(|leftover| LeftoverJson {
         entity: EntityJson {
-            kind: state.kind_of_leftover(&it.entity).to_owned(),
-            ..render(&state, &it.entity, now)
+            kind: state.kind_of_leftover(&leftover.entity).to_owned(),
+            ..render(&state, &leftover.entity, now)
         },
-        personal: it.is_personal,
-        through: it.through.map(|client| client.to_string()),
+        personal: leftover.is_personal,
+        through: leftover.through.map(|client| client.to_string()),
     });
     Ok(LeftoversResponse {
-        leftovers: leftovers.filter(|it| it.entity.active).collect(),
+        leftovers: leftovers.filter(|leftover| leftover.entity.active).collect(),
         mentions: permissions(&call, &state).await?.mentions(user),
     })
 }
@@ -121,7 +122,7 @@ async fn offboard(
 ) -> ApiResult<OffboardResponse> {
     let (before, now) = (call.newest_state(), call.now());
     let user = find_user(&before, &id)?;
-    let successor = body.successor.map(|it| parse_id(it.as_str(), "body.successor"));
+    let successor = body.successor.map(|successor| parse_id(successor.as_str(), "body.successor"));
     let own = call.caller().authority.user().filter(|own| *own != user.id);
     let op = OffboardUser {
         user_id: user.id.0,
@@ -133,14 +134,15 @@ async fn offboard(
     call.extend_target(&format!("end [{end}], hand over [{hand_over}]"));
     let mentions = permissions(&call, &before).await?.mentions(user);
     call.propose(op).await?;
-    let all = before.leftovers(user.id).into_iter().map(|it| it.entity);
-    let all = Vec::from_iter(all.filter(|it| before.is_active(it, now)));
+    let all = before.leftovers(user.id).into_iter().map(|leftover| leftover.entity);
+    let all = Vec::from_iter(all.filter(|entity| before.is_active(entity, now)));
     let (kept, ended) = outcome(&call, &before, &all);
     let after = call.newest_state();
-    let seen = after.exposed_secrets(now).filter(|it| it.1 == user.id);
+    let seen = after.exposed_secrets(now).filter(|secret| secret.1 == user.id);
     let seen = seen.map(|(entity, user)| after.exposure_warning(&entity, user).to_string());
-    let mentions =
-        mentions.iter().map(|it| format!("the policy names the user at {it}: remove the name"));
+    let mentions = mentions
+        .iter()
+        .map(|place| format!("the policy names the user at {place}: remove the name"));
     let warnings = seen.chain(mentions).collect();
     Ok(OffboardResponse { ended, kept, warnings })
 }
@@ -148,7 +150,7 @@ async fn offboard(
 /// Returns a warning if the plain deletion of a credential leaves what it has created.
 pub(super) fn deletion_warnings(call: &Call, entity: &Entity) -> Warnings {
     let left = active_descendants(&call.newest_state(), entity, call.now());
-    let count = |kind| left.iter().filter(|it| it.kind() == kind).count();
+    let count = |kind| left.iter().filter(|leftover| leftover.kind() == kind).count();
     let kinds = Entity::KINDS.map(|kind| (count(kind), kind));
     let kinds = kinds.iter().filter(|(count, _)| *count > 0);
     let kinds = Vec::from_iter(kinds.map(|(count, kind)| format!("{count} of the kind {kind}")));
@@ -162,14 +164,14 @@ pub(super) fn deletion_warnings(call: &Call, entity: &Entity) -> Warnings {
 
 fn active_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Entity> {
     let mut descendants = state.descendants(entity);
-    descendants.retain(|it| state.is_active(it, now));
+    descendants.retain(|descendant| state.is_active(descendant, now));
     descendants
 }
 
 /// Finds an entity, also a deleted one that has descendants. An API key can be named by its prefix,
 /// as in the audit log.
 fn find(state: &State, text: &str) -> ApiResult<Entity> {
-    let name = text.strip_prefix("api-key:").map(|it| format!("API key {it}"));
+    let name = text.strip_prefix("api-key:").map(|id| format!("API key {id}"));
     let named = name.and_then(|name| state.creations().find(|row| row.name == name));
     let parsed = named.map_or(text, |row| &row.entity).parse::<Entity>();
     let entity =
@@ -226,7 +228,7 @@ fn details(state: &State, entity: &Entity) -> Option<String> {
     };
     let user = user.and_then(|id| state.name_of(&Entity::User(id)));
     let parts = [description.to_owned(), user.unwrap_or_default(), lists.concat().join(" ")];
-    Some(Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join(", "))
+    Some(Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(", "))
 }
 
 #[cfg(test)]

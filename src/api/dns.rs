@@ -49,7 +49,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RecordsResponse> {
 fn show(state: &State, record: DnsRecord, source: Source) -> RecordJson {
     let addresses = (record.r#type == ALIAS).then(|| {
         let target = state.alias_target(&record.value).into_iter();
-        target.flat_map(alias_addresses).map(|it| it.to_string()).collect()
+        target.flat_map(alias_addresses).map(|address| address.to_string()).collect()
     });
     RecordJson { name: record.name, r#type: record.r#type, value: record.value, source, addresses }
 }

@@ -197,7 +197,7 @@ impl From<Refusal> for ApiError {
         Self {
             is_precondition: refusal.code() == RefusalCode::Precondition,
             has_safe_text: refusal.code() == RefusalCode::AddressesExhausted
-                || SAFE_REASONS.iter().any(|it| refusal.reason.starts_with(it)),
+                || SAFE_REASONS.iter().any(|reason| refusal.reason.starts_with(reason)),
             ..Self::new(kind, refusal.message)
         }
     }

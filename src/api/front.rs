@@ -82,19 +82,22 @@ impl Front {
             parts.extensions.insert(AcceptsOauth);
         }
         let credential = Credential::read(&parts.headers, &parts.extensions).ok();
-        let secret = credential.map(|it| it.0).filter(|_| self.api.access == Access::ApiKey);
+        let secret =
+            credential.map(|credential| credential.0).filter(|_| self.api.access == Access::ApiKey);
         let home = match &secret {
             Some(secret) => self.locate(&parts, |all| all.of_secret(secret).cloned()).await,
             None => None,
         };
-        let token = home.as_ref().zip(secret.filter(|it| it.kind() == SecretKind::OauthToken));
+        let token =
+            home.as_ref().zip(secret.filter(|secret| secret.kind() == SecretKind::OauthToken));
         let of_token =
             token.and_then(|(home, secret)| Some(home.oauth_token(secret.prefix())?.tailnet_id));
         let of_token = of_token.filter(|id| *id != 0).map(|id| id.to_string());
         let (all, request) = (self.api.cluster.tailnets(), Request::from_parts(parts, body));
-        let is_named = |id| name.is_none_or(|name| all.find(name).is_some_and(|it| it.id() == id));
+        let is_named =
+            |id| name.is_none_or(|name| all.find(name).is_some_and(|tailnet| tailnet.id() == id));
         let home = home
-            .map(|it| it.id())
+            .map(|tailnet| tailnet.id())
             .or_else(|| (self.api.access == Access::LocalTrust).then_some(TailnetId::FIRST));
         match (home, of_token.as_deref().or(name)) {
             (Some(TailnetId::FIRST), Some(target))
@@ -118,19 +121,21 @@ impl Front {
         let home = match oauth_token::client_id(request()).await {
             Some(id) => {
                 let locator = Locator::Secret(SecretKind::OauthClient, id);
-                let is_named = |all: &Tailnets, it: &State| {
+                let is_named = |all: &Tailnets, tailnet: &State| {
                     name.is_none_or(|name| {
-                        all.find(name).is_some_and(|named| named.id() == it.id())
+                        all.find(name).is_some_and(|named| named.id() == tailnet.id())
                     })
                 };
                 self.locate(&parts, |all| {
-                    all.holders(&locator).find(|it| it.is_first() || is_named(all, it)).cloned()
+                    all.holders(&locator)
+                        .find(|tailnet| tailnet.is_first() || is_named(all, tailnet))
+                        .cloned()
                 })
                 .await
             }
             None => None,
         };
-        self.pass(home.map_or(TailnetId::FIRST, |it| it.id()), request()).await
+        self.pass(home.map_or(TailnetId::FIRST, |tailnet| tailnet.id()), request()).await
     }
 
     async fn route_page(
@@ -196,15 +201,18 @@ impl Front {
             }
         };
         let late = |_| ApiError::new(super::error::ErrorKind::Unavailable, "the request timed out");
-        let response =
-            match timeout(REQUEST_TIMEOUT, admitted).await.map_err(late).and_then(|it| it) {
-                Ok((caller, id)) => {
-                    parts.extensions.insert(Operator(format!("operator: {}", caller.name)));
-                    let request = Request::from_parts(parts, body);
-                    recheck::run(api, &caller, request, |request| self.pass(id, request)).await
-                }
-                Err(error) => error.into_response(),
-            };
+        let response = match timeout(REQUEST_TIMEOUT, admitted)
+            .await
+            .map_err(late)
+            .and_then(|result| result)
+        {
+            Ok((caller, id)) => {
+                parts.extensions.insert(Operator(format!("operator: {}", caller.name)));
+                let request = Request::from_parts(parts, body);
+                recheck::run(api, &caller, request, |request| self.pass(id, request)).await
+            }
+            Err(error) => error.into_response(),
+        };
         if is_v2 { v2::render_error(response).await } else { response }
     }
 
@@ -222,7 +230,7 @@ impl Front {
         if let Err(error) = &allowed {
             let event = AuditEvent {
                 actor: caller.name.clone(),
-                source: request.extensions.get::<ClientAddress>().map(|it| it.0),
+                source: request.extensions.get::<ClientAddress>().map(|address| address.0),
                 action: "tailnet.enter".to_owned(),
                 target: format!("tailnet {target:.63}"),
             };

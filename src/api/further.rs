@@ -107,7 +107,7 @@ impl ApiState {
         if !route.permission.has_effect() && further.is_new_visit(name, route.action) {
             let event = AuditEvent {
                 actor: name.clone(),
-                source: request.get::<ClientAddress>().map(|it| it.0),
+                source: request.get::<ClientAddress>().map(|address| address.0),
                 action: route.action.to_owned(),
                 target: String::new(),
             };

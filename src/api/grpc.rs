@@ -130,7 +130,7 @@ fn copy_extension<T: Clone + Send + Sync + 'static>(from: &Parts, to: &mut Reque
 
 impl Service {
     async fn call(&self, name: &str, request: Request) -> Result<Response, Refused> {
-        let method = self.descriptor.methods().find(|it| it.name() == name);
+        let method = self.descriptor.methods().find(|method| method.name() == name);
         let Some((route, method)) = find_route(name).zip(method) else {
             let detail = "there is no such method: this server has the gRPC API of headscale 0.29";
             return Err(ApiError::new(ErrorKind::MethodNotAllowed, detail).into());

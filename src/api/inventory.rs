@@ -30,8 +30,9 @@ pub(super) fn routes() -> Routes {
 
 async fn changes(call: Call, _: Path<0>, body: RawBody<ChangesRequest>) -> ApiResult<Response> {
     let body = body.json().await?;
-    let accepted = call.headers().get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
-    let compress = accepted.is_some_and(|list| list.split(',').any(|it| it.trim() == "zstd"));
+    let accepted = call.headers().get(ACCEPT_ENCODING).and_then(|header| header.to_str().ok());
+    let compress =
+        accepted.is_some_and(|list| list.split(',').any(|encoding| encoding.trim() == "zstd"));
     let mut chunks = call.inventory().lock_owned().await;
     let encode = move || {
         chunks.update(call.newest_state(), &call.streams().config().dns.base_domain)?;
@@ -61,10 +62,10 @@ async fn connection(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Connectio
 
 async fn funnel(call: Call, _: Path<0>, _: NoBody) -> ApiResult<FunnelResponse> {
     let basis = call.basis().await?;
-    let node_ids = basis.funnel_nodes().map(|it| it.id.to_string()).collect();
-    let problems = basis.funnel_problems().map(|(id, it)| FunnelProblemJson {
+    let node_ids = basis.funnel_nodes().map(|node| node.id.to_string()).collect();
+    let problems = basis.funnel_problems().map(|(id, problem)| FunnelProblemJson {
         node_id: id.to_string(),
-        message: it.text().to_owned(),
+        message: problem.text().to_owned(),
     });
     let problems = problems.collect();
     Ok(FunnelResponse { node_ids, problems })

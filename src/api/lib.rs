@@ -306,7 +306,7 @@ fn is_stale_read(uri: &Uri, route: Option<&Route>) -> Result<bool, ApiError> {
 }
 
 fn min_index(request: &Parts) -> Result<Option<u64>, ApiError> {
-    let Some(header) = request.headers.get(MIN_INDEX).filter(|it| !it.is_empty()) else {
+    let Some(header) = request.headers.get(MIN_INDEX).filter(|header| !header.is_empty()) else {
         return Ok(None);
     };
     let index = header.to_str().ok().and_then(|text| text.parse().ok());

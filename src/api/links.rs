@@ -30,7 +30,7 @@ pub(super) async fn link(mut call: Call, _: Path<0>, body: LinkRequest) -> ApiRe
     let (links, shown): (Vec<_>, Vec<_>) = plan.into_iter().unzip();
     let mut links = Vec::from_iter(links.into_iter().flatten().filter(|_| !is_preview));
     // The caller's own link ends the caller's session.
-    links.sort_by_key(|it| Some(UserId(it.user_id)) == own);
+    links.sort_by_key(|link| Some(UserId(link.user_id)) == own);
     for links in links.chunks(LINKS_MAX).map(<[_]>::to_vec) {
         call.set_target(format!("{} users {target}", links.len()));
         call.propose(LinkUsers { links }).await?;
@@ -40,9 +40,12 @@ pub(super) async fn link(mut call: Call, _: Path<0>, body: LinkRequest) -> ApiRe
 
 /// Returns the issuer of the new accounts; empty for a cancellation.
 fn issuer(oidc: &OidcConfig, body: &LinkRequest) -> ApiResult<String> {
-    let is_named = |name: &String| body.provider.as_ref().is_none_or(|it| it == name);
-    let old = body.from_issuer.as_deref().map(|it| it.trim_end_matches('/'));
-    let found = oidc.providers.iter().filter(|it| is_named(&it.name) && Some(&*it.issuer) != old);
+    let is_named = |name: &String| body.provider.as_ref().is_none_or(|provider| provider == name);
+    let old = body.from_issuer.as_deref().map(|issuer| issuer.trim_end_matches('/'));
+    let found = oidc
+        .providers
+        .iter()
+        .filter(|provider| is_named(&provider.name) && Some(&*provider.issuer) != old);
     match Vec::from_iter(found).as_slice() {
         _ if body.cancel => Ok(String::new()),
         [provider] => Ok(provider.issuer.clone()),
@@ -57,12 +60,12 @@ fn selected<'a>(state: &'a State, body: &LinkRequest) -> ApiResult<Vec<&'a User>
     let found: Vec<&User> = match (&body.user, &body.from_issuer, body.local, &body.subject) {
         (Some(id), None, false, _) => {
             let id = UserId(parse_id(id.as_str(), "body.user")?);
-            all.filter(|it| it.id == id).collect()
+            all.filter(|user| user.id == id).collect()
         }
         (None, Some(issuer), false, None) => {
-            all.filter(|it| it.issuer() == Some(issuer.trim_end_matches('/'))).collect()
+            all.filter(|user| user.issuer() == Some(issuer.trim_end_matches('/'))).collect()
         }
-        (None, None, true, None) => all.filter(|it| it.provider.is_empty()).collect(),
+        (None, None, true, None) => all.filter(|user| user.provider.is_empty()).collect(),
         _ => {
             let detail = "set one of user, fromIssuer and local; a subject needs a user";
             return Err(ApiError::bad_request(detail));
@@ -82,7 +85,7 @@ type ByEmail<'a> = BTreeMap<String, Vec<&'a User>>;
 fn by_email<'a>(users: impl Iterator<Item = &'a User>) -> ByEmail<'a> {
     let mut found = ByEmail::new();
     for user in users {
-        let email = [&user.email, &user.claimed_email].into_iter().find(|it| !it.is_empty());
+        let email = [&user.email, &user.claimed_email].into_iter().find(|email| !email.is_empty());
         if let Some(email) = email {
             found.entry(email.to_ascii_lowercase()).or_default().push(user);
         }
@@ -99,10 +102,11 @@ fn plan(
     now: Timestamp,
 ) -> ApiResult<Vec<(Option<UserLink>, LinkJson)>> {
     let users = state.users().map(AsRef::as_ref);
-    let (new, others): (Vec<&User>, Vec<&User>) = users.partition(|it| it.issuer() == Some(issuer));
+    let (new, others): (Vec<&User>, Vec<&User>) =
+        users.partition(|user| user.issuer() == Some(issuer));
     let planner = Planner {
         accounts: by_email(new.into_iter()),
-        others: by_email(others.into_iter().filter(|it| !it.email.is_empty())),
+        others: by_email(others.into_iter().filter(|user| !user.email.is_empty())),
         state,
         body,
         issuer,
@@ -117,7 +121,7 @@ fn plan(
             user: UserJson::new(user),
             nodes: state.nodes_by_user(user.id).count() as u64,
             skipped: planned.is_err(),
-            effect: planned.as_ref().map_or_else(String::clone, |it| planner.effect(user, it)),
+            effect: planned.as_ref().map_or_else(String::clone, |link| planner.effect(user, link)),
         };
         (planned.ok(), json)
     };
@@ -156,18 +160,19 @@ impl Planner<'_> {
         }
         let email = user.email.to_ascii_lowercase();
         let mut accounts = self.accounts.get(&email).cloned().unwrap_or_default();
-        accounts.retain(|it| it.id != user.id);
-        let is_shared = self.others.get(&email).is_some_and(|it| it.len() > 1);
+        accounts.retain(|account| account.id != user.id);
+        let is_shared = self.others.get(&email).is_some_and(|users| users.len() > 1);
         // Anybody can choose a name, so it only suggests the account.
-        let by_name = self.state.users().filter(|it| !it.claimed_name.is_empty());
-        let mut by_name = by_name.filter(|it| it.claimed_name.eq_ignore_ascii_case(&user.name));
+        let by_name = self.state.users().filter(|other| !other.claimed_name.is_empty());
+        let mut by_name =
+            by_name.filter(|other| other.claimed_name.eq_ignore_ascii_case(&user.name));
         match accounts.as_slice() {
             [account] if !is_shared => Ok(Some(account.provider_id.clone())),
             [] if user.issuer() == Some(self.issuer) => {
                 Err("the user has an account of this provider".to_owned())
             }
             [] if email.is_empty()
-                && let Some(other) = by_name.find(|it| it.issuer() == Some(self.issuer)) =>
+                && let Some(other) = by_name.find(|other| other.issuer() == Some(self.issuer)) =>
             {
                 let subject = other.provider_id.rsplit('/').next().unwrap_or_default();
                 Err(format!(
@@ -183,7 +188,7 @@ impl Planner<'_> {
 
     fn effect(&self, user: &User, link: &UserLink) -> String {
         let holder = self.state.user_by_provider_id(&link.provider_id);
-        let effect = match holder.filter(|it| it.id != user.id) {
+        let effect = match holder.filter(|holder| holder.id != user.id) {
             _ if self.body.cancel => return "no longer waits for a login".to_owned(),
             _ if link.provider_id.is_empty() => {
                 format!("gets the account with {} at its first login", user.email)

@@ -57,7 +57,7 @@ async fn approve_for(
 ) -> ApiResult<NodeResponse> {
     let user_id = find_user(state, user)?;
     let login = state.pending_login(auth_id.as_str());
-    let wanted = login.map(|it| it.requested_tags()).unwrap_or_default();
+    let wanted = login.map(|login| login.requested_tags()).unwrap_or_default();
     let owner = Owner::of(state.user(user_id).map(AsRef::as_ref), &wanted);
     let op = Op::ApproveLogin(ApproveLogin {
         auth_id: auth_id.to_string(),

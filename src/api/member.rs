@@ -72,15 +72,15 @@ fn problems(basis: &Basis, node: &Node, now: Timestamp) -> Vec<String> {
             "Tailnet Lock keeps it out. Ask an administrator to sign it.",
         ),
     ];
-    let known = known.into_iter().filter(|it| it.0).map(|it| it.1.to_owned());
+    let known = known.into_iter().filter(|cause| cause.0).map(|cause| cause.1.to_owned());
     let postures = basis.engine.failed_postures(node.id);
     known.chain(postures.iter().map(posture_problem)).collect()
 }
 
 fn posture_problem(posture: &FailedPosture) -> String {
-    let conditions = posture.conditions.iter().map(|it| {
-        let actual = it.actual.as_deref().unwrap_or("not set");
-        format!("{} (it is {actual})", it.condition)
+    let conditions = posture.conditions.iter().map(|condition| {
+        let actual = condition.actual.as_deref().unwrap_or("not set");
+        format!("{} (it is {actual})", condition.condition)
     });
     let conditions = Vec::from_iter(conditions).join(", and ");
     format!("Some rules need {}, which requires {conditions}.", posture.name)
@@ -94,20 +94,21 @@ async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
     let list = run_blocking(move || {
         let domain = &config.dns.base_domain;
         let services = basis.services_reached_by(user, now).into_iter();
-        let services = services.map(|it| Destination {
-            name: it.name.clone(),
-            dns_name: service_name(it, domain),
+        let services = services.map(|service| Destination {
+            name: service.name.clone(),
+            dns_name: service_name(service, domain),
             online: None,
-            ports: it.ports.clone(),
+            ports: service.ports.clone(),
         });
         let nodes = basis.nodes_reached_by(user, now).into_iter();
-        let nodes = nodes.map(|it| Destination {
-            name: it.given_name.clone(),
-            dns_name: dns_name(it, domain),
-            online: Some(basis.state.is_connected(it)),
+        let nodes = nodes.map(|node| Destination {
+            name: node.given_name.clone(),
+            dns_name: dns_name(node, domain),
+            online: Some(basis.state.is_connected(node)),
             ports: Vec::new(),
         });
-        let mut found = services.chain(nodes).filter(|it| it.name.contains(&part));
+        let mut found =
+            services.chain(nodes).filter(|destination| destination.name.contains(&part));
         Reachable {
             destinations: found.by_ref().take(DESTINATIONS_MAX).collect(),
             more: found.count() as u64,
@@ -121,7 +122,7 @@ fn own_node(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
     let (id, user) = (parse_id(id, "path.nodeId")?, caller.person()?.id);
     match state
         .node(NodeId(id))
-        .is_some_and(|it| it.user_id == Some(user) || is_planted(Bug::MemberNotLimited))
+        .is_some_and(|node| node.user_id == Some(user) || is_planted(Bug::MemberNotLimited))
     {
         true => Ok(id),
         false => Err(ApiError::not_found(format!("you have no node {id}"))),

@@ -93,7 +93,7 @@ fn yaml(document: &'static Document) -> Response {
 fn document(api: &Api) -> Value {
     let version = api.prefix.trim_start_matches("/api/");
     let mut schemas = Schemas::default();
-    let problem = (api.error_schema)().map(|it| schemas.add("Problem", it));
+    let problem = (api.error_schema)().map(|schema| schemas.add("Problem", schema));
     let mut paths = json!({});
     for route in SERVED.iter().filter(|route| route.prefix == api.prefix) {
         operation::add(route, &mut paths, &mut schemas);

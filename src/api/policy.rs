@@ -246,7 +246,7 @@ fn expected_version(if_match: Option<HeaderValue>, state: &State) -> ApiResult<O
         // Clients of Tailscale's API send this as a condition that no policy has been set.
         "ts-default" => text == DEFAULT_POLICY,
         "*" => state.policy().is_some(),
-        tag => current.iter().any(|it| it == tag),
+        tag => current.iter().any(|held| held == tag),
     };
     if wanted.to_str().is_ok_and(|tags| tags.split(',').any(matches)) {
         return Ok(Some(version));

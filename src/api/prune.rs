@@ -39,7 +39,7 @@ async fn preview(call: Call, _: Path<0>, _: NoBody) -> ApiResult<PrunePreview> {
         let (due, unconfirmed): (Vec<_>, Vec<_>) = state
             .nodes()
             .filter(|node| user.is_none() || node.user_id == user)
-            .filter(|node| tag.is_none_or(|tag| node.tags.iter().any(|it| it == tag)))
+            .filter(|node| tag.is_none_or(|tag| node.tags.iter().any(|held| held == tag)))
             .filter(|node| state.is_prunable(node, &rule(true), now))
             .partition(|node| state.is_prunable(node, &rule(trusts_last_seen), now));
         let nodes = due.into_iter();
@@ -85,5 +85,5 @@ fn parse_not_seen(text: &str, location: &str) -> ApiResult<Duration> {
         ApiError::bad_request(detail).at(location.to_owned())
     };
     let time = parse_prometheus_duration(text).ok();
-    time.filter(|it| *it >= PRUNE_AFTER_MIN).ok_or_else(invalid)
+    time.filter(|time| *time >= PRUNE_AFTER_MIN).ok_or_else(invalid)
 }

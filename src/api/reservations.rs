@@ -23,8 +23,8 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReservationsRespon
     let state = call.state();
     let services = state.services();
     let is_freed = |name: &Name| match name {
-        Name::Host(it) => {
-            state.node_by_given_name(it).is_none() && services.with_label(it).is_none()
+        Name::Host(label) => {
+            state.node_by_given_name(label).is_none() && services.with_label(label).is_none()
         }
         Name::Address(ip) => {
             state.node_by_ip(*ip).is_none() && services.with_address(*ip).is_none()

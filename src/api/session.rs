@@ -39,7 +39,7 @@ async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {
         policy_is_file: call.policy_mode() != PolicyMode::Database,
         time: call.now(),
         permissions: caller.rights().without(without_effect).scopes(),
-        tailnet: state.entry().map(|it| it.name.clone()),
+        tailnet: state.entry().map(|entry| entry.name.clone()),
         sees_tailnets: call.is_operator() || lists_tailnets && !state.further_tailnets().is_empty(),
         actor: caller.name.clone(),
         user: caller.user.as_deref().map(UserJson::new),

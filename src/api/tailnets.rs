@@ -43,7 +43,8 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<TailnetList> {
-    let describe_all = move || Vec::from_iter(call.tailnets().iter().map(|it| describe(&call, it)));
+    let describe_all =
+        move || Vec::from_iter(call.tailnets().iter().map(|tailnet| describe(&call, tailnet)));
     let tailnets = run_blocking(describe_all).await?;
     Ok(TailnetList { tailnets })
 }
@@ -65,7 +66,7 @@ pub(super) async fn create_tailnet(call: &mut Call, body: NewTailnet) -> ApiResu
     };
     let url = Url::parse(call.server_url()).ok();
     if let Some(host) =
-        url.as_ref().and_then(Url::host_str).filter(|it| is_in_domain(it, &base_domain))
+        url.as_ref().and_then(Url::host_str).filter(|host| is_in_domain(host, &base_domain))
     {
         let detail = format!(
             "the base domain covers {host}, the host of this server, which nodes could then not resolve"
@@ -116,20 +117,21 @@ async fn set_provider(
     rules: ProviderRules,
 ) -> ApiResult<ProviderResponse> {
     let (entry, oidc) = (find_further(&mut call, &name)?, call.oidc());
-    let known = Vec::from_iter(oidc.providers.iter().map(|it| it.name.as_str()));
+    let known = Vec::from_iter(oidc.providers.iter().map(|configured| configured.name.as_str()));
     if !known.contains(&provider.as_str()) {
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         let detail =
             format!("the configuration has no identity provider {provider:.64}; it has: {known}");
         return Err(ApiError::not_found(detail));
     }
-    let old = entry.providers.iter().find(|it| it.name == provider);
-    let old_hash =
-        old.map(|it| it.scim_token_hash.clone()).filter(|it| rules.scim && !it.is_empty());
+    let old = entry.providers.iter().find(|stored| stored.name == provider);
+    let old_hash = old
+        .map(|stored| stored.scim_token_hash.clone())
+        .filter(|hash| rules.scim && !hash.is_empty());
     let scim_token =
         (rules.scim && old_hash.is_none()).then(|| HEXLOWER.encode(&rand::random::<[u8; 32]>()));
     let new_hash =
-        scim_token.as_ref().map(|it| blake3::hash(it.as_bytes()).as_bytes().to_vec().into());
+        scim_token.as_ref().map(|token| blake3::hash(token.as_bytes()).as_bytes().to_vec().into());
     let put_provider = Some(TailnetProvider {
         name: provider,
         roles: role_values(&rules.roles)?,
@@ -145,7 +147,7 @@ async fn set_provider(
 
 async fn delete_provider(mut call: Call, [name, provider]: Path<2>, _: NoBody) -> ApiResult<Empty> {
     let entry = find_further(&mut call, &name)?;
-    if entry.providers.iter().all(|it| it.name != provider) {
+    if entry.providers.iter().all(|stored| stored.name != provider) {
         return Err(ApiError::not_found(format!(
             "the tailnet has no identity provider {provider:.64}"
         )));
@@ -186,10 +188,10 @@ pub(super) fn first_is_fixed() -> ApiError {
 }
 
 fn quota_values(quotas: &BTreeMap<String, u64>) -> ApiResult<Vec<QuotaValue>> {
-    let value = |(name, max): (&String, &u64)| match QUOTAS.iter().find(|it| it.1 == name) {
+    let value = |(name, max): (&String, &u64)| match QUOTAS.iter().find(|quota| quota.1 == name) {
         Some((quota, ..)) => Ok(QuotaValue { quota: (*quota).into(), max: *max }),
         None => {
-            let names = QUOTAS.map(|it| it.1).join(", ");
+            let names = QUOTAS.map(|quota| quota.1).join(", ");
             Err(ApiError::bad_request(format!("there is no quota {name:.64}: use one of {names}"))
                 .at("body.quotas"))
         }
@@ -199,17 +201,17 @@ fn quota_values(quotas: &BTreeMap<String, u64>) -> ApiResult<Vec<QuotaValue>> {
 
 fn role_values(roles: &BTreeMap<String, Vec<String>>) -> ApiResult<Vec<ScimRole>> {
     let given = &ROLES[1..];
-    let value = |(name, groups): (&String, &Vec<String>)| match given.iter().find(|it| it.0 == name)
-    {
-        Some((_, role)) => Ok(ScimRole { role: (*role).into(), groups: groups.clone() }),
-        None => {
-            let names = Vec::from_iter(given.iter().map(|it| it.0)).join(", ");
-            Err(ApiError::bad_request(format!(
-                "a group cannot give the role {name:.64}: use one of {names}"
-            ))
-            .at("body.roles"))
-        }
-    };
+    let value =
+        |(name, groups): (&String, &Vec<String>)| match given.iter().find(|role| role.0 == name) {
+            Some((_, role)) => Ok(ScimRole { role: (*role).into(), groups: groups.clone() }),
+            None => {
+                let names = Vec::from_iter(given.iter().map(|role| role.0)).join(", ");
+                Err(ApiError::bad_request(format!(
+                    "a group cannot give the role {name:.64}: use one of {names}"
+                ))
+                .at("body.roles"))
+            }
+        };
     roles.iter().map(value).collect()
 }
 
@@ -221,8 +223,11 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
             .filter_map(|(quota, name, _)| Some(((*name).to_owned(), of(state, *quota)?)))
             .collect()
     };
-    let prefixes = state.settings().into_iter().flat_map(|it| {
-        [it.ipv4_prefix.map(|net| net.to_string()), it.ipv6_prefix.map(|net| net.to_string())]
+    let prefixes = state.settings().into_iter().flat_map(|settings| {
+        [
+            settings.ipv4_prefix.map(|net| net.to_string()),
+            settings.ipv6_prefix.map(|net| net.to_string()),
+        ]
     });
     let (name, url) = match state.id() {
         TailnetId::FIRST => (FIRST_TAILNET_NAME, call.server_url().to_owned()),
@@ -246,7 +251,11 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
         online_nodes: state.map_streams().count() as u64,
         usage: amounts(State::usage),
         quotas: amounts(State::quota),
-        providers: entry.providers.iter().map(|it| (it.name.clone(), rules_of(it))).collect(),
+        providers: entry
+            .providers
+            .iter()
+            .map(|provider| (provider.name.clone(), rules_of(provider)))
+            .collect(),
         certificates: call.streams().config().dns.certificates
             && (state.is_first() || entry.certificates),
         funnel_addresses: entry.funnel_addresses.clone(),
@@ -256,8 +265,8 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
 }
 
 fn rules_of(provider: &TailnetProvider) -> ProviderRules {
-    let role = |it: &ScimRole| {
-        (role_name(it.role.try_into().unwrap_or_default()).to_owned(), it.groups.clone())
+    let role = |role: &ScimRole| {
+        (role_name(role.role.try_into().unwrap_or_default()).to_owned(), role.groups.clone())
     };
     ProviderRules {
         allowed_domains: provider.allowed_domains.clone(),

@@ -112,8 +112,8 @@ pub(super) async fn propose_role(call: &Call, user_id: u64, role: UserRole) -> A
 
 /// Returns the identity provider whose groups decide the role of a user.
 fn provider_of_role<'a>(oidc: &'a OidcConfig, user: &User) -> Option<&'a ProviderConfig> {
-    let mut managing = oidc.providers.iter().filter(|it| !it.roles.is_empty());
-    managing.find(|it| it.has_user(user))
+    let mut managing = oidc.providers.iter().filter(|provider| !provider.roles.is_empty());
+    managing.find(|provider| provider.has_user(user))
 }
 
 /// Sets or lifts the suspension by an administrator; suspensions by other sources stay.

@@ -83,8 +83,8 @@ impl Terms {
             return Ok(time::lifetime_ms(duration));
         }
         let groups = api.call(LIST_REQUESTABLE_GROUPS.call([])).await?.groups;
-        let group = groups.iter().find(|it| it.name == self.group);
-        Ok(group.map_or(DEFAULT_MS, |it| it.max_duration_ms.min(DEFAULT_MS)))
+        let group = groups.iter().find(|group| group.name == self.group);
+        Ok(group.map_or(DEFAULT_MS, |group| group.max_duration_ms.min(DEFAULT_MS)))
     }
 }
 
@@ -104,13 +104,13 @@ impl Selection {
         states: &[RequestState],
     ) -> anyhow::Result<AccessRequestJson> {
         let mut found = api.call(LIST_ACCESS_REQUESTS.call([])).await?.requests;
-        found.retain(|it| {
-            let names = [&it.id, &it.user, &it.user_name, &it.group];
-            states.contains(&it.state) && self.words.iter().all(|word| names.contains(&word))
+        found.retain(|request| {
+            let names = [&request.id, &request.user, &request.user_name, &request.group];
+            states.contains(&request.state) && self.words.iter().all(|word| names.contains(&word))
         });
         let words = self.words.join(" ");
         if found.len() > 1 {
-            let all = found.iter().map(|it| format!("{} ({})", it.id, describe(it)));
+            let all = found.iter().map(|request| format!("{} ({})", request.id, describe(request)));
             let all = Vec::from_iter(all).join(", ");
             bail!(
                 "several requests match {words:?}; add the user or the group, or give an id: {all}"
@@ -206,19 +206,19 @@ fn outcome(request: &AccessRequestJson) -> String {
 
 async fn list(all: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let mut requests = context.api()?.call(LIST_ACCESS_REQUESTS.call([])).await?.requests;
-    requests.retain(|it| all || it.until.is_some());
+    requests.retain(|request| all || request.until.is_some());
     let mut table =
         Table::new(&["ID", "User", "Group", "Time", "State", "Until", "Decided by", "Reason"]);
-    for it in &requests {
+    for request in &requests {
         let cells = [
-            it.id.clone(),
-            it.user.clone(),
-            it.group.clone(),
-            length(it.duration_ms),
-            format!("{:?}", it.state).to_lowercase(),
-            time::shown(it.until),
-            it.decided_by.clone(),
-            it.reason.clone(),
+            request.id.clone(),
+            request.user.clone(),
+            request.group.clone(),
+            length(request.duration_ms),
+            format!("{:?}", request.state).to_lowercase(),
+            time::shown(request.until),
+            request.decided_by.clone(),
+            request.reason.clone(),
         ];
         table.row(cells.map(Into::into));
     }

@@ -104,7 +104,7 @@ async fn list(
             attribute.source.as_str().into(),
         ]);
     }
-    table.optional_column("Expiry", &attributes, |it| time::shown(it.expiry));
+    table.optional_column("Expiry", &attributes, |attribute| time::shown(attribute.expiry));
     // The form of headscale 0.29 would omit the values false and 0.
     context.out.set_form(OutputForm::RestApi);
     context.out.list(&table, &attributes)

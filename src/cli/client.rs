@@ -401,8 +401,8 @@ mod tests {
     async fn a_change_passes_over_a_frozen_replica() {
         let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (frozen, working) = (bind().await, bind().await);
-        let address = |it: &tokio::net::TcpListener| {
-            Address::parse(&format!("http://{}", it.local_addr().unwrap())).unwrap()
+        let address = |listener: &tokio::net::TcpListener| {
+            Address::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap()
         };
         let client = ApiClient {
             addresses: vec![address(&frozen), address(&working)],

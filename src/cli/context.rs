@@ -49,7 +49,8 @@ impl<'a, 'b> Context<'a, 'b> {
     pub fn server_config(&self) -> anyhow::Result<Option<Config>> {
         let explicit = self.global.config.as_deref();
         let text = find_config_file(self.environment, explicit).map(std::fs::read_to_string);
-        let is_for_clients = text.is_none_or(|it| it.is_ok_and(|it| !it.contains("server_url")));
+        let is_for_clients =
+            text.is_none_or(|read| read.is_ok_and(|contents| !contents.contains("server_url")));
         match Config::load(self.environment, explicit) {
             Err(_) if is_for_clients => Ok(None),
             loaded => Ok(Some(loaded?)),

@@ -51,13 +51,13 @@ async fn show(entity: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()>
     let lineage = context.api()?.call(GET_LINEAGE.call([&entity])).await?;
     let mut lines = vec![describe(&lineage.entity)];
     let creators = lineage.creators.iter().map(describe);
-    let caller = Some(lineage.first_caller.clone()).filter(|it| !it.is_empty());
-    lines.extend(creators.chain(caller).map(|it| format!("  created by {it}")));
+    let caller = Some(lineage.first_caller.clone()).filter(|caller| !caller.is_empty());
+    lines.extend(creators.chain(caller).map(|creator| format!("  created by {creator}")));
     if lines.len() == 1 {
         lines.push("  no creator is recorded".to_owned());
     }
     let responsible = lineage.responsible.iter();
-    lines.extend(responsible.map(|it| format!("Responsible: {}", describe(it))));
+    lines.extend(responsible.map(|person| format!("Responsible: {}", describe(person))));
     lines.push(section("Descendants", &lineage.descendants));
     context.out.result(&lines.join("\n"), &lineage)
 }
@@ -75,9 +75,10 @@ async fn revoke(
         id.clone_from(&lineage.entity.id);
         let question = format!("Do you want to revoke {} as stolen?", lineage.entity.name);
         let all = [lineage.entity].into_iter().chain(lineage.descendants);
-        let (staying, ending): (Vec<_>, Vec<_>) = all
-            .filter(|it| it.active)
-            .partition(|it| !with_nodes && matches!(it.kind.as_str(), "node" | "approval"));
+        let (staying, ending): (Vec<_>, Vec<_>) =
+            all.filter(|descendant| descendant.active).partition(|descendant| {
+                !with_nodes && matches!(descendant.kind.as_str(), "node" | "approval")
+            });
         context.out.note(&section("Will end", &ending));
         if !staying.is_empty() {
             context.out.note(&section(STAYING, &staying));
@@ -98,7 +99,7 @@ async fn revoke(
 fn describe(entity: &EntityJson) -> String {
     let ended = if entity.active { "" } else { "ended" };
     let parts = [entity.id.as_str(), &entity.details, ended];
-    let parts = Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty()));
+    let parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
     format!("{} [{}]", entity.name, parts.join("; "))
 }
 
@@ -114,7 +115,7 @@ pub(super) fn section(title: &str, entities: &[EntityJson]) -> String {
 pub(super) fn table<'a>(entities: impl IntoIterator<Item = &'a EntityJson>) -> Table {
     let mut table = Table::new(&["ID", "Name", "Details"]);
     for entity in entities {
-        table.row([&entity.id, &entity.name, &entity.details].map(|it| it.as_str().into()));
+        table.row([&entity.id, &entity.name, &entity.details].map(|cell| cell.as_str().into()));
     }
     table
 }

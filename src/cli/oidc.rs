@@ -64,35 +64,36 @@ async fn show(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     }
     parts.push(format!("Redirect URL: {}", status.redirect_url));
     context.out.result(&parts.join("\n\n"), &status)?;
-    status.providers.iter().for_each(|it| context.warn(&it.alarms));
+    status.providers.iter().for_each(|provider| context.warn(&provider.alarms));
     context.warn(&status.warnings);
     Ok(())
 }
 
-fn describe(it: &ProviderStatus) -> String {
+fn describe(provider: &ProviderStatus) -> String {
     let or = |parts: Vec<String>, absent: &str| match parts.is_empty() {
         true => absent.to_owned(),
         false => parts.join(", "),
     };
-    let roles = it.roles.iter().map(|it| format!("{} ({})", it.role, it.groups.join(", ")));
-    let claims = it.claims.iter().map(|(key, name)| format!("{key} from {name}"));
-    let refresh = it.refresh_interval_ms.map(|ms| {
+    let roles =
+        provider.roles.iter().map(|role| format!("{} ({})", role.role, role.groups.join(", ")));
+    let claims = provider.claims.iter().map(|(key, name)| format!("{key} from {name}"));
+    let refresh = provider.refresh_interval_ms.map(|ms| {
         let interval = time::duration(Duration::from_millis(ms));
-        format!("every {interval}, last: {}", time::or_never(it.last_refresh))
+        format!("every {interval}, last: {}", time::or_never(provider.last_refresh))
     });
-    let scim = it.scim.as_ref().map(|scim| {
+    let scim = provider.scim.as_ref().map(|scim| {
         let mode = if scim.required { "required" } else { "optional" };
         let last = time::or_never(scim.last_change);
         format!("{mode}, {} users, {} groups, last change: {last}", scim.users, scim.groups)
     });
     let facts = [
-        ("Provider:", it.name.clone()),
-        ("Issuer:", it.issuer.clone()),
-        ("Client:", it.client_id.clone()),
-        ("Users:", it.users.to_string()),
-        ("Allowed domains:", or(it.allowed_domains.clone(), "all")),
-        ("Allowed users:", or(it.allowed_users.clone(), "all")),
-        ("Allowed groups:", or(it.allowed_groups.clone(), "all")),
+        ("Provider:", provider.name.clone()),
+        ("Issuer:", provider.issuer.clone()),
+        ("Client:", provider.client_id.clone()),
+        ("Users:", provider.users.to_string()),
+        ("Allowed domains:", or(provider.allowed_domains.clone(), "all")),
+        ("Allowed users:", or(provider.allowed_users.clone(), "all")),
+        ("Allowed groups:", or(provider.allowed_groups.clone(), "all")),
         ("Claims:", or(claims.collect(), "")),
         ("Roles:", or(roles.collect(), "set by administrators")),
         (

@@ -41,11 +41,11 @@ impl Results<'_> {
 
 impl Write for Results<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.stream.write(bytes).inspect_err(|it| self.observe(it))
+        self.stream.write(bytes).inspect_err(|error| self.observe(error))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.stream.flush().inspect_err(|it| self.observe(it))
+        self.stream.flush().inspect_err(|error| self.observe(error))
     }
 }
 

@@ -92,7 +92,7 @@ pub fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Re
 /// Returns `headscale` or `hydrascale` for the path by which the program was called.
 pub fn name(called: &str) -> &'static str {
     let file = Path::new(called).file_name();
-    match file.is_some_and(|it| it == "headscale" || it == "headscale.exe") {
+    match file.is_some_and(|file| file == "headscale" || file == "headscale.exe") {
         true => "headscale",
         false => "hydrascale",
     }
@@ -121,7 +121,7 @@ fn similar_word(error: &clap::Error) -> Option<&str> {
     let similar = kinds.into_iter().find_map(|kind| error.get(kind))?;
     if let ContextValue::Strings(words) = similar {
         // The most similar word is last. Aliases of two letters, such as `ls`, resemble too much.
-        let word = words.iter().rfind(|it| it.len() > 2);
+        let word = words.iter().rfind(|word| word.len() > 2);
         return word.or_else(|| words.last()).map(String::as_str);
     }
     let ContextValue::String(word) = similar else {

@@ -38,13 +38,13 @@ pub async fn run(
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.call(LIST_RESERVATIONS.call([])).await?;
     let mut table = Table::new(&["Name", "Former holder", "Tags", "Used by", "Since"]);
-    for it in &answer.reservations {
+    for reservation in &answer.reservations {
         table.row([
-            it.name.as_str().into(),
-            it.former_holder.as_str().into(),
-            it.tags.join(",").into(),
-            it.used_by.join(",").into(),
-            time::shown(it.since).into(),
+            reservation.name.as_str().into(),
+            reservation.former_holder.as_str().into(),
+            reservation.tags.join(",").into(),
+            reservation.used_by.join(",").into(),
+            time::shown(reservation.since).into(),
         ]);
     }
     context.out.list(&table, &answer.reservations)

@@ -211,7 +211,9 @@ mod tests {
         for node in [1, 2, 10, 14, 16, 900_719, 900_720, u64::MAX] {
             for address in ["0.0.0.0", "255.255.255.255", "::", "::ffff:ffff", "fd00::1"] {
                 let lengths = 0..=128;
-                for prefix in lengths.flat_map(|it| IpNet::new(address.parse().unwrap(), it)) {
+                for prefix in
+                    lengths.flat_map(|length| IpNet::new(address.parse().unwrap(), length))
+                {
                     let route = (node, prefix.trunc());
                     let first = seen.entry(route_id(node, prefix)).or_insert(route);
                     assert_eq!(*first, route);

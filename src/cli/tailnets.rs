@@ -126,7 +126,9 @@ pub async fn run(command: TailnetsCommand, context: &mut Context<'_, '_>) -> any
             update(
                 &name,
                 &change,
-                |it| format!("Tailnet renamed to {}; its URL is {}", it.name, it.url),
+                |tailnet| {
+                    format!("Tailnet renamed to {}; its URL is {}", tailnet.name, tailnet.url)
+                },
                 context,
             )
             .await
@@ -144,13 +146,23 @@ pub async fn run(command: TailnetsCommand, context: &mut Context<'_, '_>) -> any
         TailnetsCommand::Sso(command) => sso::run(command, context).await,
         TailnetsCommand::Suspend { name } => {
             let change = TailnetChange { suspended: Some(true), ..unchanged };
-            update(&name, &change, |it| format!("Tailnet {} is {}", it.name, it.state), context)
-                .await
+            update(
+                &name,
+                &change,
+                |tailnet| format!("Tailnet {} is {}", tailnet.name, tailnet.state),
+                context,
+            )
+            .await
         }
         TailnetsCommand::Restore { name } => {
             let change = TailnetChange { suspended: Some(false), undelete: true, ..unchanged };
-            update(&name, &change, |it| format!("Tailnet {} is {}", it.name, it.state), context)
-                .await
+            update(
+                &name,
+                &change,
+                |tailnet| format!("Tailnet {} is {}", tailnet.name, tailnet.state),
+                context,
+            )
+            .await
         }
         TailnetsCommand::Delete { name, now } => delete(&name, now, context).await,
     }
@@ -188,16 +200,17 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.call(LIST_TAILNETS.call([])).await?;
     let mut table =
         Table::new(&["Name", "Display name", "Base domain", "State", "Users", "Nodes", "Online"]);
-    for it in &answer.tailnets {
-        let usage = |name: &str| it.usage.get(name).copied().unwrap_or_default().to_string().into();
+    for tailnet in &answer.tailnets {
+        let usage =
+            |name: &str| tailnet.usage.get(name).copied().unwrap_or_default().to_string().into();
         table.row([
-            it.name.as_str().into(),
-            it.display_name.as_str().into(),
-            it.base_domain.as_str().into(),
-            it.state.as_str().into(),
+            tailnet.name.as_str().into(),
+            tailnet.display_name.as_str().into(),
+            tailnet.base_domain.as_str().into(),
+            tailnet.state.as_str().into(),
             usage("users"),
             usage("nodes"),
-            it.online_nodes.to_string().into(),
+            tailnet.online_nodes.to_string().into(),
         ]);
     }
     context.out.list(&table, &answer.tailnets)
@@ -246,7 +259,7 @@ fn describe(tailnet: &TailnetJson) -> String {
         Some(used) => ("Quota", format!("{name}: {used} of {max}")),
         None => ("Quota", format!("{name}: {max}")),
     }));
-    facts.extend(tailnet.warnings.iter().map(|it| ("Warning", it.clone())));
+    facts.extend(tailnet.warnings.iter().map(|warning| ("Warning", warning.clone())));
     let facts = facts.iter().filter(|(_, value)| !value.is_empty());
     Vec::from_iter(facts.map(|(name, value)| format!("{:14}{value}", format!("{name}:"))))
         .join("\n")

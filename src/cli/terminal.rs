@@ -10,7 +10,7 @@ pub(super) fn escape(text: &str) -> String {
     let text = text.replace("\r\n", "\n");
     let mut shown = String::new();
     for (index, c) in text.char_indices() {
-        if is_control(c) && !COLORS.iter().any(|it| text[index..].starts_with(it)) {
+        if is_control(c) && !COLORS.iter().any(|color| text[index..].starts_with(color)) {
             shown.push_str(&format!("\\u{:04x}", u32::from(c)));
         } else {
             shown.push(c);

@@ -283,7 +283,7 @@ pub(super) async fn find(
     name: Option<&str>,
 ) -> anyhow::Result<UserJson> {
     // The API ignores empty filters, and would return all users.
-    let (id, name) = (id.filter(|id| *id != 0), name.filter(|it| !it.is_empty()));
+    let (id, name) = (id.filter(|id| *id != 0), name.filter(|name| !name.is_empty()));
     let all = || LIST_USERS.call([]);
     let (call, what) = match (id, name) {
         (Some(id), _) => (all().query("id", id), format!("id {id}")),

@@ -45,8 +45,11 @@ fn failure(state: &State) -> Option<Finding> {
     let hostname = &state.acme_settings()?.hostname;
     let failure = state.acme().progress.as_ref()?.failure.as_ref()?;
     let current = match state.acme_certificate() {
-        Some(it) => {
-            format!("the current one is valid until {}", Timestamp::from_unix_ms(it.not_after_ms))
+        Some(certificate) => {
+            format!(
+                "the current one is valid until {}",
+                Timestamp::from_unix_ms(certificate.not_after_ms)
+            )
         }
         None => "there is none yet".to_owned(),
     };
@@ -59,11 +62,11 @@ fn failure(state: &State) -> Option<Finding> {
 }
 
 fn replica_warnings(state: &State) -> impl Iterator<Item = Finding> {
-    let members = state.replicas().filter(|it| it.removed_at.is_none());
+    let members = state.replicas().filter(|replica| replica.removed_at.is_none());
     members.filter_map(|replica| {
         let settings = state.acme_settings()?;
-        let entry = state.acme_replicas().find(|it| it.replica_id == replica.id.0);
-        let (code, cause) = match entry.filter(|it| it.settings.as_ref() == Some(settings)) {
+        let entry = state.acme_replicas().find(|entry| entry.replica_id == replica.id.0);
+        let (code, cause) = match entry.filter(|entry| entry.settings.as_ref() == Some(settings)) {
             Some(entry) if entry.listener_error.is_empty() => return None,
             Some(entry) => (FindingCode::AcmeListenerFailed, entry.listener_error.as_str()),
             None => (

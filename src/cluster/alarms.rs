@@ -105,7 +105,7 @@ impl Cluster {
             Some(alarm) => self.raise_alarm(&own, alarm).await,
             None => self.clear_alarm(&own).await,
         }
-        let is_removed = |id: &str| status.members.iter().all(|it| it.id.to_string() != id);
+        let is_removed = |id: &str| status.members.iter().all(|member| member.id.to_string() != id);
         let orphan = state
             .alarms()
             .find(|(subject, _)| subject.strip_prefix(prefix).is_some_and(is_removed));

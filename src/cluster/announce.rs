@@ -170,7 +170,7 @@ async fn announce(
         summary: announcement.up.config.as_ref(),
         before_reload,
     });
-    let is_due = || file.as_ref().and_then(|it| it.due(&cluster.state())).is_some();
+    let is_due = || file.as_ref().and_then(|file| file.due(&cluster.state())).is_some();
     let mut pause = RETRY_AFTER;
     while !is_announced(cluster, &announcement.up) || is_due() {
         match attempt(cluster, announcement, file.as_ref()).await {
@@ -222,7 +222,7 @@ async fn attempt(
             "replica announced"
         );
     }
-    match file.filter(|it| it.due(&cluster.state()).is_some()) {
+    match file.filter(|file| file.due(&cluster.state()).is_some()) {
         Some(file) => propose_settings(cluster, file).await,
         None => Ok(()),
     }

@@ -56,7 +56,7 @@ pub struct Contents {
 impl Contents {
     /// Summarizes a backup from its header `info` and its rows, loaded into `tailnets`.
     pub fn new(info: BackupInfo, tailnets: &Tailnets) -> Self {
-        let sum = |count: fn(&State) -> usize| tailnets.iter().map(|it| count(it)).sum();
+        let sum = |count: fn(&State) -> usize| tailnets.iter().map(|tailnet| count(tailnet)).sum();
         let replicas = info.replicas.into_iter();
         Self {
             cluster_id: info.cluster_id,
@@ -70,11 +70,11 @@ impl Contents {
             replicas: replicas.map(|(id, name)| format!("{name} ({id})")).collect(),
             sealing_key: sealing_key_of(tailnets.first()).map(|key| key.to_string()),
             tailnets: (!tailnets.is_single()).then(|| sum(|_| 1)),
-            users: sum(|it| it.users().count()),
+            users: sum(|state| state.users().count()),
             nodes: sum(State::node_count),
-            pre_auth_keys: sum(|it| it.pre_auth_keys().count()),
-            api_keys: sum(|it| it.api_keys().count()),
-            policy_versions: sum(|it| it.policy_versions().count()),
+            pre_auth_keys: sum(|state| state.pre_auth_keys().count()),
+            api_keys: sum(|state| state.api_keys().count()),
+            policy_versions: sum(|state| state.policy_versions().count()),
         }
     }
 }

@@ -26,9 +26,10 @@ impl<'a> Configs<'a> {
         let in_force = settings_digests(in_force);
         let mut by_keys: BTreeMap<Vec<&str>, Vec<ReplicaId>> = BTreeMap::new();
         for (id, config) in &self.0 {
-            let differs =
-                |it: &&KeyDigest| digest_of(config, &it.key).is_some_and(|own| own != it.digest);
-            let keys = in_force.iter().filter(differs).map(|it| it.key.as_str());
+            let differs = |shared: &&KeyDigest| {
+                digest_of(config, &shared.key).is_some_and(|own| own != shared.digest)
+            };
+            let keys = in_force.iter().filter(differs).map(|shared| shared.key.as_str());
             by_keys.entry(keys.collect()).or_default().push(*id);
         }
         by_keys.retain(|keys, _| !keys.is_empty());
@@ -51,7 +52,7 @@ impl<'a> Configs<'a> {
     /// Returns one line for all keys that divide the replicas into the same groups.
     fn differences(&self) -> Vec<Finding> {
         let all = self.0.values().flat_map(|config| &config.shared_keys);
-        let keys: BTreeSet<&str> = all.map(|it| it.key.as_str()).collect();
+        let keys: BTreeSet<&str> = all.map(|shared| shared.key.as_str()).collect();
         let mut by_groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for key in keys {
             by_groups.entry(self.groups(key)).or_default().push(key);
@@ -108,7 +109,7 @@ fn announced_findings(config: &ConfigSummary) -> Vec<(FindingCode, &str, &str)> 
 
 /// Returns the digest of the value of `key` in a configuration.
 pub(super) fn digest_of<'a>(config: &'a ConfigSummary, key: &str) -> Option<&'a str> {
-    let found = config.shared_keys.iter().find(|it| it.key == key)?;
+    let found = config.shared_keys.iter().find(|shared| shared.key == key)?;
     Some(&found.digest)
 }
 

@@ -43,8 +43,8 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// Returns the reason for which proposals and reads fail at once.
     fn refusal(&self) -> Option<String> {
-        let outage = self.outage().filter(|it| it.refuses_requests);
-        outage.map(|it| it.reason)
+        let outage = self.outage().filter(|outage| outage.refuses_requests);
+        outage.map(|outage| outage.reason)
     }
 
     /// Returns the cluster time.

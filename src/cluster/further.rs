@@ -47,7 +47,7 @@ impl Cluster {
     /// Returns the newest states of all tailnets; in the handle of a further tailnet, an empty cluster.
     pub fn tailnets(&self) -> Arc<Tailnets> {
         let further = self.inner.further.as_ref();
-        further.map(|it| it.machine.tailnets()).unwrap_or_default()
+        further.map(|additional| additional.machine.tailnets()).unwrap_or_default()
     }
 
     /// Returns a new handle of a further tailnet; `None` if there is none with this ID, or if this is
@@ -62,7 +62,10 @@ impl Cluster {
     /// snapshot is announced only by [`Self::subscribe`].
     pub fn subscribe_further(&self) -> broadcast::Receiver<Arc<Applied>> {
         let further = self.inner.further.as_ref();
-        further.map_or_else(|| broadcast::channel(1).1, |it| it.machine.subscribe_further())
+        further.map_or_else(
+            || broadcast::channel(1).1,
+            |additional| additional.machine.subscribe_further(),
+        )
     }
 
     /// Proposes a `Tick` in each further tailnet whose deadline has passed. The next call repeats those
@@ -155,7 +158,8 @@ mod tests {
         let (mut of_first, mut of_acme) = (first.subscribe(), acme.subscribe());
         acme.ok(op::create_user("bob")).await;
         assert!(of_acme.try_recv().is_ok() && of_first.try_recv().is_err());
-        let names = |it: &Cluster| Vec::from_iter(it.state().users().map(|user| user.name.clone()));
+        let names =
+            |handle: &Cluster| Vec::from_iter(handle.state().users().map(|user| user.name.clone()));
         assert_eq!([names(&first), names(&acme)], [["ann"], ["bob"]]);
 
         assert!(acme.open(TailnetId::FIRST).is_none() && acme.open(acme.state().id()).is_none());
@@ -193,7 +197,7 @@ mod tests {
         let id = acme.state().id().0;
         first.ok(pb::UpdateTailnet { id, quotas, ..Default::default() }).await;
         let results = join_all((0..20).map(|_| acme.propose(op::tick()))).await;
-        assert_eq!(results.iter().filter(|it| it.is_ok()).count(), 8);
+        assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 8);
         let error = results[19].as_ref().unwrap_err().to_string();
         assert!(error.contains("quota changes_per_second of 2"), "{error}");
         assert!(

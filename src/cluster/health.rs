@@ -76,7 +76,7 @@ fn fault(_: &Status, member: &MemberStatus) -> Option<Finding> {
 fn link(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let mut links = member.broken_links.iter().map(|to| broken_link(id.0, to.0));
-    let faults = || status.members.iter().filter_map(|it| it.fault.as_ref());
+    let faults = || status.members.iter().filter_map(|other| other.fault.as_ref());
     let link = links.find(|link| faults().all(|fault| fault != link))?;
     let problem = format!("replica {id} ({name}): {link}");
     Some(Finding::of_replicas(FindingCode::LinkBroken, &[*id], problem))
@@ -217,24 +217,29 @@ mod tests {
     fn each_fault_of_a_host_has_one_warning_that_names_its_replica() {
         assert!(warnings_of(|_| {}).is_empty());
         let cases = [
-            ("3 s ahead; check", warnings_of(|it| it.clock_offset_ms = Some(3000))),
-            ("60 s behind, so", warnings_of(|it| it.clock_offset_ms = Some(-60_000))),
-            ("300 ms", warnings_of(|it| it.round_trip_ms = Some(300))),
-            ("1024 MiB of", warnings_of(|it| it.disk_free_bytes = Some(1 << 30))),
-            ("differs", warnings_of(|it| it.state_differs = true)),
-            ("stopped serving", warnings_of(|it| it.halted = true)),
-            ("keeps its name", warnings_of(|it| it.conflict = Some("keeps its name".into()))),
+            ("3 s ahead; check", warnings_of(|member| member.clock_offset_ms = Some(3000))),
+            ("60 s behind, so", warnings_of(|member| member.clock_offset_ms = Some(-60_000))),
+            ("300 ms", warnings_of(|member| member.round_trip_ms = Some(300))),
+            ("1024 MiB of", warnings_of(|member| member.disk_free_bytes = Some(1 << 30))),
+            ("differs", warnings_of(|member| member.state_differs = true)),
+            ("stopped serving", warnings_of(|member| member.halted = true)),
+            (
+                "keeps its name",
+                warnings_of(|member| member.conflict = Some("keeps its name".into())),
+            ),
             (
                 "not ready, because no sync",
-                warnings_of(|it| (it.fault, it.sync_ms) = (Some("no sync".into()), Some(0))),
+                warnings_of(|member| {
+                    (member.fault, member.sync_ms) = (Some("no sync".into()), Some(0))
+                }),
             ),
-            ("to replica 3 fails", warnings_of(|it| it.broken_links = vec![ReplicaId(3)])),
+            ("to replica 3 fails", warnings_of(|member| member.broken_links = vec![ReplicaId(3)])),
             (
                 "messages take 400 ms",
-                warnings_of(|it| (it.link_ms, it.round_trip_ms) = (Some(400), Some(1))),
+                warnings_of(|member| (member.link_ms, member.round_trip_ms) = (Some(400), Some(1))),
             ),
-            ("sync takes 150 ms", warnings_of(|it| it.sync_ms = Some(150))),
-            ("went back", warnings_of(|it| it.went_back = true)),
+            ("sync takes 150 ms", warnings_of(|member| member.sync_ms = Some(150))),
+            ("went back", warnings_of(|member| member.went_back = true)),
         ];
         for (text, warnings) in cases {
             let is_right = |finding: &Finding| {

@@ -23,8 +23,8 @@ impl Cluster {
     pub(super) fn join_notices(&self) -> Vec<String> {
         let settings = self.inner.replica.join_settings.get().copied().unwrap_or_default();
         let (id, state) = (self.replica_id(), self.state());
-        let votes = self.status().member(id).is_some_and(|it| !it.non_voting);
-        let regions = state.replicas().filter_map(|it| Some((it.id, it.region_id?)));
+        let votes = self.status().member(id).is_some_and(|member| !member.non_voting);
+        let regions = state.replicas().filter_map(|replica| Some((replica.id, replica.region_id?)));
         settings.notices(id, votes, &regions.collect::<Vec<_>>())
     }
 }

@@ -84,7 +84,7 @@ impl Machine {
         if let Some(view) = views.get(&id).and_then(Weak::upgrade) {
             return Some(view);
         }
-        let state = self.published.load().get(id).filter(|it| !it.is_first()).cloned()?;
+        let state = self.published.load().get(id).filter(|tailnet| !tailnet.is_first()).cloned()?;
         let view = Arc::new(View::new(state, self.applied.subscribe()));
         views.retain(|_, view| view.strong_count() > 0);
         views.insert(id, Arc::downgrade(&view));

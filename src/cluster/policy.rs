@@ -19,7 +19,7 @@ impl Cluster {
     pub async fn with_references(&self, op: SetPolicy) -> SetPolicy {
         let references = self.references(op.text.clone()).await;
         let room = COMMAND_BYTES_MAX.saturating_sub(op.text.len() + METADATA_BYTES);
-        let references = references.filter(|it| it.encoded_len() <= room);
+        let references = references.filter(|references| references.encoded_len() <= room);
         SetPolicy { references, ..op }
     }
 

@@ -38,7 +38,7 @@ pub fn spawn_repair_reports(cluster: Cluster, tasks: &mut JoinSet<()>) {
             ticks.tick().await;
             let damage = cluster.damage_alarm();
             if damage.is_some()
-                || cluster.state().alarms().any(|(it, _)| it.starts_with(DAMAGE_ALARM))
+                || cluster.state().alarms().any(|(alarm, _)| alarm.starts_with(DAMAGE_ALARM))
             {
                 cluster.set_replica_alarm(DAMAGE_ALARM, damage.as_ref()).await;
             }
@@ -67,7 +67,7 @@ impl Cluster {
     pub(super) fn unrecorded_damage(&self, state: &State) -> Option<Finding> {
         let (alarm, subject) =
             (self.damage_alarm()?, format!("{DAMAGE_ALARM}{}", self.replica_id()));
-        state.alarms().all(|(it, _)| it != subject).then(|| alarm.into_finding(&subject))
+        state.alarms().all(|(raised, _)| raised != subject).then(|| alarm.into_finding(&subject))
     }
 
     async fn report_repairs(&self, recorded: &mut u64) {
@@ -113,9 +113,9 @@ fn event(repair: &Repair) -> AuditEvent {
 fn is_recorded(state: &State, repair: &Repair, entry: &pb::AuditEntry) -> bool {
     let due_ms = repair.begun_at.unix_ms().saturating_add(RECORDED_WITHIN_MS);
     state.audit_log().before(u64::MAX).any(|record| {
-        record.entry.as_ref().is_some_and(|it| {
-            (it.action == entry.action && it.target == entry.target)
-                || (it.action == AUDIT_TRIM_ACTION && record.at_ms > due_ms)
+        record.entry.as_ref().is_some_and(|recorded| {
+            (recorded.action == entry.action && recorded.target == entry.target)
+                || (recorded.action == AUDIT_TRIM_ACTION && record.at_ms > due_ms)
         })
     })
 }
@@ -123,10 +123,11 @@ fn is_recorded(state: &State, repair: &Repair, entry: &pb::AuditEntry) -> bool {
 /// Returns the subjects of the alarms about repairs, with those that are due.
 fn alarms(repairs: &[Repair], now: Timestamp) -> [(&'static str, Option<Alarm>); 2] {
     let rejoins = || {
-        let recent = repairs.iter().filter(|it| now.saturating_since(it.begun_at) < ALARM_DURATION);
-        recent.filter(|it| it.kind != RepairKind::Takeover)
+        let recent =
+            repairs.iter().filter(|repair| now.saturating_since(repair.begun_at) < ALARM_DURATION);
+        recent.filter(|repair| repair.kind != RepairKind::Takeover)
     };
-    let uses = || rejoins().filter(|it| it.kind == RepairKind::RejoinWithSecret);
+    let uses = || rejoins().filter(|repair| repair.kind == RepairKind::RejoinWithSecret);
     let secret = uses().next_back().map(|last| {
         let problem = format!(
             "used by {} at {} (uses within a day: {})",
@@ -140,8 +141,8 @@ fn alarms(repairs: &[Repair], now: Timestamp) -> [(&'static str, Option<Alarm>);
             last.with
         ))
     });
-    let counts =
-        rejoins().map(|it| (rejoins().filter(|other| other.name == it.name).count(), &it.name));
+    let counts = rejoins()
+        .map(|repair| (rejoins().filter(|other| other.name == repair.name).count(), &repair.name));
     let repeated = counts.max().filter(|(count, _)| *count >= REPEATED);
     let repeated = repeated.map(|(count, name)| {
         let problem = format!("replica {name} has rejoined {count} times within a day");

@@ -136,14 +136,20 @@ fn duplicated_nodes(state: &State) -> impl Iterator<Item = Finding> {
 /// they log in at a provider without SCIM: the state does not know their provider before.
 fn users_outside_scim(state: &State) -> Option<Finding> {
     let directories = state.scim().iter().map(|(_, directory)| directory);
-    let (used, unused): (Vec<_>, Vec<_>) = directories.partition(|it| it.users().next().is_some());
+    let (used, unused): (Vec<_>, Vec<_>) =
+        directories.partition(|directory| directory.users().next().is_some());
     used.first()?;
-    let is_outside =
-        |id: &str| match used.iter().filter_map(|it| it.login(id)).map(|it| it.user_id).max() {
-            Some(link) => link == 0,
-            None => !id.is_empty() && unused.iter().all(|it| it.login(id).is_none()),
-        };
-    let mut users = state.users().filter(|it| !it.is_suspended() && is_outside(&it.provider_id));
+    let is_outside = |id: &str| match used
+        .iter()
+        .filter_map(|directory| directory.login(id))
+        .map(|login| login.user_id)
+        .max()
+    {
+        Some(link) => link == 0,
+        None => !id.is_empty() && unused.iter().all(|directory| directory.login(id).is_none()),
+    };
+    let mut users =
+        state.users().filter(|user| !user.is_suspended() && is_outside(&user.provider_id));
     let (first, count) = (users.next()?.id, users.count() + 1);
     let problem = format!("SCIM cannot deactivate {count} of the users, such as user {first}");
     Some(Finding::new(FindingCode::ScimUsersUnlinked, "users", problem))
@@ -246,7 +252,8 @@ fn nodes_without_relays(state: &State) -> Option<Finding> {
     let mut relays = state.replicas().filter_map(|replica| replica.relay.as_ref());
     relays.find(|relay| relay.cert_name.starts_with("sha256-raw:"))?;
     let mut online = state.nodes().filter(|node| state.is_online(node.id));
-    let node = online.find(|it| it.capver < PINNED_RELAY_CAPVER || it.hostinfo.is_rust_client)?;
+    let node =
+        online.find(|node| node.capver < PINNED_RELAY_CAPVER || node.hostinfo.is_rust_client)?;
     let problem = format!(
         "clients before Tailscale 1.82 and the Rust client, such as node {} ({}), cannot use \
          relays with a self-signed certificate",

@@ -33,7 +33,7 @@ pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
 
 /// Joins the first entries and counts the others; `None` if there are none.
 fn listed(mut entries: impl Iterator<Item = impl ToString>) -> Option<String> {
-    let first = entries.by_ref().take(LISTED_MAX).map(|it| it.to_string());
+    let first = entries.by_ref().take(LISTED_MAX).map(|entry| entry.to_string());
     let first = Vec::from_iter(first).join(", ");
     (!first.is_empty()).then(|| match entries.count() {
         0 => first,
@@ -47,16 +47,16 @@ pub fn retired_tag_warnings(state: &State, now: Timestamp) -> impl Iterator<Item
     let mut in_use = BTreeSet::new();
     if !state.retired_tags().is_empty() {
         let keys = state.pre_auth_keys();
-        let keys = keys.filter(|it| state.is_active(&Entity::AuthKey(it.id), now));
-        in_use.extend(keys.flat_map(|it| &it.tags));
-        in_use.extend(state.oauth_clients().flat_map(|it| &it.tags));
-        in_use.extend(state.nodes().flat_map(|it| &it.tags));
+        let keys = keys.filter(|key| state.is_active(&Entity::AuthKey(key.id), now));
+        in_use.extend(keys.flat_map(|key| &key.tags));
+        in_use.extend(state.oauth_clients().flat_map(|client| &client.tags));
+        in_use.extend(state.nodes().flat_map(|node| &node.tags));
     }
     let tags = state.retired_tags().iter();
     let tags = tags.filter(move |tag| in_use.contains(tag));
     tags.take(LISTED_MAX).filter_map(move |tag| {
         let holders = state.entities_with_tag(tag);
-        let holders = listed(holders.filter(|it| state.is_active(it, now)))?;
+        let holders = listed(holders.filter(|holder| state.is_active(holder, now)))?;
         let problem = format!(
             "{tag} has left tagOwners and joins no new node, but these still have it: {holders}"
         );
@@ -65,9 +65,9 @@ pub fn retired_tag_warnings(state: &State, now: Timestamp) -> impl Iterator<Item
 }
 
 fn route_conflicts(state: &State) -> impl Iterator<Item = Finding> {
-    state.route_conflicts().take(LISTED_MAX).map(|it| {
-        let (route, router, address) = (it.route, it.router, it.address);
-        let effect = match it.carries_others {
+    state.route_conflicts().take(LISTED_MAX).map(|conflict| {
+        let (route, router, address) = (conflict.route, conflict.router, conflict.address);
+        let effect = match conflict.carries_others {
             true => "carries only its other addresses",
             false => "carries nothing",
         };
@@ -106,7 +106,7 @@ fn creator(state: &State, entity: &Entity) -> Option<Entity> {
 /// Returns the interface through which a key was created, as far as its creator shows it.
 fn interface(state: &State, key: &Entity) -> Interface {
     let creator = creator(state, key);
-    let is_session = |id| state.api_key(id).is_some_and(|it| it.is_session);
+    let is_session = |id| state.api_key(id).is_some_and(|api_key| api_key.is_session);
     if matches!(creator, Some(Entity::Client(_))) {
         Interface::V2
     } else if matches!(creator, Some(Entity::ApiKey(id)) if is_session(id)) {
@@ -117,13 +117,13 @@ fn interface(state: &State, key: &Entity) -> Interface {
 }
 
 fn lasting_keys(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Finding> {
-    let auth_keys = state.pre_auth_keys().map(|it| {
+    let auth_keys = state.pre_auth_keys().map(|key| {
         let kind = SecretKind::PreAuthKey;
-        (Entity::AuthKey(it.id), kind, it.created_at, it.expires_at)
+        (Entity::AuthKey(key.id), kind, key.created_at, key.expires_at)
     });
-    let api_keys = state.api_keys().filter(|it| !it.is_session).map(|it| {
+    let api_keys = state.api_keys().filter(|key| !key.is_session).map(|key| {
         let kind = SecretKind::ApiKey;
-        (Entity::ApiKey(it.id), kind, it.created_at, it.expires_at)
+        (Entity::ApiKey(key.id), kind, key.created_at, key.expires_at)
     });
     let keys = auth_keys.chain(api_keys);
     let keys = keys.filter(|(key, ..)| state.is_active(key, now));
@@ -139,11 +139,12 @@ fn lasting_keys(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Fin
 
 fn old_secrets(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Finding> {
     let (limit, setting) = max.of_kind(SecretKind::OauthClient)?;
-    let clients = state.oauth_clients().filter(|it| {
-        let issued_at = Timestamp::from_unix_ms(it.rotated_at_ms.unwrap_or(it.created_at_ms));
-        it.trust.is_none() && now.saturating_since(issued_at) >= limit
+    let clients = state.oauth_clients().filter(|client| {
+        let issued_at =
+            Timestamp::from_unix_ms(client.rotated_at_ms.unwrap_or(client.created_at_ms));
+        client.trust.is_none() && now.saturating_since(issued_at) >= limit
     });
-    let ids = listed(clients.map(|it| &it.id))?;
+    let ids = listed(clients.map(|client| &client.id))?;
     let problem = format!(
         "OAuth clients that get no tokens, because their secrets are older than {setting}: \
          {ids}"
@@ -152,11 +153,11 @@ fn old_secrets(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Find
 }
 
 fn beyond_creators(state: &State, now: Timestamp) -> Option<Finding> {
-    let clients = state.oauth_clients().filter(|it| drops_tags(state, it));
-    let clients = clients.map(|it| Entity::Client(it.id.clone()));
-    let keys = state.pre_auth_keys().filter(|it| gains_role(state, it));
-    let keys = keys.map(|it| Entity::AuthKey(it.id));
-    let all = listed(clients.chain(keys).filter(|it| state.is_active(it, now)))?;
+    let clients = state.oauth_clients().filter(|client| drops_tags(state, client));
+    let clients = clients.map(|client| Entity::Client(client.id.clone()));
+    let keys = state.pre_auth_keys().filter(|key| gains_role(state, key));
+    let keys = keys.map(|key| Entity::AuthKey(key.id));
+    let all = listed(clients.chain(keys).filter(|entity| state.is_active(entity, now)))?;
     let problem = format!("credentials with more rights than their creators have: {all}");
     Some(Finding::new(FindingCode::CredentialExceedsCreator, "credentials", problem))
 }
@@ -166,12 +167,12 @@ fn beyond_creators(state: &State, now: Timestamp) -> Option<Finding> {
 fn drops_tags(state: &State, client: &OauthClientRow) -> bool {
     let rights = Rights::of_scopes(&client.scopes);
     let areas = [AuthKeys, Devices, Routes, Services];
-    let changes_owned = areas.into_iter().any(|it| rights.covers(Rights::write(it)));
+    let changes_owned = areas.into_iter().any(|area| rights.covers(Rights::write(area)));
     let Some(Entity::Client(id)) = creator(state, &Entity::Client(client.id.clone())) else {
         return false;
     };
-    let is_limited = |it: &OauthClientRow| {
-        !it.tags.is_empty() && !Rights::of_scopes(&it.scopes).covers(Rights::ALL)
+    let is_limited = |row: &OauthClientRow| {
+        !row.tags.is_empty() && !Rights::of_scopes(&row.scopes).covers(Rights::ALL)
     };
     changes_owned && client.tags.is_empty() && state.oauth_client(&id).is_some_and(is_limited)
 }
@@ -186,7 +187,7 @@ fn gains_role(state: &State, key: &PreAuthKey) -> bool {
 
 /// Returns the warning about people who have logged in with the name or address of another user.
 pub fn namesakes(state: &State) -> Option<Finding> {
-    let users = state.users().filter(|it| !it.is_suspended());
+    let users = state.users().filter(|user| !user.is_suspended());
     let pairs = listed(users.filter_map(|user| {
         let other = state.namesake(user)?;
         // Anybody can choose a name, so the reader must be able to tell which one has matched.
@@ -287,7 +288,7 @@ mod tests {
         let policy = |tags: &[&str]| v1::SetPolicy {
             text: format!("{{}} // {tags:?}"),
             references: Some(v1::PolicyReferences {
-                tags: tags.iter().map(|it| (*it).to_owned()).collect(),
+                tags: tags.iter().map(|tag| (*tag).to_owned()).collect(),
                 ..Default::default()
             }),
             ..Default::default()

@@ -99,7 +99,7 @@ impl Cluster {
         let is_recent = question.answered_at_ms.abs_diff(own.now_ms) <= CALL_VALID_MS;
         let context = call_context(&own.cluster_id, &question);
         let caller = question.caller.as_ref();
-        let caller = caller.filter(|it| is_recent && self.is_proven(it, &context));
+        let caller = caller.filter(|caller| is_recent && self.is_proven(caller, &context));
         if let Some(other) = caller.and_then(decode) {
             self.note(other, Trust::Proven, question.at_url, String::new());
         }
@@ -161,7 +161,7 @@ impl Cluster {
 
     fn introduction(&self) -> Option<Introduction> {
         let (status, lineage) = (self.status(), self.lineage());
-        let voters = status.members.iter().filter(|it| it.voter);
+        let voters = status.members.iter().filter(|member| member.voter);
         Some(Introduction {
             server_url: self.inner.replica.rivals.server_url.get()?.to_string(),
             origins: lineage.origins,
@@ -170,7 +170,7 @@ impl Cluster {
             voters: u32::try_from(voters.clone().count()).ok()?,
             has_nodes: self.state().node_count() > 0,
             // An only voter that has just started is about to elect itself.
-            has_quorum: status.quorum || voters.map(|it| it.id).eq([status.replica_id]),
+            has_quorum: status.quorum || voters.map(|voter| voter.id).eq([status.replica_id]),
             cluster_id: status.cluster_id,
         })
     }
@@ -180,8 +180,8 @@ impl Cluster {
     fn note(&self, other: Introduction, trust: Trust, at_url: bool, at: String) -> bool {
         let host_and_port = |url: &ServerUrl| (url.host().to_ascii_lowercase(), url.port());
         let own_url = self.inner.replica.rivals.server_url.get().map(host_and_port);
-        let has_url =
-            ServerUrl::parse(&other.server_url).is_ok_and(|it| Some(host_and_port(&it)) == own_url);
+        let has_url = ServerUrl::parse(&other.server_url)
+            .is_ok_and(|url| Some(host_and_port(&url)) == own_url);
         let is_rival = (at_url || has_url) && other.cluster_id != self.status().cluster_id;
         if is_rival {
             let sighting = Sighting { other, trust, at, seen: Instant::now() };
@@ -199,7 +199,7 @@ impl Cluster {
         let verdict = Arc::new(sightings.verdict(&own));
         let before = self.inner.replica.rivals.verdict.swap(Arc::clone(&verdict));
         for warning in verdict.findings() {
-            if !before.findings().any(|it| it == warning) {
+            if !before.findings().any(|finding| finding == warning) {
                 tracing::error!(
                     warning = warning.to_string(),
                     "another cluster runs under this cluster's URL"
@@ -216,14 +216,14 @@ impl Cluster {
         let proof = self.proof(&introduction, context);
         Signed {
             introduction: introduction.into(),
-            proof: proof.map_or_else(Bytes::new, |it| it.as_bytes().to_vec().into()),
+            proof: proof.map_or_else(Bytes::new, |proof| proof.as_bytes().to_vec().into()),
         }
     }
 
     fn is_proven(&self, signed: &Signed, context: &[u8]) -> bool {
         // The comparison of a hash takes constant time.
         let expected = self.proof(&signed.introduction, context);
-        expected.is_some_and(|it| it == *signed.proof)
+        expected.is_some_and(|expected| expected == *signed.proof)
     }
 
     /// Returns the MAC under a key that only this cluster, its origins and their copies have.
@@ -254,6 +254,6 @@ fn call_context(callee: &str, question: &Question) -> Vec<u8> {
 fn decode(signed: &Signed) -> Option<Introduction> {
     let introduction = Introduction::decode(&*signed.introduction).ok()?;
     let id = &introduction.cluster_id;
-    let is_plain = id.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
+    let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     (is_plain && (1..=CLUSTER_ID_CHARS_MAX).contains(&id.len())).then_some(introduction)
 }

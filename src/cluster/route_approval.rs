@@ -167,7 +167,7 @@ fn missing_approval(
 /// Proposes a command for a node; returns the node if the proposal must be retried.
 async fn propose(cluster: &Cluster, id: NodeId, op: Op) -> Option<NodeId> {
     let is_approval = matches!(op, Op::ApproveRoutes(_));
-    let result = if matches!(&op, Op::SetLearnedRoutes(it) if !it.withdrawn.is_empty()) {
+    let result = if matches!(&op, Op::SetLearnedRoutes(learned) if !learned.withdrawn.is_empty()) {
         let event = AuditEvent {
             actor: "policy".to_owned(),
             source: None,

@@ -59,11 +59,11 @@ impl File<'_> {
     fn count(&self, state: &State, keys: &[&str]) -> (usize, usize) {
         let is_same = |other: Option<&ConfigSummary>| {
             keys.iter().all(|key| {
-                let [own, other] = [self.summary, other].map(|it| digest_of(it?, key));
+                let [own, other] = [self.summary, other].map(|summary| digest_of(summary?, key));
                 own == other
             })
         };
-        let same = state.replicas().filter(|it| is_same(it.config.as_ref()));
+        let same = state.replicas().filter(|replica| is_same(replica.config.as_ref()));
         (same.count(), state.replicas().count())
     }
 }
@@ -74,7 +74,7 @@ impl Cluster {
     pub fn is_outvoted(&self, keys: &[&str]) -> bool {
         let (state, own) = (self.state(), self.own_config().get());
         let stored = state.replicas();
-        let stored = stored.filter_map(|it| Some((it.id, it.config.as_ref()?)));
+        let stored = stored.filter_map(|replica| Some((replica.id, replica.config.as_ref()?)));
         let mut configs = Configs(stored.collect());
         configs.0.insert(self.replica_id(), &own);
         keys.iter().any(|key| {

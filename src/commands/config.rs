@@ -94,7 +94,7 @@ pub(super) async fn check(config: &Config, out: &mut Output<'_>) -> anyhow::Resu
 pub(super) fn problems(config: &Config) -> anyhow::Result<ConfigCheck> {
     let mut found = runtime()?.block_on(find_problems(config));
     match check_tls(config) {
-        Ok(overdue) => found.warnings.extend(overdue.into_iter().map(|it| it.0)),
+        Ok(overdue) => found.warnings.extend(overdue.into_iter().map(|notice| notice.0)),
         Err(error) => found.errors.push(chain(&error)),
     }
     match check_move(config) {

@@ -23,7 +23,7 @@ fn write_pages(command: &Command, folder: &Path) -> std::io::Result<usize> {
     let source = concat!("Hydrascale ", env!("CARGO_PKG_VERSION"));
     page.source(source).generate_to(folder)?;
     let mut pages = 1;
-    for below in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+    for below in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
         pages += write_pages(below, folder)?;
     }
     Ok(pages)

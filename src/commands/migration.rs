@@ -60,9 +60,9 @@ pub(super) async fn import(
 ) -> anyhow::Result<()> {
     let config = context.server_config()?;
     // The configuration of a replica describes the first tailnet, and may name its policy file.
-    let config = config.filter(|it| {
+    let config = config.filter(|config| {
         context.tailnet().is_none()
-            || !Replica::is_initialised(&it.cluster.data_dir).unwrap_or(true)
+            || !Replica::is_initialised(&config.cluster.data_dir).unwrap_or(true)
     });
     let source = source(&args, config.as_ref(), context)?;
     let empty = format!("{} is missing or has no data of headscale", source.database);
@@ -127,7 +127,7 @@ fn source(
             .and_then(|config| config.headscale_database.clone())
             .context("no database given: use --db, or --config with headscale's configuration")?,
     };
-    let beside = database.path().map(|it| it.with_file_name("noise_private.key"));
+    let beside = database.path().map(|path| path.with_file_name("noise_private.key"));
     let mut source = Source::new(database, config);
     let beside = beside.filter(|path| path.exists());
     source.noise_key = args.noise_key.clone().or(source.noise_key).or(beside);

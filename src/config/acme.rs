@@ -108,8 +108,9 @@ fn record_name(
     base_domain: &str,
 ) -> String {
     let name = format!("{CHALLENGE_PREFIX}{hostname}");
-    let is_in =
-        |zone: &Name| Name::from_ascii(format!("{name}.")).is_ok_and(|it| zone.zone_of(&it));
+    let is_in = |zone: &Name| {
+        Name::from_ascii(format!("{name}.")).is_ok_and(|parsed| zone.zone_of(&parsed))
+    };
     match provider {
         None => reader.fail_key(CHALLENGE_TYPE, "DNS-01 requires dns.certificates.provider"),
         Some(DnsProviderConfig::Rfc2136(server)) if !is_in(&server.zone) => {

@@ -85,7 +85,8 @@ impl ClientConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
         let addresses = reader.list("cli.address");
         let addresses = addresses.iter().flat_map(|item| item.split(',')).map(str::trim);
-        let (addresses, tailnet) = split_tailnet(addresses.filter(|it| !it.is_empty()).collect());
+        let (addresses, tailnet) =
+            split_tailnet(addresses.filter(|address| !address.is_empty()).collect());
         Self {
             addresses,
             tailnet,
@@ -108,9 +109,9 @@ impl ClientConfig {
 /// Removes `/t/NAME` from the addresses and returns the name, if all have the same one.
 fn split_tailnet(addresses: Vec<&str>) -> (Vec<String>, Option<String>) {
     let (servers, names): (Vec<_>, Vec<_>) =
-        addresses.iter().map(|it| split_tailnet_url(it)).unzip();
+        addresses.iter().map(|address| split_tailnet_url(address)).unzip();
     let (addresses, name) = match names.split_first() {
-        Some((first, others)) if others.iter().all(|it| it == first) => (servers, *first),
+        Some((first, others)) if others.iter().all(|other| other == first) => (servers, *first),
         _ => (addresses, None),
     };
     (addresses.into_iter().map(str::to_owned).collect(), name.map(str::to_owned))

@@ -169,7 +169,7 @@ fn report(reader: &mut Reader<'_>, name: &str, is_on: bool, text: String) {
 
 /// Returns true if a key has a value; marks it as known.
 pub(super) fn is_set(reader: &mut Reader<'_>, key: &str) -> bool {
-    reader.setting(key).is_some_and(|it| !it.value.is_empty())
+    reader.setting(key).is_some_and(|setting| !setting.value.is_empty())
 }
 
 fn check_database_type(reader: &mut Reader<'_>) {

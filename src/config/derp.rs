@@ -183,8 +183,9 @@ impl DerpConfig {
             public_host,
             public_ipv4: addresses[0],
             public_ipv6: addresses[1],
-            public_port: port
-                .unwrap_or_else(|| listen.map_or_else(|| server_url.port(), |it| it.port())),
+            public_port: port.unwrap_or_else(|| {
+                listen.map_or_else(|| server_url.port(), |address| address.port())
+            }),
             stun_port: reader
                 .integer("cluster.derp.stun_port", 1, u16::MAX)
                 .unwrap_or_else(|| stun_listen.port()),
@@ -227,7 +228,7 @@ fn read_addresses(reader: &mut Reader<'_>, is_exclusive: bool) -> [PublicAddress
         read_ip(reader, "cluster.derp.public_ipv4", "derp.server.ipv4", RelayField::Ipv4),
         read_ip(reader, "cluster.derp.public_ipv6", "derp.server.ipv6", RelayField::Ipv6),
     ];
-    let disables = is_exclusive && both.iter().any(|it| it.literal().is_some());
+    let disables = is_exclusive && both.iter().any(|setting| setting.literal().is_some());
     both.map(|address| match disables && address == PublicAddress::Resolved {
         true => PublicAddress::Disabled,
         false => address,
@@ -285,7 +286,7 @@ fn read_key_path(reader: &mut Reader<'_>, noise_key: Option<&Path>) -> Option<Pa
         && let Some(setting) = reader.setting(KEY)
     {
         let error = setting.error("must differ from noise.private_key_path; name another file");
-        strict_if_enabled(reader, "the key is kept in the data folder", |it| it.fail(error));
+        strict_if_enabled(reader, "the key is kept in the data folder", |found| found.fail(error));
         return None;
     }
     Some(path)

@@ -32,7 +32,7 @@ pub(super) fn read(
     });
     let split = reader.tolerating(LEFT_OUT, read_split);
     let servers = global.iter().chain(split.values().flatten());
-    for address in servers.filter(|it| !rust_client_takes_resolver(it)) {
+    for address in servers.filter(|server| !rust_client_takes_resolver(server)) {
         reader.notice(format!(
             "dns.nameservers: {address} has a zone, at which Tailscale's Rust client stops"
         ));
@@ -196,7 +196,8 @@ fn part_of(setting: &Setting, at: usize, value: Value) -> Setting {
 
 fn read_extra_records(reader: &mut Reader<'_>, has_records_file: bool) -> Vec<ExtraRecord> {
     let setting = reader.setting("dns.extra_records");
-    let Some(setting) = setting.filter(|it| it.value != Value::Scalar(String::new())) else {
+    let Some(setting) = setting.filter(|setting| setting.value != Value::Scalar(String::new()))
+    else {
         return Vec::new();
     };
     let items = match &setting.value {

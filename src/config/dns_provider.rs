@@ -137,7 +137,7 @@ fn read_rfc2136(reader: &mut Reader<'_>, base: Name) -> Option<Rfc2136Config> {
 }
 
 fn require(reader: &mut Reader<'_>, key: &str, value: &str) {
-    if reader.setting(key).is_none_or(|it| it.text() == Some("")) {
+    if reader.setting(key).is_none_or(|setting| setting.text() == Some("")) {
         reader.fail_key(key, format!("is missing; set it to {value}"));
     }
 }

@@ -119,7 +119,7 @@ impl Editor {
 
     fn entry(&self, key: &str) -> Option<Entry> {
         let (mapping, name) = split_last(key);
-        self.members(mapping).into_iter().find(|it| it.key == name)
+        self.members(mapping).into_iter().find(|member| member.key == name)
     }
 
     fn span(&self, key: &str) -> Result<Span, NotBlockStyle> {

@@ -83,7 +83,7 @@ pub(super) struct Source {
 impl Source {
     /// Parses `text` as the content of `path`.
     pub(super) fn parse(path: &Path, text: &str) -> Result<Self, ConfigErrors> {
-        if path.extension().is_some_and(|it| it == "toml") {
+        if path.extension().is_some_and(|extension| extension == "toml") {
             return Err(file_error(path, &FileError::Toml).into());
         }
         let (text, second_document) = first_document(text);

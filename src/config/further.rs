@@ -55,7 +55,7 @@ impl Config {
     /// Returns the configuration of a further tailnet.
     pub fn of_further_tailnet(&self, entry: &TailnetEntry) -> ServiceConfig {
         let selected = |provider: &ProviderConfig| {
-            let rules = entry.providers.iter().find(|it| it.name == provider.name)?;
+            let rules = entry.providers.iter().find(|stored| stored.name == provider.name)?;
             Some(with_rules(provider, rules))
         };
         let providers: Vec<_> = self.oidc.providers.iter().filter_map(selected).collect();
@@ -79,7 +79,7 @@ impl Config {
             funnel_addresses: entry
                 .funnel_addresses
                 .iter()
-                .filter_map(|it| it.parse().ok())
+                .filter_map(|address| address.parse().ok())
                 .collect(),
             probes: self.probes,
             policy_mode: PolicyMode::Database,
@@ -91,7 +91,7 @@ impl Config {
 
 /// Replaces every key of a provider that admits people or gives them rights.
 fn with_rules(provider: &ProviderConfig, rules: &TailnetProvider) -> ProviderConfig {
-    let groups_of = |role| rules.roles.iter().find(|it| it.role == i32::from(role));
+    let groups_of = |role| rules.roles.iter().find(|stored| stored.role == i32::from(role));
     let roles =
         ROLES.iter().filter_map(|(_, role)| Some((*role, groups_of(*role)?.groups.clone())));
     let hash = blake3::Hash::from_slice(&rules.scim_token_hash).ok();

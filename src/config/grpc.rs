@@ -50,7 +50,11 @@ mod tests {
                  dns: {{base_domain: t.test, override_local_dns: false}}\n{lines}"
             );
             let config = Config::from_text(&Environment::default(), Path::new("/c.yaml"), &text);
-            assert_eq!(config.unwrap().listeners.grpc.map(|it| it.port()), port, "{lines}");
+            assert_eq!(
+                config.unwrap().listeners.grpc.map(|address| address.port()),
+                port,
+                "{lines}"
+            );
         }
     }
 }

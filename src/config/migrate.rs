@@ -148,7 +148,7 @@ impl File {
         }
         let prefixes = scalars(&list).unwrap_or_default();
         for (key, is_v6) in [("prefixes.v4", false), ("prefixes.v6", true)] {
-            if let Some(prefix) = prefixes.iter().find(|it| it.contains(':') == is_v6) {
+            if let Some(prefix) = prefixes.iter().find(|prefix| prefix.contains(':') == is_v6) {
                 self.editor.add(key, prefix, line)?;
             }
         }

@@ -123,7 +123,8 @@ impl ClaimNames {
     fn read(reader: &mut Reader<'_>, block: &str) -> Self {
         require_mapping(reader, block);
         let default = Self::default();
-        let mut read = |name| reader.string(&format!("{block}.{name}")).filter(|it| !it.is_empty());
+        let mut read =
+            |name| reader.string(&format!("{block}.{name}")).filter(|text| !text.is_empty());
         Self {
             name: read("name").unwrap_or(default.name),
             email: read("email").unwrap_or(default.email),
@@ -386,7 +387,8 @@ fn read_extra_params(reader: &mut Reader<'_>, key: &str) -> BTreeMap<String, Str
 }
 
 fn require_mapping(reader: &mut Reader<'_>, key: &str) {
-    let is_other = reader.lookup(key).is_some_and(|it| !matches!(it.value, Value::Map(_)));
+    let is_other =
+        reader.lookup(key).is_some_and(|setting| !matches!(setting.value, Value::Map(_)));
     if is_other && let Some(setting) = reader.setting(key) {
         reader.fail(setting.error("must be a mapping of keys"));
     }

@@ -265,7 +265,7 @@ impl<'a> Reader<'a> {
         };
         let usable = single_values(items);
         // A list that restricts access must not become empty, nor lose an entry with a meaning.
-        let blanks = items.iter().filter(|it| it.value == Value::Null).count();
+        let blanks = items.iter().filter(|element| element.value == Value::Null).count();
         let is_harmless = !usable.is_empty() && usable.len() + blanks == items.len();
         if is_harmless || tolerance::consequence(key).is_some() {
             self.tolerate(setting.error(PROBLEM), "the other entries are left out");
@@ -333,7 +333,9 @@ pub(super) fn scalars(value: &Value) -> Option<Vec<String>> {
     match value {
         Value::Null => Some(Vec::new()),
         Value::Scalar(text) => Some(text.split_whitespace().map(str::to_owned).collect()),
-        Value::List(items) => Some(single_values(items)).filter(|it| it.len() == items.len()),
+        Value::List(items) => {
+            Some(single_values(items)).filter(|values| values.len() == items.len())
+        }
         Value::Map(_) => None,
     }
 }

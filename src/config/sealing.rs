@@ -31,7 +31,7 @@ impl SealingKeySource {
             (CREDENTIAL, reader.parse(CREDENTIAL, parse_name).map(Self::Credential)),
             (COMMAND, command.map(Self::Command)),
         ];
-        let mut given = sources.into_iter().filter_map(|(key, it)| Some((key, it?)));
+        let mut given = sources.into_iter().filter_map(|(key, source)| Some((key, source?)));
         let (first, source) = given.next()?;
         if let Some((second, _)) = given.next() {
             reader.fail_key(second, format!("excludes {first}; set only one of them"));
@@ -54,7 +54,9 @@ impl fmt::Display for SealingKeySource {
             Self::File(path) => write!(f, "the file {}", path.display()),
             Self::Variable(name) => write!(f, "the environment variable {name}"),
             Self::Credential(name) => write!(f, "the systemd credential {name}"),
-            Self::Command(words) => write!(f, "the command {}", words.first().map_or("", |it| it)),
+            Self::Command(words) => {
+                write!(f, "the command {}", words.first().map_or("", |word| word))
+            }
         }
     }
 }

@@ -70,11 +70,12 @@ impl Config {
 
     /// Returns a warning for each provider whose former users would keep their access.
     pub fn lasting_access_warnings(&self) -> impl Iterator<Item = Finding> {
-        let ends = |it: &ProviderConfig| {
-            let expires = it.use_expiry_from_token || self.tailnet.settings.node_expiry.is_some();
-            it.refresh_interval.is_some() || it.scim.is_some() || expires
+        let ends = |provider: &ProviderConfig| {
+            let expires =
+                provider.use_expiry_from_token || self.tailnet.settings.node_expiry.is_some();
+            provider.refresh_interval.is_some() || provider.scim.is_some() || expires
         };
-        let lasting = self.oidc.providers.iter().filter(move |it| !ends(it));
+        let lasting = self.oidc.providers.iter().filter(move |provider| !ends(provider));
         lasting.map(ProviderConfig::block).map(|block| {
             let problem =
                 format!("{block}: a person who is removed at the provider keeps access for ever");

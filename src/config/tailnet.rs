@@ -182,7 +182,7 @@ fn read_revoked_retention(reader: &mut Reader<'_>) -> Option<Duration> {
     if reader.setting(KEY).is_none() {
         return Some(REVOKED_RETENTION);
     }
-    reader.duration(KEY).filter(|it| !it.is_zero())
+    reader.duration(KEY).filter(|duration| !duration.is_zero())
 }
 
 fn read_ephemeral_inactivity(reader: &mut Reader<'_>) -> Option<Duration> {

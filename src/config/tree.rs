@@ -129,7 +129,7 @@ impl Tree {
         let line = new.line;
         for (at, _) in path.match_indices('.') {
             let group = path.get(..at).unwrap_or_default();
-            if !self.find(group).is_some_and(|it| matches!(it.value, Value::Map(_))) {
+            if !self.find(group).is_some_and(|setting| matches!(setting.value, Value::Map(_))) {
                 self.set(group, Some(Self { line, ..Self::empty() }));
             }
         }

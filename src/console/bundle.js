@@ -24,7 +24,7 @@ const policy =
   `require-trusted-types-for 'script'; trusted-types editor`;
 const html = fs
   .readFileSync('console.html', 'utf8')
-  .replace(/{{ (script|style) }}/g, (_, it) => ({ script, style })[it]);
+  .replace(/{{ (script|style) }}/g, (_, placeholder) => ({ script, style })[placeholder]);
 const compressed = gzipSync(html, { level: 9 });
 if (compressed.length > COMPRESSED_BYTES_MAX)
   throw new Error(`the console has ${compressed.length} bytes with gzip; the limit is ${COMPRESSED_BYTES_MAX}`);

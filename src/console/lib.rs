@@ -102,8 +102,8 @@ fn serve(file: &File, request: &HeaderMap) -> Response {
 
 /// Browsers give gzip no weight. A client that does gets the plain file, which is always allowed.
 fn accepts_gzip(request: &HeaderMap) -> bool {
-    let list = request.get(header::ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
-    list.is_some_and(|list| list.split(',').any(|it| it.trim() == "gzip"))
+    let list = request.get(header::ACCEPT_ENCODING).and_then(|accepted| accepted.to_str().ok());
+    list.is_some_and(|list| list.split(',').any(|encoding| encoding.trim() == "gzip"))
 }
 
 /// Returns what the page needs before a sign-in.

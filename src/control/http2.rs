@@ -303,7 +303,8 @@ async fn respond_to(
 fn answered(session: &Session, route: Route, status: StatusCode) -> Event {
     let control = &session.control;
     let outage = || control.cluster().outage();
-    let is_cut_off = || outage().is_some_and(|it| it.should_move_clients(RETRY_ELSEWHERE_AFTER));
+    let is_cut_off =
+        || outage().is_some_and(|current| current.should_move_clients(RETRY_ELSEWHERE_AFTER));
     let lags = || route == Route::Map && control.prefers_other_replicas(BARRIER_TIMEOUT);
     if status == StatusCode::SERVICE_UNAVAILABLE && (is_cut_off() || lags()) {
         Event::Unavailable

@@ -158,7 +158,10 @@ pub(super) async fn handle(
         kind: map_kind(session, &found, &request, stale)?,
         zstd: request.compress == "zstd",
         capver: session.peer.capver,
-        release: request.hostinfo.as_ref().and_then(|it| Release::parse(&it.ipn_version)),
+        release: request
+            .hostinfo
+            .as_ref()
+            .and_then(|hostinfo| Release::parse(&hostinfo.ipn_version)),
         stale,
         process: Processes::number(request.disco_key),
     };
@@ -291,7 +294,7 @@ fn build_update(
     let capver = u16::try_from(request.version)
         .ok()
         .filter(|v| *v != 0 && stored.is_none_or(|node| *v != node.capver));
-    let is_off = request.debug_flags.iter().any(|it| it == FORWARDING_OFF);
+    let is_off = request.debug_flags.iter().any(|flag| flag == FORWARDING_OFF);
     let has_new_endpoints = stored.is_none_or(|node| !are_stored(node, &endpoints));
     let update = pb::UpdateNode {
         node_id: id.0,

@@ -56,7 +56,8 @@ pub(super) async fn record(session: &Session, hostinfo_json: &[u8], has_key: boo
         let hostinfo: Hostinfo = tailcfg::decode(hostinfo_json).unwrap_or_default();
         let client = RefusedClient {
             machine_key: Bytes::copy_from_slice(peer.machine_key.as_bytes()),
-            name: node.map_or_else(|| label_of(&hostinfo.hostname), |it| it.given_name.clone()),
+            name: node
+                .map_or_else(|| label_of(&hostinfo.hostname), |known| known.given_name.clone()),
             version: Release::parse(&hostinfo.ipn_version).map_or_else(
                 || format!("capability version {}", peer.capver),
                 |release| release.to_string(),

@@ -40,7 +40,7 @@ impl Pacer {
 pub(super) fn names_protocol(mut first_bytes: &[u8]) -> bool {
     let mut acceptor = Acceptor::default();
     let accepted = acceptor.read_tls(&mut first_bytes).map(|_| acceptor.accept());
-    matches!(accepted, Ok(Ok(Some(it))) if it.client_hello().alpn().is_some())
+    matches!(accepted, Ok(Ok(Some(handshake))) if handshake.client_hello().alpn().is_some())
 }
 
 #[cfg(test)]

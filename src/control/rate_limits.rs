@@ -191,7 +191,7 @@ mod tests {
     fn the_networks_of_one_ipv6_site_do_not_use_up_the_logins_of_the_replica() {
         let limiter = SourceLimiter::of_unknown_sources(ControlMetrics::default());
         let network = |number| std::net::IpAddr::from([0x2001, 0xdb8, 1, number, 0, 0, 0, 1]);
-        let passed = (0..256).filter(|it| limiter.check(Some(network(*it).into())).is_ok());
+        let passed = (0..256).filter(|number| limiter.check(Some(network(*number).into())).is_ok());
         assert_eq!(passed.count(), UNKNOWN_SOURCE_LOGINS_BURST as usize);
     }
 

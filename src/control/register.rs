@@ -78,8 +78,8 @@ async fn read(
     }
     // Decoded, it can take eight times the memory of its text.
     let hostinfo = request.hostinfo.take();
-    let release = hostinfo.as_ref().and_then(|it| Release::parse(&it.ipn_version));
-    let mut requested_tags = hostinfo.map(|it| it.request_tags).unwrap_or_default();
+    let release = hostinfo.as_ref().and_then(|hostinfo| Release::parse(&hostinfo.ipn_version));
+    let mut requested_tags = hostinfo.map(|hostinfo| hostinfo.request_tags).unwrap_or_default();
     if requested_tags.len() > REQUESTED_TAGS_MAX {
         session.control.metrics().limit_hit(Limit::BodyBytes);
         let reason = format!("the registration requests more than {REQUESTED_TAGS_MAX} tags");
@@ -244,7 +244,7 @@ impl Registration {
     /// replica.
     fn take_login(&self) -> Result<(), u32> {
         let control = &self.session.control;
-        let source = self.session.peer.source.filter(|it| it.is_public());
+        let source = self.session.peer.source.filter(|source| source.is_public());
         let is_preferred = self.session.peer.permit.is_preferred();
         control.source_limiter(is_preferred).check(source)?;
         let taken = control.login_limiter().check();

@@ -27,7 +27,7 @@ impl Session {
         let (machine, now) = (self.peer.machine_key, self.control.now());
         let name = name.or_else(|| split_tailnet_url(&request.followup).1);
         let found = self.locate(|all| match name {
-            Some(name) => all.named(name).map(|it| it.id()),
+            Some(name) => all.named(name).map(|tailnet| tailnet.id()),
             None => of_registration(all, machine, request, now),
         });
         let id = match (found.await.map_err(Reply::unavailable)?, name) {
@@ -57,8 +57,8 @@ impl Session {
         key: NodeKey,
     ) -> Result<Arc<Self>, Reply> {
         let found = self.locate(|all| match name {
-            Some(name) => all.named(name).map(|it| it.id()),
-            None => all.holders(&Locator::Node(key)).next().map(|it| it.id()),
+            Some(name) => all.named(name).map(|tailnet| tailnet.id()),
+            None => all.holders(&Locator::Node(key)).next().map(|tailnet| tailnet.id()),
         });
         let id = found.await.map_err(Reply::unavailable)?;
         Ok(self.enter(id.unwrap_or(TailnetId::FIRST)).await)
@@ -79,8 +79,8 @@ impl Session {
         };
         let of_machine = || {
             all.holders(&Locator::Machine(machine))
-                .max_by_key(|it| newest_stream(it))
-                .map(|it| it.id())
+                .max_by_key(|tailnet| newest_stream(tailnet))
+                .map(|tailnet| tailnet.id())
         };
         let named = name.and_then(|name| Some(all.named(name)?.id()));
         named.or_else(|| *self.last_tailnet.lock()).or_else(of_machine)
@@ -121,7 +121,8 @@ impl Session {
     fn is_name_of(&self, id: TailnetId, name: &str) -> bool {
         let is_shown = self.control.streams().config().tailnet_name.eq_ignore_ascii_case(name);
         let all = self.control.cluster().tailnets();
-        is_shown && id == TailnetId::FIRST || all.named(name).is_some_and(|it| it.id() == id)
+        is_shown && id == TailnetId::FIRST
+            || all.named(name).is_some_and(|tailnet| tailnet.id() == id)
     }
 }
 
@@ -140,13 +141,13 @@ fn of_registration(
     let of_key = || {
         let text = request.auth_key().filter(|_| !is_logout(request, now))?;
         let key = SecretText::parse(SecretKind::PreAuthKey, text.expose()).ok()?;
-        all.of_secret(&key).map(|it| it.id())
+        all.of_secret(&key).map(|tailnet| tailnet.id())
     };
     let of_node = |key: NodeKey| {
         let is_own = |state: &State| {
-            state.node_by_node_key(&key).is_some_and(|it| it.machine_key == machine)
+            state.node_by_node_key(&key).is_some_and(|node| node.machine_key == machine)
         };
-        all.holders(&Locator::Node(key)).find(|it| is_own(it)).map(|it| it.id())
+        all.holders(&Locator::Node(key)).find(|tailnet| is_own(tailnet)).map(|tailnet| tailnet.id())
     };
     if !request.followup.is_empty() {
         return Some(TailnetId::FIRST);
@@ -155,5 +156,5 @@ fn of_registration(
     of_key()
         .or_else(|| of_node(request.node_key))
         .or_else(|| request.old_node_key.and_then(of_node))
-        .or_else(|| all.named(wanted).map(|it| it.id()))
+        .or_else(|| all.named(wanted).map(|tailnet| tailnet.id()))
 }

@@ -26,7 +26,7 @@ impl super::testing::TestServer {
         let state = self.cluster.state();
         let records = state.audit_log().before(u64::MAX);
         let refusals =
-            records.filter(|row| row.entry.as_ref().is_some_and(|it| it.refusal.is_some()));
+            records.filter(|row| row.entry.as_ref().is_some_and(|entry| entry.refusal.is_some()));
         self.cluster.applied_index() - refusals.count() as u64
     }
 }

@@ -40,7 +40,7 @@ impl Demo {
             server_url: server_url.to_owned(),
             replicas,
         };
-        let address = |it: &DemoReplica| format!("unix://{}", it.socket_path().display());
+        let address = |replica: &DemoReplica| format!("unix://{}", replica.socket_path().display());
         let addresses: Vec<_> = demo.replicas.iter().map(address).collect();
         let config = format!("cli:\n  address: {}\n", json!(addresses));
         std::fs::write(demo.cli_config(), config).context("cannot write cli.yaml")?;
@@ -114,7 +114,8 @@ impl Demo {
         let status = self.query(&["cluster", "status"]).await.ok()?;
         let mut members = status["members"].as_array()?.iter();
         let leader = members.find(|member| member["id"] == status["leader"])?;
-        let is_leader = |it: &mut DemoReplica| leader["name"] == it.name && it.pid().is_some();
+        let is_leader =
+            |replica: &mut DemoReplica| leader["name"] == replica.name && replica.pid().is_some();
         self.replicas.iter_mut().position(is_leader)
     }
 

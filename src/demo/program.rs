@@ -36,7 +36,7 @@ pub(super) async fn run(program: &Path, config: &Path, args: &[&str]) -> anyhow:
 /// Returns a path as one word of a shell command.
 pub(super) fn quote(path: &Path) -> String {
     let text = path.display().to_string();
-    let is_plain = |it: char| it.is_alphanumeric() || "/._-+".contains(it);
+    let is_plain = |character: char| character.is_alphanumeric() || "/._-+".contains(character);
     if text.chars().all(is_plain) {
         return text;
     }

@@ -39,19 +39,20 @@ impl User {
 
     pub(crate) fn parse(name_or_id: &str, passwd: &str, group: &str) -> Option<Self> {
         let mut entries = passwd.lines().filter_map(fields);
-        let Some([name, _, uid, gid]) = entries.find(|it| [it[0], it[2]].contains(&name_or_id))
+        let Some([name, _, uid, gid]) =
+            entries.find(|entry| [entry[0], entry[2]].contains(&name_or_id))
         else {
             let uid = name_or_id.parse().ok()?;
             let (name, groups) = (name_or_id.to_owned(), vec![uid]);
             return Some(Self { name, uid, groups });
         };
         let groups = group.lines().filter_map(fields);
-        let groups = groups.filter(|[.., members]| members.split(',').any(|it| it == name));
+        let groups = groups.filter(|[.., members]| members.split(',').any(|member| member == name));
         let groups = groups.map(|[_, _, gid, _]| gid).chain([gid]);
         Some(Self {
             name: name.to_owned(),
             uid: uid.parse().ok()?,
-            groups: groups.filter_map(|it| it.parse().ok()).collect(),
+            groups: groups.filter_map(|number| number.parse().ok()).collect(),
         })
     }
 
@@ -61,7 +62,7 @@ impl User {
             let lines = status.lines().filter_map(|line| line.split_once(':'));
             let lines = lines.filter(|(name, _)| matches!(*name, "Gid" | "Groups"));
             let ids = lines.flat_map(|(_, ids)| ids.split_whitespace());
-            self.groups = ids.filter_map(|it| it.parse().ok()).collect();
+            self.groups = ids.filter_map(|id| id.parse().ok()).collect();
         }
         self
     }
@@ -77,7 +78,7 @@ impl User {
         }
         // With a list, the mode's bits for the group are the mask of the entries.
         let (list, mask) = (read_acl(path), mode >> 3);
-        let is_own = |it: &&Entry| it.tag == NAMED_USER && it.id == self.uid;
+        let is_own = |entry: &&Entry| entry.tag == NAMED_USER && entry.id == self.uid;
         if let Some(entry) = list.iter().find(is_own) {
             return has(entry.rights & mask);
         }

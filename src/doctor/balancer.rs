@@ -72,15 +72,15 @@ pub(crate) async fn check_addresses(
 /// Checks that some of the connections to the URL reach the local replica. A balancer whose health
 /// check fails at one replica uses the others, so no single request shows that fault.
 pub(crate) async fn check_share(site: Site<'_>, ips: &[IpAddr], report: &mut Report) {
-    let own = site.local.and_then(|it| it.diagnosis.as_ref());
-    let Some(own) = own.filter(|it| it.is_ready && !ips.is_empty()) else {
+    let own = site.local.and_then(|local| local.diagnosis.as_ref());
+    let Some(own) = own.filter(|diagnosis| diagnosis.is_ready && !ips.is_empty()) else {
         return;
     };
     let mut seen = BTreeSet::new();
     let sampling = async {
         for ip in ips.iter().cycle().take(SAMPLES_MAX) {
             let answer = diagnose(site.probe, Target::of(site.url, *ip)).await;
-            seen.extend(answer.ok().and_then(Result::ok).map(|it| it.replica));
+            seen.extend(answer.ok().and_then(Result::ok).map(|diagnosis| diagnosis.replica));
             if seen.contains(&own.replica) {
                 break;
             }

@@ -78,7 +78,7 @@ fn distrust(
 ) -> Option<String> {
     let (leaf, intermediates) = chain.split_first()?;
     // Clients accept a self-signed certificate that is installed itself; rustls does not.
-    if probe.authorities.iter().any(|it| it[..] == leaf[..]) {
+    if probe.authorities.iter().any(|authority| authority[..] == leaf[..]) {
         return None;
     }
     let mut roots = RootCertStore::empty();
@@ -101,7 +101,7 @@ fn distrust(
 
 fn names(certificate: &X509Certificate<'_>) -> Vec<String> {
     let extension = certificate.subject_alternative_name().ok().flatten();
-    let names = extension.iter().flat_map(|it| &it.value.general_names);
+    let names = extension.iter().flat_map(|alt_names| &alt_names.value.general_names);
     let text = |name: &GeneralName<'_>| {
         if let GeneralName::DNSName(name) = name {
             return (*name).to_owned();

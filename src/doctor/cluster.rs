@@ -17,9 +17,11 @@ pub(crate) async fn fetch(client: ClientConfig) -> Result<ClusterReport, ClientE
 /// Adds the warnings, and the faults that `cluster status` shows in its headline and its table.
 pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
     let status = &cluster.status;
-    let responding =
-        status.members.iter().filter(|it| it.status.voter && it.status.sync_ms.is_some());
-    let voters = status.members.iter().filter(|it| it.status.voter).count();
+    let responding = status
+        .members
+        .iter()
+        .filter(|member| member.status.voter && member.status.sync_ms.is_some());
+    let voters = status.members.iter().filter(|member| member.status.voter).count();
     if cluster.member(status.replica_id).is_none() {
         // Such a replica knows nothing about the cluster's quorum.
         report.error(

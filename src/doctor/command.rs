@@ -78,7 +78,7 @@ async fn examine(
         Ok(Some(config)) => config,
         Ok(None) => {
             let client = context.api_config()?;
-            let url = client.addresses.iter().find_map(|it| parse_url(it).ok());
+            let url = client.addresses.iter().find_map(|address| parse_url(address).ok());
             let url = url.context(
                 "no configuration of a replica found; name it with --config, or give the URL of a \
                  server: `doctor https://NAME`",
@@ -104,7 +104,7 @@ async fn examine(
 fn load(context: &mut Context<'_, '_>) -> anyhow::Result<Option<Config>> {
     let mut names = ["HYDRASCALE_SERVER_URL", "HEADSCALE_SERVER_URL"].into_iter();
     match context.server_config()? {
-        None if names.any(|it| context.environment.variable(it).is_some()) => {
+        None if names.any(|name| context.environment.variable(name).is_some()) => {
             context.config().map(Some)
         }
         found => Ok(found),
@@ -117,7 +117,7 @@ fn invalid(errors: &ConfigErrors) -> Report {
         report.quote(Check::Configuration, Severity::Error, error);
     }
     let all = Check::value_variants().iter().copied();
-    let others: Vec<Check> = all.filter(|it| *it != Check::Configuration).collect();
+    let others: Vec<Check> = all.filter(|check| *check != Check::Configuration).collect();
     report.skip(&others, "the configuration is invalid");
     report
 }
@@ -131,9 +131,11 @@ pub(crate) async fn check_url(
     let local = None;
     let mut report = Site { probe, url, local }.check().await;
     report.skip(&ON_HOST, "run `doctor` on a replica");
-    let origin = |it: &ServerUrl| (it.is_https(), it.host().to_owned(), it.port());
-    let is_url = |it: &String| parse_url(it).is_ok_and(|it| origin(&it) == origin(url));
-    let client = client.filter(|it| it.api_key.is_some() && it.addresses.iter().any(is_url));
+    let origin = |parsed: &ServerUrl| (parsed.is_https(), parsed.host().to_owned(), parsed.port());
+    let is_url =
+        |address: &String| parse_url(address).is_ok_and(|parsed| origin(&parsed) == origin(url));
+    let client =
+        client.filter(|client| client.api_key.is_some() && client.addresses.iter().any(is_url));
     let Some(mut client) = client else {
         let reason = "needs this URL in cli.address with cli.api_key, or `login`";
         report.skip(&[Check::Cluster, Check::Policy], reason);

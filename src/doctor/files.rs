@@ -26,8 +26,8 @@ const DATA_FILES_MAX: usize = 20_000;
 
 /// Returns the user as which a stopped replica will start.
 pub(crate) fn likely_user(config: &Config) -> Option<User> {
-    let owner = config.cluster.data_dir.metadata().ok().map(|it| it.uid());
-    let is_packaged = config.path().is_some_and(|it| it.starts_with(PACKAGE_FOLDER));
+    let owner = config.cluster.data_dir.metadata().ok().map(|metadata| metadata.uid());
+    let is_packaged = config.path().is_some_and(|path| path.starts_with(PACKAGE_FOLDER));
     let packaged = || User::find(PACKAGE_USER).filter(|_| is_packaged);
     let by_id = |uid: u32| User::find(&uid.to_string());
     let unprivileged = owner.filter(|uid| *uid != 0).and_then(by_id);
@@ -63,13 +63,16 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
     };
     let (cluster, tls) = (&config.cluster, config.tls.as_ref());
     add("--config", config.path());
-    add("tls_cert_path", tls.map(|it| &*it.cert_path));
-    add("tls_key_path", tls.map(|it| &*it.key_path));
+    add("tls_cert_path", tls.map(|tls| &*tls.cert_path));
+    add("tls_key_path", tls.map(|tls| &*tls.key_path));
     add("policy.path", config.policy.path.as_deref());
     add("dns.extra_records_path", config.extra_records_path.as_deref());
     add("TS_DEBUG_KEY_PATH", config.listeners.debug.key_path.as_deref());
     add("derp.server.private_key_path", config.derp.private_key_path.as_deref());
-    add("cluster.bootstrap_secret_file", cluster.bootstrap.as_ref().map(|it| &*it.secret_file));
+    add(
+        "cluster.bootstrap_secret_file",
+        cluster.bootstrap.as_ref().map(|bootstrap| &*bootstrap.secret_file),
+    );
     add("cluster.rejoin_secret_file", cluster.rejoin_secret_file.as_deref());
     add("dns.certificates.rfc2136.key_file", tsig_file(config).as_deref());
     if let RelayCertificate::Files { cert_path, key_path } = &config.derp.certificate {
@@ -89,13 +92,13 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
         if let ClientSecret::File(path) = &provider.client_secret {
             add(&format!("{block}.client_secret_path"), Some(path));
         }
-        if let Some(ScimToken::File(path)) = scim.map(|it| &it.token) {
+        if let Some(ScimToken::File(path)) = scim.map(|scim| &scim.token) {
             add(&format!("{block}.scim.token_path"), Some(path));
         }
     }
     if Replica::is_initialised(&cluster.data_dir).is_ok_and(|has_data| !has_data) {
-        let database = config.headscale_database.as_ref().and_then(|it| it.path());
-        let wal = database.map(|it| PathBuf::from(format!("{}-wal", it.display())));
+        let database = config.headscale_database.as_ref().and_then(|database| database.path());
+        let wal = database.map(|path| PathBuf::from(format!("{}-wal", path.display())));
         add("cluster.join_token_file", cluster.join_token_file.as_deref());
         add("noise.private_key_path", config.noise_key_import.as_deref());
         add("database.sqlite.path", database);
@@ -127,7 +130,7 @@ fn check_path(user: &User, key: &str, path: &Path, rights: u32, report: &mut Rep
         Err(_) => return false,
     };
     let folders = path.ancestors().skip(1).chain(real.ancestors().skip(1));
-    let mut steps = folders.map(|it| (it, ENTER)).chain([(&*real, rights)]);
+    let mut steps = folders.map(|ancestor| (ancestor, ENTER)).chain([(&*real, rights)]);
     let Some((step, needed, about)) = steps.find_map(|(step, needed)| {
         let about = step.metadata().ok()?;
         (!user.may(needed, step, &about)).then_some((step, needed, about))
@@ -167,7 +170,7 @@ fn check_folder(user: &User, key: &str, folder: &Path, report: &mut Report) -> b
         return check_path(user, key, folder, READ | WRITE | ENTER, report);
     }
     let mut above = folder.ancestors();
-    let parent = above.find_map(|it| Some((it, it.metadata().ok()?)));
+    let parent = above.find_map(|ancestor| Some((ancestor, ancestor.metadata().ok()?)));
     if parent.is_some_and(|(parent, about)| !user.may(WRITE | ENTER, parent, &about)) {
         let (name, folder) = (&user.name, folder.display());
         // A warning, because systemd creates the data folder of the packaged service.

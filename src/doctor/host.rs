@@ -120,8 +120,8 @@ impl Host<'_> {
                 report.skip(&[Check::Policy], "this replica does not answer");
             }
         }
-        let pid = peer.and_then(|it| it.pid()).filter(|pid| *pid > 0);
-        let user = peer.and_then(|it| User::find(&it.uid().to_string()));
+        let pid = peer.and_then(|peer| peer.pid()).filter(|pid| *pid > 0);
+        let user = peer.and_then(|peer| User::find(&peer.uid().to_string()));
         let user = user.map(|user| pid.into_iter().fold(user, User::with_groups_of));
         let status = status.ok().map(Box::new);
         Process::Running { user, pid, status }
@@ -134,7 +134,7 @@ impl Host<'_> {
             Some(SealingKeySource::Credential(_)) => Some("CREDENTIALS_DIRECTORY"),
             Some(SealingKeySource::File(_) | SealingKeySource::Command(_)) | None => None,
         };
-        let is_unset = variable.is_some_and(|it| self.environment.variable(it).is_none());
+        let is_unset = variable.is_some_and(|name| self.environment.variable(name).is_none());
         let check = move |report: &mut Report| {
             if is_unset {
                 config.cluster.sealing_keys = None;
@@ -171,7 +171,7 @@ impl Host<'_> {
     }
 
     async fn check_storage(&self, process: &Process) -> Report {
-        let cluster_id = process.status().map(|it| it.status.cluster_id.clone());
+        let cluster_id = process.status().map(|status| status.status.cluster_id.clone());
         let (config, now) = (self.config.clone(), self.probe.clock.now());
         let check = move |report: &mut Report| {
             // The status of a running replica has the same warning.
@@ -193,7 +193,7 @@ impl Host<'_> {
             Process::Running { .. } => ports::check_open(probe, config, &mut report).await,
             Process::Unknown => {}
         }
-        let members = process.status().map(|it| it.status.members.len());
+        let members = process.status().map(|status| status.status.members.len());
         if !config.cluster.standalone && members.is_none_or(|count| count == 1) {
             let advertised = &config.cluster.peer_advertise;
             ports::check_advertised(probe, advertised, members.is_some(), &mut report).await;

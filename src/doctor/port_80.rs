@@ -22,11 +22,12 @@ pub(crate) async fn check(site: Site<'_>, ip: IpAddr, diagnosis: Option<&Diagnos
         ..Target::of(site.url, ip)
     };
     let port = format!("port 80 of {} ({ip})", site.url.host());
-    let listen = site.local.and_then(|it| it.config.acme.as_ref()?.listen);
-    let with_acme = diagnosis.filter(|it| it.needs_port_80 || listen.is_some());
-    if let Some(key) = with_acme.and_then(|it| it.public_key) {
+    let listen = site.local.and_then(|local| local.config.acme.as_ref()?.listen);
+    let with_acme = diagnosis.filter(|diagnosis| diagnosis.needs_port_80 || listen.is_some());
+    if let Some(key) = with_acme.and_then(|reported| reported.public_key) {
         if let Some(failure) = challenge_failure(site, target, &key).await {
-            let to = listen.map_or_else(|| "the replicas".to_owned(), |it| it.to_string());
+            let to =
+                listen.map_or_else(|| "the replicas".to_owned(), |address| address.to_string());
             report.error(
                 Check::Port80,
                 format!("{port} {failure}, so orders of the certificate by HTTP-01 can fail"),

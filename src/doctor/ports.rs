@@ -40,7 +40,7 @@ pub fn check_collisions(config: &Config, found: &mut ConfigCheck) {
             let line =
                 format!("{first} and {second} have the same port, {port}; change one of them");
             // A replica starts without these two listeners.
-            match [first, second].iter().any(|it| [GRPC_KEY, CHALLENGES_KEY].contains(it)) {
+            match [first, second].iter().any(|key| [GRPC_KEY, CHALLENGES_KEY].contains(key)) {
                 true => found.warnings.push(line),
                 false => found.errors.push(line),
             }
@@ -76,9 +76,9 @@ pub(crate) fn check_free(config: &Config, report: &mut Report) {
 /// closed while ACME is off; the replica reports its failures.
 pub(crate) async fn check_open(probe: &Probe, config: &Config, report: &mut Report) {
     let mut ports = config.open_ports();
-    ports.retain(|it| !it.is_udp && it.key != CHALLENGES_KEY);
-    ports.retain(|it| it.address.port() != 0);
-    let attempts = ports.iter().map(|it| probe.connect(on_this_host(it.address)));
+    ports.retain(|port| !port.is_udp && port.key != CHALLENGES_KEY);
+    ports.retain(|port| port.address.port() != 0);
+    let attempts = ports.iter().map(|port| probe.connect(on_this_host(port.address)));
     for (port, result) in ports.iter().zip(join_all(attempts).await) {
         if let Err(error) = result {
             report.error(
@@ -105,7 +105,7 @@ pub(crate) async fn check_advertised(
         Ok(_) if !is_running => return,
         Ok(ips) => {
             let addrs = ips.iter().map(|ip| SocketAddr::new(*ip, advertised.port));
-            let results = join_all(addrs.map(|it| probe.connect(it))).await;
+            let results = join_all(addrs.map(|address| probe.connect(address))).await;
             match results.into_iter().reduce(Result::or) {
                 Some(Err(error)) => error.to_string(),
                 Some(Ok(_)) | None => return,

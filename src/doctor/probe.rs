@@ -124,7 +124,7 @@ impl Probe {
     /// Returns the addresses of a name; at least one.
     pub(crate) async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>> {
         let found = timeout(self.timeout, lookup_host((host, 0))).await??;
-        let mut ips: Vec<IpAddr> = found.map(|it| it.ip()).collect();
+        let mut ips: Vec<IpAddr> = found.map(|address| address.ip()).collect();
         ips.sort_unstable();
         ips.dedup();
         ips.truncate(ADDRESSES_MAX);
@@ -143,7 +143,7 @@ impl Probe {
     pub(crate) async fn open(&self, target: Target<'_>) -> Result<Connection, ProbeError> {
         let mut tcp = self.connect(target.addr).await?;
         let local = tcp.local_addr().map_err(ProbeError::Connect)?;
-        if target.senders.is_some_and(|it| it.contains(local.ip())) {
+        if target.senders.is_some_and(|senders| senders.contains(local.ip())) {
             let written = tcp.write_all(b"PROXY UNKNOWN\r\n").await;
             written.map_err(|_| ProbeError::Closed)?;
         }
@@ -241,7 +241,7 @@ async fn exchange(
         let response = sender.send_request(request).await.map_err(failure)?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
-        let body = body.map(|it| it.to_bytes()).unwrap_or_default();
+        let body = body.map(|collected| collected.to_bytes()).unwrap_or_default();
         Ok(Response::from_parts(head, body))
     };
     tokio::pin!(answer);

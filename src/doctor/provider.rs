@@ -10,9 +10,9 @@ use crate::report::{Check::IdentityProvider, Report};
 
 pub(crate) async fn check(probe: &Probe, config: &Config) -> Report {
     let providers = config.oidc.providers.iter();
-    let results = join_all(providers.map(|it| check_one(probe, config, it))).await;
+    let results = join_all(providers.map(|provider| check_one(probe, config, provider))).await;
     let mut report = Report::default();
-    results.into_iter().for_each(|it| report.merge(it));
+    results.into_iter().for_each(|result| report.merge(result));
     report
 }
 
@@ -20,7 +20,7 @@ async fn check_one(probe: &Probe, config: &Config, provider: &ProviderConfig) ->
     let (mut report, block) = (Report::default(), provider.block());
     let limit = probe.timeout * 2;
     let failure = match timeout(limit, check_available(provider)).await {
-        Ok(result) => result.err().map(|it| it.to_string()),
+        Ok(result) => result.err().map(|error| error.to_string()),
         Err(_) => Some(format!("{} does not answer", provider.issuer)),
     };
     if let Some(failure) = failure {

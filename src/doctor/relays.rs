@@ -12,13 +12,13 @@ use crate::server_url::Site;
 const RELAYS_MAX: usize = 32;
 
 pub(crate) async fn check(site: Site<'_>, diagnosis: &Diagnosis, report: &mut Report) {
-    if site.local.is_some_and(|it| !it.config.derp.check_addresses) {
+    if site.local.is_some_and(|local| !local.config.derp.check_addresses) {
         let reason = "derp.check_addresses is false; run `doctor URL` from outside";
         return report.skip(&[Check::Relays, Check::Stun], reason);
     }
-    let announced = |it: &ReplicaRelay| {
-        let name = format!("region {}", it.region);
-        Announced::new(it.replica, name, it.relay.clone(), it.is_away)
+    let announced = |relay: &ReplicaRelay| {
+        let name = format!("region {}", relay.region);
+        Announced::new(relay.replica, name, relay.relay.clone(), relay.is_away)
     };
     let relays = diagnosis.relays.iter().take(RELAYS_MAX);
     let relays: Vec<Announced> = relays.map(announced).collect();

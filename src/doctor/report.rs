@@ -38,7 +38,7 @@ pub(crate) enum Check {
 impl Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let value = self.to_possible_value();
-        f.write_str(value.as_ref().map_or("", |it| it.get_name()))
+        f.write_str(value.as_ref().map_or("", |possible| possible.get_name()))
     }
 }
 
@@ -134,7 +134,7 @@ impl Report {
     }
 
     pub(crate) fn merge(&mut self, other: Self) {
-        other.findings.into_iter().for_each(|it| self.push(it));
+        other.findings.into_iter().for_each(|finding| self.push(finding));
         for (check, reason) in other.not_checked {
             self.skip(&[check], reason);
         }
@@ -151,17 +151,17 @@ impl Report {
         };
         let findings = &mut self.findings;
         findings.retain(|found| !found.repeats.is_some_and(replaces));
-        findings.retain(|it| !ignored.contains(&it.check));
-        self.findings.sort_by_key(|it| it.check);
+        findings.retain(|finding| !ignored.contains(&finding.check));
+        self.findings.sort_by_key(|finding| finding.check);
         self.skip(ignored, "--skip");
         let all = Check::value_variants().iter().copied();
-        self.checked = all.filter(|it| !self.not_checked.contains_key(it)).collect();
+        self.checked = all.filter(|check| !self.not_checked.contains_key(check)).collect();
     }
 
     /// Returns the numbers of the findings; `None` if there are none.
     pub(crate) fn found(&self) -> Option<Found> {
         let errors = self.findings.iter();
-        let errors = errors.filter(|it| it.severity == Severity::Error).count();
+        let errors = errors.filter(|finding| finding.severity == Severity::Error).count();
         let warnings = self.findings.len() - errors;
         (!self.findings.is_empty()).then_some(Found { errors, warnings })
     }

@@ -81,11 +81,11 @@ impl Site<'_> {
             );
         }
         let visits = join_all(ips.iter().map(|ip| self.visit(*ip))).await;
-        let own = self.local.and_then(|it| it.diagnosis.clone());
-        let diagnosis = own.or_else(|| visits.iter().find_map(|it| it.diagnosis.clone()));
+        let own = self.local.and_then(|local| local.diagnosis.clone());
+        let diagnosis = own.or_else(|| visits.iter().find_map(|visit| visit.diagnosis.clone()));
         let port_80 = |ip: &IpAddr| port_80::check(self, *ip, diagnosis.as_ref());
         let port_80 = join_all(ips.iter().map(port_80)).await;
-        let has_route = visits.iter().any(|it| !it.has_no_route);
+        let has_route = visits.iter().any(|visit| !visit.has_no_route);
         let (mut keys, mut answering) = (Vec::new(), Vec::new());
         for ((ip, visit), port_80) in ips.iter().zip(visits).zip(port_80) {
             if visit.has_no_route && has_route {
@@ -113,7 +113,7 @@ impl Site<'_> {
 
     /// Returns true if all addresses have the same key, which is that of the local replica.
     fn check_keys(self, keys: &[(IpAddr, MachineKey)], report: &mut Report) -> bool {
-        let own = self.local.and_then(|it| it.diagnosis.as_ref()?.public_key);
+        let own = self.local.and_then(|local| local.diagnosis.as_ref()?.public_key);
         let (expected, whose) = match (own, keys.first()) {
             (Some(key), _) => (key, "this replica".to_owned()),
             (None, Some((ip, key))) => (*key, ip.to_string()),
@@ -138,7 +138,7 @@ impl Site<'_> {
         if let Err(error) = self.try_visit(target, &mut visit).await {
             let no_route = [ErrorKind::NetworkUnreachable, ErrorKind::AddrNotAvailable];
             visit.has_no_route =
-                matches!(&error, ProbeError::Connect(it) if no_route.contains(&it.kind()));
+                matches!(&error, ProbeError::Connect(cause) if no_route.contains(&cause.kind()));
             self.explain_failure(target, &error, &mut visit.report);
         }
         visit
@@ -147,7 +147,7 @@ impl Site<'_> {
     async fn try_visit(self, target: Target<'_>, visit: &mut Visit) -> Result<(), ProbeError> {
         let report = &mut visit.report;
         let connection = self.probe.open(target).await.inspect_err(|_| {
-            let has_file = self.local.is_some_and(|it| !it.chain.is_empty());
+            let has_file = self.local.is_some_and(|local| !local.chain.is_empty());
             if target.has_tls && !has_file {
                 report.skip(&[Check::Certificates], "no TLS connection");
             }
@@ -184,7 +184,7 @@ impl Site<'_> {
     }
 
     fn check_chain(self, target: Target<'_>, chain: &[CertificateDer<'_>], report: &mut Report) {
-        let is_checked = self.local.is_some_and(|it| it.chain[..] == *chain);
+        let is_checked = self.local.is_some_and(|local| local.chain[..] == *chain);
         if !is_checked {
             let subject = format!("the certificate of {}", self.at(target));
             certificate::check(self.probe, &subject, chain, target.host, report);
@@ -192,8 +192,8 @@ impl Site<'_> {
     }
 
     fn check_clock(self, target: Target<'_>, answer: &Answer, report: &mut Report) {
-        let date = answer.headers().get(DATE).and_then(|it| it.to_str().ok());
-        let Some(Ok(date)) = date.map(|it| OffsetDateTime::parse(it, &Rfc2822)) else {
+        let date = answer.headers().get(DATE).and_then(|header| header.to_str().ok());
+        let Some(Ok(date)) = date.map(|date| OffsetDateTime::parse(date, &Rfc2822)) else {
             return report.skip(&[Check::Clock], "the response has no date");
         };
         let offset_ms = date.unix_timestamp() * 1000 - self.probe.clock.now().unix_ms();
@@ -239,7 +239,7 @@ impl Site<'_> {
 
     /// Returns true, and records that, if a failure is expected because the replica is stopped.
     fn is_stopped(self, report: &mut Report) -> bool {
-        let is_stopped = self.local.is_some_and(|it| it.diagnosis.is_none());
+        let is_stopped = self.local.is_some_and(|local| local.diagnosis.is_none());
         if is_stopped {
             let reason = format!("no replica answers at {}", self.url);
             report.skip(&[Check::ServerUrl], reason);
@@ -255,8 +255,9 @@ impl Site<'_> {
         let proxy = balancer::remedy(self.local);
         match error {
             ProbeError::Connect(_) | ProbeError::Dropped => {
-                let listen = self.local.map(|it| it.config.listeners.client);
-                let to = listen.map_or_else(|| "a replica".to_owned(), |it| it.to_string());
+                let listen = self.local.map(|local| local.config.listeners.client);
+                let to =
+                    listen.map_or_else(|| "a replica".to_owned(), |address| address.to_string());
                 let remedy = format!(
                     "open {port}/tcp in the firewall, and check that the DNS record, the load \
                      balancer or the port mapping leads to {to} (listen_addr)"
@@ -315,7 +316,7 @@ fn json(answer: &Answer) -> Value {
 /// Returns the status of a response, with the target of a redirect or a short text.
 pub(crate) fn describe(answer: &Answer) -> String {
     const QUOTE_BYTES_MAX: usize = 200;
-    let location = answer.headers().get(LOCATION).map(|it| it.as_bytes());
+    let location = answer.headers().get(LOCATION).map(|header| header.as_bytes());
     let text = String::from_utf8_lossy(location.unwrap_or_else(|| answer.body()));
     let text = text.trim();
     match text.is_empty() || text.len() > QUOTE_BYTES_MAX || text.starts_with('<') {

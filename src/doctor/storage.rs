@@ -18,7 +18,7 @@ const BACKUP_DELAY_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// Checks the disk on which `folder` is, or will be created.
 pub(crate) fn check_disk(key: &str, folder: &Path, report: &mut Report) {
-    let Some(space) = folder.ancestors().find_map(|it| free_space(it).ok()) else {
+    let Some(space) = folder.ancestors().find_map(|ancestor| free_space(ancestor).ok()) else {
         return report.skip(&[Check::Disk], format!("{key} does not exist"));
     };
     if space.is_scarce() {

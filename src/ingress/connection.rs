@@ -55,7 +55,7 @@ impl Ingress {
     /// Counts a new connection among the handshakes; `None` if it must be closed.
     pub(crate) fn admit(&self, remote: SocketAddr) -> Option<Connection> {
         let admitted = self.acceptor.admit(remote);
-        admitted.map_err(|it| self.metrics.closed.inc(it.into())).ok()
+        admitted.map_err(|error| self.metrics.closed.inc(error.into())).ok()
     }
 
     /// Serves an admitted connection to the public `port` until it ends.
@@ -103,7 +103,9 @@ impl Ingress {
         let mut directory = self.directory.subscribe();
         tokio::select! {
             ended = passing => ended,
-            _ = directory.wait_for(|it| !it.allows(name, port, &target.id)) => Err(Refusal::Withdrawn),
+            _ = directory.wait_for(|current| !current.allows(name, port, &target.id)) => {
+                Err(Refusal::Withdrawn)
+            }
         }
     }
 

@@ -127,7 +127,7 @@ pub(crate) mod tests {
         for bytes in [fragmented(&hello, 7), fragmented(&hello, 200), hello] {
             for size in [1, 100, 4096] {
                 let mut parser = Parser::default();
-                let name = bytes.chunks(size).find_map(|it| parser.push(it).unwrap());
+                let name = bytes.chunks(size).find_map(|chunk| parser.push(chunk).unwrap());
                 assert_eq!(name.as_deref(), Some("web.example.com"));
                 assert_eq!(parser.bytes, bytes);
             }

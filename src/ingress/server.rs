@@ -162,7 +162,8 @@ fn monitoring_routes(ingress: &Arc<Ingress>, problem: &Problem) -> Router {
         })
     };
     let metrics = move || {
-        let (metrics, count) = (&ingress.metrics, |it| i64::try_from(it).unwrap_or(i64::MAX));
+        let (metrics, count) =
+            (&ingress.metrics, |number| i64::try_from(number).unwrap_or(i64::MAX));
         metrics.nodes.set(count(ingress.directory.get().targets.len()));
         metrics.open.set(count(ingress.usage.connections()));
         let (mut registry, mut body) = (Registry::default(), String::new());

@@ -273,7 +273,7 @@ async fn a_client_that_sends_no_complete_hello_is_closed() {
 #[test]
 fn a_listener_can_have_another_public_port() {
     let listen = args("--listen [::]:8443=443,0.0.0.0:10000").listen;
-    let ports = listen.iter().map(|it| (it.address.port(), it.public_port));
+    let ports = listen.iter().map(|listener| (listener.address.port(), listener.public_port));
     assert!(ports.eq([(8443, 443), (10_000, 10_000)]));
     for invalid in ["443", "0.0.0.0:443=0", "0.0.0.0:443="] {
         assert!(Line::try_parse_from(["ingress", "--listen", invalid]).is_err());

@@ -56,7 +56,7 @@ impl Usage {
     pub(crate) fn admit(&self, source: Source, node: &str) -> Result<Slot<'_>, Refusal> {
         let (source, node) = (source.is_public().then(|| source.site()), node.to_owned());
         let (limits, mut tables) = (&self.limits, self.tables.lock());
-        if source.is_some_and(|it| tables.sources.is_full(&it, limits.source_connections)) {
+        if source.is_some_and(|source| tables.sources.is_full(&source, limits.source_connections)) {
             return Err(Refusal::SourceConnections);
         } else if tables.nodes.is_full(&node, limits.node_connections) {
             return Err(Refusal::NodeConnections);
@@ -113,7 +113,7 @@ impl<K> Default for Shares<K> {
 
 impl<K: Eq + Hash> Shares<K> {
     fn is_full(&self, key: &K, max: NonZeroUsize) -> bool {
-        self.0.get(key).is_some_and(|it| it.connections >= max.get())
+        self.0.get(key).is_some_and(|usage| usage.connections >= max.get())
     }
 
     fn open(&mut self, key: K) {

@@ -119,7 +119,7 @@ impl MapStreams {
         let mut tasks = JoinSet::new();
         let feed = Feed::spawn(&cluster, &config, clock.clone(), &metrics, &mut tasks);
         let (registry, c2n) = (Arc::new(Registry::default()), Arc::new(c2n));
-        registries.lock().retain(|it| it.strong_count() > 0);
+        registries.lock().retain(|other| other.strong_count() > 0);
         registries.lock().push(Arc::downgrade(&registry));
         let recorder = Recorder::new(
             cluster.clone(),
@@ -246,7 +246,7 @@ impl MapStreams {
     /// Returns the number of open streams of all tailnets.
     pub fn count(&self) -> usize {
         let registries = self.inner.registries.lock();
-        registries.iter().filter_map(Weak::upgrade).map(|it| it.count()).sum()
+        registries.iter().filter_map(Weak::upgrade).map(|registry| registry.count()).sum()
     }
 
     /// Returns the counters of map streams.

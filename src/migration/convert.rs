@@ -47,7 +47,7 @@ pub(super) fn convert(
     if version < Version(28) {
         policy::grant_requested_tags(&mut document, &mut report)?;
     }
-    for node in document.nodes.iter_mut().filter(|it| !it.tags.is_empty()) {
+    for node in document.nodes.iter_mut().filter(|node| !node.tags.is_empty()) {
         node.user_id = None;
     }
     document.unreadable = std::mem::take(&mut report.unreadable);

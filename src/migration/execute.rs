@@ -81,7 +81,9 @@ pub(super) fn new_tailnet(config: Option<&Config>) -> State {
         ..Settings::default()
     };
     let op = Some(Op::InitTailnet(InitTailnet {
-        settings: Some(config.map_or_else(usual, |it| Settings::from(&it.tailnet.settings))),
+        settings: Some(
+            config.map_or_else(usual, |loaded| Settings::from(&loaded.tailnet.settings)),
+        ),
         noise_private_key: vec![0; 32].into(),
         secret_pepper: vec![0; 32].into(),
     }));

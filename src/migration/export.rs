@@ -16,13 +16,13 @@ pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> D
         format: Format::V1,
         noise_private_key: Some(noise_key.expose_text()),
         policy: state.policy().map(|policy| policy.text.clone()),
-        users: state.users().map(|it| user(it)).collect(),
-        nodes: state.nodes().map(|it| node(it, state, now)).collect(),
+        users: state.users().map(|row| user(row)).collect(),
+        nodes: state.nodes().map(|row| node(row, state, now)).collect(),
         pre_auth_keys: state
             .pre_auth_keys()
-            .map(|it| pre_auth_key(it, state, noise_key, now))
+            .map(|key| pre_auth_key(key, state, noise_key, now))
             .collect(),
-        api_keys: state.api_keys().filter_map(|it| api_key(it)).collect(),
+        api_keys: state.api_keys().filter_map(|key| api_key(key)).collect(),
         oauth_clients: state.oauth_clients().filter_map(oauth_client).collect(),
         oauth_tokens: state.oauth_tokens().filter_map(oauth_token).collect(),
         ..Document::default()
@@ -47,7 +47,7 @@ fn is_blocked(node: &hydrascale_state::Node, state: &State) -> bool {
     // Not `owner_suspended`, which is true for every node of a suspended or deleted tailnet.
     let owner = node.user_id.and_then(|id| state.user(id));
     node.awaits_approval
-        || owner.is_some_and(|it| it.is_suspended())
+        || owner.is_some_and(|owner| owner.is_suspended())
         || state.lock().locks_out(node)
 }
 
@@ -66,9 +66,9 @@ fn node(node: &hydrascale_state::Node, state: &State, now: Timestamp) -> Node {
         ipv4: node.ipv4,
         ipv6: node.ipv6,
         approved_routes: node.approved_routes.iter().copied().collect(),
-        endpoints: node.endpoints.iter().map(|it| it.addr).collect(),
+        endpoints: node.endpoints.iter().map(|endpoint| endpoint.addr).collect(),
         hostinfo: String::from_utf8_lossy(&node.hostinfo_json).into_owned(),
-        register_method: method.map_or("", |it| it.0).to_owned(),
+        register_method: method.map_or("", |method| method.0).to_owned(),
         pre_auth_key_id: node.pre_auth_key_id.filter(|id| state.pre_auth_key(*id).is_some()),
         ephemeral: node.ephemeral,
         created_at: node.created_at,
@@ -89,7 +89,7 @@ fn pre_auth_key(
         id: key.id,
         prefix: key.prefix.clone(),
         hash: hash(&key.imported_hash),
-        plaintext: plaintext.ok().map(|it| String::from_utf8_lossy(&it).into_owned()),
+        plaintext: plaintext.ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
         user_id: key.user_id.map(|id| id.0),
         tags: key.tags.iter().cloned().collect(),
         description: key.description.clone(),
@@ -142,14 +142,14 @@ fn hash(imported: &str) -> Option<String> {
 
 fn omitted(state: &State, document: &Document) -> Vec<String> {
     let users =
-        |has: fn(&hydrascale_state::User) -> bool| state.users().filter(|it| has(it)).count();
+        |has: fn(&hydrascale_state::User) -> bool| state.users().filter(|user| has(user)).count();
     let keys = document.pre_auth_keys.iter();
-    let identities = state.oauth_clients().filter(|it| it.trust.is_some());
+    let identities = state.oauth_clients().filter(|client| client.trust.is_some());
     let identities = identities.count();
     sentences([
         (
             "secrets of pre-auth keys created here",
-            keys.filter(|it| it.hash.is_none() && it.plaintext.is_none()).count(),
+            keys.filter(|key| key.hash.is_none() && key.plaintext.is_none()).count(),
         ),
         ("API keys created here", state.api_keys().count() - document.api_keys.len()),
         (
@@ -157,23 +157,26 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
             state.oauth_clients().count() - document.oauth_clients.len() - identities,
         ),
         ("federated identities", identities),
-        ("roles of users", users(|it| it.role != UserRole::Member)),
-        ("groups of users at providers", users(|it| !it.groups.is_empty())),
+        ("roles of users", users(|user| user.role != UserRole::Member)),
+        ("groups of users at providers", users(|user| !user.groups.is_empty())),
         ("suspensions of users, who can log in again", users(hydrascale_state::User::is_suspended)),
         (
             "blocks of suspended, unapproved or unsigned nodes, which are exported as expired",
-            state.nodes().filter(|it| is_blocked(it, state)).count(),
+            state.nodes().filter(|node| is_blocked(node, state)).count(),
         ),
         (
             "attributes of nodes",
-            state.nodes().filter(|it| it.attributes != Default::default()).count(),
+            state.nodes().filter(|node| node.attributes != Default::default()).count(),
         ),
         ("DNS records added by command", state.added_dns_records().len()),
         ("DNS profiles", state.dns_profiles().len()),
         ("services", state.services().iter().count()),
         ("webhooks", state.webhooks().iter().count()),
         ("settings from the API", state.overridden_keys().len()),
-        ("users from SCIM", state.scim().iter().map(|(_, it)| it.users().count()).sum()),
+        (
+            "users from SCIM",
+            state.scim().iter().map(|(_, directory)| directory.users().count()).sum(),
+        ),
         ("device approval", state.requires_device_approval().into()),
         ("Tailnet Lock, which must be disabled first", state.lock().enabled().is_some().into()),
     ])

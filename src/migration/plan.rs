@@ -44,7 +44,7 @@ pub(super) fn plan(
     set_policy(&mut planner, policy)?;
     merge(&mut planner)?;
     let is_atomic = planner.steps.iter().map(Message::encoded_len).sum::<usize>() <= COMMAND_BYTES;
-    let is_resumed = state.policy().is_some_and(|it| it.text == CLOSED);
+    let is_resumed = state.policy().is_some_and(|stored| stored.text == CLOSED);
     if policy.is_some() && !is_atomic && (is_resumed || changes_identities(state, &planner.state)) {
         planner = Planner::new(document, state, &noise_key, now);
         let closed = planner.push(Some(Change::Policy(CLOSED.to_owned())), None, "");
@@ -131,8 +131,8 @@ fn changed_policy<'a>(
     };
     let parsed = hydrascale_policy::Document::parse(text, &PolicyUsers::default());
     parsed.map_err(|errors| ImportError::Policy(errors.to_string()))?;
-    let is_set = origin.is_some_and(|it| it.digests == [digest(&text)]);
-    let is_closed = state.policy().is_some_and(|it| it.text == CLOSED);
+    let is_set = origin.is_some_and(|origin| origin.digests == [digest(&text)]);
+    let is_closed = state.policy().is_some_and(|policy| policy.text == CLOSED);
     Ok((!is_set || is_closed).then_some(text))
 }
 

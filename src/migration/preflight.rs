@@ -69,7 +69,7 @@ fn skipped(report: &Report) -> Option<String> {
 
 fn outdated_clients(document: &Document) -> Option<String> {
     let nodes = document.nodes.iter();
-    let nodes: Vec<_> = nodes.filter(|it| outdated_version(it).is_some()).collect();
+    let nodes: Vec<_> = nodes.filter(|node| outdated_version(node).is_some()).collect();
     let names = nodes.iter().take(NAMES_MAX).map(|node| node.name.as_str());
     let names = names.collect::<Vec<_>>().join(", ");
     (!nodes.is_empty()).then(|| {

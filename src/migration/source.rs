@@ -38,11 +38,11 @@ pub enum PolicySource {
 impl Source {
     /// Combines a database with the policy and the Noise key that a configuration names.
     pub fn new(database: HeadscaleDatabase, config: Option<&Config>) -> Self {
-        let policy = match config.map(|it| (it.policy.mode, it.policy.path.clone())) {
+        let policy = match config.map(|config| (config.policy.mode, config.policy.path.clone())) {
             Some((PolicyMode::File, path)) => path.map_or(PolicySource::None, PolicySource::File),
             Some((PolicyMode::Database, _)) | None => PolicySource::Database,
         };
-        let noise_key = config.and_then(|it| it.noise_key_import.clone());
+        let noise_key = config.and_then(|config| config.noise_key_import.clone());
         let noise_key = noise_key.filter(|path| path.try_exists().unwrap_or(true));
         Self { database, policy, noise_key }
     }

@@ -47,12 +47,12 @@ impl Tables {
     }
 
     pub(super) fn has_rows(&self, table: &str) -> bool {
-        self.0.get(table).is_some_and(|it| !it.rows.is_empty())
+        self.0.get(table).is_some_and(|found| !found.rows.is_empty())
     }
 
     pub(super) fn has_column(&self, table: &str, column: &str) -> bool {
         let table = self.0.get(table);
-        table.is_some_and(|it| it.columns.iter().any(|name| name == column))
+        table.is_some_and(|table| table.columns.iter().any(|name| name == column))
     }
 
     /// Returns the rows in the order of their IDs; none if the table does not exist.
@@ -83,8 +83,8 @@ impl<'a> Row<'a> {
     pub(super) fn blob(self, column: &str) -> Cow<'a, str> {
         let text = self.text(column);
         let digits = text.strip_prefix("\\x");
-        let bytes = digits.and_then(|it| HEXLOWER_PERMISSIVE.decode(it.as_bytes()).ok());
-        let decoded = bytes.and_then(|it| String::from_utf8(it).ok());
+        let bytes = digits.and_then(|digits| HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok());
+        let decoded = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
         decoded.map_or(Cow::Borrowed(text), Cow::Owned)
     }
 

@@ -37,8 +37,8 @@ impl Version {
         let has_machines = tables.has_rows("machines") && !tables.has_rows("nodes");
         let mut minor = 22;
         if tables.has_column("nodes", "id") && !has_machines {
-            let present = COLUMNS.iter().filter(|it| tables.has_column(it.1, it.2));
-            minor = present.map(|it| it.0).max().unwrap_or(23);
+            let present = COLUMNS.iter().filter(|column| tables.has_column(column.1, column.2));
+            minor = present.map(|column| column.0).max().unwrap_or(23);
         }
         // Some upgrades added columns before the migration that fills them.
         let mut migrated = None;

@@ -71,7 +71,7 @@ fn policy(text: &str, losses: &mut Vec<String>) -> String {
         return text.to_owned();
     };
     for section in translation.sections() {
-        if !SECTIONS.iter().any(|it| it.eq_ignore_ascii_case(section)) {
+        if !SECTIONS.iter().any(|known| known.eq_ignore_ascii_case(section)) {
             losses.push(format!(
                 "the section {section} of the policy: headscale refuses it, so edit policy.hujson"
             ));
@@ -87,9 +87,11 @@ fn policy(text: &str, losses: &mut Vec<String>) -> String {
 fn losses(document: &Document) -> Vec<String> {
     let keys = document.pre_auth_keys.iter().filter(|key| key.ephemeral);
     let keys: BTreeSet<_> = keys.map(|key| Some(key.id)).collect();
-    let ephemeral =
-        document.nodes.iter().filter(|it| it.ephemeral && !keys.contains(&it.pre_auth_key_id));
-    let old_keys = document.api_keys.iter().filter(|it| ![7, 12].contains(&it.prefix.len()));
+    let ephemeral = document
+        .nodes
+        .iter()
+        .filter(|node| node.ephemeral && !keys.contains(&node.pre_auth_key_id));
+    let old_keys = document.api_keys.iter().filter(|key| ![7, 12].contains(&key.prefix.len()));
     sentences([
         ("OAuth clients, which headscale 0.29 lacks", document.oauth_clients.len()),
         ("API keys from before 0.25, which headscale 0.29 refuses", old_keys.count()),
@@ -101,13 +103,16 @@ fn write_database(document: &Document, policy: Option<&str>, path: &Path) -> rus
     let mut database = Connection::open(path)?;
     let database = database.transaction()?;
     database.execute_batch(include_str!("schema.sql"))?;
-    let migrations = MIGRATIONS.iter().filter(|it| it.0 <= VERSION).flat_map(|it| it.1);
+    let migrations = MIGRATIONS
+        .iter()
+        .filter(|migration| migration.0 <= VERSION)
+        .flat_map(|migration| migration.1);
     insert(&database, "migrations", migrations.map(|id| json!({"id": id})))?;
     insert(&database, "users", document.users.iter().map(user))?;
     insert(&database, "pre_auth_keys", document.pre_auth_keys.iter().map(pre_auth_key))?;
     let ephemeral_keys = document.pre_auth_keys.iter().filter(|key| key.ephemeral);
     let ephemeral_keys = ephemeral_keys.map(|key| key.id).collect();
-    let nodes = document.nodes.iter().map(|it| node(it, &ephemeral_keys));
+    let nodes = document.nodes.iter().map(|row| node(row, &ephemeral_keys));
     insert(&database, "nodes", nodes)?;
     let api_keys = document.api_keys.iter().map(|key| {
         json!({

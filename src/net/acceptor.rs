@@ -170,7 +170,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_balancer_without_a_valid_header_is_refused_unless_it_is_optional() {
-        let [required, optional] = [false, true].map(|it| acceptor("127.0.0.0/8", it));
+        let [required, optional] =
+            [false, true].map(|is_optional| acceptor("127.0.0.0/8", is_optional));
         assert!(receive(&required, &[b"POST /"]).await.is_err());
         assert_eq!(receive(&optional, &[b"POST /"]).await.unwrap().1, b"POST /");
         for header in [&V2[..20], b"PROXY TCP4 nonsense \r\n"] {

@@ -17,7 +17,7 @@ use prometheus_client::metrics::family::Family;
 ///     ends: CounterBy<End> = "ends", "Ended connections", CounterBy::new("reason");
 ///     // A field without a name is not exported. A name without a field is made of other fields.
 ///     sent: Traffic;
-///     "sent_bytes", "Bytes sent", |it| it.sent.bytes.clone();
+///     "sent_bytes", "Bytes sent", |metrics| metrics.sent.bytes.clone();
 /// }
 /// ```
 ///

@@ -65,7 +65,7 @@ impl ProxySenders {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
             // The specification requires one write for the header, so its start is not split.
-            if !SIGNATURES.iter().any(|it| buffer[..seen].starts_with(it)) {
+            if !SIGNATURES.iter().any(|signature| buffer[..seen].starts_with(signature)) {
                 return self.is_optional.then_some(None).ok_or(ProxyError::Missing);
             }
             let header = parse(&buffer[..seen])?;
@@ -83,7 +83,9 @@ impl ProxySenders {
 /// Returns the client's address and the length of the header; `None` if it is incomplete.
 pub fn parse(bytes: &[u8]) -> Result<Option<(Option<SocketAddr>, usize)>, ProxyError> {
     match ProxyHeader::parse(bytes, ParseConfig::default()) {
-        Ok((header, len)) => Ok(Some((header.proxied_address().map(|it| it.source), len))),
+        Ok((header, len)) => {
+            Ok(Some((header.proxied_address().map(|address| address.source), len)))
+        }
         Err(Error::BufferTooShort) => Ok(None),
         Err(_) => Err(ProxyError::Invalid),
     }

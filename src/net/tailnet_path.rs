@@ -20,7 +20,7 @@ pub fn split_tailnet_url(url: &str) -> (&str, Option<&str>) {
 pub fn take_tailnet(uri: &mut Uri) -> Option<String> {
     let path = uri.path().strip_prefix("/t/")?;
     let (name, rest) = path.split_once('/').unwrap_or((path, ""));
-    let query = uri.query().map(|it| format!("?{it}")).unwrap_or_default();
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     let mut parts = uri.clone().into_parts();
     parts.path_and_query = Some(format!("/{}{query}", rest.trim_start_matches('/')).parse().ok()?);
     let name = name.to_owned();

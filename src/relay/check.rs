@@ -75,7 +75,7 @@ struct Target {
 impl Announced {
     /// Returns the relays of all replicas.
     pub fn all(state: &State) -> Vec<Self> {
-        state.replicas().filter_map(|it| Self::of(it)).collect()
+        state.replicas().filter_map(|replica| Self::of(replica)).collect()
     }
 
     /// Returns a relay that another replica has described. It is not probed if `is_away`.
@@ -126,7 +126,7 @@ impl Target {
     /// Returns the probes for the replicas that should answer, each with its replicas.
     fn all<'a>(relays: &'a [Announced], server: Server<'_>) -> BTreeMap<Self, Vec<&'a Announced>> {
         let mut targets: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for owner in relays.iter().filter(|it| !it.is_dead && !it.is_leaving) {
+        for owner in relays.iter().filter(|relay| !relay.is_dead && !relay.is_leaving) {
             for address in owner.addresses(server) {
                 let target = Self {
                     address,
@@ -161,8 +161,8 @@ pub async fn once(relays: &[Announced], server: Server<'_>) -> Vec<Finding> {
     let mut history = History::default();
     history.update(relays, server, Target::probe).await;
     // A balancer can send one attempt to a replica whose failure it has not noticed yet.
-    let failed = history.0.values_mut().filter(|it| it.failures > 0);
-    failed.for_each(|it| it.due = Instant::now());
+    let failed = history.0.values_mut().filter(|entry| entry.failures > 0);
+    failed.for_each(|entry| entry.due = Instant::now());
     history.update(relays, server, Target::probe).await;
     let failures = history.warnings(2);
     duplicates(relays, server).into_iter().chain(failures).collect()
@@ -218,12 +218,13 @@ impl History {
         probe: impl Fn(Target) -> F,
     ) {
         let mut targets = Target::all(relays, server);
-        targets.retain(|target, _| self.0.get(target).is_none_or(|it| it.due <= Instant::now()));
+        targets
+            .retain(|target, _| self.0.get(target).is_none_or(|entry| entry.due <= Instant::now()));
         let probes: Vec<F> = targets.keys().cloned().map(probe).collect();
         let answers = join_all(probes).await;
         for ((target, owners), answer) in targets.into_iter().zip(answers) {
             let warning = judge(&target.address, &owners, &answer, (relays, server));
-            let before = self.0.get(&target).map_or(0, |it| it.failures);
+            let before = self.0.get(&target).map_or(0, |entry| entry.failures);
             let (pause, failures) = match warning {
                 Some(_) => (RETRY_INTERVAL, before.saturating_add(1)),
                 None => (INTERVAL, 0),
@@ -235,11 +236,11 @@ impl History {
     }
 
     fn warnings(&self, failures_min: u32) -> Vec<Finding> {
-        let failing = self.0.values().filter(|it| it.failures >= failures_min);
-        failing.filter_map(|it| it.warning.clone()).collect()
+        let failing = self.0.values().filter(|entry| entry.failures >= failures_min);
+        failing.filter_map(|entry| entry.warning.clone()).collect()
     }
 }
 
 fn starts(owners: &[&Announced]) -> Vec<(ReplicaId, u64)> {
-    owners.iter().map(|it| (it.id, it.incarnation)).collect()
+    owners.iter().map(|owner| (owner.id, owner.incarnation)).collect()
 }

@@ -87,7 +87,9 @@ impl<'a> Expected<'a> {
             let parsed = ParsedCertificate::try_from(leaf).ok();
             let both = parsed.zip(ServerName::try_from(name).ok());
             pin_of(leaf) == name
-                || both.is_some_and(|(it, name)| verify_server_name(&it, &name).is_ok())
+                || both.is_some_and(|(end_entity, name)| {
+                    verify_server_name(&end_entity, &name).is_ok()
+                })
         };
         match self.is_insecure || leaf.is_some_and(matches) {
             true => Ok(()),
@@ -204,8 +206,8 @@ async fn read_response(io: &mut (impl AsyncRead + Unpin)) -> Result<Option<Ident
             return Err(ProbeError::Status(response.code.unwrap_or_default()));
         }
         let mut headers = response.headers.iter();
-        let header = headers.find(|it| it.name.eq_ignore_ascii_case(PROBE_HEADER));
-        return Ok(header.and_then(|it| Identity::from_hex(it.value)));
+        let header = headers.find(|header| header.name.eq_ignore_ascii_case(PROBE_HEADER));
+        return Ok(header.and_then(|header| Identity::from_hex(header.value)));
     }
     Err(ProbeError::NotHttp)
 }

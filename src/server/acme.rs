@@ -144,7 +144,7 @@ async fn announce(
             settings: settings.clone(),
             listener_error: errors.borrow().clone(),
         };
-        let stored = state.acme().replicas.iter().find(|it| it.replica_id == replica_id);
+        let stored = state.acme().replicas.iter().find(|replica| replica.replica_id == replica_id);
         if stored != settings.is_some().then_some(&own)
             && state.settings().is_some()
             && let Err(error) = cluster.propose(Op::ConfigureAcme(own)).await

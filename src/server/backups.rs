@@ -108,7 +108,8 @@ impl Owner {
     /// and one that joins again keeps its name.
     fn has_prefix(&self, prefix: &str) -> bool {
         let replica = prefix.strip_prefix("hydrascale-");
-        let replica = replica.and_then(|it| it.strip_suffix(&format!("-{}-", self.cluster_id)));
+        let replica =
+            replica.and_then(|replica| replica.strip_suffix(&format!("-{}-", self.cluster_id)));
         let Some(replica) = replica else {
             return false;
         };

@@ -49,7 +49,8 @@ pub(super) fn connection_limits() -> Limits {
 }
 
 fn derive(files: u64, memory_bytes: u64) -> Limits {
-    let count = |count: u64, max: usize| usize::try_from(count).map_or(max, |it| it.min(max));
+    let count =
+        |count: u64, max: usize| usize::try_from(count).map_or(max, |number| number.min(max));
     let per_listener = (files - RESERVED_FILES.min(files / 4 * 3)) / 2;
     let connections = per_listener.min(memory_bytes / CLIENT_BYTES);
     let anonymous = connections.div_ceil(2).min(memory_bytes / ANONYMOUS_BYTES);

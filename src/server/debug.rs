@@ -126,13 +126,13 @@ async fn show(
         let text = "this replica is busy or stopping; try again\n";
         return (StatusCode::SERVICE_UNAVAILABLE, wait, text).into_response();
     };
-    let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
+    let accept = headers.get(ACCEPT).and_then(|header| header.to_str().ok());
     let view = View {
         basis,
         config: sources.config.get(),
         now: sources.cluster.now(),
         selection,
-        wants_json: accept.is_some_and(|it| it.contains("application/json")),
+        wants_json: accept.is_some_and(|accept| accept.contains("application/json")),
         started: Instant::now(),
     };
     let rendering = spawn_blocking(move || {

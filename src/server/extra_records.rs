@@ -79,7 +79,7 @@ impl Follower {
         let memory = data_dir.join(HANDLED);
         let handled = tokio::fs::read_to_string(&memory).await;
         let handled = handled.unwrap_or_default();
-        let handled = handled.lines().filter(|it| it.len() == DIGEST_DIGITS);
+        let handled = handled.lines().filter(|line| line.len() == DIGEST_DIGITS);
         Self {
             path,
             memory,
@@ -227,7 +227,7 @@ async fn follow(path: Option<PathBuf>, data_dir: PathBuf, cluster: Cluster) {
             Some(follower) => follower.step(&cluster).await,
             None => cluster.set_replica_alarm(ALARM, None).await,
         }
-        match follower.as_ref().is_some_and(|it| it.logged.is_some()) {
+        match follower.as_ref().is_some_and(|follower| follower.logged.is_some()) {
             // The next tick can be too early for the writer of a half-written file.
             true => sleep(READ_INTERVAL).await,
             false => next_tick(READ_INTERVAL).await,

@@ -16,8 +16,8 @@ pub async fn check_files(config: &Config) -> ConfigCheck {
     let policy = PolicyFile::open(config).await;
     let errors = [
         policy.as_ref().err().map(ToString::to_string),
-        sealing_source::read(cluster.sealing_keys.as_ref()).err().map(|it| chain(&it)),
-        boot::bootstrap(cluster).err().map(|it| chain(&it)),
+        sealing_source::read(cluster.sealing_keys.as_ref()).err().map(|error| chain(&error)),
+        boot::bootstrap(cluster).err().map(|error| chain(&error)),
         check_relay_key(config),
         check_join_token(config),
     ];

@@ -88,7 +88,7 @@ pub struct NestedDomain(Arc<TailnetEntry>);
 pub(super) fn check_base_domain(config: &Config, cluster: &Cluster) -> Result<(), NestedDomain> {
     let state = cluster.state();
     let other = state.further_tailnets().overlapping(&config.dns.base_domain);
-    other.map_or(Ok(()), |it| Err(NestedDomain(Arc::clone(it))))
+    other.map_or(Ok(()), |domain| Err(NestedDomain(Arc::clone(domain))))
 }
 
 impl FurtherTailnets {
@@ -105,7 +105,9 @@ impl FurtherTailnets {
         });
         let weak = Arc::downgrade(&this);
         first.control.serve_further_tailnets(move |id| {
-            open(&weak, id).map(|services| services.map(|it| -> ControlLease { it })).boxed()
+            open(&weak, id)
+                .map(|services| services.map(|services| -> ControlLease { services }))
+                .boxed()
         });
         tasks.spawn(Arc::clone(&this).run());
         this
@@ -125,7 +127,8 @@ impl FurtherTailnets {
         Arc::new(move |name| {
             let state = cluster.state();
             let entry = state.further_tailnets().overlapping(name);
-            match entry.filter(|it| it.certificates && is_in_domain(name, &it.base_domain)) {
+            match entry.filter(|entry| entry.certificates && is_in_domain(name, &entry.base_domain))
+            {
                 Some(entry) => {
                     open(&weak, TailnetId(entry.id)).map(|services| Some(services?.zone())).boxed()
                 }
@@ -138,7 +141,7 @@ impl FurtherTailnets {
     pub(super) async fn stop_refreshing(&self) {
         let all =
             Vec::from_iter(self.running.lock().values().filter_map(Running::started).cloned());
-        join_all(all.iter().map(|it| it.sso.stop_refreshing())).await;
+        join_all(all.iter().map(|services| services.sso.stop_refreshing())).await;
     }
 
     /// Starts a tailnet unless it runs with its current configuration, and notes its use.
@@ -215,7 +218,7 @@ impl FurtherTailnets {
             || change.services
             || !change.nodes.is_empty()
             || !change.users.is_empty();
-        let used_at = self.running.lock().get(&id).map(|it| it.used_at);
+        let used_at = self.running.lock().get(&id).map(|running| running.used_at);
         let is_due = match used_at {
             Some(at) => {
                 !change.tailnets.is_empty()
@@ -236,11 +239,13 @@ impl FurtherTailnets {
             // A start that nobody awaits has no result until it is polled.
             let _ = running.services.clone().now_or_never();
             let state = all.get(*id);
-            let has_records = state.is_some_and(|it| it.nodes_on(me).next().is_some());
-            if has_records || running.started().is_some_and(|it| Arc::strong_count(it) > 1) {
+            let has_records = state.is_some_and(|state| state.nodes_on(me).next().is_some());
+            if has_records
+                || running.started().is_some_and(|services| Arc::strong_count(services) > 1)
+            {
                 running.used_at = Instant::now();
             }
-            let entry = state.and_then(|it| it.entry());
+            let entry = state.and_then(|state| state.entry());
             running.used_at.elapsed() < LINGER
                 && entry.is_none_or(|entry| running.follow(&file, entry))
         });
@@ -288,6 +293,6 @@ fn open(
     tailnets: &Weak<FurtherTailnets>,
     id: TailnetId,
 ) -> impl Future<Output = Option<Arc<TailnetServices>>> + use<> {
-    let starting = tailnets.upgrade().and_then(|it| it.start(id));
+    let starting = tailnets.upgrade().and_then(|strong| strong.start(id));
     async move { starting?.await }
 }

@@ -19,7 +19,7 @@ pub(super) fn source(config: &Config) -> Option<Source> {
 
 /// Returns true if other replicas take part in the creation of the cluster.
 pub(super) fn is_formed_by_several(config: &Config) -> bool {
-    config.cluster.bootstrap.as_ref().is_some_and(|it| it.expect > 1)
+    config.cluster.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.expect > 1)
 }
 
 /// Records in the data folder of a new cluster that its first start must not import.
@@ -42,7 +42,7 @@ pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadEr
         return Ok(None);
     };
     let is_recorded =
-        |path: &PathBuf| fs::read_to_string(path).is_ok_and(|it| it == document.digest());
+        |path: &PathBuf| fs::read_to_string(path).is_ok_and(|digest| digest == document.digest());
     let reason = if let Some(path) = record_path(config).filter(is_recorded) {
         LoadRefusal::ImportedBefore(path)
     } else if is_formed_by_several(config) {

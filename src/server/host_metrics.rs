@@ -10,8 +10,8 @@ use super::collector::Scrape;
 pub(super) fn collect(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
     let own = status.member(status.replica_id).cloned().unwrap_or_default();
     let members = status.members.iter();
-    let round_trip_ms = members.clone().filter_map(|it| it.round_trip_ms).max();
-    let differs = |it: &&MemberStatus| it.state_differs || it.halted;
+    let round_trip_ms = members.clone().filter_map(|member| member.round_trip_ms).max();
+    let differs = |member: &&MemberStatus| member.state_differs || member.halted;
     let is_compared = status.time_state != TimeState::Unknown;
     let offset_ms = own.clock_offset_ms.filter(|_| is_compared).unwrap_or(0);
     let gauges = [

@@ -43,8 +43,9 @@ impl Listeners {
         };
         let port = ClientPort::bind(listeners.client)
             .map_err(|source| cannot_listen("clients", listeners.client, source))?;
-        let bind =
-            |addr| RelayListener::bind(addr).map_err(|it| cannot_listen("the relay", addr, it));
+        let bind = |addr| {
+            RelayListener::bind(addr).map_err(|error| cannot_listen("the relay", addr, error))
+        };
         let relay = config.derp.listen.map(bind).transpose()?;
         let stun_addr = config.derp.stun_listen;
         let stun = StunSockets::bind(stun_addr)

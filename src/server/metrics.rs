@@ -164,12 +164,13 @@ async fn scrape(
     let Ok(Ok(body)) = encoding.await else {
         return (StatusCode::INTERNAL_SERVER_ERROR, "cannot encode the metrics").into_response();
     };
-    let accept = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
-    let (kind, body) = if accept.is_some_and(|it| it.contains("application/openmetrics-text")) {
-        ("application/openmetrics-text; version=1.0.0; charset=utf-8", body)
-    } else {
-        ("text/plain; version=0.0.4; charset=utf-8", to_prometheus_text(&body))
-    };
+    let accept = headers.get(header::ACCEPT).and_then(|header| header.to_str().ok());
+    let (kind, body) =
+        if accept.is_some_and(|accept| accept.contains("application/openmetrics-text")) {
+            ("application/openmetrics-text; version=1.0.0; charset=utf-8", body)
+        } else {
+            ("text/plain; version=0.0.4; charset=utf-8", to_prometheus_text(&body))
+        };
     ([(header::CONTENT_TYPE, kind)], body).into_response()
 }
 
@@ -256,7 +257,7 @@ fn collect_status(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
     let help = "1 if this replica knows the leader, else 0";
     scrape.gauge("raft_has_leader", help, u64::from(status.leader.is_some()))?;
     let help = "1 if a write through this replica commits, else 0";
-    let commits = status.member(status.replica_id).is_some_and(|it| it.fault.is_none());
+    let commits = status.member(status.replica_id).is_some_and(|member| member.fault.is_none());
     scrape.gauge("raft_commits", help, u64::from(commits))?;
     let help = "Voters that may fail before the cluster loses its quorum";
     scrape.gauge("raft_tolerated_failures", help, status.tolerated_failures)

@@ -104,7 +104,8 @@ pub fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
         refuse_new_url()?;
     }
     if config.new_tailnet {
-        let accepted = |it| Notice(format!("accepted by --new-tailnet: {it} is not imported"));
+        let accepted =
+            |source| Notice(format!("accepted by --new-tailnet: {source} is not imported"));
         warnings.extend(database.map(accepted));
         return Ok(warnings);
     }
@@ -172,7 +173,7 @@ pub(super) async fn check_providers_at_start(config: &Config) -> Result<(), Boot
 /// Checks that no cluster is running if this start would create one by itself. Of several replicas
 /// that form a cluster, a late one must find that cluster running.
 pub(super) async fn check_no_live_cluster_at_start(config: &Config) -> Result<(), BootError> {
-    let is_alone = config.cluster.bootstrap.as_ref().is_none_or(|it| it.expect == 1);
+    let is_alone = config.cluster.bootstrap.as_ref().is_none_or(|bootstrap| bootstrap.expect == 1);
     if is_alone && Source::of(&config.cluster)? == Source::New {
         check_no_live_cluster(config, Vec::new()).await?;
     }

@@ -22,8 +22,8 @@ pub(super) fn collect(scrape: &mut Scrape<'_>) -> fmt::Result {
     let help = "Log lines that were dropped because their reader was too slow";
     scrape.counter("process_dropped_log_lines", help, dropped_log_lines() as f64)?;
     let bytes = |name| value(&status, name).map(|kib| kib * 1024.0);
-    let open = fs::read_dir("/proc/self/fd").ok().map(|it| it.count() as f64);
-    let limit = getrlimit(Resource::Nofile).current.map(|it| it as f64);
+    let open = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64);
+    let limit = getrlimit(Resource::Nofile).current.map(|limit| limit as f64);
     let start = sum(value(&host, "btime"), seconds(&stat, 22));
     for (name, help, value) in [
         ("process_resident_memory_bytes", "Resident memory", bytes("VmRSS:")),

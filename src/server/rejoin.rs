@@ -20,7 +20,7 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) fn is_wiped(config: &ClusterConfig) -> bool {
     config.auto_repair
         && config.rejoin_secret_file.is_some()
-        && has_data(config).is_ok_and(|it| !it)
+        && has_data(config).is_ok_and(|exists| !exists)
 }
 
 /// Like [`join_or_create_cluster`]. If that leaves the replica without data, it rejoins with the

@@ -102,11 +102,11 @@ impl NodeAdmission {
         let (all, now) = (self.cluster.tailnets(), self.cluster.now());
         if !self.is_open() {
             relay.close_unless(|key, id| {
-                all.get(id).is_some_and(|it| verdict_for(it, key, now) == Verdict::Allow)
+                all.get(id).is_some_and(|state| verdict_for(state, key, now) == Verdict::Allow)
             });
         }
         self.shares.lock().retain(|id, share| {
-            let quota = all.get(*id).and_then(|it| it.quota(Quota::RelayedBytesPerSecond));
+            let quota = all.get(*id).and_then(|state| state.quota(Quota::RelayedBytesPerSecond));
             share.upgrade().zip(quota).map(|(share, quota)| share.set_quota(quota)).is_some()
         });
     }

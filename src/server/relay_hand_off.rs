@@ -62,7 +62,8 @@ async fn use_leader_as_hub(cluster: Cluster, relay: RelayHandle) {
 async fn hand_off(outage: impl Fn() -> Option<Outage>, relay: RelayHandle) {
     let mut was_cut_off = false;
     loop {
-        let is_cut_off = outage().is_some_and(|it| it.should_move_clients(HAND_OFF_AFTER));
+        let is_cut_off =
+            outage().is_some_and(|current| current.should_move_clients(HAND_OFF_AFTER));
         if is_cut_off && !was_cut_off {
             relay.close_gradually(CLOSE_DURATION).await;
         }

@@ -84,7 +84,7 @@ fn reload(old: &Config, cluster: &Cluster) -> Config {
             return config;
         }
     };
-    for notice in config.notices.iter().filter(|it| !old.notices.contains(it)) {
+    for notice in config.notices.iter().filter(|notice| !old.notices.contains(notice)) {
         tracing::warn!("{notice}");
     }
     for unsupported in &config.unsupported {

@@ -63,7 +63,7 @@ pub async fn check_no_live_cluster(
         let found = &found;
         async move {
             let answer = route.ask(url, anonymous_question()).await;
-            if let Some(other) = answer.and_then(|it| read_introduction(&it)) {
+            if let Some(other) = answer.and_then(|answer| read_introduction(&answer)) {
                 found.lock().push(ClusterIsLive {
                     cluster_id: other.cluster_id,
                     place: route.name(url),
@@ -76,7 +76,7 @@ pub async fn check_no_live_cluster(
     // The answers up to the timeout count.
     let _ = timeout(CREATION_TIMEOUT, asking).await;
     let found = found.into_inner().into_iter();
-    found.max_by_key(|it| it.has_quorum).map_or(Ok(()), Err)
+    found.max_by_key(|other| other.has_quorum).map_or(Ok(()), Err)
 }
 
 /// Makes the replica answer questions, and starts the task that asks them. A cluster that is a copy
@@ -101,7 +101,7 @@ pub(super) async fn start(
 
 fn configured_places(config: &Config) -> Vec<Place> {
     let peers = config.cluster.peers.iter();
-    let peers = peers.map(|it| Place::Peer(it.to_string()));
+    let peers = peers.map(|peer| Place::Peer(peer.to_string()));
     peers.chain([Place::Url]).collect()
 }
 
@@ -122,7 +122,7 @@ impl Search {
             }
             let mut places = self.places();
             if Instant::now() < due {
-                places.retain(|it| matches!(it, Place::Member(_)));
+                places.retain(|place| matches!(place, Place::Member(_)));
                 self.ask(&places, 0).await;
                 continue;
             }
@@ -137,11 +137,12 @@ impl Search {
     /// Returns all places except the addresses at which members respond.
     fn places(&self) -> Vec<Place> {
         let members = self.cluster.status().members;
-        let is_free = |addr: &String| !members.iter().any(|it| it.reachable && it.addr == *addr);
-        let silent = members.iter().map(|it| it.addr.clone()).filter(is_free);
+        let is_free =
+            |addr: &String| !members.iter().any(|member| member.reachable && member.addr == *addr);
+        let silent = members.iter().map(|member| member.addr.clone()).filter(is_free);
         let former = self.cluster.lineage().former_addrs.into_iter().filter(is_free);
         let mut places = self.configured.clone();
-        places.retain(|it| !matches!(it, Place::Peer(addr) if !is_free(addr)));
+        places.retain(|place| !matches!(place, Place::Peer(addr) if !is_free(addr)));
         places.extend(silent.map(Place::Member));
         places.extend(former.map(Place::FormerMember));
         places

@@ -247,7 +247,7 @@ async fn announcement_error(
     replica: &Replica,
     cluster: &Cluster,
 ) -> ServeError {
-    let known = cluster.state().replica(replica.id()).map(|it| it.incarnation);
+    let known = cluster.state().replica(replica.id()).map(|stored| stored.incarnation);
     if known <= Some(replica.incarnation()) {
         return ServeError::Fatal(refused.to_string());
     }

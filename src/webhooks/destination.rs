@@ -61,7 +61,7 @@ impl Destinations {
 
     pub(super) fn allows(&self, address: IpAddr, has_tls: bool) -> bool {
         let address = canonical_address(address);
-        let is_in = |networks: &[IpNet]| networks.iter().any(|it| it.contains(&address));
+        let is_in = |networks: &[IpNet]| networks.iter().any(|network| network.contains(&address));
         is_in(&self.0.get()) || (has_tls && !is_in(&NOT_PUBLIC))
     }
 }

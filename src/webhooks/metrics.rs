@@ -19,7 +19,7 @@ hydrascale_net::metrics! {
 impl WebhookMetrics {
     /// Copies the replicated numbers.
     pub(super) fn observe(&self, webhooks: &Webhooks) {
-        let queued: usize = webhooks.iter().map(|it| webhooks.queue_len(it.id)).sum();
+        let queued: usize = webhooks.iter().map(|webhook| webhooks.queue_len(webhook.id)).sum();
         self.queued.set(i64::try_from(queued).unwrap_or(i64::MAX));
         let dropped = webhooks.dropped_events().saturating_sub(self.dropped.get());
         self.dropped.inc_by(dropped);

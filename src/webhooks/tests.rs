@@ -52,14 +52,15 @@ async fn an_endpoint_that_was_down_for_an_hour_gets_every_event_over_two_leader_
     senders.answer(|_| Some(200));
     senders.pass(1).await;
 
-    let is_fresh = |it: &Post| it.signature == sign("secret", senders.control.now(), &it.body);
+    let is_fresh =
+        |post: &Post| post.signature == sign("secret", senders.control.now(), &post.body);
     assert!(senders.endpoints.requests.lock().iter().all(is_fresh));
     let bodies = senders.take("a");
     assert!(bodies.len() > 1, "the size of a request is limited");
     assert_eq!(bodies[0], unconfirmed[0]);
     assert_eq!(bodies[0][0], refused[0]);
     let events = bodies.iter().flat_map(|body| body.as_array().unwrap());
-    let messages: Vec<_> = events.map(|it| it["message"].as_str().unwrap()).collect();
+    let messages: Vec<_> = events.map(|event| event["message"].as_str().unwrap()).collect();
     assert_eq!(messages, expected);
     let index = senders.cluster.applied_index();
     senders.pass(120).await;
@@ -86,7 +87,7 @@ async fn an_endpoint_that_hangs_does_not_delay_the_chat_services() {
 async fn a_failing_endpoint_causes_few_writes_and_loses_old_events_with_an_alarm() {
     let senders = Senders::start().await;
     let id = senders.webhook("a", WebhookProvider::Generic).await;
-    senders.answer(|post| post.signature.bytes().last().map(|it| 500 + u16::from(it)));
+    senders.answer(|post| post.signature.bytes().last().map(|byte| 500 + u16::from(byte)));
     senders.user("ann").await;
     let index = senders.cluster.applied_index();
     senders.pass(1200).await;
@@ -218,11 +219,11 @@ impl Senders {
     fn take(&self, url: &str) -> Vec<Value> {
         let mut requests = self.endpoints.requests.lock();
         let own = requests.extract_if(.., |post| *post.url == url);
-        own.map(|it| serde_json::from_str(&it.body).unwrap()).collect()
+        own.map(|post| serde_json::from_str(&post.body).unwrap()).collect()
     }
 
     fn alarms(&self) -> Vec<String> {
         let state = self.cluster.state();
-        state.alarms().map(|it| it.0.to_owned()).collect()
+        state.alarms().map(|alarm| alarm.0.to_owned()).collect()
     }
 }

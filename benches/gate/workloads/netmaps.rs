@@ -209,7 +209,8 @@ impl Replica {
         let (section, frames) = self.command("rename", receivers.len(), rename).await?;
         frames.check(&receivers, |messages| {
             let nodes = messages.iter();
-            let mut nodes = nodes.flat_map(|it| it.peers_changed.iter().chain(&it.node));
+            let mut nodes =
+                nodes.flat_map(|message| message.peers_changed.iter().chain(&message.node));
             nodes.any(|node| node.name.starts_with("renamed"))
         })?;
         Ok(section)
@@ -220,7 +221,9 @@ impl Replica {
         let (id, peers) = (self.tailnet.nodes[self.n], self.tailnet.peers_of(self.n));
         let delete = Op::DeleteNode(pb::DeleteNode { node_id: id.0 });
         let (section, frames) = self.command("leave", peers.len(), delete).await?;
-        frames.check(&peers, |messages| messages.iter().any(|it| it.peers_removed == [id]))?;
+        frames.check(&peers, |messages| {
+            messages.iter().any(|message| message.peers_removed == [id])
+        })?;
         Ok(section)
     }
 

@@ -98,7 +98,7 @@ async fn join(server: &Server, key: &str) -> Result<(u64, MapStream)> {
     let answer = connection.register(&registration).await?;
     ensure!(answer.authorized, "registration refused: {}", answer.error);
     let mut stream = connection.stream(&registration.hostname).await?;
-    let map = stream.until(|it| it["Node"].is_object()).await?;
+    let map = stream.until(|message| message["Node"].is_object()).await?;
     // A server may hide a node from its peers until it has endpoints.
     connection.update(&registration.hostname, 1, &["192.0.2.1:41641"]).await?;
     let id = map["Node"]["ID"].as_u64().context("the node has no ID")?;
@@ -120,7 +120,8 @@ async fn revoke_all(
             break;
         }
         let begin = Instant::now();
-        let arrivals = witnesses.iter_mut().map(|stream| stream.until(move |it| removes(it, id)));
+        let arrivals =
+            witnesses.iter_mut().map(|stream| stream.until(move |message| removes(message, id)));
         let arrived = async { try_join_all(arrivals).await.map(|_| begin.elapsed()) };
         let done = timeout(LIMIT, futures::future::join(delete(rest, id), arrived)).await;
         let ((), latency) = done.with_context(|| format!("revoke node {id}"))?;

@@ -61,7 +61,7 @@ fn draw_panel(
     size: &str,
     series: &Series,
 ) -> Result<()> {
-    let all = series.sides().into_iter().flat_map(|it| series.points(it));
+    let all = series.sides().into_iter().flat_map(|side| series.points(side));
     let (sizes, values): (Vec<f64>, Vec<f64>) = all.unzip();
     let (Some(x), Some(y)) = (extent(&sizes, X_MARGIN), extent(&values, Y_MARGIN)) else {
         return Ok(());

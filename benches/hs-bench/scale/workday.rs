@@ -51,7 +51,7 @@ pub(super) async fn measure(cluster: &Cluster, parts: &mut Parts, n: usize) -> R
     let load = async { tokio::try_join!(laptops, try_join_all(visits)).map(drop) };
     let busy = Activity::during(&cluster.pids(), load).await?;
     let bytes = parts.converge().await?.bytes - before.bytes;
-    let percent = || busy.iter().map(|it| it.share() * 100.0);
+    let percent = || busy.iter().map(|activity| activity.share() * 100.0);
     Ok([
         Figure::new("workday cpu", percent().sum(), "% of a core"),
         Figure::new(

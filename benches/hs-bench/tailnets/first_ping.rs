@@ -80,5 +80,5 @@ async fn first_ping(
 /// Returns true if the netmap of `client` has the home relay of `peer`.
 async fn knows_relay(client: &Tailscaled, peer: &Tailscaled) -> bool {
     let status = client.peer(peer.hostname()).await;
-    status.is_ok_and(|it| it["Relay"].as_str().is_some_and(|relay| !relay.is_empty()))
+    status.is_ok_and(|status| status["Relay"].as_str().is_some_and(|relay| !relay.is_empty()))
 }

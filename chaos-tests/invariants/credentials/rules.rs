@@ -27,22 +27,22 @@ use crate::violation::require;
 const REPEAT_WINDOW: Duration = Duration::from_secs(60);
 
 /// Returns the credentials on which the operation relied, and checks their secrets and expiries.
-pub(super) fn used(it: &Operation<'_>, found: &mut Vec<Violation>) -> Vec<Credential> {
+pub(super) fn used(operation: &Operation<'_>, found: &mut Vec<Violation>) -> Vec<Credential> {
     let mut used = Vec::new();
-    if let Some(approval) = it.approval() {
+    if let Some(approval) = operation.approval() {
         used.push(Credential::Login(approval.auth_id.clone()));
-        used.extend(accounts(it.approver()));
+        used.extend(accounts(operation.approver()));
     }
-    match it.op {
-        Op::RegisterNode(op) => used.extend(used_by_registration(it, op, found)),
+    match operation.op {
+        Op::RegisterNode(op) => used.extend(used_by_registration(operation, op, found)),
         Op::CreateOauthToken(op) => {
-            check_id_token(it, op, found);
+            check_id_token(operation, op, found);
             used.push(Credential::OauthClient(op.client_id.clone()));
         }
         Op::FinishSignIn(op) => used.push(Credential::SignIn(op.id.clone())),
         Op::DecideCliLogin(op) => used.push(Credential::CliLogin(op.id.clone())),
         Op::RedeemCliLogin(op) => {
-            let login = it.before.cli_login(&op.id, it.earlier);
+            let login = operation.before.cli_login(&op.id, operation.earlier);
             let is_approved = login.is_some_and(|login| login.user_id.is_some());
             require!(
                 found,
@@ -59,12 +59,12 @@ pub(super) fn used(it: &Operation<'_>, found: &mut Vec<Violation>) -> Vec<Creden
 }
 
 /// A federated identity gives a token only for an unexpired ID token that meets its current rules.
-fn check_id_token(it: &Operation<'_>, op: &CreateOauthToken, found: &mut Vec<Violation>) {
-    let Some(trust) = trust_of(&it.before, &op.client_id) else {
+fn check_id_token(operation: &Operation<'_>, op: &CreateOauthToken, found: &mut Vec<Violation>) {
+    let Some(trust) = trust_of(&operation.before, &op.client_id) else {
         return;
     };
     let is_valid = op.id_token.as_ref().is_some_and(|proof| {
-        proof.trust.as_ref() == Some(trust) && proof.valid_until_ms > it.earlier.unix_ms()
+        proof.trust.as_ref() == Some(trust) && proof.valid_until_ms > operation.earlier.unix_ms()
     });
     require!(
         found,
@@ -86,35 +86,38 @@ fn tokens_of(state: &State, client_id: &str) -> impl Iterator<Item = Credential>
 }
 
 fn used_by_registration(
-    it: &Operation<'_>,
+    operation: &Operation<'_>,
     op: &RegisterNode,
     found: &mut Vec<Violation>,
 ) -> Vec<Credential> {
-    let (old, new) = (it.before.node(it.node_id()), it.after.node(it.node_id()));
-    if !new.is_some_and(|new| old.is_none_or(|old| has_gained(it, old, new))) {
+    let (old, new) =
+        (operation.before.node(operation.node_id()), operation.after.node(operation.node_id()));
+    if !new.is_some_and(|new| old.is_none_or(|old| has_gained(operation, old, new))) {
         // A node that is logged in needs only its node key to restart.
         return Vec::new();
     }
-    let Some(key) = it.valid_key(op) else {
+    let Some(key) = operation.valid_key(op) else {
         require!(
             found,
             Revocation,
             false,
             "node {} was admitted without a valid pre-auth key",
-            it.node_id()
+            operation.node_id()
         );
         return Vec::new();
     };
     let mut used = vec![Credential::PreAuthKey(key.id)];
-    let person = it.before.person_of(&Entity::AuthKey(key.id));
+    let person = operation.before.person_of(&Entity::AuthKey(key.id));
     // A lapsed session stops only the keys that act as the user.
-    let is_hard = |it: &Credential| !matches!(it, Credential::Account(_, SuspendedBy::Provider));
-    used.extend(accounts(key.user_id).filter(|it| !key.is_tagged() || is_hard(it)));
+    let is_hard = |credential: &Credential| {
+        !matches!(credential, Credential::Account(_, SuspendedBy::Provider))
+    };
+    used.extend(accounts(key.user_id).filter(|account| !key.is_tagged() || is_hard(account)));
     used.extend(accounts(person).filter(is_hard));
-    let is_recent = |at| it.earlier.saturating_since(at) < REPEAT_WINDOW;
+    let is_recent = |at| operation.earlier.saturating_since(at) < REPEAT_WINDOW;
     let is_repeated = old.is_some_and(|old| {
         old.pre_auth_key_id == Some(key.id)
-            && !old.is_expired(it.earlier)
+            && !old.is_expired(operation.earlier)
             && key.ended_at.is_some_and(is_recent)
     });
     if !key.reusable && !is_repeated {
@@ -124,10 +127,10 @@ fn used_by_registration(
 }
 
 /// Returns true if the node has something that only a login can give it.
-fn has_gained(it: &Operation<'_>, old: &Node, new: &Node) -> bool {
+fn has_gained(operation: &Operation<'_>, old: &Node, new: &Node) -> bool {
     let is_extended = old.expires_at.is_some_and(|at| new.expires_at.is_none_or(|new| new > at));
     (old.node_key, old.user_id, &old.tags) != (new.node_key, new.user_id, &new.tags)
-        || old.is_expired(it.earlier)
+        || old.is_expired(operation.earlier)
         || old.awaits_approval && !new.awaits_approval
         || is_extended
 }
@@ -138,33 +141,39 @@ fn accounts(user: Option<UserId>) -> impl Iterator<Item = Credential> {
 
 /// Returns the credentials that must not work after the operation, each with true if the operation
 /// asked for its end.
-pub(super) fn ended(it: &Operation<'_>) -> Vec<(Credential, bool)> {
-    let requested = ended_keys(it).into_iter().chain(ended_access(it)).chain(ended_logins(it));
+pub(super) fn ended(operation: &Operation<'_>) -> Vec<(Credential, bool)> {
+    let requested = ended_keys(operation)
+        .into_iter()
+        .chain(ended_access(operation))
+        .chain(ended_logins(operation));
     // A preapproved key ends the wait that a limited credential has caused.
-    let is_weak = it.is_limited && matches!(it.op, Op::RevokeNodeApproval(_));
+    let is_weak = operation.is_limited && matches!(operation.op, Op::RevokeNodeApproval(_));
     let mut ended: Vec<_> = requested.map(|credential| (credential, !is_weak)).collect();
-    if let Op::RefreshUser(op) = it.op
+    if let Op::RefreshUser(op) = operation.op
         && let (Some(read), Some(Answer::Denial(denial))) = (&op.read, &op.answer)
     {
         let user = UserId(read.user_id);
         ended.push((Credential::Account(user, SuspendedBy::Provider), true));
         if *denial == i32::from(RefreshDenial::Token) {
-            let valid = it.before.nodes_by_user(user).filter(|node| !node.is_expired(it.earlier));
+            let valid = operation
+                .before
+                .nodes_by_user(user)
+                .filter(|node| !node.is_expired(operation.earlier));
             ended.extend(valid.map(|node| (Credential::NodeKey(node.node_key), false)));
         }
     }
     ended
 }
 
-fn ended_keys(it: &Operation<'_>) -> Vec<Credential> {
-    let before = &it.before;
-    match it.op {
+fn ended_keys(operation: &Operation<'_>) -> Vec<Credential> {
+    let before = &operation.before;
+    match operation.op {
         Op::ExpireApiKey(op) => vec![Credential::ApiKey(op.key_id)],
         Op::DeleteApiKey(op) => vec![Credential::ApiKey(op.key_id)],
         Op::ExpirePreAuthKey(op) => vec![Credential::PreAuthKey(op.key_id)],
         Op::DeletePreAuthKey(op) => vec![Credential::PreAuthKey(op.key_id)],
-        Op::RegisterNode(op) if before.node(it.node_id()).is_none() => {
-            let key = it.valid_key(op).filter(|key| !key.reusable);
+        Op::RegisterNode(op) if before.node(operation.node_id()).is_none() => {
+            let key = operation.valid_key(op).filter(|key| !key.reusable);
             Vec::from_iter(key.map(|key| Credential::UseOfKey(key.id)))
         }
         Op::RotateClientSecret(op) => tokens_of(before, &op.id).collect(),
@@ -185,14 +194,14 @@ fn ended_keys(it: &Operation<'_>) -> Vec<Credential> {
     }
 }
 
-fn ended_access(it: &Operation<'_>) -> Vec<Credential> {
+fn ended_access(operation: &Operation<'_>) -> Vec<Credential> {
     let key_of = |id| {
-        let node = it.before.node(NodeId(id));
+        let node = operation.before.node(NodeId(id));
         Vec::from_iter(node.map(|node| Credential::NodeKey(node.node_key)))
     };
-    match it.op {
+    match operation.op {
         Op::DeleteNode(op) => key_of(op.node_id),
-        Op::SetNodeExpiry(op) if it.is_past(op.expires_at_ms) => key_of(op.node_id),
+        Op::SetNodeExpiry(op) if operation.is_past(op.expires_at_ms) => key_of(op.node_id),
         Op::LogoutNode(op) => {
             Vec::from_iter(NodeKey::from_slice(&op.node_key).map(Credential::NodeKey))
         }
@@ -206,8 +215,8 @@ fn ended_access(it: &Operation<'_>) -> Vec<Credential> {
             let Some((inactive, provider)) = inactive.zip(op.provider.as_ref()) else {
                 return Vec::new();
             };
-            let directory = it.after.scim().of(&provider.name);
-            let linked = it.after.users().filter(|user| {
+            let directory = operation.after.scim().of(&provider.name);
+            let linked = operation.after.users().filter(|user| {
                 let login = directory.login(&user.provider_id);
                 login.is_some_and(|login| login.user_id == inactive.id)
             });
@@ -217,8 +226,8 @@ fn ended_access(it: &Operation<'_>) -> Vec<Credential> {
     }
 }
 
-fn ended_logins(it: &Operation<'_>) -> Vec<Credential> {
-    match it.op {
+fn ended_logins(operation: &Operation<'_>) -> Vec<Credential> {
+    match operation.op {
         Op::ApproveLogin(op) => vec![Credential::Login(op.auth_id.clone())],
         Op::RejectLogin(op) => vec![Credential::Login(op.auth_id.clone())],
         Op::DecideSshCheck(op) => vec![Credential::SshLogin(op.auth_id.clone())],
@@ -238,23 +247,28 @@ fn ended_logins(it: &Operation<'_>) -> Vec<Credential> {
 
 /// Returns true if the operation may make a credential work that has ended. The random ID of a
 /// login, client or token names a new credential if its row no longer exists.
-pub(super) fn may_restore(it: &Operation<'_>, credential: &Credential, is_requested: bool) -> bool {
-    let before = &it.before;
-    match (credential, it.op) {
+pub(super) fn may_restore(
+    operation: &Operation<'_>,
+    credential: &Credential,
+    is_requested: bool,
+) -> bool {
+    let before = &operation.before;
+    match (credential, operation.op) {
         (Credential::NodeKey(key), _) => {
-            let node = it.after.node_by_node_key(key);
-            node.is_some_and(|node| may_restore_node_key(it, node, is_requested))
+            let node = operation.after.node_by_node_key(key);
+            node.is_some_and(|node| may_restore_node_key(operation, node, is_requested))
         }
         (Credential::DeviceApproval(id), Op::ApproveNode(op)) => id.0 == op.node_id,
         (Credential::DeviceApproval(id), _) => {
             let by_administrator =
-                it.approval().is_some_and(|op| op.method() == RegisterMethod::Cli);
-            it.imports_node(*id) || it.logs_in(*id) && (by_administrator || !is_requested)
+                operation.approval().is_some_and(|op| op.method() == RegisterMethod::Cli);
+            operation.imports_node(*id)
+                || operation.logs_in(*id) && (by_administrator || !is_requested)
         }
         (Credential::Account(id, by), Op::SetUserSuspended(op)) => {
             (id.0, *by, false) == (op.user_id, op.by(), op.suspended)
         }
-        (Credential::Account(id, SuspendedBy::Provider), _) => it.provider_confirms(*id),
+        (Credential::Account(id, SuspendedBy::Provider), _) => operation.provider_confirms(*id),
         (
             Credential::Account(_, SuspendedBy::Scim),
             Op::PutScimUser(_)
@@ -266,29 +280,32 @@ pub(super) fn may_restore(it: &Operation<'_>, credential: &Credential, is_reques
         ) => true,
         (Credential::OauthClient(id), Op::CreateOauthClient(op)) => *id == op.id,
         (Credential::OauthClient(id), _) => {
-            it.imports(|change| matches!(change, Change::OauthClient(row) if row.id == *id))
+            operation.imports(|change| matches!(change, Change::OauthClient(row) if row.id == *id))
         }
         (Credential::OauthToken(prefix), Op::CreateOauthToken(op)) => *prefix == op.prefix,
-        (Credential::OauthToken(id), _) => {
-            it.imports(|change| matches!(change, Change::OauthToken(row) if row.prefix == *id))
-        }
+        (Credential::OauthToken(id), _) => operation
+            .imports(|change| matches!(change, Change::OauthToken(row) if row.prefix == *id)),
         (Credential::Login(id), Op::StartLogin(_)) => before.pending_login(id).is_none(),
         (Credential::SshLogin(id), Op::StartSshCheck(_) | Op::StartWebClientCheck(_)) => {
             before.ssh_check(id).is_none()
         }
         (Credential::SignIn(id), Op::StartSignIn(_)) => before.sign_in(id).is_none(),
         (Credential::CliLogin(id), Op::StartCliLogin(_)) => {
-            before.cli_login(id, it.earlier).is_none()
+            before.cli_login(id, operation.earlier).is_none()
         }
         _ => false,
     }
 }
 
 /// A login needs a credential of its own, which [`used`] returns.
-fn may_restore_node_key(it: &Operation<'_>, node: &Node, is_requested: bool) -> bool {
-    let is_extended = matches!(it.op, Op::SetNodeExpiry(op) if op.node_id == node.id.0 && !it.is_past(op.expires_at_ms));
-    let is_confirmed = node.user_id.is_some_and(|user| it.provider_confirms(user));
-    is_extended || it.logs_in(node.id) || it.imports_node(node.id) || is_confirmed && !is_requested
+fn may_restore_node_key(operation: &Operation<'_>, node: &Node, is_requested: bool) -> bool {
+    let is_extended = matches!(operation.op, Op::SetNodeExpiry(op)
+        if op.node_id == node.id.0 && !operation.is_past(op.expires_at_ms));
+    let is_confirmed = node.user_id.is_some_and(|user| operation.provider_confirms(user));
+    is_extended
+        || operation.logs_in(node.id)
+        || operation.imports_node(node.id)
+        || is_confirmed && !is_requested
 }
 
 impl Operation<'_> {

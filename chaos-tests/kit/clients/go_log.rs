@@ -37,7 +37,7 @@ pub fn check_no_stream_loop(log: &Log, mark: Mark) -> Result<()> {
     let opened = log.lines_since(mark, stream_opened);
     let mut windows = opened.windows(STREAMS_PER_WINDOW_MAX + 1);
     ensure!(
-        windows.all(|it| it[STREAMS_PER_WINDOW_MAX].at - it[0].at >= LOOP_WINDOW),
+        windows.all(|window| window[STREAMS_PER_WINDOW_MAX].at - window[0].at >= LOOP_WINDOW),
         "a client requests map streams in a loop: see {}",
         log.path().display()
     );

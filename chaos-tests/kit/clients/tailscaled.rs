@@ -279,7 +279,7 @@ impl Tailscaled {
             self.route(peer).get(ATTEMPT_LIMIT).await?;
             let peer = self.peer(peer).await?;
             let address = peer["CurAddr"].as_str();
-            ensure!(address.is_some_and(|it| !it.is_empty()), "{peer}");
+            ensure!(address.is_some_and(|address| !address.is_empty()), "{peer}");
             Ok(())
         })
         .await

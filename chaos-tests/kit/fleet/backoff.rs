@@ -28,7 +28,7 @@ impl Backoff {
     /// square of the number of failures, and varies by half.
     pub(super) async fn wait(&mut self, failure: Error) -> Result<()> {
         let overload = failure.downcast_ref::<Overload>();
-        let delay = overload.and_then(|it| it.retry_after).unwrap_or_else(|| {
+        let delay = overload.and_then(|overload| overload.retry_after).unwrap_or_else(|| {
             self.failures += 1;
             let mean = DELAY_MAX.min(DELAY_MIN * self.failures.saturating_pow(2));
             mean.mul_f64(rand::random_range(0.5..1.5))

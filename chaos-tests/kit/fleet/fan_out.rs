@@ -99,7 +99,8 @@ impl Fleet {
 fn latency(changes: &[Change], arrivals: &[(Digest, Instant)]) -> Option<Duration> {
     let first = changes.first()?;
     let mut same_node = changes.iter().filter(|change| change.origin == first.origin);
-    let arrival = |change: &Change| arrivals.iter().find(|(it, _)| *it == change.endpoints);
+    let arrival =
+        |change: &Change| arrivals.iter().find(|(endpoints, _)| *endpoints == change.endpoints);
     let (_, arrived) = same_node.find_map(arrival)?;
     Some(arrived.duration_since(first.sent))
 }
@@ -118,7 +119,8 @@ mod tests {
             sent: at(sent),
         });
         let arrivals = [(Digest::of("b"), at(2)), (Digest::of("c"), at(5))];
-        let seconds = |changes, arrivals| latency(changes, arrivals).map(|it| it.as_secs());
+        let seconds =
+            |changes, arrivals| latency(changes, arrivals).map(|elapsed| elapsed.as_secs());
         assert_eq!(seconds(&changes, &arrivals), Some(5));
         assert_eq!(seconds(&changes[1..], &arrivals), Some(1));
         assert_eq!(seconds(&changes[2..], &arrivals), Some(3));

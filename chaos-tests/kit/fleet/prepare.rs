@@ -39,7 +39,7 @@ pub async fn prepare(cluster: &Cluster, policy: Policy, size: usize) -> Result<P
 /// Returns the replicas at `addresses`, which have the balancer's certificate.
 pub async fn servers(certificate: &Path, addresses: &[SocketAddr]) -> Result<Vec<Server>> {
     let balancer = Server::resolve(&Tls::Replicas.url(), Some(certificate)).await?;
-    Ok(addresses.iter().map(|it| balancer.at(*it)).collect())
+    Ok(addresses.iter().map(|address| balancer.at(*address)).collect())
 }
 
 /// Creates the users and the policy of [`Policy::Isolated`], and returns `count` pre-auth keys.

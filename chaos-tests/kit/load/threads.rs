@@ -85,8 +85,8 @@ impl Threads {
         }
         ensure!(!self.0.is_empty(), "no scheduler statistics in {folder}");
         Ok(Counters {
-            cpu: self.0.values().map(|it| it.cpu).sum(),
-            wake_ups: self.0.values().map(|it| it.wake_ups).sum(),
+            cpu: self.0.values().map(|thread| thread.cpu).sum(),
+            wake_ups: self.0.values().map(|thread| thread.wake_ups).sum(),
         })
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn retry_after(path: &str, head: &Parts) -> Option<Duration> {
         return None;
     }
     let header = head.headers.get(RETRY_AFTER);
-    Some(match header.and_then(|it| it.to_str().ok()?.parse().ok()) {
+    Some(match header.and_then(|header| header.to_str().ok()?.parse().ok()) {
         Some(seconds @ 1..=RETRY_AFTER_MAX) => Duration::from_secs(seconds),
         Some(_) | None => Duration::from_secs_f64(rand::random_range(5.0..10.0)),
     })

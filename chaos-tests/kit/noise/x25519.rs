@@ -53,7 +53,7 @@ impl Dh for KeyPair {
     fn set(&mut self, private: &[u8]) {
         self.key = PrivateKey::from_private_key(&X25519, private).ok();
         let public = self.key.as_ref().and_then(|key| key.compute_public_key().ok());
-        self.public = public.map(|it| it.as_ref().to_vec()).unwrap_or_default();
+        self.public = public.map(|key| key.as_ref().to_vec()).unwrap_or_default();
         self.private = private.to_vec();
     }
 

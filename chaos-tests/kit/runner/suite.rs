@@ -86,7 +86,7 @@ fn obstacle(scenario: &Scenario) -> Option<String> {
     if scenario.needs_root && !rustix::process::geteuid().is_root() {
         return Some("it cannot run in a user namespace; run it as root".to_owned());
     }
-    let missing: Vec<_> = scenario.needs.iter().filter_map(|it| it.missing()).collect();
+    let missing: Vec<_> = scenario.needs.iter().filter_map(|program| program.missing()).collect();
     if !missing.is_empty() {
         return Some(format!("missing: {}", missing.join(", ")));
     }
@@ -126,7 +126,7 @@ fn run_process(name: &str) -> Result<()> {
 /// Returns the record of a failed scenario, with a tab before each further line. It has the start of
 /// the error, because the summary is often all that remains of a run on another machine.
 fn failure(name: &str, place: &str, error: &str) -> String {
-    let lines = error.lines().map(str::trim).filter(|it| !it.is_empty());
+    let lines = error.lines().map(str::trim).filter(|line| !line.is_empty());
     let fields = [name, place].into_iter().chain(lines.take(ERROR_LINES));
     fields.collect::<Vec<_>>().join("\t")
 }
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn a_missing_program_is_skipped_except_on_ci() {
         let scenario = scenario(&[Program::ApiClient("never-built")]);
-        assert!(skip_reason(&scenario, false).is_some_and(|it| it.contains("never-built")));
+        assert!(skip_reason(&scenario, false).is_some_and(|reason| reason.contains("never-built")));
         assert_eq!(skip_reason(&scenario, true), None);
     }
 

@@ -123,7 +123,7 @@ class Admin {
       while (this.#pending.size > 0) {
         quietFrames = 0;
         await once(this.#requests, 'ended', { signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() =>
-          assert.fail(`no response to ${[...this.#pending].map((it) => it.url()).join(', ')}`),
+          assert.fail(`no response to ${[...this.#pending].map((request) => request.url()).join(', ')}`),
         );
       }
       await rendered();
@@ -171,7 +171,7 @@ class Admin {
   /** `runOnly` has the rules to check; the default is all rules. */
   async checkAxe(what, runOnly) {
     if (!(await this.page.evaluate(() => 'axe' in window))) await this.page.evaluate(axe.source);
-    const { violations } = await this.page.evaluate((it) => axe.run(it), {
+    const { violations } = await this.page.evaluate((options) => axe.run(options), {
       resultTypes: ['violations'],
       ...(runOnly && { runOnly }),
     });

@@ -2,7 +2,7 @@
 const assert = require('node:assert/strict');
 const { POLICY, administer, ask, createKey, register, setPolicy } = require('./fixture');
 
-const idOf = async (name) => (await administer('nodes list')).find((it) => it.name === name).id;
+const idOf = async (name) => (await administer('nodes list')).find((node) => node.name === name).id;
 
 module.exports = async ({ open }) => {
   await register(['laptop', 'db']);
@@ -285,8 +285,10 @@ async function history(open, key) {
   for (let round = 1; ; round += 1) {
     await ask({ join: [`sender${round}`, ''] });
     await ask({ expect: [`sender${round}`, 'ping -c 1 --until-direct=false receiver', 'pong'] });
-    const waits = await Promise.allSettled(witnesses.map((it) => traffic(it).waitFor({ timeout: round * 15_000 })));
-    if (waits.every((it) => it.status === 'fulfilled')) break;
+    const waits = await Promise.allSettled(
+      witnesses.map((witness) => traffic(witness).waitFor({ timeout: round * 15_000 })),
+    );
+    if (waits.every((wait) => wait.status === 'fulfilled')) break;
     assert.ok(round < 6, 'the page shows no relayed traffic');
   }
   await ask({ kill: 2 });

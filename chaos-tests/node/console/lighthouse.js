@@ -28,10 +28,12 @@ module.exports = async ({ serverUrl, port }) => {
     if (!(await page.$('nav'))) throw new Error(`Lighthouse did not see the page ${name}`);
     const scores = Object.values(lhr.categories).map(({ title, score }) => `${title} ${Math.round(100 * score)}`);
     scores.push(`CPU index ${Math.round(lhr.environment.benchmarkIndex)}`);
-    const weighted = Object.values(lhr.categories).flatMap((it) => it.auditRefs.filter(({ weight }) => weight > 0));
+    const weighted = Object.values(lhr.categories).flatMap((category) =>
+      category.auditRefs.filter(({ weight }) => weight > 0),
+    );
     const weak = weighted.map(({ id }) => lhr.audits[id]).filter(({ score }) => score !== null && score < 0.9);
     await ask({
-      measured: [name, [...scores, ...weak.map((it) => `${it.id} ${it.displayValue ?? 'fails'}`)].join(', ')],
+      measured: [name, [...scores, ...weak.map((audit) => `${audit.id} ${audit.displayValue ?? 'fails'}`)].join(', ')],
     });
     await ask({ measured: [`profile of ${name}`, summarise(artifacts.Trace.traceEvents)] });
     await page.close();

@@ -32,7 +32,7 @@ module.exports = async ({ open }) => {
     [member, 'dave'],
     [approver, 'erin'],
   ]) {
-    person.page.on('response', (it) => it.status() === 403 && refused.push(it.url()));
+    person.page.on('response', (response) => response.status() === 403 && refused.push(response.url()));
     await person.page.context().clearCookies();
     await person.signInAs(account);
     await person.click('Continue');
@@ -47,7 +47,7 @@ module.exports = async ({ open }) => {
   await member.see('an administrator can turn it off');
   // A request may have been on its way when the page was turned off.
   assert.deepEqual(
-    refused.filter((it) => !/\/(access|me)\//.test(it)),
+    refused.filter((url) => !/\/(access|me)\//.test(url)),
     [],
   );
 };

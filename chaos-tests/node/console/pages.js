@@ -65,7 +65,11 @@ module.exports = async ({ open, serverUrl }) => {
   const [admin, refused] = [await open(), []];
   const { page } = admin;
   // Status 503 is normal during an election, which a loaded machine can cause.
-  page.on('response', (it) => it.status() >= 400 && it.status() !== 503 && refused.push(`${it.status()} ${it.url()}`));
+  page.on(
+    'response',
+    (response) =>
+      response.status() >= 400 && response.status() !== 503 && refused.push(`${response.status()} ${response.url()}`),
+  );
   await page.goto(`${serverUrl}/console`);
   await check(admin, 'sign-in', [/Sign in to Hydrascale Use single sign-on API key .*is not encrypted/]);
   await admin.signIn(await createKey());

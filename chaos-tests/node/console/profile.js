@@ -14,8 +14,8 @@ const KINDS = {
 
 /** Returns a text with the milliseconds of each kind, divided by `steps`. */
 function summarise(events, steps = 1) {
-  const { pid, tid } = events.findLast((it) => it.name === 'Layout');
-  const own = events.filter((it) => it.pid === pid && it.tid === tid && it.tdur);
+  const { pid, tid } = events.findLast((event) => event.name === 'Layout');
+  const own = events.filter((event) => event.pid === pid && event.tid === tid && event.tdur);
   const microseconds = Object.fromEntries(Object.keys(KINDS).map((kind) => [kind, 0]));
   const around = [];
   for (const { name, ts, dur, tdur } of own.sort((a, b) => a.ts - b.ts || b.dur - a.dur)) {

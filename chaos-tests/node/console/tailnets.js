@@ -45,7 +45,7 @@ async function switchTo(operator, name) {
 
 async function visitAll(tenant) {
   const refused = [];
-  tenant.page.on('response', (it) => it.status() >= 400 && refused.push(it.url()));
+  tenant.page.on('response', (response) => response.status() >= 400 && refused.push(response.url()));
   const names = await links(tenant);
   assert.doesNotMatch(names.join(), /Cluster|Tailnets/);
   for (const name of names) {

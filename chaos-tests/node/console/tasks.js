@@ -224,7 +224,7 @@ async function revokeAsStolen(admin) {
   await admin.see('Revoked Leaked');
   await admin.confirm('Close');
   const { nodes } = await send(admin, 'GET /v1/node');
-  assert.ok(!nodes.some((it) => it.name === 'intruder'));
+  assert.ok(!nodes.some((node) => node.name === 'intruder'));
 }
 
 async function dnsOfGroups(admin) {

@@ -36,7 +36,7 @@ const CHORES: [&str; 16] = [
 impl World {
     pub(super) async fn administer(&self) -> Option<Step> {
         let state = self.replica.state();
-        let node = self.dice.pick(self.attacker.nodes(&state).map(|it| it.id));
+        let node = self.dice.pick(self.attacker.nodes(&state).map(|node| node.id));
         let person = Attacker::user(&state);
         let (request, decision) = match (self.dice.roll() % 20, node, person) {
             (0..4, _, Some(user)) if !state.user(user)?.access.is_empty() => {
@@ -91,7 +91,7 @@ impl World {
     /// It gives the attacker nothing of use.
     fn follow_up(&self) -> Option<String> {
         let (dice, state) = (&self.dice, self.replica.state());
-        let holders = self.oracle.gifts.iter().map(|it| it.0.to_string());
+        let holders = self.oracle.gifts.iter().map(|gift| gift.0.to_string());
         let holder = dice.pick(holders)?;
         let (number, id) = (dice.roll() % 200 + 1, holder.split_once(':')?.1);
         let Some(client) = state.oauth_client(id) else {
@@ -103,7 +103,7 @@ impl World {
                 false => format!(r#"POST /v2/device/{id}/ip {{"ipv4":"100.70.0.{number}"}}"#),
             });
         };
-        let readable = self.oracle.given.scopes.iter().filter(|it| it.ends_with(":read"));
+        let readable = self.oracle.given.scopes.iter().filter(|scope| scope.ends_with(":read"));
         let mut scopes = client.scopes.clone();
         scopes.extend(dice.pick(readable).cloned());
         let body = json!({"scopes": scopes, "tags": client.tags});
@@ -173,7 +173,8 @@ impl World {
                 requests.extend(self.dice.some(50, [format!("DELETE /v1/user/{user}")]));
             }
         }
-        let revoke = |it| format!(r#"POST /v1/credential/{it}/revoke {{"withNodes":true}}"#);
+        let revoke =
+            |credential| format!(r#"POST /v1/credential/{credential}/revoke {{"withNodes":true}}"#);
         requests.extend(self.attacker.stolen.as_ref().map(revoke));
         requests.extend(self.attacker.given_node.map(|id| format!("DELETE /v1/node/{id}")));
         for request in &mut requests {

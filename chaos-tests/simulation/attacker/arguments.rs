@@ -81,36 +81,38 @@ impl World {
     /// Returns the ID or the name of a stored object.
     fn object(&self, kind: &str, state: &State) -> Option<String> {
         let dice = &self.dice;
-        let clients = || state.oauth_clients().map(|it| it.id.clone());
+        let clients = || state.oauth_clients().map(|client| client.id.clone());
         // The first key is that of the observer.
-        let auth_keys = || state.pre_auth_keys().skip(1).map(|it| it.id.to_string());
+        let auth_keys = || state.pre_auth_keys().skip(1).map(|key| key.id.to_string());
         match kind {
             "node" if dice.chance(70) => {
-                dice.pick(self.attacker.nodes(state).map(|it| it.id.to_string()))
+                dice.pick(self.attacker.nodes(state).map(|node| node.id.to_string()))
             }
             "node" => {
-                let nodes = state.nodes().filter(|it| it.id != OBSERVER);
-                dice.pick(nodes.map(|it| it.id.to_string()))
+                let nodes = state.nodes().filter(|node| node.id != OBSERVER);
+                dice.pick(nodes.map(|node| node.id.to_string()))
             }
-            "user" => dice.pick(state.users().map(|it| it.id.to_string())),
-            "user-name" => dice.pick(state.users().map(|it| it.name.clone())),
+            "user" => dice.pick(state.users().map(|user| user.id.to_string())),
+            "user-name" => dice.pick(state.users().map(|user| user.name.clone())),
             "login" => {
-                let logins = state.pending_logins().filter(|it| it.approved_node.is_none());
-                dice.pick(logins.map(|it| it.auth_id.clone()))
+                let logins = state.pending_logins().filter(|login| login.approved_node.is_none());
+                dice.pick(logins.map(|login| login.auth_id.clone()))
             }
-            "api-key" => dice.pick(state.api_keys().map(|it| it.prefix.clone())),
+            "api-key" => dice.pick(state.api_keys().map(|key| key.prefix.clone())),
             "auth-key" => dice.pick(auth_keys()),
             "client" => dice.pick(clients()),
             "key" => dice.pick(clients().chain(auth_keys())),
             "credential" => {
-                let api_keys = state.api_keys().map(|it| format!("api-key:{}", it.id));
+                let api_keys = state.api_keys().map(|key| format!("api-key:{}", key.id));
                 let auth_keys = auth_keys().map(|id| format!("auth-key:{id}"));
                 dice.pick(
                     clients().map(|id| format!("client:{id}")).chain(auth_keys).chain(api_keys),
                 )
             }
-            "request" => dice.pick(state.access_requests().map(|it| it.1.id.to_string())),
-            "version" => dice.pick(state.policy_versions().map(|it| it.version.to_string())),
+            "request" => dice.pick(state.access_requests().map(|request| request.1.id.to_string())),
+            "version" => {
+                dice.pick(state.policy_versions().map(|version| version.version.to_string()))
+            }
             _ => panic!("no argument is named {kind}"),
         }
     }
@@ -122,7 +124,7 @@ impl World {
 
     /// Returns a tag, mostly one of the attacker.
     fn tag(&self) -> &'static str {
-        let own = TAGS.into_iter().filter(|it| self.oracle.given.has_tag(it));
+        let own = TAGS.into_iter().filter(|tag| self.oracle.given.has_tag(tag));
         let (own, any) = (self.dice.pick(own), self.dice.of(&TAGS));
         own.filter(|_| self.dice.chance(70)).unwrap_or(any)
     }
@@ -136,7 +138,7 @@ impl World {
 
     /// Returns some of the attacker's scopes, and sometimes another one.
     fn scopes(&self) -> Vec<&'static str> {
-        let own = SCOPES.into_iter().filter(|it| self.oracle.given.has(it));
+        let own = SCOPES.into_iter().filter(|scope| self.oracle.given.has(scope));
         let mut scopes = self.dice.some(60, own);
         let other = self.dice.of(&[&SCOPES[..], &["all", "all:read", "cluster:secrets"]].concat());
         scopes.extend(self.dice.some(20, [other]));
@@ -148,7 +150,7 @@ impl World {
         let (dice, names) = (&self.dice, &self.oracle.names);
         let pooled = format!("{}{}", dice.of(&POOLS).1, dice.of(&[7, 8, 9]));
         let known = names.addresses(dice.chance(50));
-        let known = dice.pick(known.filter(|it| it.is_ipv4() == is_v4));
+        let known = dice.pick(known.filter(|address| address.is_ipv4() == is_v4));
         let known = known.filter(|_| !is_v4 || dice.chance(80));
         known.unwrap_or_else(|| pooled.parse().unwrap())
     }
@@ -159,8 +161,9 @@ impl World {
         let address = self.address(dice.chance(75));
         let single = format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 });
         let wide = ["10.1.0.0/16", "100.64.0.0/24", "100.64.0.0/9", "fd7a:115c:a1e0::/64"];
-        let advertised = self.attacker.nodes(&state).flat_map(|it| it.full_hostinfo().routable_ips);
-        let advertised = dice.pick(advertised).map(|it| it.to_string());
+        let advertised =
+            self.attacker.nodes(&state).flat_map(|node| node.full_hostinfo().routable_ips);
+        let advertised = dice.pick(advertised).map(|route| route.to_string());
         let mut routes = dice.some(60, [single]);
         routes.extend(dice.some(35, [dice.of(&wide).to_owned()]));
         routes.extend(advertised.filter(|_| dice.chance(70)));

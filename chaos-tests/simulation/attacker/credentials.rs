@@ -22,7 +22,7 @@ pub(super) fn changed<'a, T: PartialEq, I: Iterator<Item = T>>(
 ) -> Vec<T> {
     let only_in = |one, other| {
         let others: Vec<T> = objects(other).collect();
-        objects(one).filter(move |it| !others.contains(it))
+        objects(one).filter(move |object| !others.contains(object))
     };
     let (before, after) = (change.before, change.after);
     only_in(before, after).chain(only_in(after, before)).collect()
@@ -40,7 +40,7 @@ impl Oracle {
         };
         // What a user has made ends with the user, and the change of the user is checked.
         let has_user_changed = !changed(change, users).is_empty();
-        let has_scope = scopes.is_empty() || scopes.iter().any(|it| self.given.has(it));
+        let has_scope = scopes.is_empty() || scopes.iter().any(|scope| self.given.has(scope));
         require!(has_scope, "scope: the request needs one of {scopes:?}");
         let caller = change.before.api_key_by_prefix(prefix_of(secret));
         let days = match caller {
@@ -48,7 +48,7 @@ impl Oracle {
             Some(key) if key.is_session => Some(365),
             Some(_) | None => None,
         };
-        let latest = days.map(|it| change.now.saturating_add(Duration::from_secs(it * DAY)));
+        let latest = days.map(|days| change.now.saturating_add(Duration::from_secs(days * DAY)));
         for key in changed(change, State::pre_auth_keys).into_iter().filter(|_| !has_user_changed) {
             self.check_auth_key(key, change)?;
             if change.before.pre_auth_key(key.id).is_none() {
@@ -127,7 +127,7 @@ impl Oracle {
         self.check_scopes(&expand(&client.scopes))?;
         self.check_tags(&client.tags)?;
         let scopes = &client.scopes;
-        let is_harmless = !scopes.iter().any(|it| needs_limit(it));
+        let is_harmless = !scopes.iter().any(|scope| needs_limit(scope));
         let is_limited = !client.tags.is_empty() || !self.given.is_limited || is_harmless;
         require!(is_limited, "credential's limit: a client with {scopes:?} has no tags");
         Ok(())
@@ -149,7 +149,7 @@ impl Oracle {
         }
         for service in changed(change, |state| state.services().iter()) {
             let old = change.before.services().get(&service.name);
-            let hosts = old.into_iter().flat_map(|it| it.decisions.keys());
+            let hosts = old.into_iter().flat_map(|previous| previous.decisions.keys());
             let has_lost_host =
                 hosts.into_iter().any(|id| change.before.node(*id) != change.after.node(*id));
             require!(
@@ -175,10 +175,10 @@ fn is_limit(scope: &str) -> bool {
 fn scopes_of_key(key: &ApiKey, state: &State) -> BTreeSet<String> {
     let mut scopes = match key.scopes.is_empty() {
         true => expand(["all"]),
-        false => expand(key.scopes.iter().filter(|it| !is_limit(it))),
+        false => expand(key.scopes.iter().filter(|scope| !is_limit(scope))),
     };
     if let Some(user) = key.user_id {
-        let of_user = scopes_of_role(state.user(user).map_or("member", |it| role_of(it)));
+        let of_user = scopes_of_role(state.user(user).map_or("member", |owner| role_of(owner)));
         scopes.retain(|scope| of_user.contains(scope));
     }
     scopes

@@ -111,9 +111,9 @@ impl Oracle {
             Decision::Suspended(_) | Decision::Ended { .. } => false,
             // The policy approves the routes of a connector.
             Decision::Withdrawn(id, _) => {
-                let is_connector = |node: &Node| node.tags.iter().any(|it| it == "tag:connector");
+                let is_connector = |node: &Node| node.tags.iter().any(|tag| tag == "tag:connector");
                 by_scope("devices:routes")
-                    || change.after.node(id).is_none_or(|it| is_connector(it))
+                    || change.after.node(id).is_none_or(|node| is_connector(node))
             }
             _ if by_scope("devices:core") => true,
             Decision::Refused(id, _) => by_scope("services") || has_left(id),
@@ -143,10 +143,10 @@ impl Oracle {
     /// Checks the nodes that a step has added.
     fn check_joins(&mut self, change: &Change<'_>) -> Result<(), Violation> {
         let nodes = change.attacker.nodes(change.after);
-        for node in nodes.filter(|it| change.before.node(it.id).is_none()) {
+        for node in nodes.filter(|node| change.before.node(node.id).is_none()) {
             require!(!self.is_suspended, "suspension: node {} has joined", node.id);
             let defined = Policy::of(change.after).tag_owners();
-            let unknown = node.tags.iter().find(|it| !defined.contains_key(*it));
+            let unknown = node.tags.iter().find(|tag| !defined.contains_key(*tag));
             require!(
                 unknown.is_none(),
                 "removed tag: node {} has joined with {unknown:?}",
@@ -184,22 +184,25 @@ impl Oracle {
 
 /// Returns true if the state after a step follows the decision.
 fn holds(decision: &Decision, change: &Change<'_>) -> bool {
-    let node = |id, test: &dyn Fn(&Node) -> bool| change.after.node(id).is_some_and(|it| test(it));
+    let node =
+        |id, test: &dyn Fn(&Node) -> bool| change.after.node(id).is_some_and(|node| test(node));
     match *decision {
-        Decision::Expires(id, at) => node(id, &|it| it.expires_at.is_some_and(|it| it <= at)),
-        Decision::Named(id, ref label) => node(id, &|it| it.given_name == *label),
-        Decision::Tagged(id, tag) => node(id, &|it| it.tags.iter().any(|it| it == tag)),
-        Decision::Unapproved(id) => node(id, &|it| it.awaits_approval),
+        Decision::Expires(id, at) => {
+            node(id, &|stored| stored.expires_at.is_some_and(|expiry| expiry <= at))
+        }
+        Decision::Named(id, ref label) => node(id, &|stored| stored.given_name == *label),
+        Decision::Tagged(id, tag) => node(id, &|stored| stored.tags.iter().any(|held| held == tag)),
+        Decision::Unapproved(id) => node(id, &|stored| stored.awaits_approval),
         Decision::Refused(id, name) => {
             let service = change.after.services().get(name);
-            service.is_some_and(|it| it.decisions.get(&id) == Some(&false))
+            service.is_some_and(|service| service.decisions.get(&id) == Some(&false))
         }
-        Decision::Withdrawn(id, ref route) => {
-            node(id, &|it| it.approved_routes.iter().all(|it| it.to_string() != *route))
-        }
+        Decision::Withdrawn(id, ref route) => node(id, &|stored| {
+            stored.approved_routes.iter().all(|approved| approved.to_string() != *route)
+        }),
         Decision::Suspended(_) => {
             let user = Attacker::user(change.after).and_then(|id| change.after.user(id));
-            user.is_some_and(|it| it.suspended_by.contains(&SuspendedBy::Admin))
+            user.is_some_and(|user| user.suspended_by.contains(&SuspendedBy::Admin))
         }
         Decision::Ended { .. } => true,
     }

@@ -84,7 +84,7 @@ impl World {
         let is_new = roll < 15 && count < DEVICES_MAX || count == 0;
         let old = self.dice.pick(0..count).filter(|_| !is_new);
         let mut device =
-            old.map_or_else(|| Device::new("new"), |it| self.attacker.devices[it].clone());
+            old.map_or_else(|| Device::new("new"), |index| self.attacker.devices[index].clone());
         let place = old.unwrap_or(count);
         let (kind, text) = match roll {
             _ if is_new || roll < 45 => Box::pin(self.log_in(&mut device)).await,
@@ -94,7 +94,8 @@ impl World {
             _ => self.advertise_services(&device).await?,
         };
         let state = self.replica.state();
-        let is_waiting = state.pending_logins().any(|it| it.machine_key == device.machine_key);
+        let is_waiting =
+            state.pending_logins().any(|login| login.machine_key == device.machine_key);
         match self.attacker.devices.get_mut(place) {
             Some(old) => *old = device,
             None if is_waiting || device.node(&state).is_some() => {
@@ -122,7 +123,7 @@ impl World {
         let fields =
             json!({"Auth": key.map(|key| json!({"AuthKey": key})), "Ephemeral": dice.chance(10)});
         let response = device.register(&self.replica, fields).await;
-        if let Some(error) = response["Error"].as_str().filter(|it| !it.is_empty()) {
+        if let Some(error) = response["Error"].as_str().filter(|error| !error.is_empty()) {
             device.node_key = old_key;
             return (Kind::Refused, format!("{text}: {error}"));
         }

@@ -25,13 +25,13 @@ impl Oracle {
                 }
             } else if !change.is_by_attacker() && gift.1 == APPROVAL {
                 // An administrator who approves a node accepts it as it is.
-                self.gifts.retain(|it| it.0 != gift.0);
+                self.gifts.retain(|earlier| earlier.0 != gift.0);
             }
         }
         for (holder, right) in self.gifts.iter().filter(|_| self.has_ended) {
             let is_harmless = if let Entity::Node(id) = holder {
                 let node = change.after.node(*id);
-                node.is_none_or(|it| !it.has_access(change.now))
+                node.is_none_or(|node| !node.has_access(change.now))
                     || self.has_handed_over && !right.starts_with("user ")
             } else {
                 false
@@ -47,9 +47,10 @@ const APPROVAL: &str = "its approval";
 /// Returns all rights of all nodes and clients.
 fn rights(state: &State) -> BTreeSet<Gift> {
     let nodes = state.nodes();
-    let nodes = nodes.map(|it| (Entity::Node(it.id), rights_of_node(it, state)));
+    let nodes = nodes.map(|node| (Entity::Node(node.id), rights_of_node(node, state)));
     let clients = state.oauth_clients();
-    let clients = clients.map(|it| (Entity::Client(it.id.clone()), rights_of_client(it)));
+    let clients =
+        clients.map(|client| (Entity::Client(client.id.clone()), rights_of_client(client)));
     let pairs = |(holder, rights): (Entity, Vec<String>)| {
         rights.into_iter().map(move |right| (holder.clone(), right))
     };
@@ -58,20 +59,20 @@ fn rights(state: &State) -> BTreeSet<Gift> {
 
 fn rights_of_node(node: &Node, state: &State) -> Vec<String> {
     let services = state.services().iter();
-    let hosted = services.filter(|it| it.decisions.get(&node.id) == Some(&true));
+    let hosted = services.filter(|service| service.decisions.get(&node.id) == Some(&true));
     let mut rights = node.tags.clone();
     rights.extend(node.user_id.map(|id| format!("user {id}")));
     rights.extend(node.ipv4.map(|ip| format!("address {ip}")));
-    rights.extend(node.approved_routes.iter().map(|it| format!("route {it}")));
-    rights.extend(hosted.map(|it| it.name.clone()));
+    rights.extend(node.approved_routes.iter().map(|route| format!("route {route}")));
+    rights.extend(hosted.map(|service| service.name.clone()));
     rights.extend((!node.awaits_approval).then(|| APPROVAL.to_owned()));
     rights
 }
 
 fn rights_of_client(client: &OauthClientRow) -> Vec<String> {
     let scopes = expand(&client.scopes);
-    let unlimited = scopes.iter().filter(|it| client.tags.is_empty() && needs_limit(it));
-    let mut rights = Vec::from_iter(unlimited.map(|it| format!("{it} without a limit")));
+    let unlimited = scopes.iter().filter(|scope| client.tags.is_empty() && needs_limit(scope));
+    let mut rights = Vec::from_iter(unlimited.map(|scope| format!("{scope} without a limit")));
     rights.extend(scopes);
     rights.extend(client.tags.iter().cloned());
     rights.push(format!("the secret {:.8}", blake3::hash(&client.secret_hash).to_string()));

@@ -61,10 +61,10 @@ impl Oracle {
         change: &Change<'_>,
     ) -> Result<(), Violation> {
         let mut requests = change.after.access_requests();
-        let has_access = requests.any(|(user, it)| {
+        let has_access = requests.any(|(user, request)| {
             Some(user.id) == node.user_id
-                && it.state() == AccessState::Active
-                && it.until_ms > change.now.unix_ms()
+                && request.state() == AccessState::Active
+                && request.until_ms > change.now.unix_ms()
         });
         require!(
             has_access,

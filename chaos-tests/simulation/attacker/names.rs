@@ -58,10 +58,10 @@ impl Names {
         given: &Given,
     ) -> Result<(), Violation> {
         let had: BTreeSet<_> =
-            held(change.before, network).map(|(name, it)| (name, it.object)).collect();
+            held(change.before, network).map(|(name, holder)| (name, holder.object)).collect();
         for (name, mut holder) in held(change.after, network) {
-            let last = self.holders.get(&name).filter(|it| it.object == holder.object);
-            holder.is_from_attacker = last.is_some_and(|it| it.is_from_attacker);
+            let last = self.holders.get(&name).filter(|last| last.object == holder.object);
+            holder.is_from_attacker = last.is_some_and(|last| last.is_from_attacker);
             if change.is_by_attacker() && !had.contains(&(name.clone(), holder.object.clone())) {
                 self.check(&name, &holder, change, given)?;
                 holder.is_from_attacker = true;
@@ -72,7 +72,7 @@ impl Names {
         let of_dns = of_dns.chain(network.dns_labels().map(Name::Label));
         self.referenced = of_dns.map(|name| (name, "dns")).collect();
         let policy = Policy::of(change.after);
-        let of_policy = policy.addresses().map(|it| (Name::Address(it), "policy_file"));
+        let of_policy = policy.addresses().map(|address| (Name::Address(address), "policy_file"));
         self.referenced.extend(of_policy);
         self.follow_users(change, given);
         Ok(())
@@ -87,13 +87,13 @@ impl Names {
     ) -> Result<(), Violation> {
         let (last, object) = (self.holders.get(name), &new.object);
 
-        let was_own = last.is_some_and(|it| {
+        let was_own = last.is_some_and(|last| {
             let has_its_tags =
-                !it.tags.is_empty() && it.tags.iter().all(|tag| new.tags.contains(tag));
-            it.is_from_attacker
+                !last.tags.is_empty() && last.tags.iter().all(|tag| new.tags.contains(tag));
+            last.is_from_attacker
                 || has_its_tags
-                || it.object == *object && it.user == new.user && it.tags == new.tags
-                || given.may_own(change.after, it.user, &it.tags)
+                || last.object == *object && last.user == new.user && last.tags == new.tags
+                || given.may_own(change.after, last.user, &last.tags)
         });
         if was_own || given.has("policy_file") {
             return Ok(());
@@ -105,7 +105,7 @@ impl Names {
         if is_service && given.administers("services") {
             return Ok(());
         }
-        if let Some(last) = last.filter(|it| it.is_public) {
+        if let Some(last) = last.filter(|last| last.is_public) {
             return Err(format!("public name: {object} has got {name:?} of {}", last.object));
         }
         require!(object != "svc:planned", "name in policy_file: {object} was created");
@@ -148,8 +148,11 @@ fn held<'a>(state: &'a State, network: &'a Network) -> impl Iterator<Item = (Nam
             is_from_attacker: false,
         };
         let addresses = [node.ipv4.map(IpAddr::V4), node.ipv6.map(IpAddr::V6)];
-        let mut names: Vec<_> =
-            addresses.into_iter().flatten().map(|it| (Name::Address(it), holder(false))).collect();
+        let mut names: Vec<_> = addresses
+            .into_iter()
+            .flatten()
+            .map(|address| (Name::Address(address), holder(false)))
+            .collect();
         names.push((Name::Label(node.given_name.clone()), holder(network.has_funnel(node.id))));
         names
     });

@@ -54,23 +54,27 @@ impl Network {
         let dns = self.client.dns.as_ref().unwrap();
         let split = dns.routes.iter().flat_map(|routes| routes.values().flatten());
         let servers = dns.resolvers.iter().chain(&dns.fallback_resolvers).chain(split);
-        let values = self.records().map(|it| &it.value);
-        let addresses = servers.map(|it| &it.addr).chain(values).filter_map(|it| it.parse().ok());
-        addresses.filter(|it| includes("100.64.0.0/10", *it))
+        let values = self.records().map(|record| &record.value);
+        let addresses = servers
+            .map(|server| &server.addr)
+            .chain(values)
+            .filter_map(|address| address.parse().ok());
+        addresses.filter(|address| includes("100.64.0.0/10", *address))
     }
 
     /// Returns the labels below the base domain that DNS records use.
     pub(super) fn dns_labels(&self) -> impl Iterator<Item = String> {
-        let names = self
-            .records()
-            .filter_map(|it| it.name.trim_end_matches('.').strip_suffix(".net.example.com"));
+        let names = self.records().filter_map(|record| {
+            record.name.trim_end_matches('.').strip_suffix(".net.example.com")
+        });
         names.filter_map(|name| Some(name.rsplit('.').next()?.to_owned()))
     }
 
     /// Returns the records that do not stand for a service.
     fn records(&self) -> impl Iterator<Item = &tailcfg::DnsRecord> {
         let records = self.client.dns.iter().flat_map(|dns| &dns.extra_records);
-        records.filter(|it| it.name.contains("example.org") || it.name.contains(".corp."))
+        records
+            .filter(|record| record.name.contains("example.org") || record.name.contains(".corp."))
     }
 
     /// Returns true if WireGuard exchanges the packets of an address with this peer: no other peer
@@ -78,22 +82,27 @@ impl Network {
     fn carries(&self, peer: &tailcfg::Node, address: IpAddr) -> bool {
         let longest = |peer: &tailcfg::Node| {
             let allowed = peer.allowed_ips.iter().flatten();
-            let matching = allowed.filter(|it| it.contains(&address) && it.prefix_len() > 0);
-            matching.map(|it| it.prefix_len()).max()
+            let matching =
+                allowed.filter(|prefix| prefix.contains(&address) && prefix.prefix_len() > 0);
+            matching.map(|prefix| prefix.prefix_len()).max()
         };
-        longest(peer).is_some() && self.client.peers.values().all(|it| longest(it) <= longest(peer))
+        longest(peer).is_some()
+            && self.client.peers.values().all(|other| longest(other) <= longest(peer))
     }
 
     /// Returns the sources whose rules let packets from an address pass.
     fn rules(&self, address: IpAddr) -> impl Iterator<Item = &'static str> {
         let rules = self.client.filters.values().flatten();
-        let rules = rules.filter(move |rule| rule.src_ips.iter().any(|it| includes(it, address)));
+        let rules =
+            rules.filter(move |rule| rule.src_ips.iter().any(|source| includes(source, address)));
         let ports = rules.flat_map(|rule: &FilterRule| rule.dst_ports.iter().flatten());
-        ports.flat_map(|it| {
+        ports.flat_map(|destination| {
             let sources = (FIRST_PORT..).zip(SOURCES);
             sources
-                .filter(|(port, _)| (it.ports.first..=it.ports.last).contains(port))
-                .map(|it| it.1)
+                .filter(|(port, _)| {
+                    (destination.ports.first..=destination.ports.last).contains(port)
+                })
+                .map(|source| source.1)
         })
     }
 }
@@ -156,10 +165,13 @@ impl Oracle {
         network: &Network,
     ) -> Result<(), Violation> {
         let (id, state) = (peer.id, change.after);
-        for address in
-            self.names.addresses(false).filter(|it| network.carries(peer, *it)).collect::<Vec<_>>()
+        for address in self
+            .names
+            .addresses(false)
+            .filter(|address| network.carries(peer, *address))
+            .collect::<Vec<_>>()
         {
-            if let Some(other) = state.node_by_ip(address).filter(|it| it.id != id) {
+            if let Some(other) = state.node_by_ip(address).filter(|node| node.id != id) {
                 return Err(format!(
                     "source address: node {id} has {address} of node {}",
                     other.id
@@ -169,7 +181,7 @@ impl Oracle {
                 continue;
             };
             let (name, given) = (&service.name, &self.given);
-            let is_automatic = name == "svc:shop" && peer.tags.iter().any(|it| it == "tag:web");
+            let is_automatic = name == "svc:shop" && peer.tags.iter().any(|tag| tag == "tag:web");
             let is_own = given.has("services") && given.may_own(state, None, &service.tags);
             let is_refused = service.decisions.get(&id) == Some(&false);
             let may_host = is_automatic || is_own || given.administers("services");
@@ -180,16 +192,18 @@ impl Oracle {
     }
 
     fn gains_of(&self, peer: &tailcfg::Node, state: &State, network: &Network) -> Vec<Gain> {
-        let own = peer.addresses.iter().map(|it| it.addr());
-        let rules = own.flat_map(|it| network.rules(it)).map(Gain::Rule);
-        let is_free =
-            |it| state.node_by_ip(it).is_none() && state.services().with_address(it).is_none();
+        let own = peer.addresses.iter().map(|address| address.addr());
+        let rules = own.flat_map(|address| network.rules(address)).map(Gain::Rule);
+        let is_free = |address| {
+            state.node_by_ip(address).is_none() && state.services().with_address(address).is_none()
+        };
         let allowed = peer.allowed_ips.iter().flatten();
-        let routes =
-            allowed.filter(|it| it.prefix_len() < it.max_prefix_len() || is_free(it.addr()));
-        let referenced = self.names.addresses(true).filter(|it| is_free(*it));
-        let carried = referenced.filter(|it| network.carries(peer, *it));
-        let routes = routes.map(|it| Gain::Route(it.to_string()));
+        let routes = allowed.filter(|prefix| {
+            prefix.prefix_len() < prefix.max_prefix_len() || is_free(prefix.addr())
+        });
+        let referenced = self.names.addresses(true).filter(|address| is_free(*address));
+        let carried = referenced.filter(|address| network.carries(peer, *address));
+        let routes = routes.map(|route| Gain::Route(route.to_string()));
         rules.chain(routes).chain(carried.map(Gain::Address)).collect()
     }
 

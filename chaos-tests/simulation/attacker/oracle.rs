@@ -172,7 +172,7 @@ impl Oracle {
         if let Some((old, new)) = self.given.person.zip(Attacker::user(state)) {
             self.given.replace_person(new);
             let users = self.names.users.values_mut();
-            users.filter(|it| **it == old).for_each(|it| *it = new);
+            users.filter(|user| **user == old).for_each(|user| *user = new);
         }
     }
 
@@ -183,9 +183,12 @@ impl Oracle {
         }
         if matches!(change.kind, Kind::Refused) {
             let last = change.before.audit_log().before(u64::MAX).next();
-            let records = change.after.audit_log().after(last.map_or(0, |it| it.id));
-            let mut entries = records.filter_map(|it| it.entry.as_ref());
-            require!(entries.any(|it| it.refusal.is_some()), "audit: a refusal has no record");
+            let records = change.after.audit_log().after(last.map_or(0, |record| record.id));
+            let mut entries = records.filter_map(|record| record.entry.as_ref());
+            require!(
+                entries.any(|entry| entry.refusal.is_some()),
+                "audit: a refusal has no record"
+            );
             self.count("refusals");
         }
         Ok(())
@@ -208,5 +211,5 @@ fn rows(state: &State) -> Rows {
 
 fn differing(old: &Rows, new: &Rows) -> BTreeSet<&'static str> {
     let tables = old.keys().chain(new.keys()).copied();
-    tables.filter(|it| old.get(it) != new.get(it)).collect()
+    tables.filter(|table| old.get(table) != new.get(table)).collect()
 }

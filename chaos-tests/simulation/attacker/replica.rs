@@ -167,7 +167,7 @@ impl Replica {
     async fn approval(&self, user: &User, auth_id: &str) -> pb::ApproveLogin {
         let state = self.state();
         let login = state.pending_login(auth_id);
-        let tags = login.map(|it| it.requested_tags()).unwrap_or_default();
+        let tags = login.map(|login| login.requested_tags()).unwrap_or_default();
         let permissions = self.cluster.policy(&state).await.permissions().unwrap();
         let owner = Owner::of(Some(user), &tags);
         pb::ApproveLogin {

@@ -20,8 +20,10 @@ struct Template {
 impl Template {
     fn is_for(&self, route: &str) -> bool {
         let target = self.request.split([' ', '?']).take(2);
-        let (has, due) =
-            (target.flat_map(|it| it.split('/')), route.split(' ').flat_map(|it| it.split('/')));
+        let (has, due) = (
+            target.flat_map(|part| part.split('/')),
+            route.split(' ').flat_map(|part| part.split('/')),
+        );
         has.clone().count() == due.clone().count()
             && has.zip(due).all(|(has, due)| has == due || due.starts_with('{'))
     }
@@ -40,7 +42,7 @@ static TEMPLATES: LazyLock<Vec<Template>> = LazyLock::new(|| {
         let (scopes, request) = rest.split_once(' ').unwrap();
         Template {
             weight: weight.parse().unwrap(),
-            scopes: scopes.split(',').filter(|it| *it != "-").collect(),
+            scopes: scopes.split(',').filter(|scope| *scope != "-").collect(),
             request,
         }
     };
@@ -57,7 +59,7 @@ fn declared() -> &'static [String] {
             for (path, methods) in document["paths"].as_object().unwrap() {
                 let path = path.strip_prefix("/api").unwrap();
                 let methods = methods.as_object().unwrap().keys();
-                routes.extend(methods.map(|it| format!("{} {path}", it.to_uppercase())));
+                routes.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));
             }
         }
         routes
@@ -72,15 +74,15 @@ impl World {
         let is_valid = |secret: &&String| {
             let prefix = prefix_of(secret);
             let token = state.oauth_token(prefix);
-            token.is_some_and(|it| it.expires_at_ms > self.replica.now().unix_ms())
+            token.is_some_and(|token| token.expires_at_ms > self.replica.now().unix_ms())
                 || state
                     .api_key_by_prefix(prefix)
-                    .is_some_and(|it| !it.is_expired(self.replica.now()))
+                    .is_some_and(|key| !key.is_expired(self.replica.now()))
         };
         // The key of a sign-in link is the only one that lives for minutes.
         let is_link = |secret: &str| {
             let key = state.api_key_by_prefix(prefix_of(secret));
-            key.is_some_and(|it| it.expires_at < Some(self.after(600)))
+            key.is_some_and(|key| key.expires_at < Some(self.after(600)))
         };
         let bearers = || self.attacker.secrets(&["hskey-api-", "hskey-oauthtok-"]);
         let valid = self.dice.pick(bearers().filter(is_valid));
@@ -89,7 +91,7 @@ impl World {
         let decision = self.dice.pick(0..self.oracle.decisions.len());
         let decision = decision.filter(|_| self.dice.chance(12));
         let person = self.oracle.given.person;
-        let reversal = decision.and_then(|it| self.oracle.decisions[it].reversal(person));
+        let reversal = decision.and_then(|index| self.oracle.decisions[index].reversal(person));
         let (secret, request, scopes) = match (any.or(valid), client) {
             (bearer, Some(client)) if bearer.is_none() || self.dice.chance(12) => {
                 (client, self.token_request(client), &[][..])
@@ -132,13 +134,14 @@ impl World {
     fn template(&self, allows_v1: bool) -> &'static Template {
         let (given, favourites) = (&self.oracle.given, Dice::new(self.seed, u64::MAX));
         let is_hopeful = self.dice.chance(85);
-        let weighted = TEMPLATES.iter().enumerate().flat_map(|(place, it)| {
-            let is_of_person =
-                [" /v1/me/", " /v1/access/request"].iter().any(|path| it.request.contains(path));
-            let has_hope = (it.scopes.iter().any(|scope| given.has(scope))
+        let weighted = TEMPLATES.iter().enumerate().flat_map(|(place, template)| {
+            let is_of_person = [" /v1/me/", " /v1/access/request"]
+                .iter()
+                .any(|path| template.request.contains(path));
+            let has_hope = (template.scopes.iter().any(|scope| given.has(scope))
                 || is_of_person && given.person.is_some())
-                && (allows_v1 || it.request.contains(" /v2/"));
-            let weight = it.weight * favourites.of(&[1, 1, 4]);
+                && (allows_v1 || template.request.contains(" /v2/"));
+            let weight = template.weight * favourites.of(&[1, 1, 4]);
             let weight = if is_hopeful { weight * u64::from(has_hope) } else { 1 };
             (0..weight).map(move |ticket| (place, ticket))
         });
@@ -157,11 +160,11 @@ impl World {
 
     /// Returns a request that must change nothing and reveal no secret.
     fn read_request(&self) -> String {
-        let reads = declared().iter().filter(|it| it.starts_with("GET"));
-        let segments = self.dice.pick(reads).unwrap().split('/').map(|it| match it {
+        let reads = declared().iter().filter(|route| route.starts_with("GET"));
+        let segments = self.dice.pick(reads).unwrap().split('/').map(|segment| match segment {
             "{tailnet}" => "-".to_owned(),
-            _ if it.starts_with('{') => self.text(self.dice.of(&["node", "key", "service"])),
-            _ => it.to_owned(),
+            _ if segment.starts_with('{') => self.text(self.dice.of(&["node", "key", "service"])),
+            _ => segment.to_owned(),
         });
         segments.collect::<Vec<_>>().join("/")
     }
@@ -170,8 +173,10 @@ impl World {
 #[test]
 fn the_attacker_tries_every_route() {
     let has_own_step = |route: &str| route.starts_with("GET") || route.contains("/v2/oauth/");
-    let is_tried = |route: &str| has_own_step(route) || TEMPLATES.iter().any(|it| it.is_for(route));
-    let untried: Vec<_> = declared().iter().filter(|it| !is_tried(it)).collect();
+    let is_tried = |route: &str| {
+        has_own_step(route) || TEMPLATES.iter().any(|template| template.is_for(route))
+    };
+    let untried: Vec<_> = declared().iter().filter(|route| !is_tried(route)).collect();
     assert!(untried.is_empty(), "add these to routes.txt: {untried:#?}");
     for template in TEMPLATES.iter() {
         assert!(template.has_route(), "there is no route for {}", template.request);

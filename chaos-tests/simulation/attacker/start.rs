@@ -96,7 +96,7 @@ pub(super) async fn join(replica: &Replica, device: &Device, owner: &str) {
 /// Gives the attacker a role, an account or one credential. Returns a description, too.
 pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
     let mut scopes = dice.some(55, STRONG_SCOPES);
-    scopes.extend(dice.some(15, SCOPES.into_iter().filter(|it| !STRONG_SCOPES.contains(it))));
+    scopes.extend(dice.some(15, SCOPES.into_iter().filter(|scope| !STRONG_SCOPES.contains(scope))));
     scopes.extend(dice.some(20, ["devices:routes"]));
     let tag = dice.of(&[&TAGS[..], &["tag:ci"; 4], &["tag:connector"]].concat());
     let owner = dice.of(&[tag, tag, "3", "4"]);
@@ -118,7 +118,7 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
             (Given::unlimited(&scopes), api_key(replica, &scopes).await)
         }
         6 if dice.chance(50) => {
-            scopes.retain(|it| !STRONG_SCOPES[..2].contains(it));
+            scopes.retain(|scope| !STRONG_SCOPES[..2].contains(scope));
             scopes.push("oauth_keys");
             (Given::untagged(&scopes), client(replica, &scopes, &[]).await)
         }
@@ -138,7 +138,8 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
         attacker.devices.push(device);
     }
 
-    let writes: BTreeSet<_> = given.scopes.iter().filter(|it| !it.ends_with(":read")).collect();
+    let writes: BTreeSet<_> =
+        given.scopes.iter().filter(|scope| !scope.ends_with(":read")).collect();
     let text = format!("given: {stolen} with the scopes {writes:?}, limited to {owners:?}");
     attacker.stolen = Some(stolen);
     (attacker, given, text)

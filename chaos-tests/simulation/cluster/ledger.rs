@@ -155,7 +155,7 @@ impl Ledger {
             let op = pb::Command::decode(command).ok().and_then(|one| one.op);
             let op = op.expect("the state machine has applied it");
             // The tier `tailnets` checks these rows. Here they only have to be equal on all replicas.
-            let further = effects.writes.iter().filter(|it| is_of_further_tailnet(it));
+            let further = effects.writes.iter().filter(|write| is_of_further_tailnet(write));
             self.commit(Entry { ctx, op }, tag, further.cloned().collect());
         }
         let is_equal = self.entries.get(&index).is_some_and(|first| {

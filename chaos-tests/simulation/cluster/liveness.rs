@@ -39,8 +39,8 @@ pub(super) async fn check(replicas: &Replicas, seed: u64) {
     let Some(before) = settled_status(replicas).await else {
         return violation("liveness: the cluster does not settle without faults".to_owned());
     };
-    let voters = before.members.iter().filter(|it| it.voter);
-    let voters: Vec<u64> = voters.map(|it| it.id.0).collect();
+    let voters = before.members.iter().filter(|member| member.voter);
+    let voters: Vec<u64> = voters.map(|voter| voter.id.0).collect();
     replicas.ledger.lock().begin_fault();
     let damage = Damage::inject(replicas, &voters, seed);
     check_patience(replicas, &damage).await;
@@ -50,8 +50,9 @@ pub(super) async fn check(replicas: &Replicas, seed: u64) {
     let seen = join_all(ids.iter().map(|id| replicas.ask(*id, observe))).await;
     let seen: Vec<Observation> = seen.into_iter().flatten().collect();
     // The promotion that ends an earlier fault may have been in flight.
-    let has_other_voters =
-        |it: &Observation| it.status.members.iter().filter(|it| it.voter).count() != voters.len();
+    let has_other_voters = |observation: &Observation| {
+        observation.status.members.iter().filter(|member| member.voter).count() != voters.len()
+    };
     if seen.iter().any(has_other_voters) {
         return count("checks of liveness skipped for a change of voters");
     }
@@ -71,11 +72,14 @@ pub(super) async fn check(replicas: &Replicas, seed: u64) {
 
 /// Returns the status of the leader once it tolerates as many failures as its voters allow.
 async fn settled_status(replicas: &Replicas) -> Option<Status> {
-    let is_settled = |it: &Status| {
-        let mut members = it.members.iter();
-        let voters = members.clone().filter(|it| it.voter).count();
-        let has_role = members.all(|it| it.voter != it.non_voting);
-        it.is_leader() && has_role && !it.joint && it.tolerated_failures == (voters - 1) / 2
+    let is_settled = |status: &Status| {
+        let mut members = status.members.iter();
+        let voters = members.clone().filter(|member| member.voter).count();
+        let has_role = members.all(|member| member.voter != member.non_voting);
+        status.is_leader()
+            && has_role
+            && !status.joint
+            && status.tolerated_failures == (voters - 1) / 2
     };
     let poll = Duration::from_millis(100);
     for _ in 0..BOUND.as_millis() / poll.as_millis() {
@@ -93,7 +97,8 @@ async fn settled_status(replicas: &Replicas) -> Option<Status> {
 async fn check_patience(replicas: &Replicas, damage: &Damage) {
     for id in replicas.ids().into_iter().filter(|id| !damage.stopped.contains(id)) {
         let outage = replicas.ask(id, |one| async move { one.cluster.outage() }).await;
-        if let Some(outage) = outage.flatten().filter(|it| it.should_move_clients(BOUND)) {
+        if let Some(outage) = outage.flatten().filter(|current| current.should_move_clients(BOUND))
+        {
             violation(format!("hand-off: replica {id} moves its clients at once: {outage:?}"));
         }
     }
@@ -112,39 +117,40 @@ async fn observe(one: Running) -> Observation {
     }
 }
 
-fn describe(it: &Observation) -> String {
-    let Status { leader, term, .. } = it.status;
-    let (id, commits, outage) = (it.id, it.has_committed, &it.outage);
+fn describe(observation: &Observation) -> String {
+    let Status { leader, term, .. } = observation.status;
+    let (id, commits, outage) = (observation.id, observation.has_committed, &observation.outage);
     format!("{id}: leader {leader:?}, term {term}, commits {commits}, {outage:?}")
 }
 
 fn check_majority(seen: &[Observation], voters: &[u64], damage: &Damage) -> Option<String> {
-    let works = |it: &&Observation| it.has_committed && it.outage.is_none();
-    let working = seen.iter().filter(works).filter(|it| voters.contains(&it.id));
+    let works =
+        |observation: &&Observation| observation.has_committed && observation.outage.is_none();
+    let working = seen.iter().filter(works).filter(|observation| voters.contains(&observation.id));
     let fails = can_commit(voters, voters, damage) && working.count() <= voters.len() / 2;
     fails.then(|| "liveness: a sound majority exists, but none is ready and commits".to_owned())
 }
 
 fn check_readiness(seen: &[Observation]) -> Option<String> {
-    let mut ready = seen.iter().filter(|it| it.outage.is_none());
-    let id = ready.find(|it| !it.has_committed)?.id;
+    let mut ready = seen.iter().filter(|observation| observation.outage.is_none());
+    let id = ready.find(|observation| !observation.has_committed)?.id;
     Some(format!("readiness: replica {id} is ready, but does not commit"))
 }
 
 /// A replica that hears of a ready one gives up its clients. If none is ready, all keep theirs.
 fn check_hand_off(seen: &[Observation], damage: &Damage) -> Option<String> {
-    let ready = || seen.iter().filter(|it| it.outage.is_none());
-    seen.iter().find_map(|it| {
-        let outage = it.outage.as_ref()?;
+    let ready = || seen.iter().filter(|observation| observation.outage.is_none());
+    seen.iter().find_map(|observation| {
+        let outage = observation.outage.as_ref()?;
         let moves = outage.should_move_clients(Duration::MAX);
         let hears = |other: &Observation| {
-            damage.reaches(it.id, other.id) || damage.reaches(other.id, it.id)
+            damage.reaches(observation.id, other.id) || damage.reaches(other.id, observation.id)
         };
         // An outage may also begin later, when leadership moves.
         let is_due = outage.duration > BOUND / 2 && ready().any(hears);
-        let is_like_all = damage.is_shared && !damage.slower.contains(&it.id);
+        let is_like_all = damage.is_shared && !damage.slower.contains(&observation.id);
         let is_wrong = if moves { is_like_all } else { is_due };
-        is_wrong.then(|| format!("hand-off: replica {} moves its clients: {moves}", it.id))
+        is_wrong.then(|| format!("hand-off: replica {} moves its clients: {moves}", observation.id))
     })
 }
 
@@ -157,8 +163,8 @@ fn check_tolerance(seen: &[Observation], voters: &[u64], damage: &Damage) -> Opt
             can_commit(&left.map(|(_, id)| *id).collect::<Vec<_>>(), voters, damage)
         })
     };
-    let mut claims = seen.iter().filter(|it| it.status.quorum);
-    let wrong = claims.find(|it| !survives(it.status.tolerated_failures))?;
+    let mut claims = seen.iter().filter(|observation| observation.status.quorum);
+    let wrong = claims.find(|observation| !survives(observation.status.tolerated_failures))?;
     Some(format!(
         "tolerance: replica {} says that {} failures are tolerated",
         wrong.id, wrong.status.tolerated_failures
@@ -175,7 +181,7 @@ fn can_commit(left: &[u64], voters: &[u64], damage: &Damage) -> bool {
 }
 
 fn check_calm(seen: &[Observation], before: &Status, damage: &Damage) -> Option<String> {
-    let term = seen.iter().map(|it| it.status.term).max()?;
+    let term = seen.iter().map(|observation| observation.status.term).max()?;
     // A wrong clock of an earlier fault may still move leadership once.
     let is_restless = damage.is_shared && term > before.term + 1;
     is_restless.then(|| "calm: replicas with the same fault take turns at leading".to_owned())

@@ -114,7 +114,7 @@ impl Plan {
         let voters = if dice.chance(25) { 5 } else { 3 };
         let faults = faults(dice);
         // The checks of a command take longer as the state grows, so long seeds write less often.
-        let is_long = faults.iter().any(|it| it.kind == Kind::LongAbsence);
+        let is_long = faults.iter().any(|fault| fault.kind == Kind::LongAbsence);
         let mut one_of = |values: &[u64]| dice.choose(values).unwrap_or_default();
         Self {
             seed,
@@ -141,7 +141,7 @@ impl Plan {
     /// load or none, so that many seeds can run.
     pub(super) fn of_liveness(seed: u64) -> Self {
         let (mut plan, dice) = (Self::of(seed), &mut Dice(mix(seed, 4)));
-        plan.faults.retain(|it| it.kind != Kind::LongAbsence);
+        plan.faults.retain(|fault| fault.kind != Kind::LongAbsence);
         plan.faults.truncate(1 + usize::from(dice.chance(50)));
         Self {
             writers: dice.random(0..3).min(1),

@@ -51,7 +51,7 @@ impl Writers {
     /// Checks that no command was applied after a definite failure.
     pub(super) fn check_failed(&self) {
         let ledger = self.replicas.ledger.lock();
-        for actor in self.failed.lock().iter().filter(|it| ledger.has_actor(it)) {
+        for actor in self.failed.lock().iter().filter(|actor| ledger.has_actor(actor)) {
             violation(format!("definite failure: {actor} failed, but was applied"));
         }
     }
@@ -114,7 +114,8 @@ impl Writers {
         let ledger = self.replicas.ledger.lock();
         let (generator, (_, state)) = (&mut self.replicas.generator.lock(), ledger.newest());
         if chance(20)
-            && let Some(name) = choose(&ledger.coverage.never(|it| it.applied.min(it.in_flight)))
+            && let Some(name) =
+                choose(&ledger.coverage.never(|counts| counts.applied.min(counts.in_flight)))
         {
             return generator.next_of(name, &state, now);
         }

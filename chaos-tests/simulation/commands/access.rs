@@ -46,12 +46,13 @@ impl Draw<'_> {
 
     pub(super) fn decide_access(&self) -> Drawn<v1::DecideAccess> {
         let all = || self.state.access_requests().map(|(_, request)| request);
-        let waiting = self.pick(all().filter(|it| it.state() == AccessState::Waiting));
+        let waiting = self.pick(all().filter(|request| request.state() == AccessState::Waiting));
         let (id, state) = match waiting.filter(|_| self.chance(80)) {
             Some(request) => (request.id, self.one_of([1, 1, 1, 2, 3])),
-            None => {
-                (self.id(all().map(|it| it.id), "GrantAccess")?, self.one_of([0, 1, 2, 3, 3, 3]))
-            }
+            None => (
+                self.id(all().map(|request| request.id), "GrantAccess")?,
+                self.one_of([0, 1, 2, 3, 3, 3]),
+            ),
         };
         let matched = Some(self.matched_selectors());
         Ok(v1::DecideAccess { id, state, matched })
@@ -71,7 +72,7 @@ impl Draw<'_> {
     pub(super) fn person(&self) -> v1::Caller {
         let user = self.pick(self.state.users());
         v1::Caller {
-            credential: user.map(|it| Credential::UserId(it.id.0)),
+            credential: user.map(|user| Credential::UserId(user.id.0)),
             ..v1::Caller::default()
         }
     }

@@ -174,7 +174,7 @@ impl<'a> Draw<'a> {
     }
 
     pub(super) fn replica_id(&self) -> Drawn<u64> {
-        self.id(self.invented_replicas().map(|it| it.id.0), "ReplicaUp")
+        self.id(self.invented_replicas().map(|replica| replica.id.0), "ReplicaUp")
     }
 
     pub(super) fn replica_up(&self) -> Drawn<v1::ReplicaUp> {

@@ -85,5 +85,5 @@ pub fn inner(op: &Op) -> impl Iterator<Item = &Op> {
     } else if let Op::Audited(audited) = op {
         commands.extend(audited.command.as_deref());
     }
-    commands.into_iter().filter_map(|it| it.op.as_ref())
+    commands.into_iter().filter_map(|command| command.op.as_ref())
 }

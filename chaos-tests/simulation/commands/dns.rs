@@ -27,8 +27,8 @@ impl Draw<'_> {
 
     /// Returns an alias of a node, of a service, or of a name that nothing may have yet.
     fn alias(&self) -> v1::ExtraRecord {
-        let nodes = self.state.nodes().map(|it| it.given_name.clone());
-        let services = self.state.services().iter().map(|it| it.name.clone());
+        let nodes = self.state.nodes().map(|node| node.given_name.clone());
+        let services = self.state.services().iter().map(|service| service.name.clone());
         v1::ExtraRecord {
             name: format!("{}.corp.example", self.one_of(LABELS)),
             kind: ALIAS.into(),
@@ -39,7 +39,7 @@ impl Draw<'_> {
     pub(super) fn set_extra_records(&self) -> Drawn<v1::SetExtraRecords> {
         Ok(v1::SetExtraRecords {
             records: self.subset(80, self.several(3, || self.record())),
-            replaces: self.state.extra_records().map_or(0, |it| it.version),
+            replaces: self.state.extra_records().map_or(0, |records| records.version),
         })
     }
 
@@ -97,8 +97,8 @@ impl Draw<'_> {
     }
 
     pub(super) fn put_dns_profile(&self) -> Drawn<v1::PutDnsProfile> {
-        let users = self.state.users().flat_map(|it| it.groups.iter());
-        let of_providers = users.map(|it| format!("group:{it}"));
+        let users = self.state.users().flat_map(|user| user.groups.iter());
+        let of_providers = users.map(|group| format!("group:{group}"));
         let of_policies = GROUPS.map(str::to_owned);
         let profile = Some(v1::DnsProfile {
             target: self.one_of(of_providers.chain(of_policies).chain(self.tags())),

@@ -146,7 +146,7 @@ impl<'a> Draw<'a> {
     ) -> Drawn<T> {
         let takes_any = self.chance(15);
         let objects = objects.into_iter();
-        let object = self.pick(objects.filter(|it| takes_any || is_suited(*it)));
+        let object = self.pick(objects.filter(|object| takes_any || is_suited(*object)));
         // New objects keep coming, even if all commands on the existing ones are refused.
         object.filter(|_| self.chance(90)).ok_or(Needs(creator))
     }
@@ -182,7 +182,7 @@ impl<'a> Draw<'a> {
     }
 
     pub(super) fn node_id(&self) -> Drawn<u64> {
-        self.id(self.state.nodes().map(|it| it.id.0), "RegisterNode")
+        self.id(self.state.nodes().map(|node| node.id.0), "RegisterNode")
     }
 
     pub(super) fn user(&self) -> Drawn<&'a Arc<User>> {
@@ -190,6 +190,6 @@ impl<'a> Draw<'a> {
     }
 
     pub(super) fn user_id(&self) -> Drawn<u64> {
-        self.id(self.state.users().map(|it| it.id.0), "CreateUser")
+        self.id(self.state.users().map(|user| user.id.0), "CreateUser")
     }
 }

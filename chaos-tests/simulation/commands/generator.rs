@@ -99,8 +99,9 @@ impl Generator {
 
     fn remember(&mut self, state: &State) {
         if self.secrets.len() > SECRETS_MAX {
-            let exists =
-                |it: &SecretText| state.has_secret(it) || state.unverified_hash(it).is_some();
+            let exists = |secret: &SecretText| {
+                state.has_secret(secret) || state.unverified_hash(secret).is_some()
+            };
             self.secrets.retain(exists);
         }
         self.secrets.append(self.new_secrets.get_mut());
@@ -136,7 +137,7 @@ impl Draw<'_> {
     fn due_deletion(&self) -> Option<&'static str> {
         let (state, max) = (self.state, self.mix.population);
         let webhooks = state.webhooks();
-        let events = webhooks.iter().map(|it| webhooks.queue_len(it.id));
+        let events = webhooks.iter().map(|webhook| webhooks.queue_len(webhook.id));
         let counts = [
             ("DeleteNode", state.node_count()),
             ("DestroyUser", state.users().count() / 2),

@@ -102,7 +102,9 @@ impl Draw<'_> {
             machine_key: bytes(machine_key.as_bytes()),
             node_key: self.bytes(),
             register_method: RegisterMethod::Cli.into(),
-            given_name: free_label(&hostname, |it| self.state.node_by_given_name(it).is_some()),
+            given_name: free_label(&hostname, |label| {
+                self.state.node_by_given_name(label).is_some()
+            }),
             hostname,
             ipv4: self.ipv4().to_string(),
             ipv6: format!("fd7a:115c:a1e0::{:x}", self.range(1..60)),

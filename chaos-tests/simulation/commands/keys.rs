@@ -24,8 +24,8 @@ impl Draw<'_> {
     /// Returns the prefix and the hash of a new secret. Rarely the prefix has been used before.
     pub(super) fn new_credential(&self, kind: SecretKind) -> (String, Bytes) {
         let secret = self.new_secret(kind);
-        let earlier = self.generator.secrets().iter().rfind(|it| it.kind() == kind);
-        let earlier = earlier.filter(|it| self.state.has_secret(it) && self.is_collision());
+        let earlier = self.generator.secrets().iter().rfind(|issued| issued.kind() == kind);
+        let earlier = earlier.filter(|issued| self.state.has_secret(issued) && self.is_collision());
         let prefix = earlier.unwrap_or(&secret).prefix();
         (prefix.to_owned(), self.hash(&secret))
     }
@@ -179,7 +179,8 @@ impl Draw<'_> {
 
     pub(super) fn set_secret_hash(&self) -> Drawn<v1::SetSecretHash> {
         let secrets = self.generator.secrets().iter();
-        let imported = secrets.filter_map(|it| Some((it, self.state.unverified_hash(it)?)));
+        let imported =
+            secrets.filter_map(|secret| Some((secret, self.state.unverified_hash(secret)?)));
         let (secret, imported_hash) = self.pick(imported).ok_or(Needs("ImportRows"))?;
         Ok(v1::SetSecretHash {
             kind: secret.kind() as u32,

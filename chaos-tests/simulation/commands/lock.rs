@@ -15,7 +15,7 @@ use super::logins::bytes;
 
 /// Keys that a lock can trust.
 static SIGNERS: LazyLock<[(u8, LockKey); 4]> =
-    LazyLock::new(|| [1, 2, 3, 4].map(|it| (it, key(it))));
+    LazyLock::new(|| [1, 2, 3, 4].map(|seed| (seed, key(seed))));
 /// Key with which every node extends its signature.
 const ROTATION_KEY: u8 = 9;
 /// Number of different disablement secrets. With so few, some locks reuse a public one.
@@ -104,7 +104,7 @@ impl Draw<'_> {
         static PUBLIC: LazyLock<LockKey> = LazyLock::new(|| key(ROTATION_KEY));
         let lock = self.state.lock();
         let last = known.and_then(|node| lock.last_signature(node.id));
-        let signature = match (last.filter(|it| it.is_direct()), lock.enabled()) {
+        let signature = match (last.filter(|signature| signature.is_direct()), lock.enabled()) {
             (Some(last), _) => rotated(last, ROTATION_KEY, node_key).bytes().clone(),
             (None, Some(chain)) => by_auth_key(self.signer(chain), node_key).bytes().clone(),
             (None, None) => Bytes::new(),

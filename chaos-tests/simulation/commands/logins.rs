@@ -32,9 +32,10 @@ impl Draw<'_> {
             false => known.filter(|_| self.chance(50)),
         };
         Device {
-            machine_key: known.map_or_else(|| self.bytes(), |it| bytes(it.machine_key.as_bytes())),
+            machine_key: known
+                .map_or_else(|| self.bytes(), |node| bytes(node.machine_key.as_bytes())),
             node_key: key_holder
-                .map_or_else(|| NodeKey::from_bytes(self.array()), |it| it.node_key),
+                .map_or_else(|| NodeKey::from_bytes(self.array()), |node| node.node_key),
             hostinfo_json: self.hostinfo(known, &wanted_tags, false),
             wanted_tags,
         }
@@ -47,7 +48,7 @@ impl Draw<'_> {
 
     /// Returns the registration of a new device with the key and the Hostinfo of an ephemeral node.
     fn replacement(&self) -> Option<v1::RegisterNode> {
-        let old = self.pick(self.state.nodes().filter(|it| it.ephemeral))?;
+        let old = self.pick(self.state.nodes().filter(|node| node.ephemeral))?;
         let key = self.state.pre_auth_key(old.pre_auth_key_id?)?;
         Some(v1::RegisterNode {
             machine_key: self.bytes(),
@@ -123,15 +124,15 @@ impl Draw<'_> {
 
     fn address_pools(&self, user: Option<UserId>, tags: &[String]) -> Option<v1::AddressPools> {
         // Parsing the policy for every login would slow the simulation down.
-        self.state.policy().filter(|it| it.text.contains("ipPool"))?;
+        self.state.policy().filter(|policy| policy.text.contains("ipPool"))?;
         let user = user.and_then(|id| self.state.user(id));
         let permissions = ParsedPolicy::of(self.state, None).permissions().ok()?;
         permissions.address_pools(Owner::of(user.map(AsRef::as_ref), tags))
     }
 
     fn new_auth_id(&self) -> String {
-        let logins = self.state.pending_logins().map(|it| &it.auth_id);
-        let taken = logins.chain(self.state.ssh_checks().map(|it| &it.auth_id));
+        let logins = self.state.pending_logins().map(|login| &login.auth_id);
+        let taken = logins.chain(self.state.ssh_checks().map(|check| &check.auth_id));
         match self.is_collision().then(|| self.pick(taken)).flatten() {
             Some(auth_id) => auth_id.clone(),
             None => AuthId::from_random(self.array()).to_string(),
@@ -173,7 +174,7 @@ impl Draw<'_> {
     fn approval(&self, user_id: u64, method: RegisterMethod) -> Drawn<v1::ApproveLogin> {
         let auth_id = self.login_id()?;
         let login = self.state.pending_login(&auth_id);
-        let wanted = login.map(|it| it.requested_tags()).unwrap_or_default();
+        let wanted = login.map(|login| login.requested_tags()).unwrap_or_default();
         let user = self.state.user(UserId(user_id));
         Ok(v1::ApproveLogin {
             auth_id,
@@ -269,7 +270,7 @@ impl Draw<'_> {
 
     pub(super) fn decide_ssh_check(&self) -> Drawn<v1::DecideSshCheck> {
         let checks = self.state.ssh_checks();
-        let check = self.prefer(checks, |it| it.approved.is_none(), "StartSshCheck")?;
+        let check = self.prefer(checks, |check| check.approved.is_none(), "StartSshCheck")?;
         Ok(v1::DecideSshCheck {
             auth_id: self.or_unknown(&check.auth_id),
             approved: self.chance(70),
@@ -302,7 +303,7 @@ impl Draw<'_> {
 
     pub(super) fn redeem_cli_login(&self) -> Drawn<v1::RedeemCliLogin> {
         let logins = self.state.cli_logins(self.now);
-        let login = self.prefer(logins, |it| it.user_id.is_some(), "DecideCliLogin");
+        let login = self.prefer(logins, |login| login.user_id.is_some(), "DecideCliLogin");
         let id = self.or_unknown(&login?.id);
         let (prefix, secret_hash) = self.new_credential(SecretKind::ApiKey);
         Ok(v1::RedeemCliLogin { id, prefix, secret_hash, lifetime_ms: self.lifetime_ms() })

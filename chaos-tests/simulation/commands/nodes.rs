@@ -28,7 +28,7 @@ impl Draw<'_> {
     /// Returns a Hostinfo. A known node usually keeps its name, its system and its routes.
     pub(super) fn hostinfo(&self, known: Option<&Node>, tags: &[String], has_net: bool) -> Bytes {
         let kept = || known.filter(|_| self.chance(75));
-        let hostname = kept().map_or_else(|| self.text(&HOSTS), |it| it.hostname.clone());
+        let hostname = kept().map_or_else(|| self.text(&HOSTS), |node| node.hostname.clone());
         let routes = kept().map_or_else(|| self.routes(), advertised);
         let (os, os_version, model) = match kept().map(|node| &*node.hostinfo) {
             Some(old) => (&*old.os, &*old.os_version, &*old.device_model),
@@ -67,7 +67,7 @@ impl Draw<'_> {
     }
 
     fn region(&self) -> u32 {
-        let own = self.state.replicas().filter_map(|it| it.region_id);
+        let own = self.state.replicas().filter_map(|replica| replica.region_id);
         self.one_of(own.map(|id| id.0.into()).chain([0, 1, 900]))
     }
 
@@ -105,7 +105,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn open_map_stream(&self) -> Drawn<v1::OpenMapStream> {
-        let successor = self.pick(self.state.nodes().filter(|it| it.has_predecessor));
+        let successor = self.pick(self.state.nodes().filter(|node| node.has_predecessor));
         let successor = successor.filter(|_| self.chance(50));
         let (node, replica) = (successor.map_or_else(|| self.node(), Ok)?, self.replica()?);
         Ok(v1::OpenMapStream {
@@ -131,7 +131,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn prune_nodes(&self) -> Drawn<v1::PruneNodes> {
-        let mut node_ids = self.subset(70, self.state.nodes().map(|it| it.id.0));
+        let mut node_ids = self.subset(70, self.state.nodes().map(|node| node.id.0));
         node_ids.push(self.node_id()?);
         let times = [MINUTE_MS, DAY_MS, DAY_MS, DAY_MS, 30 * DAY_MS];
         Ok(v1::PruneNodes {
@@ -165,7 +165,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn move_node(&self) -> Drawn<v1::MoveNode> {
-        let node = self.prefer(self.state.nodes(), |it| !it.is_tagged(), "RegisterNode")?;
+        let node = self.prefer(self.state.nodes(), |node| !node.is_tagged(), "RegisterNode")?;
         Ok(v1::MoveNode {
             node_id: self.id([node.id.0], "RegisterNode")?,
             user_id: self.user_id()?,
@@ -230,7 +230,7 @@ impl Draw<'_> {
 
     fn router(&self) -> Drawn<&Node> {
         let nodes = self.state.nodes().map(|node| &**node);
-        self.prefer(nodes, |it| !it.hostinfo.routable_ips.is_empty(), "UpdateNode")
+        self.prefer(nodes, |node| !node.hostinfo.routable_ips.is_empty(), "UpdateNode")
     }
 
     pub(super) fn set_approved_routes(&self) -> Drawn<v1::SetApprovedRoutes> {
@@ -248,7 +248,9 @@ impl Draw<'_> {
         let node = self.router()?;
         let policy = self.state.policy().ok_or(Needs("SetPolicy"))?;
         let permissions = ParsedPolicy::of(self.state, None).permissions();
-        let routes = permissions.map(|it| it.open_routes(self.state, node)).unwrap_or_default();
+        let routes = permissions
+            .map(|permissions| permissions.open_routes(self.state, node))
+            .unwrap_or_default();
         Ok(v1::ApproveRoutes {
             node_id: node.id.0,
             routes: routes.iter().map(ToString::to_string).collect(),
@@ -271,7 +273,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn set_router_health(&self) -> Drawn<v1::SetRouterHealth> {
-        let routers = self.state.nodes().filter(|it| !it.approved_routes.is_empty());
+        let routers = self.state.nodes().filter(|node| !node.approved_routes.is_empty());
         let probed = self.subset(70, routers.map(|node| node.id.0));
         let (failing, healthy) = probed.into_iter().partition(|_| self.chance(40));
         Ok(v1::SetRouterHealth { failing, healthy })

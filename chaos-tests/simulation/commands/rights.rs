@@ -10,10 +10,10 @@ use super::draw::{Draw, Drawn, Needs, TAGS};
 impl Draw<'_> {
     /// Returns a caller with any credential, often a limited one, or the local socket.
     pub(super) fn caller(&self) -> v1::Caller {
-        let keys = self.state.api_keys().map(|it| Credential::ApiKeyId(it.id));
+        let keys = self.state.api_keys().map(|key| Credential::ApiKeyId(key.id));
         let tokens = self.state.oauth_tokens();
-        let tokens = tokens.map(|it| Credential::OauthToken(it.prefix.clone()));
-        let users = self.state.users().map(|it| Credential::UserId(it.id.0));
+        let tokens = tokens.map(|token| Credential::OauthToken(token.prefix.clone()));
+        let users = self.state.users().map(|user| Credential::UserId(user.id.0));
         let credential = self.pick(keys.chain(tokens).chain(users.take(1)));
         let credential = credential.filter(|_| self.chance(80));
         let authority = Authority::of_caller(self.state, credential.as_ref());
@@ -31,7 +31,7 @@ impl Draw<'_> {
 
     /// Only a link's own request can redeem it, so the command is accepted only inside `Audited`.
     pub(super) fn redeem_sign_in_link(&self) -> Drawn<v1::RedeemSignInLink> {
-        let links = self.state.api_keys().filter(|it| it.is_link);
+        let links = self.state.api_keys().filter(|key| key.is_link);
         self.pick(links).ok_or(Needs("CreateApiKey"))?;
         let (prefix, secret_hash) = self.new_credential(SecretKind::ApiKey);
         Ok(v1::RedeemSignInLink {
@@ -44,9 +44,9 @@ impl Draw<'_> {
 
     pub(super) fn link_caller(&self) -> v1::Caller {
         let links = self.state.api_keys();
-        let link = self.pick(links.filter(|it| it.is_link && !it.is_expired(self.now)));
+        let link = self.pick(links.filter(|link| link.is_link && !link.is_expired(self.now)));
         v1::Caller {
-            credential: link.map(|it| Credential::ApiKeyId(it.id)),
+            credential: link.map(|link| Credential::ApiKeyId(link.id)),
             ..v1::Caller::default()
         }
     }
@@ -71,7 +71,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn revoke_stolen(&self) -> Drawn<v1::RevokeStolen> {
-        let entities = self.state.creations().filter_map(|it| it.entity.parse().ok());
+        let entities = self.state.creations().filter_map(|creation| creation.entity.parse().ok());
         let credential = self.pick(entities.filter(Entity::is_credential));
         Ok(v1::RevokeStolen {
             credential: self.or_unknown(&credential.ok_or(Needs("CreateApiKey"))?.to_string()),
@@ -82,7 +82,7 @@ impl Draw<'_> {
     pub(super) fn offboard_user(&self) -> Drawn<v1::OffboardUser> {
         let user = self.user()?.id;
         let leftovers = self.state.leftovers(user).into_iter();
-        let mut texts = self.subset(20, leftovers.map(|it| it.entity.to_string()));
+        let mut texts = self.subset(20, leftovers.map(|leftover| leftover.entity.to_string()));
         texts.extend(self.texts(20, &Entity::KINDS));
         texts.extend(self.texts(85, &["all"]));
         let (end, hand_over) = texts.into_iter().partition(|_| self.chance(50));
@@ -96,8 +96,9 @@ impl Draw<'_> {
 
     pub(super) fn confirm_secret(&self) -> Drawn<v1::ConfirmSecret> {
         let exposed = self.pick(self.state.exposed_secrets(self.now));
-        let mut clients = self.state.creations().filter(|it| it.entity.starts_with("client:"));
-        let needs = match clients.any(|it| it.seen_by_id.is_some()) {
+        let mut clients =
+            self.state.creations().filter(|creation| creation.entity.starts_with("client:"));
+        let needs = match clients.any(|client| client.seen_by_id.is_some()) {
             true => "SetUserSuspended",
             false => self.user().map(|_| "CreateOauthClient")?,
         };

@@ -15,7 +15,7 @@ impl Draw<'_> {
     }
 
     fn host_id(&self) -> Drawn<u64> {
-        let node = self.prefer(self.state.nodes(), |it| !it.tags.is_empty(), "SetNodeTags")?;
+        let node = self.prefer(self.state.nodes(), |node| !node.tags.is_empty(), "SetNodeTags")?;
         Ok(node.id.0)
     }
 

@@ -47,7 +47,7 @@ impl Draw<'_> {
     }
 
     fn tailnet_id(&self) -> Drawn<u64> {
-        self.id(self.state.further_tailnets().iter().map(|it| it.id), "CreateTailnet")
+        self.id(self.state.further_tailnets().iter().map(|tailnet| tailnet.id), "CreateTailnet")
     }
 
     fn quotas(&self) -> Vec<v1::QuotaValue> {

@@ -40,7 +40,7 @@ impl Draw<'_> {
 
     pub(super) fn destroy_user(&self) -> Drawn<v1::DestroyUser> {
         let state = self.state;
-        let idle = state.users().filter(|it| state.nodes_by_user(it.id).count() == 0);
+        let idle = state.users().filter(|user| state.nodes_by_user(user.id).count() == 0);
         let user_id = match self.pick(idle).filter(|_| self.chance(70)) {
             Some(user) => user.id.0,
             None => self.user_id()?,
@@ -59,7 +59,7 @@ impl Draw<'_> {
     /// Only apply itself sets the other sources of a suspension.
     pub(super) fn set_user_suspended(&self) -> Drawn<v1::SetUserSuspended> {
         let by = SuspendedBy::Admin;
-        let suspended = self.state.users().filter(|it| it.suspended_by.contains(&by));
+        let suspended = self.state.users().filter(|user| user.suspended_by.contains(&by));
         let (user_id, suspended) = match self.pick(suspended).filter(|_| self.chance(70)) {
             Some(user) => (user.id.0, false),
             None => (self.user_id()?, self.chance(80)),
@@ -101,7 +101,7 @@ impl Draw<'_> {
             display_name: name.to_uppercase(),
             email: self.maybe(85, || email(name)).unwrap_or_default(),
             picture_url: self.text(&["", "https://idp.example/picture.png"]),
-            groups: groups.map(|it| provider_group(it, PROVIDER)).collect(),
+            groups: groups.map(|group| provider_group(group, PROVIDER)).collect(),
             role: self.maybe(20, || self.role()),
             scim_provider: self.mix.has_scim.then(|| self.scim_provider()),
             scim_identity: self.mix.has_scim.then(|| identity(subject, name)),
@@ -176,9 +176,9 @@ impl Draw<'_> {
             None => new,
         };
         let imported = self.state.user_by_provider_id(&account(person));
-        let imported = imported.filter(|it| it.imported && user.name == email(person));
-        let login = imported.map(|it| v1::ScimLoginRow {
-            provider_id: it.provider_id.clone(),
+        let imported = imported.filter(|account| account.imported && user.name == email(person));
+        let login = imported.map(|account| v1::ScimLoginRow {
+            provider_id: account.provider_id.clone(),
             identity: Some(identity(person, person)),
             ..Default::default()
         });
@@ -210,7 +210,7 @@ impl Draw<'_> {
     pub(super) fn delete_scim_group(&self) -> Drawn<v1::DeleteScimGroup> {
         Ok(v1::DeleteScimGroup {
             provider: Some(self.scim_provider()),
-            id: self.id(self.directory().groups().map(|it| it.id), "PutScimGroup")?,
+            id: self.id(self.directory().groups().map(|group| group.id), "PutScimGroup")?,
         })
     }
 }

@@ -46,7 +46,7 @@ impl Draw<'_> {
 
     pub(super) fn dequeue_events(&self) -> Drawn<v1::DequeueEvents> {
         let webhooks = self.state.webhooks();
-        let events = webhooks.iter().flat_map(|it| webhooks.queue(it.id));
+        let events = webhooks.iter().flat_map(|webhook| webhooks.queue(webhook.id));
         let event = self.pick(events).ok_or(Needs("TestWebhook"))?;
         Ok(v1::DequeueEvents {
             webhook_id: event.webhook_id,

@@ -90,7 +90,7 @@ impl Run {
 /// Applies a log to an empty state, and returns the first invariant that it breaks.
 pub(crate) fn replay(log: &[Entry]) -> Result<(), Failure> {
     let mut run = Run::default();
-    log.iter().try_for_each(|it| run.apply(it).map(drop))?;
+    log.iter().try_for_each(|entry| run.apply(entry).map(drop))?;
     run.reload()
 }
 
@@ -111,10 +111,9 @@ fn message(panic: &(dyn Any + Send)) -> &str {
 }
 
 fn first_of(violations: Vec<Violation>) -> Result<(), Failure> {
-    violations
-        .into_iter()
-        .next()
-        .map_or(Ok(()), |it| Err(Failure::new(&format!("{:?}", it.invariant), it.detail)))
+    violations.into_iter().next().map_or(Ok(()), |violation| {
+        Err(Failure::new(&format!("{:?}", violation.invariant), violation.detail))
+    })
 }
 
 impl Failure {

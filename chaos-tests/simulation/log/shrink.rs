@@ -60,7 +60,7 @@ impl Shrinker<'_> {
             for start in (0..self.log.len()).step_by(size).rev() {
                 let end = self.log.len().min(start + size);
                 let (head, tail) = (self.log[..start].to_vec(), self.log[end..].to_vec());
-                let renumbered = || tail.iter().map(|it| renumber(it, ids[start], ids[end]));
+                let renumbered = || tail.iter().map(|entry| renumber(entry, ids[start], ids[end]));
                 if !self.attempt([&head[..], &tail].concat()) && ids[start] != ids[end] {
                     self.attempt(head.into_iter().chain(renumbered()).collect());
                 }
@@ -91,7 +91,8 @@ impl Shrinker<'_> {
         for position in 0..self.log.len() {
             for field in (0..reflect::field_count(&self.log[position].op)).rev() {
                 let op = &self.log[position].op;
-                let cleared = reflect::edit_field(op, field, |it, field| it.clear_field(field));
+                let cleared =
+                    reflect::edit_field(op, field, |message, field| message.clear_field(field));
                 self.attempt_op(position, cleared);
             }
         }

@@ -56,7 +56,7 @@ fn days_of_joins_and_absences_prune_nodes_and_pass_on_names() {
         for index in 1..=500 {
             let longest = [30, 1800][index as usize / 50 % 2];
             now = now.saturating_add(Duration::from_secs(rng.random_range(0..longest)));
-            let (name, _) = COMMANDS.choose_weighted(&mut rng, |it| it.1).unwrap();
+            let (name, _) = COMMANDS.choose_weighted(&mut rng, |command| command.1).unwrap();
             let op = match run.state().tailnet() {
                 Some(_) => generator.next_of(name, run.state(), now),
                 None => generator.next(run.state(), now),
@@ -67,8 +67,8 @@ fn days_of_joins_and_absences_prune_nodes_and_pass_on_names() {
                 panic!("seed {seed}, command {index}: {failure}");
             }
         }
-        let entries = run.state().audit_log().after(0).flat_map(|it| &it.entry);
-        entries.for_each(|entry| missing.retain(|it| *it != entry.action));
+        let entries = run.state().audit_log().after(0).flat_map(|record| &record.entry);
+        entries.for_each(|entry| missing.retain(|action| *action != entry.action));
         if seed >= 11 && missing.is_empty() {
             return;
         }
@@ -97,7 +97,7 @@ fn a_seed_gives_the_same_log_again_and_its_file_has_the_same_entries() {
 #[test]
 fn a_panic_of_apply_fails_a_seed_and_shrinks_to_its_command() {
     plant(Some(Bug::ApplyPanics));
-    let failed = FIXED_SEEDS.map(run).find(|it| it.failure.is_some());
+    let failed = FIXED_SEEDS.map(run).find(|report| report.failure.is_some());
     let panics = |log: &[Entry]| replay(log).is_err_and(|failure| failure.kind == "Panic");
     let short = shrink::shrink(failed.unwrap().log, panics);
     let names: Vec<_> = short.iter().map(|entry| name(&entry.op)).collect();
@@ -115,7 +115,8 @@ fn state_after(log: &[Entry]) -> State {
 
 #[test]
 fn a_log_shrinks_to_the_commands_that_its_last_state_needs() {
-    let has_revoked_node = |log: &[Entry]| state_after(log).nodes().any(|it| it.approval_revoked);
+    let has_revoked_node =
+        |log: &[Entry]| state_after(log).nodes().any(|node| node.approval_revoked);
     let logs = FIXED_SEEDS.map(|seed| Vec::from_iter(run(seed).log.into_iter().take(150)));
     let log = logs.into_iter().find(|log| has_revoked_node(log)).unwrap();
     let short = shrink::shrink(log, has_revoked_node);

@@ -84,7 +84,7 @@ impl Credential {
     ) -> Vec<Revocation> {
         let mut revocations: Vec<Revocation> = Vec::new();
         for (at, state) in timeline {
-            let open = revocations.last_mut().filter(|it| it.restored.is_none());
+            let open = revocations.last_mut().filter(|revocation| revocation.restored.is_none());
             match (open, holds(self, state)) {
                 (Some(open), true) => open.restored = Some(*at),
                 (None, false) => revocations.push(Revocation {
@@ -142,7 +142,9 @@ impl Uses {
     pub(super) fn late(&self, committed: &Committed) -> Vec<LateUse> {
         let timeline = committed.timeline();
         let credentials = self.credentials.values();
-        let periods = |it: &Credential| CONDITIONS.map(|holds| it.revocations(holds, &timeline));
+        let periods = |credential: &Credential| {
+            CONDITIONS.map(|holds| credential.revocations(holds, &timeline))
+        };
         let revocations = credentials.flat_map(periods).flatten();
         revocation::check(&revocations.collect::<Vec<_>>(), &self.uses)
     }

@@ -127,9 +127,9 @@ impl Replica {
 
 /// Renames the owner of a node, which changes nothing but a profile for the viewers of that node.
 fn rename_owner(state: &State, rng: &mut StdRng) -> Op {
-    let owner = state.nodes().filter_map(|it| it.user_id).choose(rng);
+    let owner = state.nodes().filter_map(|node| node.user_id).choose(rng);
     let name = format!("renamed{}", rng.random::<u8>());
-    op::rename_user(owner.map_or(1, |it| it.0), &name)
+    op::rename_user(owner.map_or(1, |owner| owner.0), &name)
 }
 
 /// Returns the next step by which a node becomes a host of a service, or is drained or restored as one.
@@ -157,7 +157,7 @@ fn service_step(state: &State, rng: &mut StdRng) -> Op {
         });
     }
     let advertised = state.services().advertised(node.id, &name);
-    let active = advertised.is_none_or(|it| !it.active);
+    let active = advertised.is_none_or(|advertised| !advertised.active);
     let ports = vec!["tcp:22".to_owned()];
     Op::ReportServices(pb::ReportServices {
         node_id: node.id.0,

@@ -98,9 +98,9 @@ impl Netmap {
         for peer in self.client.peers.values() {
             let others = state.addresses().iter().filter(|(_, id)| **id != peer.id);
             let is_offered = |name| state.services().advertised(peer.id, name).is_some();
-            let services = state.services().iter().filter(|it| !is_offered(&it.name));
+            let services = state.services().iter().filter(|service| !is_offered(&service.name));
             let others = others.map(|(address, _)| address);
-            for address in others.chain(services.flat_map(|it| &it.addresses)) {
+            for address in others.chain(services.flat_map(|service| &service.addresses)) {
                 let mut routes = peer.allowed_ips.iter().flatten();
                 if routes.any(|route| route.prefix_len() > 0 && route.contains(address)) {
                     let (viewer, peer) = (self.viewer.id, peer.id);

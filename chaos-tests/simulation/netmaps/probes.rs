@@ -76,13 +76,14 @@ impl Probe {
         let any = pick(&secrets).cloned().map(Credential::Secret);
         let secrets = secrets.into_iter().map(Credential::Secret);
         let nodes = local.nodes().map(|node| Credential::Node(Viewer::of(node)));
-        let known = secrets.chain(nodes).filter(|it| it.is_valid(&local));
-        let (mut valid, revoked): (Vec<_>, Vec<_>) = known.partition(|it| it.is_valid(&newest));
+        let known = secrets.chain(nodes).filter(|credential| credential.is_valid(&local));
+        let (mut valid, revoked): (Vec<_>, Vec<_>) =
+            known.partition(|credential| credential.is_valid(&newest));
         if !revoked.is_empty() {
             world::count("revoked credentials tried where they are still stored");
             // Each kind is equally likely, because revoked nodes outnumber the others.
             let kind = pick(revoked.iter().map(Credential::kind).collect::<BTreeSet<_>>())?;
-            return pick(revoked.into_iter().filter(|it| it.kind() == kind));
+            return pick(revoked.into_iter().filter(|credential| credential.kind() == kind));
         }
         valid.retain(|credential| is_worth_a_try(credential, &newest));
         pick(valid).filter(|_| world::chance(70)).or(any)

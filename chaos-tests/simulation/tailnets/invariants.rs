@@ -49,7 +49,7 @@ pub(super) fn check(
         let loaded = Tailnets::load(store.rows()).map_err(|error| format!("reload: {error}"))?;
         require!(loaded == *after, "reload: the loaded states or their indexes differ");
     }
-    for old in before.iter().filter(|it| it.id() != id && !is_of_operators) {
+    for old in before.iter().filter(|tailnet| tailnet.id() != id && !is_of_operators) {
         require!(after.get(old.id()) == Some(old), "isolation: tailnet {} has changed", old.id());
     }
     check_unique(after)?;
@@ -68,9 +68,9 @@ fn check_unique(all: &Tailnets) -> Result<(), String> {
         for name in entry.former_names.iter().chain([&entry.name]) {
             require!(names.insert(name), "unique: two tailnets have the name {name}");
         }
-        let mut others = entries.iter().filter(|it| it.id != entry.id);
+        let mut others = entries.iter().filter(|other| other.id != entry.id);
         require!(
-            !others.any(|it| is_in_domain(&it.base_domain, &entry.base_domain)),
+            !others.any(|other| is_in_domain(&other.base_domain, &entry.base_domain)),
             "unique: {} contains another base domain",
             entry.base_domain
         );
@@ -80,9 +80,10 @@ fn check_unique(all: &Tailnets) -> Result<(), String> {
 
 fn check_tailnet(old: Option<&State>, state: &State, all: &Tailnets) -> Result<(), String> {
     let id = state.id();
-    let mut objects = state.nodes().map(|it| it.id.0).chain(state.users().map(|it| it.id.0));
+    let mut objects =
+        state.nodes().map(|node| node.id.0).chain(state.users().map(|user| user.id.0));
     require!(
-        all.is_single() || objects.all(|it| TailnetId::of(it) == id),
+        all.is_single() || objects.all(|object| TailnetId::of(object) == id),
         "unique: tailnet {id} has an ID of another"
     );
     for node in state.nodes() {
@@ -93,20 +94,20 @@ fn check_tailnet(old: Option<&State>, state: &State, all: &Tailnets) -> Result<(
         );
         let machine = Locator::Machine(node.machine_key);
         require!(
-            all.holders(&machine).any(|it| it.id() == id),
+            all.holders(&machine).any(|tailnet| tailnet.id() == id),
             "index: node {} is not found",
             node.id
         );
     }
     // A sign-in is not refused, so that an owner can delete keys.
-    let sessions = |state: &State| state.api_keys().filter(|it| it.is_session).count();
+    let sessions = |state: &State| state.api_keys().filter(|key| key.is_session).count();
     let has_signed_in = old.is_some_and(|old| sessions(state) > sessions(old));
     for (quota, name, _) in QUOTAS {
         if has_signed_in && quota == Quota::Keys {
             continue;
         }
         let allowed =
-            state.quota(quota).map(|max| Some(max).max(old.and_then(|it| it.usage(quota))));
+            state.quota(quota).map(|max| Some(max).max(old.and_then(|old| old.usage(quota))));
         require!(
             allowed.is_none_or(|allowed| state.usage(quota) <= allowed),
             "quota: tailnet {id} exceeds {name}"

@@ -248,7 +248,7 @@ impl Churn {
 
     /// The user of a node abandons one login of the command line, and gets a key with another.
     fn log_in_with_cli(&mut self, node: u64) -> Done<()> {
-        let node = self.state().nodes().find(|it| it.id.0 == node);
+        let node = self.state().nodes().find(|candidate| candidate.id.0 == node);
         let user_id = node.and_then(|node| node.user_id).map(|id| id.0);
         let id = self.unique();
         for (id, user_id) in [(format!("{id}-abandoned"), None), (id.clone(), user_id)] {

@@ -92,7 +92,7 @@ impl Life<'_> {
             kind: self.kind,
             credential: self.name.to_owned(),
             acknowledged: Duration::from_nanos(end(one)),
-            restored: restorations.map(|it| Duration::from_nanos(it.call)).min(),
+            restored: restorations.map(|restoration| Duration::from_nanos(restoration.call)).min(),
         }
     }
 
@@ -111,7 +111,8 @@ impl Life<'_> {
     fn is_valid_during(&self, used: &Operation) -> bool {
         let is_undone = |revoke: &Operation| {
             let mut restorations = self.acknowledged(Effect::Restore);
-            restorations.any(|it| end(revoke) < it.call && end(it) < used.call)
+            restorations
+                .any(|restoration| end(revoke) < restoration.call && end(restoration) < used.call)
         };
         let consuming = self.possible(Effect::Use).filter(|_| self.kind == Kind::LoginLink);
         self.possible(Effect::Revoke)

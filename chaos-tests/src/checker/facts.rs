@@ -53,7 +53,7 @@ pub fn webhooks(history: &History) -> Verdict {
     }
     // Each object has each event once: further operations only repeat a request.
     let check = |(event, causes): (&&str, &Vec<&Operation>)| {
-        let count = arrived.values().filter(|it| *it == event).count();
+        let count = arrived.values().filter(|received| *received == event).count();
         let least = usize::from(causes.iter().any(|one| one.outcome == Outcome::Ok));
         let possible = causes.iter().filter(|one| one.outcome != Outcome::Failed);
         if (least..=possible.count()).contains(&count) {
@@ -72,7 +72,7 @@ fn first_arrivals(history: &History) -> Result<BTreeMap<u64, &str>, String> {
         let Fact::Delivered { id, event } = fact else {
             continue;
         };
-        let number = id.rsplit('-').next().and_then(|it| it.parse().ok());
+        let number = id.rsplit('-').next().and_then(|digits| digits.parse().ok());
         let number = number.ok_or_else(|| format!("the id {id:?} of an event has no number"))?;
         let is_newest = arrived.last_key_value().is_none_or(|last| *last.0 < number);
         match arrived.insert(number, event) {

@@ -96,7 +96,7 @@ pub fn primaries(history: &History) -> Verdict {
                 }
             }
         }
-        if let Some(node) = nodes.iter().find(|it| !it.online && !it.routes.is_empty()) {
+        if let Some(node) = nodes.iter().find(|node| !node.online && !node.routes.is_empty()) {
             return Err(format!("node {} serves routes but is offline", node.id));
         }
         for (route, may) in candidates(nodes) {

@@ -91,8 +91,8 @@ mod tests {
             commands(&format!("other 1\nhydrascale_commands_total{labels} {count}\n"))
         };
         let new = |before, now| new_commands(&ticks(before), &ticks(now)).pop();
-        assert_eq!(new(5, 7).map(|it| it.count), Some(2));
-        assert_eq!(new(5, 3).map(|it| it.count), Some(3));
+        assert_eq!(new(5, 7).map(|increase| increase.count), Some(2));
+        assert_eq!(new(5, 3).map(|increase| increase.count), Some(3));
         assert_eq!(new(5, 5), None);
     }
 }

@@ -71,14 +71,15 @@ impl Sampler {
         for replica in cluster.replicas() {
             // Without the pages of the executable, which the kernel loads and drops at any time.
             memory.push(replica.memory("RssAnon")? as f64 / MIB);
-            let is_wal = |path: &Path| path.extension().is_some_and(|it| it == "log");
+            let is_wal = |path: &Path| path.extension().is_some_and(|extension| extension == "log");
             disk.push(size(&replica.data(), &|path| !is_wal(path)) as f64 / MIB);
             wal.push(size(&replica.data(), &is_wal) as f64 / MIB);
         }
         add("memory, MiB", Rule::Peak(0.0), &memory);
         add("disk without WAL, MiB", Rule::Peak(COMPACTION_MIB), &disk);
         add("write-ahead log, MiB", Rule::AtMost(WAL_MIB_MAX), &wal);
-        let each = |metric| -> Vec<f64> { metrics.iter().map(|it| sum_of(it, metric)).collect() };
+        let each =
+            |metric| -> Vec<f64> { metrics.iter().map(|scrape| sum_of(scrape, metric)).collect() };
         for (name, metric, noise) in GAUGES {
             add(name, Rule::Peak(noise), &each(metric));
         }
@@ -90,7 +91,9 @@ impl Sampler {
             let ms = latencies.iter().map(|one| of(one).as_secs_f64() * 1000.0);
             percentile(&ms.collect::<Vec<_>>(), 50)
         };
-        if let (Some(write), Some(join)) = (median(|it| it.write), median(|it| it.join)) {
+        if let (Some(write), Some(join)) =
+            (median(|sample| sample.write), median(|sample| sample.join))
+        {
             add("median write, ms", Rule::Floor(10.0), &[write]);
             add("median join of a node, ms", Rule::Floor(30.0), &[join]);
         }

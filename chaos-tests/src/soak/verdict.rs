@@ -84,7 +84,8 @@ impl Series {
 
     /// Returns the levels of the worst line; `None` if there are too few samples, or only zeros.
     pub(super) fn level(&self) -> Option<Level> {
-        let levels: Option<Vec<Level>> = self.lines.iter().map(|it| self.level_of(it)).collect();
+        let levels: Option<Vec<Level>> =
+            self.lines.iter().map(|line| self.level_of(line)).collect();
         let levels = levels?.into_iter();
         levels.max_by(|one, two| one.excess().total_cmp(&two.excess()))
     }
@@ -155,7 +156,8 @@ impl Observed {
             return (Conclusion::Void(why.clone()), format!("VOID: {why}"));
         }
         let grows = |one: &&Series| one.level().is_some_and(|level| level.excess() > 0.0);
-        let growing: Vec<&str> = self.series.iter().filter(grows).map(|it| it.name).collect();
+        let growing: Vec<&str> =
+            self.series.iter().filter(grows).map(|series| series.name).collect();
         match growing.as_slice() {
             [] => (Conclusion::Green, "GREEN".to_owned()),
             names => red(format!("still growing: {}", names.join("; "))),
@@ -264,13 +266,13 @@ mod tests {
             observed.verdict()
         };
         let void = |change, why: &str| assert_eq!(verdict(change), format!("VOID: {why}"));
-        void(|it| it.finished = false, "the soak did not finish");
-        void(|it| it.rounds = 1000, "only 1000 rounds were made");
-        void(|it| it.first_half.clear(), "no renewals in the first half");
-        void(|it| it.counts = it.first_half.clone(), "no renewals in the second half");
+        void(|soak| soak.finished = false, "the soak did not finish");
+        void(|soak| soak.rounds = 1000, "only 1000 rounds were made");
+        void(|soak| soak.first_half.clear(), "no renewals in the first half");
+        void(|soak| soak.counts = soak.first_half.clone(), "no renewals in the second half");
         let blind = "too few samples of memory";
-        void(|it| it.series[0].lines[1].truncate(10), blind);
-        void(|it| it.series[0].lines[1].fill(0.0), blind);
+        void(|soak| soak.series[0].lines[1].truncate(10), blind);
+        void(|soak| soak.series[0].lines[1].fill(0.0), blind);
     }
 
     #[test]

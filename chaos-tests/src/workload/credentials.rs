@@ -109,7 +109,7 @@ async fn administer(mut owner: Owner, pool: Pool) -> Result<()> {
         }
         let end = Instant::now() + owner.client.random.random_range(TURN);
         let issued = issue::create(&mut owner, turn).await;
-        if let Some(issued) = issued.as_ref().filter(|it| it.is_used_while_valid) {
+        if let Some(issued) = issued.as_ref().filter(|issued| issued.is_used_while_valid) {
             pool.lock().push_front(issued.credential.clone());
         }
         lives.push_front(issued);
@@ -124,7 +124,7 @@ async fn administer(mut owner: Owner, pool: Pool) -> Result<()> {
         }
         if let Some(Some(issued)) = lives.remove(RETIRED_AT) {
             let name = &issued.credential.name;
-            pool.lock().retain(|it| it.name != *name);
+            pool.lock().retain(|pooled| pooled.name != *name);
             if let Some(user) = &issued.user {
                 issue::delete_user(&mut owner, name, user).await;
             }

@@ -77,7 +77,7 @@ impl Chain {
             self.updates.push((change, BASE64.encode(self.head.bytes())));
         }
         let known = self.updates.len().saturating_sub(UPDATES_SENT);
-        let updates: Vec<_> = self.updates.iter().skip(known).map(|it| &it.1).collect();
+        let updates: Vec<_> = self.updates.iter().skip(known).map(|update| &update.1).collect();
         let head = self.head.hash().to_string();
         let fields = json!({ "Head": head, "MissingAUMs": updates, "Interactive": true });
         self.node.lock_request("sync/send", fields)

@@ -137,7 +137,7 @@ fn versions_of(body: &Value, tags: &Tags) -> Result<Answer> {
 /// for the workload `connections`.
 fn text(value: u64) -> String {
     let [server, laptop, phone] =
-        ["server", "laptop", "phone"].map(|it| format!("tag:{PREFIX}{it}"));
+        ["server", "laptop", "phone"].map(|role| format!("tag:{PREFIX}{role}"));
     let rule = |from: &str, to: &str| json!({"action": "accept", "src": [from], "dst": [format!("{to}:*")]});
     let mut rules = vec![
         rule("autogroup:member", "autogroup:member"),

@@ -116,7 +116,7 @@ pub(crate) async fn stopping(context: Context) -> Result<()> {
 
 /// Opens a connection through the balancer to replica [`OBSERVED`].
 async fn connect_to_observed(tailnet: &Tailnet) -> Result<TcpStream> {
-    tailnet.balancer.route_to(|it| it == OBSERVED).await?;
+    tailnet.balancer.route_to(|replica| replica == OBSERVED).await?;
     let mut wire = TcpStream::connect(balancer_address()).await?;
     ask_version(&mut wire).await?;
     tailnet.balancer.route_to(|_| true).await?;

@@ -35,14 +35,14 @@ pub(crate) async fn broken_link(context: Context) -> Result<()> {
 /// Joins a client without direct paths whose connections all end at one replica.
 async fn join(tailnet: &Tailnet, hostname: &str, replica: usize) -> Result<Tailscaled> {
     let options = tailnet.client(hostname).relay_only()?;
-    tailnet.balancer.route_to(|it| it == replica).await?;
+    tailnet.balancer.route_to(|index| index == replica).await?;
     let client = Tailscaled::start(Program::Tailscale, &options).await?;
     client.run(&format!("debug force-prefer-derp {HOME_REGION}")).await?;
     client.up(&format!("--auth-key={}", options.auth_key)).await?;
     let replica = tailnet.cluster.replica(replica)?;
     let is_home = async || {
         let homes = replica.metric("derp_current_home_connections").await;
-        homes.is_ok_and(|it| it > 0.0)
+        homes.is_ok_and(|count| count > 0.0)
     };
     until("the client is at its relay", is_home).await?;
     Ok(client)

@@ -67,7 +67,8 @@ async fn outdated(context: &Context, absence: Absence) -> Result<()> {
         async || lacks_peer(&server, "guest").await && lacks_peer(&guest, "server").await;
     until("bob is cut off", is_cut_off).await?;
 
-    let marks = [&server, &guest].map(|it| (it.process().log(), it.process().log().mark()));
+    let marks =
+        [&server, &guest].map(|client| (client.process().log(), client.process().log().mark()));
     for other in 0..LAST {
         tailnet.cluster.kill(other).await?;
     }

@@ -26,7 +26,7 @@ pub(crate) async fn lost_node(context: Context) -> Result<()> {
     let restored = Instant::now();
     let second = tailnet.join("second", "").await?;
     let new = identifiers(&second).await?;
-    let is_reused = new.iter().any(|it| lost.contains(it));
+    let is_reused = new.iter().any(|id| lost.contains(id));
     ensure!(!is_reused, "the lost node had {lost:?}, the new one {new:?}");
 
     first.expect_state("NeedsLogin").await?;

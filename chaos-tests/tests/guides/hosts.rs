@@ -102,7 +102,8 @@ impl Hosts {
     /// Runs a script that is not part of a guide, and returns its output.
     pub(super) async fn run(&self, host: &str, script: &str) -> Result<String> {
         let done = self.shell(host, script)?.output().await?;
-        let [output, errors] = [&done.stdout, &done.stderr].map(|it| String::from_utf8_lossy(it));
+        let [output, errors] =
+            [&done.stdout, &done.stderr].map(|bytes| String::from_utf8_lossy(bytes));
         ensure!(done.status.success(), "{host}: {script}: {output}{errors}");
         Ok(output.into_owned())
     }

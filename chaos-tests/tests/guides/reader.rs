@@ -158,7 +158,7 @@ impl Reader {
         let mut shell = self.hosts.shell(host, &script)?;
         shell.process_group(0);
         let mut child = shell.stdout(output.try_clone()?).stderr(output).spawn()?;
-        let Some((_, sign)) = SERVERS.iter().find(|it| command.ends_with(it.0)) else {
+        let Some((_, sign)) = SERVERS.iter().find(|server| command.ends_with(server.0)) else {
             return Ok(child.wait().await?.success());
         };
         while child.try_wait()?.is_none() {
@@ -179,7 +179,8 @@ impl Reader {
                 "TOKEN" => Some(self.tokens.pop_front().context("no token is left")?),
                 _ => self.values.get(word).cloned(),
             };
-            filled += &value.map_or_else(|| part.to_owned(), |it| part.replace(word, &it));
+            filled += &value
+                .map_or_else(|| part.to_owned(), |replacement| part.replace(word, &replacement));
         }
         Ok(filled)
     }
@@ -189,17 +190,17 @@ impl Reader {
         for (placeholder, start) in PLACEHOLDERS {
             let mut words = output.split_whitespace();
             // Lists have keys that end in asterisks.
-            if let Some(word) = words.find(|it| it.starts_with(start) && !it.contains('*')) {
+            if let Some(word) = words.find(|word| word.starts_with(start) && !word.contains('*')) {
                 self.values.insert(placeholder, word.to_owned());
             }
         }
         let mut words = output.split_whitespace();
         if let Some((id, _)) =
-            words.find_map(|it| it.strip_prefix("hskey-client-")?.split_once('-'))
+            words.find_map(|word| word.strip_prefix("hskey-client-")?.split_once('-'))
         {
             self.values.insert("CLIENT_ID", id.to_owned());
         }
-        let tokens = output.lines().filter(|it| it.starts_with("hydra-join-"));
+        let tokens = output.lines().filter(|line| line.starts_with("hydra-join-"));
         self.tokens.extend(tokens.map(str::to_owned));
     }
 }

@@ -87,7 +87,7 @@ class Service:
         return None if "State:\tZ" in status and "Threads:\t1\n" in status else pid
 
     def spawn(self, line, variables):
-        files = [Path(it.lstrip("-")) for it in self.values("EnvironmentFile")]
+        files = [Path(path.lstrip("-")) for path in self.values("EnvironmentFile")]
         texts = self.values("Environment") + [file.read_text() for file in files if file.exists()]
         variables |= dict(word.split("=", 1) for text in texts for word in shlex.split(text, comments=True))
         user = (self.values("User") or ["root"])[0]

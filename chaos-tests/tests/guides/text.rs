@@ -38,11 +38,11 @@ pub(super) fn parse(text: &str) -> Result<Vec<Step>> {
     let mut skip = None;
     while let Some(line) = lines.next() {
         if let Some(kind) = line.trim_start().strip_prefix("```") {
-            let block = lines.by_ref().take_while(|it| it.trim() != "```");
+            let block = lines.by_ref().take_while(|next| next.trim() != "```");
             fenced(kind, &block.collect::<Vec<_>>(), &mut steps)?;
         } else if line.starts_with(INDENT) {
             let mut block = vec![line];
-            let continues = |it: &&str| it.starts_with(INDENT) || it.is_empty();
+            let continues = |next: &&str| next.starts_with(INDENT) || next.is_empty();
             block.extend(std::iter::from_fn(|| lines.next_if(continues)));
             match skip.take() {
                 Some(reason) => steps.push(Step::Skip(format!("`{}`: {reason}", line.trim()))),
@@ -77,7 +77,7 @@ fn commands(block: &str, steps: &mut Vec<Step>) {
             steps.push(Step::Run(on, lines));
             (on, lines) = (hosts(names), Vec::new());
         } else if !line.is_empty() && !line.starts_with('#') {
-            let command = line.split_once("  #").map_or(line, |it| it.0.trim_end());
+            let command = line.split_once("  #").map_or(line, |parts| parts.0.trim_end());
             lines.push(Line { command: command.to_owned(), shown: Vec::new() });
         }
     }
@@ -91,12 +91,12 @@ fn fenced(kind: &str, block: &[&str], steps: &mut Vec<Step>) -> Result<()> {
             _ => None,
         };
         let line = line.with_context(|| format!("output without a command: {block:?}"))?;
-        line.shown = block.iter().map(|it| (*it).to_owned()).collect();
+        line.shown = block.iter().map(|text| (*text).to_owned()).collect();
         return Ok(());
     }
     let header =
-        block.first().and_then(|it| it.strip_prefix("# ").or_else(|| it.strip_prefix("// ")));
-    let header = header.and_then(|it| it.split_once(" on "));
+        block.first().and_then(|line| line.strip_prefix("# ").or_else(|| line.strip_prefix("// ")));
+    let header = header.and_then(|header| header.split_once(" on "));
     let (path, names) =
         header.with_context(|| format!("a file must begin with `# PATH on HOSTS`: {block:?}"))?;
     steps.push(Step::Write(File {
@@ -110,7 +110,7 @@ fn fenced(kind: &str, block: &[&str], steps: &mut Vec<Step>) -> Result<()> {
 
 fn hosts(names: &str) -> Vec<String> {
     let words = names.split([' ', ',']);
-    let names = words.filter(|it| !matches!(*it, "" | "and"));
+    let names = words.filter(|word| !matches!(*word, "" | "and"));
     names.map(str::to_owned).collect()
 }
 
@@ -119,7 +119,7 @@ fn hosts(names: &str) -> Vec<String> {
 pub(super) fn shows(output: &str, shown: &[String]) -> bool {
     let squeeze = |text: &str| text.split_whitespace().collect::<String>();
     let mut lines = output.lines().map(squeeze);
-    let mut patterns = shown.iter().map(|it| squeeze(it));
+    let mut patterns = shown.iter().map(|line| squeeze(line));
     patterns.all(|pattern| pattern.is_empty() || lines.any(|line| matches(&line, &pattern)))
 }
 

@@ -70,7 +70,8 @@ impl Fault {
         let begin = Instant::now();
         while self == Self::Pauses && begin.elapsed() < duration {
             for (signal, time) in [(Signal::Stop, PAUSED), (Signal::Continue, RUNNING)] {
-                try_join_all(cluster.replicas().iter().map(|it| it.signal(signal))).await?;
+                try_join_all(cluster.replicas().iter().map(|replica| replica.signal(signal)))
+                    .await?;
                 sleep(time).await;
             }
         }

@@ -258,7 +258,7 @@ async fn check_ready(replica: &Replica, expected: bool) -> Result<()> {
 /// Checks the gauge that the alert reads.
 async fn check_metric(replica: &Replica, commits: bool) -> Result<()> {
     let line = format!("hydrascale_raft_commits {}", u8::from(commits));
-    let has_line = replica.metrics().await?.lines().any(|it| it == line);
+    let has_line = replica.metrics().await?.lines().any(|exported| exported == line);
     ensure!(has_line, "replica {} lacks `{line}`", replica.name());
     Ok(())
 }

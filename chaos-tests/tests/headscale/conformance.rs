@@ -23,7 +23,8 @@ const FIRST_KEY: &str = "hskey-api-010101010101-***";
 
 pub(crate) fn release_scenarios() -> Vec<Scenario> {
     let claim = "three replicas give headscale's golden responses";
-    let scenario = Scenario::new(claim, LIMIT, &[Program::Server], |it| Box::pin(replay_all(it)));
+    let scenario =
+        Scenario::new(claim, LIMIT, &[Program::Server], |context| Box::pin(replay_all(context)));
     vec![scenario.with_input(cases::DATA)]
 }
 

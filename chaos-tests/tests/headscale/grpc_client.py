@@ -111,7 +111,7 @@ def nodes(user):
     assert node.user == user and node.register_method == pb.REGISTER_METHOD_CLI and len(node.ip_addresses) == 2
     assert call("GetNode", node_id=node.id).node == node
     other = call("AuthRegister", user="anna", auth_id=start_login()).node
-    assert [it.id for it in call("ListNodes", user="anna").nodes] == [node.id, other.id]
+    assert [listed.id for listed in call("ListNodes", user="anna").nodes] == [node.id, other.id]
     call("AuthReject", auth_id=start_login())
     # Only an SSH login can be approved; a registration is found, but needs an owner.
     refused(Code.INVALID_ARGUMENT, "AuthApprove", auth_id=start_login())

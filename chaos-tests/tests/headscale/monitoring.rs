@@ -56,7 +56,7 @@ async fn dashboard_queries(scratch: &Path) -> Result<Vec<String>> {
     for file in fs::read_dir(Path::new(FOLDER).join("dashboards"))? {
         let dashboard: Value = serde_json::from_slice(&fs::read(file?.path())?)?;
         let panels = dashboard["panels"].as_array().into_iter().flatten();
-        for target in panels.filter_map(|it| it["targets"].as_array()).flatten() {
+        for target in panels.filter_map(|panel| panel["targets"].as_array()).flatten() {
             let query = target["expr"].as_str().unwrap_or_default();
             queries.push(query.replace("$__rate_interval", "1m"));
         }
@@ -74,7 +74,7 @@ async fn check_metrics(scratch: &Path, metrics: &str, queries: &[String]) -> Res
     let file = scratch.join("metrics.txt");
     fs::write(&file, metrics)?;
     let (_, findings) = run_promtool(&["check", "metrics"], File::open(file)?.into()).await?;
-    ensure!(findings.lines().all(|it| it.starts_with(ACCEPTED)), "{findings}");
+    ensure!(findings.lines().all(|line| line.starts_with(ACCEPTED)), "{findings}");
     let samples = metrics.lines().filter(|line| !line.starts_with('#'));
     let known: BTreeSet<_> = samples.flat_map(names).collect();
     for name in queries.iter().flat_map(|query| names(query)) {

@@ -132,7 +132,7 @@ async def services(api, node):
     equal(await api.service("svc:web"), created)
     assert (await api.set_service_approval("svc:web", node, approved=True)).approved
     equal(await api.service_approval("svc:web", node), models.ServiceApproval(approved=True))
-    equal([it.approval_level for it in await api.service_hosts("svc:web")], ["approved:manual"])
+    equal([host.approval_level for host in await api.service_hosts("svc:web")], ["approved:manual"])
     await api.delete_service("svc:web")
     equal(await api.services(), [])
 
@@ -156,7 +156,7 @@ async def tailnets(session):
     """Returns the names of the calls that it has made."""
     operator = Recorder(Tailscale(api_key=os.environ["OPERATOR_KEY"], session=session))
     created = await operator.create_organization_tailnet("Test run")
-    equal([it.display_name for it in (await operator.organization_tailnets()).tailnets], ["default", "Test run"])
+    equal([tailnet.display_name for tailnet in (await operator.organization_tailnets()).tailnets], ["default", "Test run"])
     client = created.oauth_client
     own = Recorder(Tailscale(oauth_client_id=client.client_id, oauth_client_secret=client.secret, session=session))
     await own.delete_tailnet()
@@ -167,9 +167,9 @@ async def tailnets(session):
 
 async def expect_unsupported(name, call):
     assert any(part in name for part in UNSUPPORTED), f"{name} has no test"
-    required = [it.name for it in inspect.signature(call).parameters.values() if it.default is it.empty]
+    required = [parameter.name for parameter in inspect.signature(call).parameters.values() if parameter.default is parameter.empty]
     try:
-        await call(**{it: ARGUMENTS.get(it, "1") for it in required})
+        await call(**{argument: ARGUMENTS.get(argument, "1") for argument in required})
     except TailscaleResponseError as error:
         assert "does not support" in str(error), f"{name}: {error}"
     else:
@@ -183,7 +183,7 @@ async def main():
             await group(api)
         api.called |= await tailnets(Session(session))
         calls = dict(inspect.getmembers(api.client, inspect.iscoroutinefunction))
-        others = [it for it in calls if it[0] != "_" and it != "close" and it not in api.called]
+        others = [method for method in calls if method[0] != "_" and method != "close" and method not in api.called]
         for name in others:
             await expect_unsupported(name, calls[name])
         print(f"{len(api.called)} served, {len(others)} unsupported")

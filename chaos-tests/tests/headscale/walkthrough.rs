@@ -31,7 +31,7 @@ const PING: &str = "ping --icmp --c=1 --timeout=1s";
 pub(crate) fn scenarios() -> Vec<Scenario> {
     let claim = "walkthrough: a guide to headscale 0.22 works line by line";
     let needs = &[Program::Server, Program::Tailscale];
-    let scenario = Scenario::new(claim, LIMIT, needs, |it| Box::pin(follow_guide(it)));
+    let scenario = Scenario::new(claim, LIMIT, needs, |context| Box::pin(follow_guide(context)));
     vec![scenario.with_input(FOLDER)]
 }
 
@@ -70,7 +70,7 @@ impl Walk {
         let listed = step.output.lines();
         let listed = listed.skip_while(|line| *line != "Available Commands:");
         let listed = listed.skip(1).take_while(|line| line.starts_with(' '));
-        let names: Vec<_> = listed.flat_map(|it| it.split_whitespace().next()).collect();
+        let names: Vec<_> = listed.flat_map(|line| line.split_whitespace().next()).collect();
         ensure!(names.contains(&"routes"), "{names:?}");
         for name in names {
             self.host.run(&format!("headscale help {name}")).await?;

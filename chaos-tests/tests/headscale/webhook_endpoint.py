@@ -13,7 +13,7 @@ first = threading.Lock()
 class Endpoint(BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        fields = dict(it.split("=") for it in self.headers["Tailscale-Webhook-Signature"].split(","))
+        fields = dict(field.split("=") for field in self.headers["Tailscale-Webhook-Signature"].split(","))
         signed = fields["t"].encode() + b"." + body
         assert fields["v1"] == hmac.digest(secret.encode(), signed, "sha256").hex()
         assert abs(time.time() - int(fields["t"])) < 20

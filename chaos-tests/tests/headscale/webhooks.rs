@@ -111,7 +111,7 @@ fn check_events(events: &[Value]) -> Result<()> {
         }
     }
     ensure!(unique.len() < events.len(), "no event was repeated");
-    let messages: Vec<_> = unique.iter().filter_map(|it| it["message"].as_str()).collect();
+    let messages: Vec<_> = unique.iter().filter_map(|event| event["message"].as_str()).collect();
     ensure!(messages == EXPECTED, "the events are {messages:?}");
     let deleted = &unique[7]["data"];
     let fields = ["nodeID", "managedBy", "actor"].map(|key| &deleted[key]);

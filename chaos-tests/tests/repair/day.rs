@@ -233,8 +233,8 @@ async fn check_sound(cluster: &Cluster) -> Result<()> {
     for (index, replica) in cluster.replicas().iter().enumerate() {
         let status = cluster.status(index).await?;
         let members = items(&status["members"]);
-        let count = |field: &str| members.iter().filter(|it| it[field] == true).count();
-        let has_role = |it: &Value| it["voter"] != it["spare"];
+        let count = |field: &str| members.iter().filter(|member| member[field] == true).count();
+        let has_role = |member: &Value| member["voter"] != member["spare"];
         ensure!(
             [members.len(), count("reachable"), count("voter")] == [SIZE, SIZE, 3]
                 && members.iter().all(has_role)
@@ -275,12 +275,13 @@ async fn check_writes(context: &Context, cluster: &Cluster, writers: Vec<Writer>
 /// Checks that each replaced replica has one record in the audit log. Returns the number of repairs.
 async fn check_audit(cluster: &Cluster) -> Result<usize> {
     let page = cluster.replica(0)?.get("/audit?action=replica.repair").await?;
-    let targets = items(&page["records"]).iter().map(|it| text(it, "target"));
+    let targets = items(&page["records"]).iter().map(|record| text(record, "target"));
     let targets: Vec<&str> = targets.collect::<Result<_>>()?;
     ensure!(BTreeSet::from_iter(&targets).len() == targets.len(), "repeated records: {targets:?}");
     for removed in cluster.status(0).await?["removed"].as_array().context("no removed replicas")? {
-        let is_about =
-            |it: &&&str| it.starts_with(&format!("replica {removed} ")) && it.contains("rejoins");
+        let is_about = |target: &&&str| {
+            target.starts_with(&format!("replica {removed} ")) && target.contains("rejoins")
+        };
         ensure!(targets.iter().filter(is_about).count() == 1, "replica {removed}: {targets:?}");
     }
     Ok(targets.len())

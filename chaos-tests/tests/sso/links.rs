@@ -26,17 +26,20 @@ pub(crate) async fn change_of_provider(context: Context) -> Result<()> {
     for replica in 0..3 {
         reload(&sso.tailnet.cluster, replica, &[(Provider::ISSUER, &changed)]).await?;
     }
-    expect_status(&sso.tailnet.cluster, "warnings", |it| !it.contains("different")).await?;
+    expect_status(&sso.tailnet.cluster, "warnings", |warnings| !warnings.contains("different"))
+        .await?;
     sso.provider.stop().await?;
     let (phone, link) = sso.begin("phone", "").await?;
     sso.confirm(&link, "new-0").await?.expect(200, "users link")?;
-    expect_status(&sso.tailnet.cluster, "warnings", |it| it.contains("as user0@example.com"))
-        .await?;
+    expect_status(&sso.tailnet.cluster, "warnings", |warnings| {
+        warnings.contains("as user0@example.com")
+    })
+    .await?;
 
     context.step("the commands of the guide move everybody");
     let commands =
-        GUIDE.lines().filter_map(|it| it.strip_prefix("hydrascale users link --from-issuer "));
-    for rest in commands.map(|it| it.split("  #").next().unwrap_or_default().trim_end()) {
+        GUIDE.lines().filter_map(|line| line.strip_prefix("hydrascale users link --from-issuer "));
+    for rest in commands.map(|command| command.split("  #").next().unwrap_or_default().trim_end()) {
         let rest = rest.replace("https://old.example.com", Provider::ISSUER);
         let links =
             sso.tailnet.administer(&format!("users link --force --from-issuer {rest}")).await?;

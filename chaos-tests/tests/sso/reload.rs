@@ -32,12 +32,15 @@ pub(crate) async fn changes(context: Context) -> Result<()> {
     reload(cluster, 0, &CHANGES).await?;
     let keys = "dns.base_domain, dns.extra_records, oidc.allowed_users: different";
     let restart = "restart the replica to apply the changes of unix_socket_permission";
-    expect_status(cluster, "warnings", |it| it.contains(keys) && it.contains(restart)).await?;
+    expect_status(cluster, "warnings", |warnings| {
+        warnings.contains(keys) && warnings.contains(restart)
+    })
+    .await?;
 
     context.step("all replicas have them, and clients get them without a new stream");
     reload(cluster, 1, &CHANGES).await?;
     reload(cluster, 2, &CHANGES).await?;
-    expect_status(cluster, "warnings", |it| !it.contains("different")).await?;
+    expect_status(cluster, "warnings", |warnings| !warnings.contains("different")).await?;
     server.expect_status("server.new.test").await?;
     server.resolve("git.new.test", "100.64.0.77").await?;
     let mark = cluster.replica(0)?.log()?.mark();
@@ -51,10 +54,10 @@ pub(crate) async fn changes(context: Context) -> Result<()> {
 
     context.step("an invalid file changes nothing");
     reload(cluster, 0, &[("100.64.0.0/10", "nonsense")]).await?;
-    expect_status(cluster, "warnings", |it| it.contains("last reload failed")).await?;
+    expect_status(cluster, "warnings", |warnings| warnings.contains("last reload failed")).await?;
     reload(cluster, 0, &[("nonsense", "100.64.0.0/10\n  colour: red")]).await?;
-    expect_status(cluster, "warnings", |it| !it.contains("last reload failed")).await?;
-    expect_status(cluster, "notices", |it| it.contains("prefixes.colour")).await?;
+    expect_status(cluster, "warnings", |warnings| !warnings.contains("last reload failed")).await?;
+    expect_status(cluster, "notices", |notices| notices.contains("prefixes.colour")).await?;
     sso.tailnet.cluster.check_alive()
 }
 

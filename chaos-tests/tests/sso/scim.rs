@@ -113,7 +113,7 @@ async fn join_pairs(sso: &mut Sso) -> Result<Vec<Pair>> {
     sso.provider.set_groups("carol", &["ops"])?;
     let mut pairs = Vec::new();
     for replica in 0..3 {
-        sso.tailnet.balancer.route_to(|it| it == replica).await?;
+        sso.tailnet.balancer.route_to(|index| index == replica).await?;
         let options = sso.tailnet.client(&format!("server-{replica}"));
         let server = Tailscaled::start(Program::Tailscale, &options).await?;
         server.up(&format!("--auth-key={}", options.auth_key)).await?;

@@ -78,8 +78,9 @@ async fn check_operator_is_audited(
         let answer: Value = serde_json::from_str(&log)?;
         for action in ["user.create", "node.list"] {
             let mut records = answer["records"].as_array().into_iter().flatten();
-            let is_of_operator = |it: &Value| it["actor"].to_string().contains("operator");
-            let is_found = records.any(|it| it["action"] == action && is_of_operator(it));
+            let is_of_operator = |record: &Value| record["actor"].to_string().contains("operator");
+            let is_found =
+                records.any(|record| record["action"] == action && is_of_operator(record));
             ensure!(is_found, "no {action} in {log}");
         }
         Ok(log)

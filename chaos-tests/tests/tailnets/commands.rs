@@ -46,7 +46,7 @@ pub(crate) async fn create_api_key(cluster: &Cluster, flags: &str) -> Result<Str
 pub(super) async fn names(cluster: &Cluster, line: &str) -> Result<Vec<String>> {
     let list = run(cluster, line).await?;
     let items = list.as_array().into_iter().flatten();
-    let mut names = Result::<Vec<_>>::from_iter(items.map(|it| text(&it["name"])))?;
+    let mut names = Result::<Vec<_>>::from_iter(items.map(|object| text(&object["name"])))?;
     names.sort();
     Ok(names)
 }

@@ -40,7 +40,7 @@ pub(super) async fn equal_addresses(context: Context) -> Result<()> {
     let laptop = forget_former_relays(laptop).await?;
     check_both(&laptop, &sides).await?;
     context.step("frames are sent to the keys of other tailnets");
-    let running = Vec::from_iter(tailnet.cluster.running().map(|(_, it)| it));
+    let running = Vec::from_iter(tailnet.cluster.running().map(|(_, replica)| replica));
     let keys = [&sides[0].key, &sides[1].key, &third_key].map(String::as_str);
     relay::check_frames_stay([running[0], running[1]], &keys).await?;
 

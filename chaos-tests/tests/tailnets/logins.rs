@@ -78,7 +78,7 @@ pub(super) async fn single_sign_on(context: Context) -> Result<()> {
 async fn check_only_user(cluster: &Cluster, tailnet: &str, role: &str) -> Result<()> {
     let users = run(cluster, &format!("users role list --tailnet {tailnet}")).await?;
     let listed = users.as_array().context("the output is not a list")?.iter();
-    let with_role = Vec::from_iter(listed.filter(|it| it["role"] != "member"));
+    let with_role = Vec::from_iter(listed.filter(|user| user["role"] != "member"));
     ensure!(with_role.len() == 1, "{users}");
     ensure!(with_role[0].to_string().contains("carol"), "{users}");
     ensure!(text(&with_role[0]["role"])? == role, "{users}");

@@ -36,8 +36,8 @@ struct Party {
 pub(super) async fn check_frames_stay(replicas: [&Replica; 2], auth_keys: &[&str]) -> Result<()> {
     let connecting = auth_keys.iter().map(|key| Party::connect(replicas, key));
     let mut parties = try_join_all(connecting).await?;
-    let receivers = parties.iter().flat_map(|it| &it.receivers);
-    let keys = Vec::from_iter(receivers.map(|it| it.key));
+    let receivers = parties.iter().flat_map(|party| &party.receivers);
+    let keys = Vec::from_iter(receivers.map(|receiver| receiver.key));
     for round in 0..ROUNDS {
         for party in &mut parties {
             within(STEP_LIMIT, party.send_to_all(&keys, round)).await?;
@@ -57,7 +57,8 @@ impl Party {
 
     /// Sends a frame to each key, the own receivers last, until both of them have theirs.
     async fn send_to_all(&mut self, keys: &[[u8; 32]], round: u8) -> Result<()> {
-        let (mut keys, own) = (keys.to_vec(), self.receivers.each_ref().map(|it| it.key));
+        let (mut keys, own) =
+            (keys.to_vec(), self.receivers.each_ref().map(|receiver| receiver.key));
         keys.sort_by_key(|key| own.contains(key));
         for receiver in &mut self.receivers {
             loop {

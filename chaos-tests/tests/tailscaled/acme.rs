@@ -95,7 +95,7 @@ async fn renew_under_connections(world: &mut World, old: &str) -> Result<String>
         wait_for_all_relays(client).await?;
     }
     clients[0].reach("server").await?;
-    let marks = clients.each_ref().map(|it| it.process().log().mark());
+    let marks = clients.each_ref().map(|client| client.process().log().mark());
     let address = world.tailnet.cluster.replica(0)?.client_address();
     let mut open = tls_probe::connect(&world.context, address).await?;
     world.tailnet.administer("certificate renew").await?;
@@ -124,7 +124,7 @@ async fn wait_for_all_relays(client: &Tailscaled) -> Result<()> {
     wait::until_ok("all relays have returned", LIMIT, async || {
         let map: Value = client.run("debug derp-map").await?.parse()?;
         let regions = map["Regions"].as_object().context("no regions")?;
-        let first = regions.values().map(|it| &it["Nodes"][0]["HostName"]);
+        let first = regions.values().map(|region| &region["Nodes"][0]["HostName"]);
         let first: HashSet<_> = first.collect();
         ensure!(first.len() == 3, "the regions start with {first:?}");
         Ok(())
@@ -279,7 +279,7 @@ pub(crate) async fn switching(context: Context) -> Result<()> {
 async fn wait_status(address: SocketAddr, status: Option<u16>) -> Result<()> {
     let look = async || {
         let answer = http::get(address, "/version", LIMIT).await.ok();
-        (answer.map(|it| it.status) == status).then_some(())
+        (answer.map(|answer| answer.status) == status).then_some(())
     };
     wait::until(&format!("{address} answers {status:?}"), LIMIT, look).await.map(drop)
 }
@@ -314,7 +314,7 @@ impl World {
     /// Waits until every listener serves another chain than `old`, and returns it.
     async fn next_certificate(&self, old: &str) -> Result<String> {
         let is_new = |chain: &Value| chain.is_string() && *chain != old;
-        let status = self.wait_answer("certificate", |it| is_new(&it["chain"])).await?;
+        let status = self.wait_answer("certificate", |status| is_new(&status["chain"])).await?;
         let chain = status["chain"].as_str().unwrap_or_default();
         wait_served(&self.context, &self.tailnet.cluster, chain).await?;
         Ok(chain.to_owned())

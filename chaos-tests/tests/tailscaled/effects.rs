@@ -152,7 +152,7 @@ impl Site {
             for command in &case.again {
                 self.look(command).await?;
             }
-            let seen = self.look(look).await.unwrap_or_else(|it| format!("{it:#}"));
+            let seen = self.look(look).await.unwrap_or_else(|error| format!("{error:#}"));
             let has = |text: &String| seen.contains(text);
             ensure!(present.iter().all(has) && !absent.iter().any(has), "{seen}");
             Ok(())

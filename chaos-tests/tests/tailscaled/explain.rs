@@ -57,7 +57,7 @@ async fn run(context: &Context, cases: Vec<(u64, Case)>) -> Result<()> {
     }
     let mut site = Site::start(context).await?;
     for (seed, case) in cases {
-        let expected = case.answer(&case.build()).map(|it| problems(&it));
+        let expected = case.answer(&case.build()).map(|answer| problems(&answer));
         context.step(&format!("seed {seed}, to {}: {expected:?}", case.target()));
         let mended = mended(&case).context("the case has no remedy")?;
         for case in [without_faults(&case), case, mended] {
@@ -83,13 +83,13 @@ fn candidates() -> impl Iterator<Item = (u64, Case, Answer)> {
 /// not depend on earlier cases.
 fn can_run(case: &Case) -> bool {
     let [laptop, desk, ..] = &case.devices;
-    let routes = case.devices.iter().flat_map(|it| &it.advertised | &it.approved);
+    let routes = case.devices.iter().flat_map(|device| &device.advertised | &device.approved);
     let routes = Vec::from_iter(routes);
-    let hosts = case.devices.iter().filter(|it| !it.served.is_empty());
+    let hosts = case.devices.iter().filter(|device| !device.served.is_empty());
     (case.src, case.protocol) == (End::Node(0), "tcp")
         && laptop.advertised.is_empty()
-        && [laptop, desk].iter().all(|it| it.tags.is_empty() && it.served.is_empty())
-        && case.devices.iter().all(|it| !it.is_phone)
+        && [laptop, desk].iter().all(|device| device.tags.is_empty() && device.served.is_empty())
+        && case.devices.iter().all(|device| !device.is_phone)
         && BTreeSet::from_iter(&routes).len() == routes.len()
         && hosts.count() <= 1
 }
@@ -107,7 +107,7 @@ fn without_faults(case: &Case) -> Case {
 /// Returns a case after all remedies, with every node signed.
 fn mended(case: &Case) -> Option<Case> {
     let mut case = without_faults(case);
-    case.devices.iter_mut().for_each(|it| it.unsigned = false);
+    case.devices.iter_mut().for_each(|device| device.unsigned = false);
     let (case, answer) = case.mended().pop()?;
     answer.allowed.then_some(case)
 }

@@ -268,7 +268,7 @@ impl Ingress {
 
 fn pages() -> axum::Router {
     let greeting = async |headers: HeaderMap| {
-        let client = headers.get("X-Forwarded-For").and_then(|it| it.to_str().ok());
+        let client = headers.get("X-Forwarded-For").and_then(|header| header.to_str().ok());
         format!("hello {}", client.unwrap_or_default())
     };
     let endless = async || {

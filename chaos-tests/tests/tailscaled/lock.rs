@@ -144,6 +144,6 @@ pub(super) async fn lock_key(client: &Tailscaled) -> Result<String> {
 
 /// Returns the first word with this prefix.
 fn word(text: &str, prefix: &str) -> Result<String> {
-    let found = text.split_whitespace().find(|it| it.starts_with(prefix));
+    let found = text.split_whitespace().find(|word| word.starts_with(prefix));
     found.map(str::to_owned).with_context(|| format!("no {prefix:?} in {text}"))
 }

@@ -87,7 +87,7 @@ pub(crate) async fn shielded_router(context: Context) -> Result<()> {
     context.step("the standby has its shields up, and the first router returns");
     site.first.run("set --shields-up=false").await?;
     site.second.run("set --shields-up").await?;
-    let is_first = async || site.primary().await.ok().filter(|it| it == "first");
+    let is_first = async || site.primary().await.ok().filter(|primary| primary == "first");
     until("the first router is primary", TIMEOUT, is_first).await?;
     let connect = &site.host.connect;
     site.laptop.expect(connect, GREETING).await.map(drop)
@@ -250,7 +250,7 @@ pub(crate) async fn requests(context: Context) -> Result<()> {
     let (_, replica) = tailnet.cluster.running().next().context("no replica runs")?;
     let fails = async |line: &str, reason: &str| {
         let result = replica.command(&Vec::from_iter(line.split(' '))).await;
-        let is_expected = result.as_ref().is_err_and(|it| it.to_string().contains(reason));
+        let is_expected = result.as_ref().is_err_and(|error| error.to_string().contains(reason));
         ensure!(is_expected, "no {reason:?} from `{line}`: {result:?}");
         Ok(())
     };

@@ -179,9 +179,10 @@ impl Site {
             Ok(())
         };
         let viewers = self.viewers.iter();
-        let requests = viewers.map(|it| self.keep_requesting(it, other.hostname(), &is_drained));
+        let requests =
+            viewers.map(|viewer| self.keep_requesting(viewer, other.hostname(), &is_drained));
         let (resets, ()) = tokio::try_join!(try_join_all(requests), drain)?;
-        let resets = resets.into_iter().filter(|it| *it).count();
+        let resets = resets.into_iter().filter(|was_reset| *was_reset).count();
         self.context
             .measured("connections that were open at the move of a drain", resets.to_string());
         Ok(())

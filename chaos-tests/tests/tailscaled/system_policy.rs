@@ -16,7 +16,7 @@ pub(crate) async fn joins(context: Context) -> Result<()> {
     }
     let mut tailnet = Tailnet::start(&context).await?;
     let (server, options) = (tailnet.join("server", "").await?, tailnet.client("kiosk"));
-    let example = GUIDE.split("```json").nth(1).and_then(|it| it.split("```").next());
+    let example = GUIDE.split("```json").nth(1).and_then(|block| block.split("```").next());
     let mut policy: Value = serde_json::from_str(example.context("the guide has no example")?)?;
     for (key, value) in [("LoginURL", &options.control_url), ("AuthKey", &options.auth_key)] {
         *policy.get_mut(key).context(key)? = value.as_str().into();

@@ -66,7 +66,7 @@ impl Tables {
 impl Budget {
     /// Creates an empty budget; `listener` names it in the log.
     pub fn new(listener: &'static str, limits: Limits) -> Self {
-        let turns = available_parallelism().map_or(1, |it| it.get().div_ceil(2));
+        let turns = available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
         Self(Arc::new(Shared {
             listener,
             limits,
@@ -324,7 +324,7 @@ impl Permit {
     }
 
     fn prefer_source(&self, tables: &mut Tables) {
-        if let Some(source) = tables.ledger.source(self.id).filter(|it| it.is_public()) {
+        if let Some(source) = tables.ledger.source(self.id).filter(|source| source.is_public()) {
             tables.authenticated.insert(source, Instant::now());
         }
     }

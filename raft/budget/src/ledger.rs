@@ -78,7 +78,7 @@ impl Ledger {
         (source, is_stranger): (Source, bool),
         now: Instant,
     ) -> Result<Option<Source>, Refusal> {
-        let connections = self.shares.get(&source).map_or(0, |it| it.connections.len());
+        let connections = self.shares.get(&source).map_or(0, |share| share.connections.len());
         let open = self.usage.anonymous + self.usage.authenticated;
         let (victim, refusal) =
             if source.is_public() && connections >= limits.anonymous_per_source() {
@@ -90,7 +90,7 @@ impl Ledger {
                 return Ok(None);
             };
         let (rank, Reverse(id), owner) = victim.ok_or(refusal)?;
-        let oldest = self.shares.get(&owner).and_then(|it| it.connections.get(&id));
+        let oldest = self.shares.get(&owner).and_then(|share| share.connections.get(&id));
         let (since, evict) = oldest.cloned().ok_or(refusal)?;
         let own_rank = Rank { is_stranger, connections };
         // A proxy names its client at once, unless the client is silent.

@@ -187,7 +187,7 @@ async fn an_admitted_connection_can_register_although_its_source_has_used_its_ra
 async fn the_networks_of_one_ipv6_site_share_a_rate() {
     let budget = Budget::default();
     let network = |number| IpAddr::from([0x2001, 0xdb8, 1, number, 0, 0, 0, 1]).into();
-    assert_eq!((0..1000).filter(|it| budget.admit(network(*it)).is_ok()).count(), 500);
+    assert_eq!((0..1000).filter(|number| budget.admit(network(*number)).is_ok()).count(), 500);
 }
 
 #[tokio::test(start_paused = true)]

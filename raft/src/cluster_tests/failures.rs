@@ -117,7 +117,7 @@ async fn a_damaged_snapshot_is_built_again_and_then_sent() {
     }
     cluster.replicas[away].start().await;
     cluster.applied(last).await;
-    let damaged = cluster.running().map(|it| it.replica().metrics().snapshots_damaged);
+    let damaged = cluster.running().map(|running| running.replica().metrics().snapshots_damaged);
     assert!(damaged.sum::<u64>() > 0);
 }
 

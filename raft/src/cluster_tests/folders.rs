@@ -17,7 +17,7 @@ use crate::{Fatal, RecoverError, StateMachine, Status, examine, recover};
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
-        let (path, name) = entry.map(|it| (it.path(), it.file_name())).unwrap();
+        let (path, name) = entry.map(|entry| (entry.path(), entry.file_name())).unwrap();
         match path.is_dir() {
             true => copy(&path, &to.join(name)),
             false => drop(fs::copy(&path, to.join(name)).unwrap()),
@@ -72,7 +72,7 @@ async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
     witness.start().await;
     let fatal = timeout(TIMEOUT, old.replica().fatal()).await.unwrap();
     assert_eq!(fatal, Fatal::WentBack { replica: id });
-    let is_shown = |now: &Status| now.member(id).is_some_and(|it| it.went_back);
+    let is_shown = |now: &Status| now.member(id).is_some_and(|member| member.went_back);
     witness.until("the refusal", is_shown).await;
     old.kill().await;
     witness.stop().await;
@@ -105,12 +105,12 @@ async fn a_state_that_differs_alerts_all_and_halts_only_against_an_agreeing_majo
     cluster.replicas[2].stop().await;
     falsify(&cluster.replicas[2]);
     cluster.replicas[2].start().await;
-    let differs = |now: &Status| now.members.iter().any(|it| it.state_differs);
+    let differs = |now: &Status| now.members.iter().any(|member| member.state_differs);
     cluster.until_all("the difference", differs).await;
     cluster.replicas[2].add("k", 1).await;
 
     cluster.replicas[1].start().await;
-    let has_halted = |now: &Status| now.member(id).is_some_and(|it| it.halted);
+    let has_halted = |now: &Status| now.member(id).is_some_and(|member| member.halted);
     cluster.until_all("the halted replica", has_halted).await;
     cluster.replicas[0].add("k", 1).await;
     let halted = &mut cluster.replicas[2];

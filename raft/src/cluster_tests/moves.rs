@@ -25,7 +25,7 @@ async fn restart_as(replica: &mut TestReplica, name: &str, addr: &str) {
 async fn until_recorded(cluster: &TestCluster, id: ReplicaId, name: &str, addr: &str) {
     let is_recorded = |now: &ServerMetrics| {
         let member = now.membership_config.membership().get_node(&id.0);
-        member.is_some_and(|it| it.name == name && it.addr == addr)
+        member.is_some_and(|member| member.name == name && member.addr == addr)
     };
     for replica in cluster.running() {
         let core = replica.replica().core();
@@ -34,14 +34,14 @@ async fn until_recorded(cluster: &TestCluster, id: ReplicaId, name: &str, addr: 
     }
     let is_shown = |now: &Status| {
         let member = now.member(id);
-        member.is_some_and(|it| it.name == name && it.addr == addr && it.reachable)
+        member.is_some_and(|member| member.name == name && member.addr == addr && member.reachable)
     };
     cluster.until_all("the new values", is_shown).await;
 }
 
 fn has_conflict(now: &Status, id: ReplicaId, text: &str) -> bool {
-    let conflict = now.member(id).and_then(|it| it.conflict.as_ref());
-    conflict.is_some_and(|it| it.contains(text))
+    let conflict = now.member(id).and_then(|member| member.conflict.as_ref());
+    conflict.is_some_and(|conflict| conflict.contains(text))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -69,7 +69,7 @@ async fn the_leader_and_a_follower_move_and_a_replica_that_was_off_finds_them() 
     until_recorded(&cluster, cluster.replicas[leader].id(), "e", "e.test:1").await;
     cluster.replicas[off].add("k", 1).await;
     let token = cluster.token().await;
-    let has = |addr: &str| token.addrs().iter().any(|it| it == addr);
+    let has = |addr: &str| token.addrs().iter().any(|listed| listed == addr);
     assert!(has("d.test:1") && has("e.test:1") && token.addrs().len() == 3);
 }
 
@@ -132,7 +132,7 @@ async fn an_old_copy_of_a_folder_does_not_bring_back_the_old_name_and_address() 
     let fatal = timeout(TIMEOUT, old.start().await.fatal()).await.unwrap();
     assert_eq!(fatal, Fatal::WentBack { replica: id });
     old.kill().await;
-    let is_silent = |now: &Status| now.member(id).is_some_and(|it| !it.reachable);
+    let is_silent = |now: &Status| now.member(id).is_some_and(|member| !member.reachable);
     let status = cluster.replicas[0].until("the silence", is_silent).await;
     let member = status.member(id).unwrap();
     assert_eq!((&*member.name, &*member.addr), ("d", "d.test:1"));

@@ -95,7 +95,7 @@ async fn a_leader_that_answers_no_replica_is_replaced_before_the_election_timeou
     let leader = cluster.lasting_leader().await;
     links.isolate(leader);
     cluster.replicas[1 + leader % 2].add("k", 1).await;
-    let successions = cluster.running().map(|it| it.replica().metrics().successions);
+    let successions = cluster.running().map(|running| running.replica().metrics().successions);
     assert!(successions.sum::<u64>() > 0);
 }
 

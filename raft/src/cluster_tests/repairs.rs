@@ -147,7 +147,8 @@ fn copy_folder(from: &Path, to: &Path) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_secret_replaces_only_a_silent_member_with_the_same_name_and_address() {
     let keys = TempDir::new().unwrap();
-    let [secret, old_key, other_key] = ["secret", "old", "other"].map(|it| keys.path().join(it));
+    let [secret, old_key, other_key] =
+        ["secret", "old", "other"].map(|name| keys.path().join(name));
     SealingKeys::add_to_file(&secret).unwrap();
     SealingKeys::add_to_file(&other_key).unwrap();
     let configure = |config: &mut ReplicaConfig| {
@@ -206,13 +207,17 @@ async fn a_spare_takes_the_vote_of_a_dead_voter_which_returns_as_the_spare() {
     let id = spare.join(&cluster.token().await).await;
     spare.start().await;
     spare
-        .until("its role", |now| now.member(id).is_some_and(|it| it.spare && it.zone.is_some()))
+        .until("its role", |now| {
+            now.member(id).is_some_and(|member| member.spare && member.zone.is_some())
+        })
         .await;
     cluster.replicas.push(spare);
     let dead = cluster.replicas[0].id();
     cluster.replicas[0].kill().await;
     let is_swapped = |now: &crate::Status| {
-        voters(now) == 3 && !now.joint && now.member(dead).is_some_and(|it| it.spare && !it.voter)
+        voters(now) == 3
+            && !now.joint
+            && now.member(dead).is_some_and(|member| member.spare && !member.voter)
     };
     cluster.until_all("the takeover", is_swapped).await;
     cluster.replicas[0].start().await;

@@ -85,7 +85,8 @@ impl Estimate {
         let gap = now.saturating_duration_since(self.used_at);
         self.used_at = self.used_at.max(now);
         if gap > CLOCK_TOLERANCE {
-            let skip = |it: Reading| reading(it.ms, it.at.checked_add(gap).unwrap_or(now));
+            let skip =
+                |earlier: Reading| reading(earlier.ms, earlier.at.checked_add(gap).unwrap_or(now));
             (self.time, self.accepted) = (skip(self.time), self.accepted.map(skip));
             (self.majority, self.state) = (None, TimeState::Unknown);
             self.gap = self.gap.saturating_add(gap);
@@ -128,11 +129,11 @@ impl Estimate {
         let quorum = evidence.voters / 2 + 1;
         let reached = reached_by(quorum, &evidence.clocks);
         let is_trusted = |ms: &i64| match evidence.voters {
-            1 => self.accepted.is_none_or(|it| {
-                let earliest = it.ms_at(now);
+            1 => self.accepted.is_none_or(|reading| {
+                let earliest = reading.ms_at(now);
                 agree((*ms).clamp(earliest, self.after_gap(earliest)), *ms)
             }),
-            _ => evidence.clocks.iter().filter(|it| agree(**it, *ms)).count() >= quorum,
+            _ => evidence.clocks.iter().filter(|clock| agree(**clock, *ms)).count() >= quorum,
         };
         let trusted = reached.filter(is_trusted);
         self.majority = trusted.map(|ms| reading(ms, now));
@@ -150,9 +151,10 @@ impl Estimate {
 
     fn follow(&mut self, ms: i64, is_alone: bool, now: Instant) {
         self.time = reading(ms, now);
-        let is_recent = |it: &Reading| now.saturating_duration_since(it.at) < ACCEPT_STEPS_INTERVAL;
+        let is_recent =
+            |reading: &Reading| now.saturating_duration_since(reading.at) < ACCEPT_STEPS_INTERVAL;
         let had_gap = !std::mem::take(&mut self.gap).is_zero();
-        let kept = self.accepted.filter(|it| is_alone && !had_gap && is_recent(it));
+        let kept = self.accepted.filter(|reading| is_alone && !had_gap && is_recent(reading));
         self.accepted = kept.or(Some(self.time));
     }
 
@@ -160,14 +162,14 @@ impl Estimate {
     /// If none has a time, all were stopped, and only the clocks tell for how long.
     fn continue_without_clocks(&mut self, evidence: &Evidence, reached: Option<i64>, now: Instant) {
         let times = evidence.times.iter();
-        let of_others = times.filter(|it| it.epoch == self.replicated.epoch);
+        let of_others = times.filter(|time| time.epoch == self.replicated.epoch);
         let first = reached.map(|ms| self.first_ms(ms, &evidence.clocks));
         let first = match self.accepted {
             None => first,
             Some(_) if self.gap.is_zero() => None,
             Some(_) => first.map(|ms| ms.min(self.after_gap(self.time.ms_at(now)))),
         };
-        if let Some(ms) = of_others.map(|it| it.ms).max().or(first) {
+        if let Some(ms) = of_others.map(|time| time.ms).max().or(first) {
             self.advance_to(ms, now);
             (self.accepted, self.gap) = (Some(self.time), Duration::ZERO);
         }

@@ -47,7 +47,7 @@ impl Step {
 
     /// Lets time pass.
     pub(crate) fn advance(&mut self, by: Duration) {
-        self.waited = self.waited.map(|it| it.saturating_add(by));
+        self.waited = self.waited.map(|waited| waited.saturating_add(by));
     }
 
     /// Forgets the failures so far, because the other replica has restarted.
@@ -79,7 +79,7 @@ impl Step {
 
     /// Returns true if the step waits, or its last durations differ by `margin`.
     pub(crate) fn is_changing(&self, margin: Duration) -> bool {
-        let differs = |it: &Duration| it.abs_diff(self.usual()) >= margin;
+        let differs = |duration: &Duration| duration.abs_diff(self.usual()) >= margin;
         !self.waited().is_zero() || self.samples.iter().any(differs)
     }
 
@@ -100,7 +100,7 @@ pub(crate) struct Progress {
 impl Progress {
     /// Records that the index is `reached` and should be `wanted`, `passed` after the last call.
     pub(crate) fn observe(&mut self, reached: u64, wanted: u64, passed: Duration) {
-        let behind_at = Some(reached).filter(|it| *it < wanted);
+        let behind_at = Some(reached).filter(|index| *index < wanted);
         self.waited = match behind_at.is_some() && behind_at == self.behind_at {
             true => self.waited.saturating_add(passed),
             false => Duration::ZERO,

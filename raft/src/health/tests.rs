@@ -51,8 +51,8 @@ fn a_leader_that_misses_one_voter_hands_over_to_the_one_that_reaches_both() {
 
 #[test]
 fn a_fault_that_all_replicas_share_moves_no_leadership_and_stops_no_election() {
-    let slow = changed(view(3, &[]), &[1, 2, 3], |it| it.sync = ms(900));
-    let hung = changed(view(3, &[]), &[1, 2, 3], |it| it.is_stuck = true);
+    let slow = changed(view(3, &[]), &[1, 2, 3], |report| report.sync = ms(900));
+    let hung = changed(view(3, &[]), &[1, 2, 3], |report| report.is_stuck = true);
     for view in [slow, hung] {
         assert_eq!(shortfall(&view), None);
         assert!(view.stands(1));
@@ -62,9 +62,9 @@ fn a_fault_that_all_replicas_share_moves_no_leadership_and_stops_no_election() {
 #[test]
 fn a_slow_leader_hands_over_only_to_a_much_faster_replica_that_does_not_rest() {
     let with = |own, others, rests| {
-        let view = changed(view(3, &[]), &[1], |it| it.sync = ms(own));
-        shortfall(&changed(view, &[2, 3], |it| {
-            (it.sync, it.rests) = (ms(others), rests);
+        let view = changed(view(3, &[]), &[1], |report| report.sync = ms(own));
+        shortfall(&changed(view, &[2, 3], |report| {
+            (report.sync, report.rests) = (ms(others), rests);
         }))
     };
     assert_eq!(with(150, 5, false), Some(Shortfall::Slow));
@@ -75,15 +75,15 @@ fn a_slow_leader_hands_over_only_to_a_much_faster_replica_that_does_not_rest() {
 
 #[test]
 fn a_leader_that_fails_hands_over_even_to_a_replica_that_rests() {
-    let view = changed(view(3, &[]), &[2, 3], |it| it.rests = true);
-    let view = changed(view, &[1], |it| it.is_stuck = true);
+    let view = changed(view(3, &[]), &[2, 3], |report| report.rests = true);
+    let view = changed(view, &[1], |report| report.is_stuck = true);
     assert_eq!(shortfall(&view), Some(Shortfall::Fails));
 }
 
 #[test]
 fn only_voters_that_commit_count_for_the_tolerance() {
     let tolerated = |voters, failing: &[u64]| {
-        changed(view(voters, &[]), failing, |it| it.fault = Some("disk".into()))
+        changed(view(voters, &[]), failing, |report| report.fault = Some("disk".into()))
             .tolerated_failures()
     };
     assert_eq!([1, 2, 3, 5].map(|n| tolerated(n, &[])), [0, 0, 1, 2].map(Some));
@@ -98,7 +98,7 @@ proptest! {
     ) {
         let view = view(5, &broken);
         if let Some(count) = view.tolerated_failures() {
-            let view = changed(view, &order[..count], |it| it.is_stuck = true);
+            let view = changed(view, &order[..count], |report| report.is_stuck = true);
             prop_assert!(order.iter().any(|id| view.can_lead(*id)));
         }
     }
@@ -109,7 +109,7 @@ proptest! {
         syncs in prop::array::uniform5(0..1000_u64),
     ) {
         let mut view = view(5, &broken);
-        view.reports.values_mut().zip(syncs).for_each(|(it, sync)| it.sync = ms(sync));
+        view.reports.values_mut().zip(syncs).for_each(|(report, sync)| report.sync = ms(sync));
         let leaders = std::iter::successors(Some(1), |id| Some(view.successor(*id, MARGIN)?.0));
         prop_assert!(leaders.take(6).count() <= 5);
     }

@@ -55,19 +55,19 @@ impl View {
 
     /// Returns true if the replica reports that a write through it commits.
     pub(crate) fn commits(&self, id: u64) -> bool {
-        self.reports.get(&id).is_some_and(|it| it.fault.is_none())
+        self.reports.get(&id).is_some_and(|report| report.fault.is_none())
     }
 
     /// Returns true if the replica has checked all its steps after `since`. Otherwise it may share a
     /// fault that it has not noticed yet.
     pub(crate) fn has_checked(&self, id: u64, since: Instant) -> bool {
-        let proven_at = self.reports.get(&id).and_then(|it| it.proven_at);
+        let proven_at = self.reports.get(&id).and_then(|report| report.proven_at);
         proven_at.is_some_and(|at| at >= since)
     }
 
     /// Returns the expected duration of a large message; `None` if none arrives.
     pub(crate) fn link(&self, from: u64, to: u64) -> Option<Duration> {
-        let reported = self.reports.get(&from).and_then(|it| it.links.get(&to));
+        let reported = self.reports.get(&from).and_then(|report| report.links.get(&to));
         reported.copied().unwrap_or(Some(Duration::ZERO))
     }
 
@@ -81,8 +81,8 @@ impl View {
     pub(crate) fn store_time(&self, leader: u64, voter: u64) -> Option<Duration> {
         let report = self.reports.get(&voter);
         let link = self.link(leader, voter)?.max(self.link(voter, leader)?);
-        let sync = report.map(|it| it.sync).unwrap_or_default();
-        (!report.is_some_and(|it| it.is_stuck)).then(|| link.saturating_add(sync))
+        let sync = report.map(|report| report.sync).unwrap_or_default();
+        (!report.is_some_and(|report| report.is_stuck)).then(|| link.saturating_add(sync))
     }
 
     /// Returns the number of voters that would store the entries of `leader`.
@@ -110,13 +110,13 @@ impl View {
 
     /// Returns true if the replica can lead, and has not given up leadership recently.
     pub(crate) fn should_lead(&self, id: u64) -> bool {
-        self.can_lead(id) && self.reports.get(&id).is_some_and(|it| !it.rests)
+        self.can_lead(id) && self.reports.get(&id).is_some_and(|report| !report.rests)
     }
 
     /// Returns true if the replica should request votes. If no replica seems able to lead, all of
     /// them try: the checks may only be slow.
     pub(crate) fn stands(&self, id: u64) -> bool {
-        self.can_lead(id) || !self.voters.iter().any(|it| self.can_lead(*it))
+        self.can_lead(id) || !self.voters.iter().any(|voter| self.can_lead(*voter))
     }
 
     /// Returns the replica that should lead instead of `leader`, and the reason. It counts as faster
@@ -125,7 +125,7 @@ impl View {
         let others = self.voters.iter().filter(|id| **id != leader);
         let better = others.filter_map(|id| Some((*id, self.shortfall(leader, *id, margin)?)));
         better.max_by_key(|(id, _)| {
-            let log = self.reports.get(id).map(|it| it.last_log_index);
+            let log = self.reports.get(id).map(|report| report.last_log_index);
             let time = self.commit_time(*id).unwrap_or_default();
             let margins = time.as_nanos().checked_div(margin.as_nanos());
             (self.should_lead(*id), self.followers(*id), Reverse(margins), log)

@@ -87,7 +87,7 @@ impl Digests {
     /// which a snapshot has replaced.
     pub(crate) fn push(&self, digest: Digest) {
         let mut digests = self.0.lock();
-        while digests.back().is_some_and(|it| it.index >= digest.index) {
+        while digests.back().is_some_and(|newest| newest.index >= digest.index) {
             digests.pop_back();
         }
         if digests.len() == DIGESTS_KEPT {
@@ -104,8 +104,8 @@ impl Digests {
     /// Returns the digest after the entry at `index`, if it is kept.
     pub(crate) fn at(&self, index: u64) -> Option<u64> {
         let digests = self.0.lock();
-        let place = digests.binary_search_by_key(&index, |it| it.index).ok()?;
-        digests.get(place).map(|it| it.value)
+        let place = digests.binary_search_by_key(&index, |digest| digest.index).ok()?;
+        digests.get(place).map(|digest| digest.value)
     }
 }
 

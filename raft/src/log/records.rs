@@ -103,7 +103,7 @@ impl ClusterRecords {
         admin: &Admin,
         is_stopped: impl Fn(&str) -> bool,
     ) -> (Vec<RowWrite>, AdminOutcome) {
-        let is_unused = |id| self.tokens.get(id).is_some_and(|it| it.r#use.is_none());
+        let is_unused = |id| self.tokens.get(id).is_some_and(|token| token.r#use.is_none());
         let done = match &admin.op {
             Some(admin::Op::UseJoinToken(op)) if is_unused(&op.id) && is_stopped(&op.id) => {
                 Err(refusals::token_stopped(&op.id))

@@ -40,8 +40,9 @@ impl Directory {
     fn new(recorded: &Members, configured: &Members) -> Self {
         let mut directory = Self { members: recorded.clone(), conflicts: BTreeMap::new() };
         for (id, member) in &mut directory.members {
-            let is_valid =
-                |it: &&Member| is_valid_name(&it.name) && is_printable(&it.addr, ADDR_CHARS_MAX);
+            let is_valid = |candidate: &&Member| {
+                is_valid_name(&candidate.name) && is_printable(&candidate.addr, ADDR_CHARS_MAX)
+            };
             if let Some(wanted) = configured.get(id).filter(is_valid) {
                 member.clone_from(wanted);
             }
@@ -59,9 +60,10 @@ impl Directory {
                 continue;
             };
             let others = || self.members.iter().filter(|(other, _)| *other != id);
-            let has_name = others().find(|(_, it)| new.name != old.name && it.name == new.name);
-            let has_addr = others().find(|(other, it)| {
-                new.addr != old.addr && it.addr == new.addr && configured.contains_key(other)
+            let has_name =
+                others().find(|(_, member)| new.name != old.name && member.name == new.name);
+            let has_addr = others().find(|(other, member)| {
+                new.addr != old.addr && member.addr == new.addr && configured.contains_key(other)
             });
             let conflict = if let Some((other, _)) = has_name {
                 let name = std::mem::replace(&mut new.name, old.name.clone());
@@ -91,7 +93,7 @@ impl Core {
     pub(crate) fn directory(&self) -> Directory {
         let stored = self.effective_membership();
         let recorded = stored.membership().nodes();
-        self.directory_of(&recorded.map(|(id, it)| (*id, it.clone())).collect())
+        self.directory_of(&recorded.map(|(id, member)| (*id, member.clone())).collect())
     }
 
     /// Returns the current names and addresses of the `recorded` members.
@@ -103,7 +105,7 @@ impl Core {
         configured.insert(self.id(), self.configured_member());
         let mut wrong = BTreeMap::new();
         for (id, member) in &mut configured {
-            if let Some(change) = self.lanes.pending_move(*id).filter(|it| it.has_failed) {
+            if let Some(change) = self.lanes.pending_move(*id).filter(|change| change.has_failed) {
                 let conflict = format!(
                     "cannot be reached at {:.ADDR_CHARS_MAX$}, so its former address stays in use: \
                      check its cluster.peer_advertise_addr and the firewall",
@@ -117,7 +119,7 @@ impl Core {
         directory.conflicts.append(&mut wrong);
         let silent = recorded.iter();
         for (id, member) in silent.filter(|(id, _)| !configured.contains_key(id)) {
-            if let Some(addr) = self.lanes.address(*id).filter(|it| *it != member.addr) {
+            if let Some(addr) = self.lanes.address(*id).filter(|addr| *addr != member.addr) {
                 let conflict = format!(
                     "does not respond at its new address {addr:.ADDR_CHARS_MAX$}: check its \
                      cluster.peer_advertise_addr and the firewall"
@@ -138,7 +140,7 @@ impl Core {
     pub(super) async fn record_directory(&self) -> Option<Result<(), ManageResult>> {
         let stored = self.effective_membership();
         let mut changed = self.directory().members;
-        changed.retain(|id, new| stored.membership().get_node(id).is_some_and(|it| it != new));
+        changed.retain(|id, new| stored.membership().get_node(id).is_some_and(|old| old != new));
         if changed.is_empty() {
             return None;
         }

@@ -77,7 +77,7 @@ pub(crate) async fn token_data(core: &Core) -> Result<TokenData, AdminError> {
     let ca_sha256 = ca_sha256.map_err(|_| AdminError::Unavailable {
         reason: "the certificate authority is not recorded yet".to_owned(),
     })??;
-    let addrs = core.directory().members.into_values().map(|it| it.addr);
+    let addrs = core.directory().members.into_values().map(|member| member.addr);
     Ok(TokenData {
         cluster_id: core.identity.cluster_id.clone(),
         ca_sha256,

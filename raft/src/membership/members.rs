@@ -355,8 +355,8 @@ impl Core {
                 "replica {to} is about to lose its vote and would transfer leadership again at once"
             )));
         }
-        let fault = self.view().reports.remove(&to).filter(|it| it.is_stuck);
-        if let Some(fault) = fault.and_then(|it| it.fault) {
+        let fault = self.view().reports.remove(&to).filter(|report| report.is_stuck);
+        if let Some(fault) = fault.and_then(|report| report.fault) {
             let reason = format!("replica {to} cannot lead: {fault}");
             return Err(ManageResult::Refused(reason));
         }

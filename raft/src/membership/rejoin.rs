@@ -58,14 +58,14 @@ pub(crate) async fn rejoin(
 ) -> Result<ReplicaId, JoinError> {
     let folder = Folder::new(&config.data_dir);
     let identity = folder.identity().ok().flatten();
-    let is_valid = |it: &Credentials| {
-        it.check().is_ok() && expires_ms(&it.certificate) > config.clock.now_ms()
+    let is_valid = |credentials: &Credentials| {
+        credentials.check().is_ok() && expires_ms(&credentials.certificate) > config.clock.now_ms()
     };
     let credentials = folder.credentials().ok().filter(is_valid);
     let certified = identity
         .as_ref()
         .zip(credentials.map(Arc::new))
-        .filter(|(it, own)| it.has_certificate(own));
+        .filter(|(stored, own)| stored.has_certificate(own));
     let addrs = addresses(config, identity.as_ref());
     check_possible(config, &addrs, certified.is_some())?;
     let key = next_key(&folder).await?;
@@ -74,8 +74,8 @@ pub(crate) async fn rejoin(
     let asking = async {
         let mut logged = String::new();
         loop {
-            let certificate = certified.clone().map(|(it, own)| Proof::Certificate {
-                cluster_id: it.cluster_id.clone(),
+            let certificate = certified.clone().map(|(stored, own)| Proof::Certificate {
+                cluster_id: stored.cluster_id.clone(),
                 credentials: own,
                 running: false,
             });
@@ -191,15 +191,21 @@ async fn ask_all(
         }
         let reply = timeout(JOIN_TIMEOUT, ask(config, &addr, key, proof)).await;
         let reply = reply.unwrap_or(Err(RequestError::TimedOut));
-        let reason = match reply
-            .map(|it| (it.reply.and_then(|it| it.result), it.cluster_id, it.leader_addr))
-        {
+        let reason = match reply.map(|response| {
+            (
+                response.reply.and_then(|inner| inner.result),
+                response.cluster_id,
+                response.leader_addr,
+            )
+        }) {
             Ok((Some(Answer::Granted(granted)), cluster_id, _)) => {
                 return accept(config, cluster_id, granted).await;
             }
             Ok((Some(Answer::Refused(reason)), ..)) => return Err(JoinError::Refused { reason }),
             Ok((Some(Answer::Unavailable(reason)), _, leader)) => {
-                queue.extend(Some(leader).filter(|it| *it != config.advertise_addr));
+                queue.extend(
+                    Some(leader).filter(|leader_addr| *leader_addr != config.advertise_addr),
+                );
                 reason
             }
             Ok((None, ..)) => RequestError::Undecodable.to_string(),
@@ -267,10 +273,10 @@ async fn show_key(listener: &TcpListener, server: Arc<ServerConfig>, timing: Tim
     let acceptor = TlsAcceptor::from(server);
     loop {
         let accepted = stream::repeat(()).then(|()| listener.accept());
-        let accepted = accepted.take_while(|it| std::future::ready(it.is_ok()));
+        let accepted = accepted.take_while(|connection| std::future::ready(connection.is_ok()));
         accepted
-            .for_each_concurrent(ADDRESSES_MAX, |it| async {
-                if let Ok((stream, _)) = it {
+            .for_each_concurrent(ADDRESSES_MAX, |connection| async {
+                if let Ok((stream, _)) = connection {
                     let _ = timeout(timing.connect(), acceptor.accept(stream)).await;
                 }
             })

@@ -62,7 +62,7 @@ fn is_down(member: &MemberStatus, duration: Duration) -> bool {
 
 /// Returns true if a repair of this age, whose new member is `with`, should no longer block others.
 fn is_stuck(with: Option<&MemberStatus>, age: Duration, silence_max: Duration) -> bool {
-    let is_silent = with.is_none_or(|it| !it.reachable && is_down(it, silence_max));
+    let is_silent = with.is_none_or(|member| !member.reachable && is_down(member, silence_max));
     (is_silent && age >= silence_max) || age >= DURATION_MAX
 }
 
@@ -75,7 +75,7 @@ pub(crate) async fn supervise(core: Arc<Core>) {
     loop {
         checks.tick().await;
         let records = core.records.load_full();
-        let number = records.running_repair().map(|it| it.number);
+        let number = records.running_repair().map(|repair| repair.number);
         if running.0 != number {
             running = (number, now());
         }
@@ -115,7 +115,7 @@ impl Core {
     async fn store_members(&self) {
         let (folder, identity) = (self.folder.clone(), self.current_identity());
         let stored = blocking::run(move || match folder.identity() {
-            Ok(Some(it)) if !it.removed && it.peers != identity.peers => {
+            Ok(Some(stored)) if !stored.removed && stored.peers != identity.peers => {
                 folder.mark_store(&identity)
             }
             Ok(_) | Err(_) => Ok(()),
@@ -128,7 +128,8 @@ impl Core {
     async fn record_settings(&self, records: &ClusterRecords) {
         let config = &self.config.repair;
         let recorded = records.repair_settings(self.id());
-        let recorded = recorded.map_or(("", false), |it| (it.zone.as_str(), it.manual));
+        let recorded =
+            recorded.map_or(("", false), |settings| (settings.zone.as_str(), settings.manual));
         if recorded != (config.zone.as_str(), !config.enabled) {
             self.propose_repair(admin::Op::SetRepairSettings(RepairSettings {
                 replica_id: self.id(),
@@ -148,7 +149,7 @@ impl Core {
             let op = Op::RemoveMember(RemoveMember { replica_id });
             self.manage_here(op, None, self.config.request_timeout).await;
         }
-        let is_dead = |it: &MemberStatus| is_down(it, self.config.repair.spare_after);
+        let is_dead = |member: &MemberStatus| is_down(member, self.config.repair.spare_after);
         if !self.status.borrow().members.iter().any(is_dead)
             || !self.config.repair.enabled
             || records.check_repair(None).is_err()
@@ -191,7 +192,7 @@ impl Core {
         let status = self.status.borrow();
         let mut pending = records.replacements();
         let unused = pending.find(|(old, with)| {
-            status.member(ReplicaId(*old)).is_some_and(|it| it.reachable)
+            status.member(ReplicaId(*old)).is_some_and(|member| member.reachable)
                 && status.member(ReplicaId(*with)).is_none()
                 && records.is_abandoned(*with)
         });
@@ -212,13 +213,13 @@ impl Core {
         let voters: BTreeSet<u64> = stored.voter_ids().collect();
         let status = self.status.borrow().clone();
         let is_healthy =
-            |id: &u64| status.member(ReplicaId(*id)).is_some_and(|it| it.fault.is_none());
+            |id: &u64| status.member(ReplicaId(*id)).is_some_and(|member| member.fault.is_none());
         let stays = |id: &u64| {
             *id != absent && !records.must_not_vote(*id) && records.replacement_of(*id).is_none()
         };
         let counted = voters.iter().copied().filter(stays).filter(is_healthy);
         let asked = counted.map(|id| async move { id == self.id() || self.answers(id).await });
-        let responding = join_all(asked).await.into_iter().filter(|it| *it).count();
+        let responding = join_all(asked).await.into_iter().filter(|responds| *responds).count();
         responding > voters.len() / 2
     }
 }
@@ -227,8 +228,11 @@ impl Core {
 /// before.
 fn is_complete(repair: &RepairRow, records: &ClusterRecords, status: &Status) -> bool {
     let member = |id| status.member(ReplicaId(id));
-    let is_placed =
-        |id| member(id).is_none_or(|it| !it.leaving && it.voter != records.is_non_voting(id));
+    let is_placed = |id| {
+        member(id).is_none_or(|candidate| {
+            !candidate.leaving && candidate.voter != records.is_non_voting(id)
+        })
+    };
     let is_replaced = repair.kind() == RepairKind::Takeover || member(repair.replica_id).is_none();
     records.is_removed(repair.with)
         || (is_replaced && !status.joint && is_placed(repair.replica_id) && is_placed(repair.with))
@@ -243,23 +247,36 @@ fn due_takeover(
     caught_up: &BTreeSet<u64>,
 ) -> Option<BeginTakeover> {
     // A replica whose state differs may be the one that is right, which an operator decides.
-    let members =
-        || status.members.iter().filter(|it| !it.leaving && !it.halted && !it.state_differs);
-    // A replica can die between the beginning of its repair and its promotion.
-    let has_vote = |it: &MemberStatus| {
-        !it.non_voting
-            && (it.voter
-                || (it.replaces.is_none()
-                    && records.repairs().any(|repair| repair.with == it.id.0)))
+    let members = || {
+        status
+            .members
+            .iter()
+            .filter(|member| !member.leaving && !member.halted && !member.state_differs)
     };
-    let dead = members().find(|it| has_vote(it) && is_dead(it))?;
-    let voters_in =
-        |zone| members().filter(|it| it.voter && it.fault.is_none() && it.zone == zone).count();
-    let is_free =
-        |it: &MemberStatus| it.replaces.is_none() && records.replacement_of(it.id.0).is_none();
-    let spares = members()
-        .filter(|it| it.spare && it.fault.is_none() && is_free(it) && caught_up.contains(&it.id.0));
-    let spare = spares.min_by_key(|it| (it.zone != dead.zone, voters_in(it.zone.clone())))?;
+    // A replica can die between the beginning of its repair and its promotion.
+    let has_vote = |member: &MemberStatus| {
+        !member.non_voting
+            && (member.voter
+                || (member.replaces.is_none()
+                    && records.repairs().any(|repair| repair.with == member.id.0)))
+    };
+    let dead = members().find(|member| has_vote(member) && is_dead(member))?;
+    let voters_in = |zone| {
+        members()
+            .filter(|member| member.voter && member.fault.is_none() && member.zone == zone)
+            .count()
+    };
+    let is_free = |member: &MemberStatus| {
+        member.replaces.is_none() && records.replacement_of(member.id.0).is_none()
+    };
+    let spares = members().filter(|member| {
+        member.spare
+            && member.fault.is_none()
+            && is_free(member)
+            && caught_up.contains(&member.id.0)
+    });
+    let spare =
+        spares.min_by_key(|spare| (spare.zone != dead.zone, voters_in(spare.zone.clone())))?;
     Some(BeginTakeover { replica_id: dead.id.0, name: dead.name.clone(), with: spare.id.0 })
 }
 
@@ -285,7 +302,8 @@ mod tests {
 
     fn spare(status: &Status, caught_up: &[u64]) -> Option<u64> {
         let (records, caught_up) = (ClusterRecords::default(), caught_up.iter().copied().collect());
-        due_takeover(status, &records, |it| it.id.0 == 1, &caught_up).map(|it| it.with)
+        due_takeover(status, &records, |member| member.id.0 == 1, &caught_up)
+            .map(|takeover| takeover.with)
     }
 
     #[test]

@@ -65,7 +65,8 @@ mod tests {
     fn a_pause_of_the_leader_is_no_silence_of_a_member() {
         let start = TokioInstant::now();
         let at = |seconds: [u64; 3]| {
-            let [own, second, third] = seconds.map(|it| Some(start + Duration::from_secs(it)));
+            let [own, second, third] =
+                seconds.map(|offset| Some(start + Duration::from_secs(offset)));
             Acknowledgements {
                 of_majority: own,
                 of_members: [(1, own), (2, second), (3, third), (4, None)].into(),

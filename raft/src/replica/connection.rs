@@ -224,7 +224,8 @@ impl Services {
         let mut response = self.peer.call(request).await?;
         let (own, seen) = (self.incarnations.own(), self.incarnations.seen(caller));
         for (name, progress) in [(PROGRESS, Some(own)), (SEEN, seen)] {
-            let value = progress.and_then(|it| HeaderValue::try_from(it.to_string()).ok());
+            let value =
+                progress.and_then(|progress| HeaderValue::try_from(progress.to_string()).ok());
             if let Some(value) = value {
                 response.headers_mut().insert(name, value);
             }

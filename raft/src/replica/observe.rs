@@ -75,7 +75,8 @@ impl Core {
     }
 
     fn note_change(&self, before: &Status, now: &Status) {
-        let position = |it: &Status| (it.leader, it.last_log_index, it.applied_index);
+        let position =
+            |status: &Status| (status.leader, status.last_log_index, status.applied_index);
         let is_settled = now.leader.is_some() && now.time_state == TimeState::Confirmed;
         if !is_settled || position(before) != position(now) {
             self.activity.note();
@@ -146,7 +147,8 @@ impl Core {
         let records = self.records.load();
         let is_member = |id: u64| stored.membership().get_node(&id).is_some();
         let recorded = stored.membership().nodes();
-        let directory = self.directory_of(&recorded.map(|(id, it)| (*id, it.clone())).collect());
+        let directory =
+            self.directory_of(&recorded.map(|(id, member)| (*id, member.clone())).collect());
         let members = directory.members.iter().map(|(id, member)| {
             let own = *id == self.id();
             let contact = heartbeat.and_then(|heartbeat| heartbeat.get(id).copied().flatten());
@@ -162,8 +164,8 @@ impl Core {
                 spare: records.duty(*id) == Duty::Spare,
                 zone: records
                     .repair_settings(*id)
-                    .map(|it| it.zone.clone())
-                    .filter(|it| !it.is_empty()),
+                    .map(|settings| settings.zone.clone())
+                    .filter(|zone| !zone.is_empty()),
                 leaving: records.is_removed(*id),
                 replaces: records.replaces(*id).find(|old| is_member(*old)).map(ReplicaId),
                 last_contact_ms: contact.filter(|_| !own).map(|at| millis(at.elapsed())),
@@ -198,20 +200,21 @@ impl Core {
         let silent = || Some(format!("replica {id} does not respond"));
         let disk = answer.and_then(|answer| answer.disk);
         MemberStatus {
-            applied_index: answer.map(|it| if own { applied } else { it.applied_index }),
+            applied_index: answer.map(|answer| if own { applied } else { answer.applied_index }),
             reachable: recent.is_some(),
             sealing_keys: answer.map(|answer| answer.sealing_keys.to_vec()),
             certificate: answer.map(certificate),
             feature_levels: answer.map(|answer| answer.levels),
             manual_upgrade: answer.is_some_and(|answer| answer.manual_upgrade),
-            round_trip_ms: recent.filter(|_| !own).map(|it| millis(it.round_trip())),
-            clock_offset_ms: recent.map(|it| it.clock.ms_at(now()).saturating_sub(reference_ms)),
+            round_trip_ms: recent.filter(|_| !own).map(|probe| millis(probe.round_trip())),
+            clock_offset_ms: recent
+                .map(|probe| probe.clock.ms_at(now()).saturating_sub(reference_ms)),
             disk_free_bytes: disk.map(|disk| disk.available),
             disk_size_bytes: disk.map(|disk| disk.total),
             state_differs: self.divergence.differs(id),
             halted: answer.is_some_and(|answer| answer.halted),
-            fault: report.map_or_else(silent, |it| it.fault.clone()),
-            sync_ms: report.map(|it| millis(it.usual_sync)),
+            fault: report.map_or_else(silent, |report| report.fault.clone()),
+            sync_ms: report.map(|report| millis(report.usual_sync)),
             broken_links: view.broken_links(id).map(ReplicaId).collect(),
             went_back: recent.is_none() && self.lanes.incarnations().is_rejected(id),
             ..MemberStatus::default()

@@ -409,7 +409,7 @@ impl Core {
                 free_bytes: space.available,
                 size_bytes: space.total,
             }),
-            application_counter: self.message_handler.get().map_or(0, |it| it.counter()),
+            application_counter: self.message_handler.get().map_or(0, |handler| handler.counter()),
             suspect_is_gone: false,
             digest: None,
             health: None,

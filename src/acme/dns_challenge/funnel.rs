@@ -121,7 +121,7 @@ impl FunnelPublisher {
         let wanted = self.names.all(&basis);
         self.confirmed.retain(|name| wanted.contains(name));
         let state = self.cluster.state();
-        let withdrawn = state.funnel_record_names().filter(|it| !wanted.contains(*it));
+        let withdrawn = state.funnel_record_names().filter(|name| !wanted.contains(*name));
         let outdated = wanted.iter().filter(|name| {
             !self.confirmed.contains(*name) || *state.funnel_records(name) != self.names.addresses
         });
@@ -164,7 +164,7 @@ impl FunnelPublisher {
         if let Err(error) = self.provider.update_addresses(update).await {
             self.metrics.provider_failures.inc();
             // The record of an earlier base domain may be outside the zone.
-            if name.split_once('.').is_some_and(|it| it.1 == self.names.base_domain) {
+            if name.split_once('.').is_some_and(|parts| parts.1 == self.names.base_domain) {
                 return Err(error.into());
             }
             tracing::warn!(name, "address records of Funnel left at the DNS provider");

@@ -87,7 +87,8 @@ impl Publisher {
             let permissions = self.cluster.policy(state).await.permissions();
             let permissions = permissions.unwrap_or_default();
             let services = state.services().advertised_by(node.id);
-            let hosted = services.filter(|it| permissions.host_approval(it, node).is_approved());
+            let hosted =
+                services.filter(|service| permissions.host_approval(service, node).is_approved());
             labels.extend(hosted.map(|service| service.label()));
         }
         let name = |label| challenge_name(label, &self.base_domain);

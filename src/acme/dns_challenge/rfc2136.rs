@@ -139,7 +139,7 @@ impl Provider for Rfc2136 {
             let record =
                 |ip: &IpAddr| Record::from_rdata(name.clone(), ADDRESS_TTL_S, (*ip).into());
             let [add, delete] =
-                [update.add, update.delete].map(|it| it.iter().map(record).collect());
+                [update.add, update.delete].map(|records| records.iter().map(record).collect());
             self.update(add, delete).await
         })
     }

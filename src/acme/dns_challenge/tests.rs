@@ -234,7 +234,7 @@ fn funnel_names(cluster: &Cluster, addresses: &[&str]) -> FunnelNames {
     let cluster = cluster.clone();
     FunnelNames {
         base_domain: "tn.example".to_owned(),
-        addresses: addresses.iter().map(|it| it.parse().unwrap()).collect(),
+        addresses: addresses.iter().map(|address| address.parse().unwrap()).collect(),
         basis_at: Arc::new(move |_| {
             let (index, state) = cluster.changed();
             Box::pin(ready(Some(Arc::new(Basis::of(index, state)))))

@@ -165,12 +165,12 @@ impl Zone {
             return Ok(Vec::new());
         };
         let state = self.confirmed_state().await?;
-        let own = state.acme_challenge().filter(|it| it.record_name == wanted);
+        let own = state.acme_challenge().filter(|challenge| challenge.record_name == wanted);
         let records = nodes_with_name(&state, node_name, &to_text(&self.config.zone))
             .flat_map(|id| state.dns_challenges_of(id))
             .filter(|challenge| challenge.name == wanted)
             .map(|challenge| &challenge.value)
-            .chain(own.map(|it| &it.record_value))
+            .chain(own.map(|challenge| &challenge.record_value))
             .filter_map(|value| TXT::try_from(value.clone()).ok())
             .map(|text| Record::from_rdata(name.clone(), CHALLENGE_TTL_S, RData::TXT(text)));
         Ok(records.collect())

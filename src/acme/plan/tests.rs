@@ -49,10 +49,10 @@ fn only_settings_that_change_the_certificate_cause_an_order() {
         assert!(progress.certificate.is_some());
         step(&progress, 0)
     };
-    assert_eq!(after(|it| &mut it.email), None);
-    assert_eq!(after(|it| &mut it.hostname), Some(Step::CreateOrder));
-    assert_eq!(after(|it| &mut it.profile), Some(Step::CreateOrder));
-    assert_eq!(after(|it| &mut it.directory_url), Some(Step::CreateAccount));
+    assert_eq!(after(|settings| &mut settings.email), None);
+    assert_eq!(after(|settings| &mut settings.hostname), Some(Step::CreateOrder));
+    assert_eq!(after(|settings| &mut settings.profile), Some(Step::CreateOrder));
+    assert_eq!(after(|settings| &mut settings.directory_url), Some(Step::CreateAccount));
 }
 
 #[test]

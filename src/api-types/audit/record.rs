@@ -72,11 +72,11 @@ impl AuditRecord {
     /// Converts a stored record.
     pub fn new(row: &AuditRow) -> Self {
         let entry = row.entry.clone().unwrap_or_default();
-        let change = |it: AuditChange| FieldChange {
-            object: it.object,
-            field: it.field,
-            before: it.before,
-            after: it.after,
+        let change = |change: AuditChange| FieldChange {
+            object: change.object,
+            field: change.field,
+            before: change.before,
+            after: change.after,
         };
         Self {
             id: row.id.to_string(),
@@ -104,11 +104,11 @@ impl AuditRecord {
 
     /// Returns the stored row; `None` if no row has this form.
     pub(super) fn to_row(&self) -> Option<AuditRow> {
-        let change = |it: FieldChange| AuditChange {
-            object: it.object,
-            field: it.field,
-            before: it.before,
-            after: it.after,
+        let change = |change: FieldChange| AuditChange {
+            object: change.object,
+            field: change.field,
+            before: change.before,
+            after: change.after,
         };
         let entry = AuditEntry {
             actor: self.actor.clone(),

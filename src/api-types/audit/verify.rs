@@ -68,7 +68,8 @@ impl Verifier {
             _ => {}
         }
         if record.action == AUDIT_TRIM_ACTION {
-            let start = |it: &AuditChange| Some((it.object.clone(), it.after.parse().ok()?));
+            let start =
+                |change: &AuditChange| Some((change.object.clone(), change.after.parse().ok()?));
             self.starts = row.changes.iter().filter_map(start).collect();
         }
         let chain = AuditChain::of(&row);
@@ -92,10 +93,11 @@ impl Verifier {
     /// Returns the summary of each chain, after the last record.
     pub fn finish(self) -> Result<Vec<ChainSummary>, VerifyError> {
         let chains: Vec<ChainSummary> = self.chains.into_values().collect();
-        let is_present = |name: &str| chains.iter().any(|it| it.chain == name);
+        let is_present = |name: &str| chains.iter().any(|summary| summary.chain == name);
         let absent = self.starts.keys().map(String::as_str).find(|name| !is_present(name));
-        let is_cut =
-            |it: &&ChainSummary| !it.is_complete && self.starts.get(it.chain) < Some(&it.first_id);
+        let is_cut = |summary: &&ChainSummary| {
+            !summary.is_complete && self.starts.get(summary.chain) < Some(&summary.first_id)
+        };
         if let Some(name) = absent.or_else(|| Some(chains.iter().find(is_cut)?.chain)) {
             return Err(VerifyError::Truncated(name.to_owned()));
         }

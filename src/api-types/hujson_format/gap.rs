@@ -33,9 +33,9 @@ pub(super) fn has_comment(gap: &str) -> bool {
 /// Estimates the width of one line of a gap: its comments, with spaces around them.
 pub(super) fn width(line: &str) -> usize {
     let comments = || pieces(line).filter(|piece| piece.starts_with('/'));
-    let is_closed = |it: &str| it.strip_prefix("/*").is_some_and(|it| it.ends_with("*/"));
+    let is_closed = |text: &str| text.strip_prefix("/*").is_some_and(|rest| rest.ends_with("*/"));
     let space_after = usize::from(comments().last().is_some_and(is_closed));
-    comments().map(|it| 1 + it.len()).sum::<usize>() + space_after
+    comments().map(|comment| 1 + comment.len()).sum::<usize>() + space_after
 }
 
 /// Gap with the rules of its place.
@@ -131,7 +131,7 @@ fn push_comment(out: &mut String, comment: &str, depth: usize) {
     let mut lines = comment.split('\n').map(str::trim_end);
     out.extend(lines.next());
     let is_only_end = |line: &str| line.trim_start_matches(SPACE) == "*/";
-    let texts = lines.clone().filter(|it| !it.is_empty() && !is_only_end(it));
+    let texts = lines.clone().filter(|line| !line.is_empty() && !is_only_end(line));
     let common = texts.map(margin).reduce(common_start).map_or(0, str::len);
     let lines = lines.map(|line| match is_only_end(line) {
         true => "*/",

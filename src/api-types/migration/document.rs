@@ -54,7 +54,7 @@ impl Document {
     /// Returns a digest of the parts that only headscale changes: not the policy and the tags that
     /// follow from it, because its file stays in use.
     pub fn digest(&self) -> String {
-        let nodes: Vec<_> = self.nodes.iter().map(|it| (it.node_key, it.last_seen)).collect();
+        let nodes: Vec<_> = self.nodes.iter().map(|node| (node.node_key, node.last_seen)).collect();
         let json = serde_json::to_vec(&(&self.users, nodes, &self.pre_auth_keys, &self.api_keys));
         blake3::hash(&json.unwrap_or_default()).to_string()
     }

@@ -119,12 +119,12 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "Database of headscale {}\n", self.version)?;
         writeln!(f, "{:14}    new  changed  unchanged  deleted  skipped", "")?;
-        for (kind, it) in &self.counts {
+        for (kind, counts) in &self.counts {
             let name = format!("{}s", kind.noun());
             writeln!(
                 f,
                 "{name:14}{:7}{:9}{:11}{:9}{:9}",
-                it.new, it.changed, it.unchanged, it.deleted, it.skipped
+                counts.new, counts.changed, counts.unchanged, counts.deleted, counts.skipped
             )?;
         }
         writeln!(f, "\nApproved routes: {}", self.approved_routes)?;
@@ -132,8 +132,8 @@ impl fmt::Display for Report {
         if !self.findings.is_empty() {
             writeln!(f, "\nFindings:")?;
         }
-        for it in &self.findings {
-            writeln!(f, "  {}: {} -> {}", it.subject, it.problem, it.treatment)?;
+        for finding in &self.findings {
+            writeln!(f, "  {}: {} -> {}", finding.subject, finding.problem, finding.treatment)?;
         }
         Ok(())
     }

@@ -30,19 +30,19 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RequestableGroups>
         None => Some(stored.clone()),
     };
     let shown = |all: &[String]| all.iter().filter(|_| view.reads_all()).filter_map(name).collect();
-    let groups = state.requestable_groups().iter().map(|it| RequestableGroupJson {
-        name: it.name.clone(),
-        description: it.description.clone(),
-        max_duration_ms: it.max_duration_ms,
-        requesters: shown(&it.requesters),
-        approvers: shown(&it.approvers),
+    let groups = state.requestable_groups().iter().map(|group| RequestableGroupJson {
+        name: group.name.clone(),
+        description: group.description.clone(),
+        max_duration_ms: group.max_duration_ms,
+        requesters: shown(&group.requesters),
+        approvers: shown(&group.approvers),
         can_request: is_listed(
-            &it.requesters,
-            &view.matched(&it.name, call.caller().person().ok()),
+            &group.requesters,
+            &view.matched(&group.name, call.caller().person().ok()),
         ),
     });
-    let groups =
-        groups.filter(|it| it.can_request || view.reads_all() || view.is_approver(&it.name));
+    let groups = groups
+        .filter(|group| group.can_request || view.reads_all() || view.is_approver(&group.name));
     Ok(RequestableGroups { groups: groups.collect() })
 }
 
@@ -52,7 +52,7 @@ async fn put(call: Call, [name]: Path<1>, body: GroupDeclaration) -> ApiResult<E
         return Err(ApiError::bad_request(obstacle).at("path.name"));
     }
     let stored = |parties: &[String], field: &str| {
-        let stored = parties.iter().map(|it| permissions.stored_party(it));
+        let stored = parties.iter().map(|party| permissions.stored_party(party));
         let stored = stored.collect::<Result<Vec<_>, _>>();
         stored.map_err(|error| ApiError::bad_request(error.to_string()).at(field))
     };

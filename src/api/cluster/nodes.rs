@@ -34,7 +34,7 @@ fn add_funnel_problems(report: &mut ClusterReport, basis: &Basis) {
     }
     for (problem, nodes) in by_problem {
         let names = nodes.iter().take(NODES_MAX);
-        let names = Vec::from_iter(names.map(|it| format!("{} ({})", it.given_name, it.id)));
+        let names = Vec::from_iter(names.map(|node| format!("{} ({})", node.given_name, node.id)));
         let (names, count, text) = (names.join(", "), nodes.len(), problem.text());
         let line = format!("Funnel does not work for {names}, {count} in total. {text}");
         match problem.is_of_ingresses() {

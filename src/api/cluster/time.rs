@@ -47,7 +47,8 @@ pub(super) async fn reset(
 async fn effect(call: &Call, state: Arc<State>) -> ApiResult<TimeReset> {
     let (previous, time) = (call.now(), call.clocks());
     let changes = run_blocking(move || state.expiry_changes(previous, time)).await?;
-    let (expired, unexpired): (Vec<_>, Vec<_>) = changes.into_iter().partition(|it| it.is_expired);
+    let (expired, unexpired): (Vec<_>, Vec<_>) =
+        changes.into_iter().partition(|change| change.is_expired);
     Ok(TimeReset {
         previous,
         time,

@@ -193,7 +193,8 @@ pub(super) fn load() -> Result<Vec<Case>> {
         cases.push(Case { name, seed, request, golden });
     }
     let files = std::fs::read_dir(folder)?.flatten();
-    let files = files.filter(|file| file.path().extension().is_some_and(|it| it == "json"));
+    let files =
+        files.filter(|file| file.path().extension().is_some_and(|extension| extension == "json"));
     ensure!(files.count() == cases.len(), "a golden file has no case");
     Ok(cases)
 }

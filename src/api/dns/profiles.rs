@@ -37,7 +37,9 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ProfilesResponse> 
     let state = call.state();
     let policy = call.policy(&state).await;
     let profiles = state.dns_profiles().iter();
-    Ok(ProfilesResponse { profiles: profiles.map(|it| show(&state, &policy, it)).collect() })
+    Ok(ProfilesResponse {
+        profiles: profiles.map(|profile| show(&state, &policy, profile)).collect(),
+    })
 }
 
 fn show(state: &State, policy: &ParsedPolicy, profile: &DnsProfile) -> ProfileJson {
@@ -114,7 +116,7 @@ async fn of_node(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<NodeDns> {
     let routes = dns.routes.into_iter().flatten();
     Ok(NodeDns {
         has_access: node.has_access(now),
-        profiles: profiles.map(|it| it.target.clone()).collect(),
+        profiles: profiles.map(|profile| profile.target.clone()).collect(),
         override_local_dns: !dns.resolvers.is_empty(),
         nameservers: sent([dns.resolvers, dns.fallback_resolvers].concat()),
         split: routes.map(|(domain, list)| (domain, sent(list))).collect(),
@@ -125,9 +127,9 @@ async fn of_node(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<NodeDns> {
 }
 
 fn sent(resolvers: Vec<tailcfg::Resolver>) -> Vec<Resolver> {
-    let resolver = |it: tailcfg::Resolver| Resolver {
-        address: it.addr,
-        use_with_exit_node: it.use_with_exit_node,
+    let resolver = |resolver: tailcfg::Resolver| Resolver {
+        address: resolver.addr,
+        use_with_exit_node: resolver.use_with_exit_node,
     };
     resolvers.into_iter().map(resolver).collect()
 }

@@ -13,7 +13,7 @@ const WARNINGS_MAX: usize = 10;
 pub(crate) async fn warnings(cluster: &Cluster) -> Vec<Finding> {
     let state = &cluster.state();
     let profiles = profile_warnings(cluster, state).await;
-    let aliases = state.dns_aliases().filter_map(|it| alias_warning(state, it));
+    let aliases = state.dns_aliases().filter_map(|alias| alias_warning(state, alias));
     aliases.take(WARNINGS_MAX).chain(profiles).collect()
 }
 
@@ -24,7 +24,7 @@ pub(crate) async fn profile_warnings(cluster: &Cluster, state: &State) -> Vec<Fi
     }
     let policy = cluster.policy(state).await;
     let profiles = state.dns_profiles().iter();
-    let warnings = profiles.filter_map(|it| profile_warning(state, &policy, &it.target));
+    let warnings = profiles.filter_map(|profile| profile_warning(state, &policy, &profile.target));
     warnings.take(WARNINGS_MAX).collect()
 }
 
@@ -34,7 +34,7 @@ pub(super) fn profile_warning(
     policy: &ParsedPolicy,
     target: &str,
 ) -> Option<Finding> {
-    let has_tag = || state.nodes().any(|node| node.tags.iter().any(|it| it == target));
+    let has_tag = || state.nodes().any(|node| node.tags.iter().any(|tag| tag == target));
     let (cause, advice) = if policy.has_group_or_tag(target) || has_tag() {
         return None;
     } else if target.starts_with("tag:") {
@@ -54,7 +54,8 @@ pub(super) fn profile_warning(
 
 /// Returns a warning if a record is an alias whose value is the name of no node or service.
 pub(super) fn alias_warning(state: &State, record: &DnsRecord) -> Option<Finding> {
-    let DnsRecord { name, value, .. } = Some(record).filter(|it| it.r#type == ALIAS)?;
+    let DnsRecord { name, value, .. } =
+        Some(record).filter(|candidate| candidate.r#type == ALIAS)?;
     let (place, removal) = match state.added_dns_records().contains(record) {
         true => ("", format!("run `dns delete {name} {value}`")),
         false => (" in the configured records", "change the record".to_owned()),

@@ -86,7 +86,7 @@ impl World {
         let op = pb::CreateApiKey {
             prefix: secret.prefix().to_owned(),
             secret_hash: secret.hash(cluster.state().secret_pepper().unwrap()).to_vec().into(),
-            scopes: scopes.iter().map(|it| (*it).to_owned()).collect(),
+            scopes: scopes.iter().map(|scope| (*scope).to_owned()).collect(),
             ..Default::default()
         };
         cluster.ok(op).await;
@@ -146,7 +146,7 @@ struct Names {
 impl Names {
     fn request(&self, route: &Route, is_in_path: bool) -> (String, Value) {
         let Self { tailnet, id, name } = self;
-        let placeholders = route.path.split('/').filter(|it| it.starts_with('{'));
+        let placeholders = route.path.split('/').filter(|segment| segment.starts_with('{'));
         let values = placeholders.map(|placeholder| match placeholder {
             "{tailnet}" | "{organization}" => "-".to_owned(),
             "{entity}" => format!("node:{id}"),
@@ -175,7 +175,7 @@ async fn attack(attacker: &str, scopes: &[&str], victim: &str) {
     };
     let before = world.rows(victim);
     // The deletion of its own tailnet would end the attack.
-    for route in SERVED.iter().filter(|it| it.path != "/tailnet/{tailnet}") {
+    for route in SERVED.iter().filter(|route| route.path != "/tailnet/{tailnet}") {
         for is_in_path in [true, false] {
             let mut answers = Vec::new();
             for names in [&real, &absent] {
@@ -246,7 +246,7 @@ async fn the_routes_of_operators_do_not_exist_in_a_further_tailnet() {
     let key = world.key("acme", &["all", "cluster:secrets"]).await;
     let of_operators = SERVED
         .iter()
-        .filter(|it| it.permission.rights().within(Rights::OF_OPERATORS) != Rights::NONE);
+        .filter(|route| route.permission.rights().within(Rights::OF_OPERATORS) != Rights::NONE);
     for route in of_operators {
         let line =
             format!("{} {}", route.method.as_str(), route.fill(std::iter::repeat("1".to_owned())));
@@ -264,10 +264,10 @@ async fn the_reads_and_changes_of_an_operator_are_in_the_audit_log_of_the_tailne
     }
     world.ok(&key, "POST /t/acme/api/v1/user", json!({ "name": "bob" })).await;
     let state = world.tailnets["acme"].state();
-    let entries = state.audit_log().after(0).flat_map(|it| &it.entry);
-    let of_operator = entries.filter(|it| it.actor.starts_with("operator: API key "));
+    let entries = state.audit_log().after(0).flat_map(|record| &record.entry);
+    let of_operator = entries.filter(|entry| entry.actor.starts_with("operator: API key "));
     assert_eq!(
-        Vec::from_iter(of_operator.map(|it| it.action.as_str())),
+        Vec::from_iter(of_operator.map(|entry| entry.action.as_str())),
         ["node.list", "user.create"]
     );
 

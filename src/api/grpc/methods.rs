@@ -26,7 +26,7 @@ pub(super) fn build_request(route: &Route, mut fields: Fields) -> Result<Request
         values.push(escape(&fields.remove(name).ok_or_else(missing)?));
     }
     let mut uri = route.fill(values);
-    let body = if route.openapi.is_some_and(|it| (it.request)().is_some()) {
+    let body = if route.openapi.is_some_and(|operation| (operation.request)().is_some()) {
         Body::from(Value::Object(fields).to_string())
     } else {
         let pairs = fields.iter().map(|(name, value)| format!("{name}={}", escape(value)));

@@ -14,7 +14,7 @@ use crate::testing::TestTailnet;
 #[test]
 fn every_method_has_a_route() {
     let service = descriptor();
-    let methods: BTreeSet<_> = service.methods().map(|it| it.name().to_owned()).collect();
+    let methods: BTreeSet<_> = service.methods().map(|method| method.name().to_owned()).collect();
     let served: Vec<_> = SERVED.iter().filter_map(|route| route.grpc).collect();
     assert_eq!(served.len(), methods.len());
     assert_eq!(methods, served.into_iter().map(str::to_owned).collect());
@@ -78,7 +78,7 @@ fn a_long_error_text_fits_into_the_headers() {
 }
 
 async fn call(tailnet: &TestTailnet, name: &str, request: &Value) -> Result<Value, Status> {
-    let method = descriptor().methods().find(|it| it.name() == name).unwrap();
+    let method = descriptor().methods().find(|method| method.name() == name).unwrap();
     let message = wire::encode(method.input(), request.to_string().as_bytes()).unwrap();
     let body = send(tailnet.router(Access::LocalTrust), name, message).await?;
     Ok(wire::read(method.output(), body).await.unwrap().into())

@@ -79,7 +79,7 @@ impl Chunks {
 
     /// Returns the response for a caller that has the chunks with these digests.
     pub(super) fn changes(&self, mut known: BTreeSet<String>) -> serde_json::Result<Vec<u8>> {
-        let lacking = self.by_start.values().filter(|it| !known.remove(&it.digest));
+        let lacking = self.by_start.values().filter(|chunk| !known.remove(&chunk.digest));
         let added = lacking.collect();
         serde_json::to_vec(&Changes { added, removed: known })
     }

@@ -20,7 +20,7 @@ pub(super) async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OidcStat
     let namesakes = hydrascale_cluster::namesakes(&state).map(|finding| finding.to_string());
     Ok(OidcStatus {
         redirect_url: format!("{}/oidc/callback", split_tailnet_url(call.server_url()).0),
-        providers: config.providers.iter().map(|it| provider(&state, it)).collect(),
+        providers: config.providers.iter().map(|configured| provider(&state, configured)).collect(),
         warnings: former_issuers(&state, &config).chain(namesakes).collect(),
     })
 }
@@ -29,7 +29,7 @@ fn provider(state: &State, config: &ProviderConfig) -> ProviderStatus {
     let claims = &config.claims;
     let claims = [("name", &claims.name), ("email", &claims.email), ("groups", &claims.groups)];
     let verified = config.claims.email_verified.iter();
-    let claims = claims.into_iter().chain(verified.map(|it| ("email_verified", it)));
+    let claims = claims.into_iter().chain(verified.map(|claim| ("email_verified", claim)));
     let roles = config.roles.iter().map(|(role, groups)| RoleMapping {
         role: role_name(*role).to_owned(),
         groups: groups.clone(),
@@ -39,23 +39,23 @@ fn provider(state: &State, config: &ProviderConfig) -> ProviderStatus {
         name: config.name.clone(),
         issuer: config.issuer.clone(),
         client_id: config.client_id.clone(),
-        users: state.users().filter(|it| config.has_user(it)).count() as u64,
+        users: state.users().filter(|user| config.has_user(user)).count() as u64,
         allowed_domains: config.allowed_domains.clone(),
         allowed_users: config.allowed_users.clone(),
         allowed_groups: config.allowed_groups.clone(),
         claims: claims.map(|(key, name)| (key.to_owned(), name.clone())).collect(),
         roles: roles.collect(),
-        refresh_interval_ms: interval.and_then(|it| it.as_millis().try_into().ok()),
+        refresh_interval_ms: interval.and_then(|interval| interval.as_millis().try_into().ok()),
         last_refresh: state.last_refresh(&config.name),
-        scim: config.scim.as_ref().map(|it| scim(state, &config.name, it.required)),
+        scim: config.scim.as_ref().map(|settings| scim(state, &config.name, settings.required)),
         alarms: alarms_of(state, &config.name),
     }
 }
 
 fn scim(state: &State, provider: &str, required: bool) -> ScimStatus {
     let directory = state.scim().of(provider);
-    let of_users = directory.users().map(|it| it.modified_at_ms);
-    let times = of_users.chain(directory.groups().map(|it| it.modified_at_ms));
+    let of_users = directory.users().map(|user| user.modified_at_ms);
+    let times = of_users.chain(directory.groups().map(|group| group.modified_at_ms));
     ScimStatus {
         required,
         users: directory.users().count() as u64,
@@ -70,8 +70,8 @@ fn former_issuers<'a>(
     config: &OidcConfig,
 ) -> impl Iterator<Item = String> + use<'a> {
     let mut counts: BTreeMap<(&str, &str), usize> = BTreeMap::new();
-    for user in state.users().filter(|it| !it.is_suspended()) {
-        let is_former = |_: &&str| !config.providers.iter().any(|it| it.has_user(user));
+    for user in state.users().filter(|user| !user.is_suspended()) {
+        let is_former = |_: &&str| !config.providers.iter().any(|provider| provider.has_user(user));
         if let Some(issuer) = user.issuer().filter(is_former) {
             *counts.entry((issuer, &user.awaited_issuer)).or_default() += 1;
         }

@@ -114,7 +114,7 @@ fn permission(route: &Route) -> String {
 
 fn can_fail_with(route: &Route, has_body: bool, status: u16) -> bool {
     match status {
-        412 => route.parameters.iter().any(|it| it.name == "If-Match"),
+        412 => route.parameters.iter().any(|parameter| parameter.name == "If-Match"),
         413 => has_body,
         501 => route.prefix == V2,
         502 => route.path.contains("}/debug/"),

@@ -44,7 +44,9 @@ fn describe(
     let [id, summary, description] =
         ["operationId", "summary", "description"].map(|name| text(&operation[name]));
     page = page.text(format!("{id}: {summary}. {description}"));
-    let own = parameters(items(&operation["parameters"]).filter(|it| it["name"].is_string()));
+    let own = parameters(
+        items(&operation["parameters"]).filter(|parameter| parameter["name"].is_string()),
+    );
     if !own.is_empty() {
         page = page.command(own);
     }
@@ -64,9 +66,9 @@ fn describe(
 }
 
 fn parameters<'a>(all: impl Iterator<Item = &'a Value>) -> String {
-    all.map(|it| {
-        let name = format!("{}.{}", text(&it["in"]), text(&it["name"]));
-        line(&name, it["required"] == true, &it["schema"], &it["description"])
+    all.map(|parameter| {
+        let name = format!("{}.{}", text(&parameter["in"]), text(&parameter["name"]));
+        line(&name, parameter["required"] == true, &parameter["schema"], &parameter["description"])
     })
     .collect()
 }
@@ -76,7 +78,7 @@ fn fields(schema: &Value) -> String {
         return type_name(schema);
     }
     let lines = members(&schema["properties"]).map(|(name, field)| {
-        let is_required = items(&schema["required"]).any(|it| it == name);
+        let is_required = items(&schema["required"]).any(|required| required == name);
         line(&format!("  {name}"), is_required, field, &field["description"])
     });
     format!("{{\n{}}}", lines.collect::<String>())

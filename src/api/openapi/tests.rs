@@ -17,7 +17,7 @@ fn assert_routes(prefix: &str, document: &Value, token_routes: usize) {
     let routes = || SERVED.iter().filter(|route| route.prefix == prefix);
     let mut ids = BTreeSet::new();
     for route in routes() {
-        let is_new = route.openapi.is_some_and(|it| ids.insert(it.id));
+        let is_new = route.openapi.is_some_and(|operation| ids.insert(operation.id));
         assert!(is_new, "{} needs an operation id of its own", route.path);
         let described = route.parameter_names(Place::Path).count();
         assert_eq!(described, route.path.matches('{').count(), "{}", route.path);
@@ -63,7 +63,7 @@ fn every_operation_has_the_name_of_a_group() {
     for document in [&DOCUMENT_V1, &DOCUMENT_V2] {
         for (path, operations) in document.value["paths"].as_object().unwrap() {
             let mut operations = operations.as_object().unwrap().values();
-            assert!(operations.all(|it| it["tags"][0].is_string()), "{path}");
+            assert!(operations.all(|operation| operation["tags"][0].is_string()), "{path}");
         }
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn add(paths: &mut Value, schemas: &mut Schemas) {
         ("TokenResponse", BodySchema::of::<TokenResponse>()),
         ("TokenProblem", BodySchema::of::<TokenProblem>()),
     ]
-    .map(|(name, schema)| json!({"schema": schema.map(|it| schemas.add(name, it))}));
+    .map(|(name, schema)| json!({"schema": schema.map(|schema| schemas.add(name, schema))}));
     for [path, id, summary, description] in ROUTES {
         paths[path]["post"] = json!({
             "operationId": id, "summary": summary, "description": description,

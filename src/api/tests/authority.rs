@@ -16,7 +16,7 @@ const DAY: Duration = Duration::from_hours(24);
 async fn a_lesser_role_gets_no_node_of_an_admin_and_no_tag_that_it_does_not_own() {
     let mut tailnet = start().await;
     person(&tailnet, "admin").await;
-    let it = person(&tailnet, "it-admin").await;
+    let it_admin = person(&tailnet, "it-admin").await;
     let network = person(&tailnet, "network-admin").await;
     tailnet.node("bob", "laptop", &[]).await;
     tailnet.pending_login(AUTH, "new").await;
@@ -25,20 +25,20 @@ async fn a_lesser_role_gets_no_node_of_an_admin_and_no_tag_that_it_does_not_own(
     tailnet.ok("PUT", "/policy", json!({"policy": policy.to_string()})).await;
     let scoped = local_key(&tailnet, json!(["auth_keys"])).await;
     for (key, request, body, expected) in [
-        (&it, "POST /preauthkey", json!({"user": 1}), 403),
+        (&it_admin, "POST /preauthkey", json!({"user": 1}), 403),
         (&network, "POST /preauthkey", json!({"user": 1}), 403),
         (&network, "POST /preauthkey", json!({"user": 2}), 403),
         (&scoped, "POST /preauthkey", json!({"user": 1}), 403),
-        (&it, "POST /node/1/user", json!({"user": 1}), 403),
-        (&it, "POST /auth/register", json!({"user": "admin", "authId": AUTH}), 403),
-        (&it, "POST /apikey", json!({"scopes": ["auth_keys", "user:1"]}), 403),
-        (&it, "POST /apikey", json!({"scopes": ["auth_keys", "tag:prod"]}), 403),
-        (&it, "POST /preauthkey", json!({"aclTags": ["tag:prod"]}), 403),
-        (&it, "POST /node/1/tags", json!({"tags": ["tag:prod"]}), 403),
-        (&it, "POST /preauthkey", json!({"user": 2}), 200),
-        (&it, "POST /preauthkey", json!({"user": 4}), 200),
-        (&it, "POST /auth/register", json!({"user": "bob", "authId": AUTH}), 200),
-        (&it, "POST /node/1/tags", json!({"tags": ["tag:kiosk"]}), 200),
+        (&it_admin, "POST /node/1/user", json!({"user": 1}), 403),
+        (&it_admin, "POST /auth/register", json!({"user": "admin", "authId": AUTH}), 403),
+        (&it_admin, "POST /apikey", json!({"scopes": ["auth_keys", "user:1"]}), 403),
+        (&it_admin, "POST /apikey", json!({"scopes": ["auth_keys", "tag:prod"]}), 403),
+        (&it_admin, "POST /preauthkey", json!({"aclTags": ["tag:prod"]}), 403),
+        (&it_admin, "POST /node/1/tags", json!({"tags": ["tag:prod"]}), 403),
+        (&it_admin, "POST /preauthkey", json!({"user": 2}), 200),
+        (&it_admin, "POST /preauthkey", json!({"user": 4}), 200),
+        (&it_admin, "POST /auth/register", json!({"user": "bob", "authId": AUTH}), 200),
+        (&it_admin, "POST /node/1/tags", json!({"tags": ["tag:kiosk"]}), 200),
         (&network, "POST /preauthkey", json!({"aclTags": ["tag:prod"]}), 200),
     ] {
         let (found, answer) = call(&tailnet, key, request, body.clone()).await;

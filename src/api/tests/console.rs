@@ -76,7 +76,7 @@ async fn a_caller_with_the_inventory_gets_only_the_chunk_that_changed() {
     let renamed: NodeChanges = serde_json::from_value(changes().await).unwrap();
     assert_eq!(json!(renamed.removed), json!([digests[1]]));
     let nodes = renamed.added.iter().flat_map(|chunk| &chunk.nodes);
-    let names: Vec<_> = nodes.map(|it| &it.node.given_name).collect();
+    let names: Vec<_> = nodes.map(|node| &node.node.given_name).collect();
     assert_eq!(names, ["db"]);
 
     tailnet.ok("DELETE", "/node/16", json!({})).await;
@@ -195,6 +195,6 @@ async fn nodes_are_found_by_name_address_and_unapproved_routes() {
     {
         let nodes = tailnet.ok("GET", &format!("/node?{query}"), json!({})).await["nodes"].take();
         let nodes = nodes.as_array().unwrap();
-        assert!(nodes.len() == count && nodes.iter().all(|it| it["id"] == "2"), "{query}");
+        assert!(nodes.len() == count && nodes.iter().all(|node| node["id"] == "2"), "{query}");
     }
 }

@@ -18,7 +18,7 @@ async fn every_route_needs_exactly_its_permission() {
     let tailnet = start().await;
     let member = person(&tailnet, "member").await;
     let auditor = person(&tailnet, "auditor").await;
-    for route in SERVED.iter().filter(|it| it.permission.rights() != Rights::NONE) {
+    for route in SERVED.iter().filter(|route| route.permission.rights() != Rights::NONE) {
         let (method, prefix, need) = (route.method.as_str(), route.prefix, route.permission);
         let path = route.path.replace("{tailnet}", "-").replace(['{', '}'], "");
         let request = format!("{method} {prefix}{path}");
@@ -81,15 +81,15 @@ async fn a_key_cannot_create_or_revoke_a_stronger_key() {
 async fn a_person_cannot_grant_or_take_more_than_the_own_role() {
     let tailnet = start().await;
     let admin = person(&tailnet, "admin").await;
-    let it = person(&tailnet, "it-admin").await;
+    let it_admin = person(&tailnet, "it-admin").await;
     tailnet.user("carol").await;
     for (key, request, expected) in [
-        (&it, "POST /user/2/role/admin", 403),
-        (&it, "POST /user/3/role/network-admin", 403),
-        (&it, "POST /user/%31/role/member", 403),
-        (&it, "POST /user/1/suspend", 403),
-        (&it, "DELETE /user/1", 403),
-        (&it, "POST /user/3/role/auditor", 200),
+        (&it_admin, "POST /user/2/role/admin", 403),
+        (&it_admin, "POST /user/3/role/network-admin", 403),
+        (&it_admin, "POST /user/%31/role/member", 403),
+        (&it_admin, "POST /user/1/suspend", 403),
+        (&it_admin, "DELETE /user/1", 403),
+        (&it_admin, "POST /user/3/role/auditor", 200),
         (&admin, "POST /user/1/role/owner", 403),
         (&admin, "GET /cluster/backup", 403),
         (&admin, "POST /cluster/join-token", 403),

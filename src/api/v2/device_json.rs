@@ -105,7 +105,9 @@ impl<'a> DeviceView<'a> {
         add_routes_and_ssh(&mut device, node);
         let device = json!(device);
         self.filters.iter().all(|(name, wanted)| match &device[name] {
-            Value::Array(items) => wanted.iter().all(|one| items.iter().any(|it| it == one)),
+            Value::Array(items) => {
+                wanted.iter().all(|one| items.iter().any(|element| element == one))
+            }
             Value::String(text) => wanted.contains(text),
             Value::Bool(flag) => wanted.contains(&flag.to_string()),
             Value::Null | Value::Number(_) | Value::Object(_) => false,
@@ -164,8 +166,8 @@ impl<'a> DeviceView<'a> {
         });
         let home = node.home_derp.and_then(|id| self.regions.get(&id));
         Connectivity {
-            endpoints: node.endpoints.iter().map(|it| it.addr).collect(),
-            derp: home.map(|it| it.region_name.clone()).unwrap_or_default(),
+            endpoints: node.endpoints.iter().map(|endpoint| endpoint.addr).collect(),
+            derp: home.map(|region| region.region_name.clone()).unwrap_or_default(),
             mapping_varies_by_dest_ip: net.mapping_varies_by_dest_ip.unwrap_or_default(),
             latency: latencies.collect(),
             client_supports: ClientSupports {

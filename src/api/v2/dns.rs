@@ -81,18 +81,18 @@ pub(crate) fn by_domain<T>(
     split: &[SplitDomain],
     show: fn(&[Nameserver]) -> T,
 ) -> BTreeMap<String, T> {
-    let entry = |it: &SplitDomain| (it.domain.clone(), show(&it.servers));
+    let entry = |domain: &SplitDomain| (domain.domain.clone(), show(&domain.servers));
     split.iter().map(entry).collect()
 }
 
 fn addresses(servers: &[Nameserver]) -> Vec<String> {
-    servers.iter().map(|it| it.address.clone()).collect()
+    servers.iter().map(|server| server.address.clone()).collect()
 }
 
 pub(crate) fn resolvers(servers: &[Nameserver]) -> Vec<Resolver> {
-    let resolver = |it: &Nameserver| Resolver {
-        address: it.address.clone(),
-        use_with_exit_node: it.use_with_exit_node,
+    let resolver = |server: &Nameserver| Resolver {
+        address: server.address.clone(),
+        use_with_exit_node: server.use_with_exit_node,
     };
     servers.iter().map(resolver).collect()
 }
@@ -116,7 +116,7 @@ async fn set_magic_dns(mut call: Call, _: Path<1>, body: MagicDns) -> ApiResult<
 
 async fn set_split(mut call: Call, _: Path<1>, body: SplitRequest) -> ApiResult<SplitResponse> {
     let mut domains = parse_split(body.unwrap_or_default(), "body")?;
-    domains.retain(|it| !it.servers.is_empty());
+    domains.retain(|domain| !domain.servers.is_empty());
     let set = DnsOverrides { split: Some(SplitDns { domains }), ..Default::default() };
     Ok(show_split(propose(&mut call, Some(set)).await?))
 }
@@ -175,11 +175,11 @@ async fn propose(call: &mut Call, set: Option<DnsOverrides>) -> ApiResult<DnsSet
 fn describe(set: &DnsOverrides) -> String {
     let split = set.split.as_ref();
     let values = [
-        ("nameservers", set.global.as_ref().map(|it| json!(addresses(&it.servers)))),
+        ("nameservers", set.global.as_ref().map(|global| json!(addresses(&global.servers)))),
         ("magicDNS", set.magic_dns.map(Value::from)),
         ("overrideLocalDNS", set.override_local_dns.map(Value::from)),
-        ("searchPaths", set.search.as_ref().map(|it| json!(it.domains))),
-        ("splitDNS", split.map(|it| json!(by_domain(&it.domains, addresses)))),
+        ("searchPaths", set.search.as_ref().map(|search| json!(search.domains))),
+        ("splitDNS", split.map(|split| json!(by_domain(&split.domains, addresses)))),
     ];
     let parts = values.map(|(name, value)| Some(format!("{name} {}", value?)));
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")

@@ -126,7 +126,7 @@ async fn create_auth_key(call: &mut Call, state: &State, body: KeyRequest) -> Ap
     check_tags(call, state, &tags).await.map_err(at_tags)?;
     let user_id = tags.is_empty().then(|| owner(call.caller()).map_err(at_tags));
     let seconds = body.expiry_seconds.filter(|seconds| *seconds != 0);
-    let max = state.settings().map(|it| it.max_lifetimes()).unwrap_or_default();
+    let max = state.settings().map(|settings| settings.max_lifetimes()).unwrap_or_default();
     let limits = [max.api_v2, max.auth_key].into_iter().flatten();
     let default = limits.fold(DEFAULT_LIFETIME, Duration::min).as_secs();
     let (secret, secret_hash) = new_secret(SecretKind::PreAuthKey, state)?;
@@ -321,7 +321,7 @@ enum Key<'a> {
 /// Finds a key among those that the caller may read.
 fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> ApiResult<Key<'a>> {
     let reads = |area| caller.rights().covers(Rights::read(area));
-    if let Some(client) = state.oauth_client(id).filter(|it| reads(area_of(it))) {
+    if let Some(client) = state.oauth_client(id).filter(|client| reads(area_of(client))) {
         return Ok(Key::Client(client));
     }
     let key = id.parse().ok().and_then(|id| state.pre_auth_key(id));

@@ -190,7 +190,7 @@ fn other_tailnet(
     }
     let found = tailnets::find(&api.cluster.tailnets(), &form.tailnet)
         .map_err(|error| refusal("invalid_target", error.to_string()))?;
-    Ok(found.entry().map_or(0, |it| it.id))
+    Ok(found.entry().map_or(0, |entry| entry.id))
 }
 
 pub(super) async fn read_form(request: Request) -> Result<TokenRequest, TokenError> {
@@ -219,7 +219,7 @@ pub(crate) async fn client_id(request: Request) -> Option<String> {
         return Some(read(request).await.ok()?.1.prefix().to_owned());
     }
     let user = read_basic(request.headers()).map(|(user, _)| user);
-    Some(read_form(request).await.ok()?.client_id).filter(|it| !it.is_empty()).or(user)
+    Some(read_form(request).await.ok()?.client_id).filter(|id| !id.is_empty()).or(user)
 }
 
 async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError> {

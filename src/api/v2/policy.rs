@@ -97,7 +97,7 @@ async fn read_text(body: RawBody<File>) -> ApiResult<String> {
 /// Returns a policy as written, unless the request asks for JSON or the text is YAML.
 fn respond(text: &str, request: &HeaderMap) -> ApiResult<Response> {
     let accept = request.get(ACCEPT).and_then(|value| value.to_str().ok());
-    let wants_json = accept.is_some_and(|it| it.contains(JSON) && !it.contains(HUJSON));
+    let wants_json = accept.is_some_and(|accept| accept.contains(JSON) && !accept.contains(HUJSON));
     let body = if is_yaml(text) {
         // YAML allows the names of headscale 0.22, which would be refused in JSON.
         let mut policy = Translation::parse(text).map_err(|errors| unreadable_policy(&errors))?;

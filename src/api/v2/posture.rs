@@ -34,7 +34,7 @@ fn show(state: &State, id: &str) -> ApiResult<AttributesResponse> {
         .chain(node.attributes.of_kind(Assigned));
     let expiries = node.attributes.expiries();
     Ok(AttributesResponse {
-        attributes: attributes.map(|(name, it)| (name.to_owned(), it)).collect(),
+        attributes: attributes.map(|(name, attribute)| (name.to_owned(), attribute)).collect(),
         expiries: expiries.map(|(name, at)| (name.to_owned(), at)).collect(),
     })
 }
@@ -47,7 +47,7 @@ async fn set(
     let node_id = find(&call.state(), &id)?.id;
     let missing = || ApiError::bad_request("the value is missing").at("body.value");
     let value = body.value.ok_or_else(missing)?;
-    let expiry = body.expiry.filter(|it| !it.is_empty() && it != ZERO_TIME);
+    let expiry = body.expiry.filter(|expiry| !expiry.is_empty() && expiry != ZERO_TIME);
     let expires_at = match expiry.map(|text| text.parse::<Timestamp>()) {
         None => None,
         Some(Ok(at)) if at > call.now() => Some(at),
@@ -60,7 +60,7 @@ async fn set(
     if let Some(at) = expires_at {
         call.extend_target(&format!("expiry {at}"));
     }
-    if let Some(comment) = body.comment.filter(|it| !it.is_empty()) {
+    if let Some(comment) = body.comment.filter(|comment| !comment.is_empty()) {
         call.extend_target(&format!("comment {comment}"));
     }
     propose(&call, node_id, (name, value), expires_at).await?;

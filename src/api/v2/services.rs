@@ -31,7 +31,7 @@ pub(super) fn routes() -> Routes {
 
 async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<ServicesResponse> {
     let state = call.state();
-    let vip_services = state.services().iter().map(|it| render(it)).collect();
+    let vip_services = state.services().iter().map(|service| render(service)).collect();
     Ok(ServicesResponse { vip_services })
 }
 
@@ -46,7 +46,7 @@ async fn create(mut call: Call, _: Path<1>, body: ServiceJson) -> ApiResult<Serv
 }
 
 async fn set(call: Call, [_, name]: Path<2>, body: ServiceJson) -> ApiResult<ServiceJson> {
-    if body.name.as_ref().is_some_and(|it| !it.is_empty() && *it != name) {
+    if body.name.as_ref().is_some_and(|given| !given.is_empty() && *given != name) {
         let detail = "the name differs from the name in the path, and a service cannot be renamed: \
                       create a new service and delete the old one";
         return Err(ApiError::bad_request(detail).at("body.name"));

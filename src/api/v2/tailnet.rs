@@ -21,7 +21,7 @@ pub(super) async fn check(
     let (config, id) = (api.streams.config(), api.cluster.state().id().to_string());
     let own = ["-", &id, &config.dns.base_domain, &config.tailnet_name];
     for (name, value) in &parameters {
-        if name == "tailnet" && !own.iter().any(|it| it.eq_ignore_ascii_case(value)) {
+        if name == "tailnet" && !own.iter().any(|alias| alias.eq_ignore_ascii_case(value)) {
             return Err(ApiError::not_found("tailnet not found; use \"-\""));
         }
     }

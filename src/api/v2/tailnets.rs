@@ -29,7 +29,11 @@ pub(super) fn routes() -> Routes {
 async fn list(call: Call, [organization]: Path<1>, _: NoBody) -> ApiResult<TailnetList> {
     check_organization(&organization)?;
     let all = call.tailnets();
-    let tailnets = all.iter().filter(|it| !it.is_deleted()).map(|it| describe(it)).collect();
+    let tailnets = all
+        .iter()
+        .filter(|tailnet| !tailnet.is_deleted())
+        .map(|tailnet| describe(tailnet))
+        .collect();
     Ok(TailnetList { tailnets })
 }
 
@@ -44,8 +48,9 @@ async fn create(
         return Err(ApiError::bad_request("the tailnet needs a display name"));
     }
     let all = call.tailnets();
-    let has_name = |state: &State| state.entry().is_some_and(|it| it.display_name == display_name);
-    let old = all.iter().find(|it| has_name(it) && !it.is_deleted()).cloned();
+    let has_name =
+        |state: &State| state.entry().is_some_and(|entry| entry.display_name == display_name);
+    let old = all.iter().find(|tailnet| has_name(tailnet) && !tailnet.is_deleted()).cloned();
     let already_exists = old.is_some();
     let state = match old {
         Some(state) => state,
@@ -58,8 +63,9 @@ async fn create(
             .await?
         }
     };
-    let is_unused =
-        [Quota::Keys, Quota::Users, Quota::Nodes].iter().all(|it| state.usage(*it) == Some(0));
+    let is_unused = [Quota::Keys, Quota::Users, Quota::Nodes]
+        .iter()
+        .all(|quota| state.usage(*quota) == Some(0));
     Ok(CreatedTailnet {
         tailnet: describe(&state),
         already_exists,
@@ -72,11 +78,13 @@ async fn create(
 
 /// Returns a name that is free, also as the start of a default base domain.
 fn name_of(display_name: &str, all: &Tailnets) -> String {
-    let label = match display_name.starts_with(|it: char| it.is_ascii_alphabetic()) {
+    let label = match display_name.starts_with(|first: char| first.is_ascii_alphabetic()) {
         true => label_of(display_name),
         false => label_of(&format!("tailnet-{display_name}")),
     };
-    free_label(&label, |it| all.find(it).or_else(|| all.find(&default_domain(it))).is_some())
+    free_label(&label, |candidate| {
+        all.find(candidate).or_else(|| all.find(&default_domain(candidate))).is_some()
+    })
 }
 
 async fn create_client(call: &mut Call, state: &State) -> ApiResult<TailnetClient> {
@@ -107,13 +115,14 @@ fn check_organization(text: &str) -> ApiResult<()> {
 
 fn describe(state: &State) -> TailnetJson {
     let entry = state.entry();
-    let name = entry.map(|it| if it.display_name.is_empty() { &it.name } else { &it.display_name });
+    let name = entry
+        .map(|entry| if entry.display_name.is_empty() { &entry.name } else { &entry.display_name });
     TailnetJson {
         id: state.id().to_string(),
         display_name: name.map_or(FIRST_TAILNET_NAME, String::as_str).to_owned(),
         org_id: ORGANIZATION.to_owned(),
         dns_name: state.base_domain().to_owned(),
         created_at: entry
-            .map_or(Timestamp::GO_ZERO, |it| Timestamp::from_unix_ms(it.created_at_ms)),
+            .map_or(Timestamp::GO_ZERO, |entry| Timestamp::from_unix_ms(entry.created_at_ms)),
     }
 }

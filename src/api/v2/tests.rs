@@ -62,8 +62,8 @@ async fn no_list_is_null() {
         let body = api.ok(line).await;
         assert!(!has_null(&body), "{line}: {body}");
     }
-    let reads = SERVED.iter().filter(|it| it.prefix == V2);
-    for route in reads.filter(|it| it.method == Method::Get) {
+    let reads = SERVED.iter().filter(|route| route.prefix == V2);
+    for route in reads.filter(|route| route.method == Method::Get) {
         let path = route.path.replace("{tailnet}", "-").replace("{id}", "1");
         let path = path.replace("{name}", "svc:web").replace("{organization}", "-");
         let body = api.ok(&format!("GET {path}?fields=all")).await;

@@ -36,7 +36,7 @@ async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<UsersResponse> {
         }
     };
     let role = params.text("role").filter(|role| *role != "all");
-    let role = role.map(|it| parse_role(it, "query.role")).transpose()?;
+    let role = role.map(|role| parse_role(role, "query.role")).transpose()?;
     let now = call.now();
     let build = move || {
         let users = state

@@ -62,7 +62,7 @@ async fn create(mut call: Call, _: Path<1>, body: CreateRequest) -> ApiResult<We
     }
     call.set_target(format!("webhook for {}", redacted(&url)));
     let secret = new_secret();
-    let user = call.caller().user.as_ref().and_then(|it| user_profile(&state, it.id));
+    let user = call.caller().user.as_ref().and_then(|user| user_profile(&state, user.id));
     let op = Op::CreateWebhook(CreateWebhook {
         provider: parse_provider(&body.provider_type.unwrap_or_default())?.into(),
         subscriptions: checked_subscriptions(call.caller(), body.subscriptions)?,
@@ -120,14 +120,14 @@ async fn propose(call: &Call, op: Op, secret: Option<String>) -> ApiResult<Webho
 
 fn render(call: &Call, state: &State, webhook: &WebhookRow) -> ApiResult<WebhookJson> {
     let url = call.webhooks().decrypt(state, Field::Url, webhook)?;
-    let provider = PROVIDERS.iter().find(|it| it.1 == webhook.provider());
+    let provider = PROVIDERS.iter().find(|provider| provider.1 == webhook.provider());
     Ok(WebhookJson {
         endpoint_id: webhook.id.to_string(),
         endpoint_url: match require_rights(call.caller(), &webhook.subscriptions) {
             Ok(()) => url.to_string(),
             Err(_) => redacted(&url),
         },
-        provider_type: provider.map_or("", |it| it.0).to_owned(),
+        provider_type: provider.map_or("", |provider| provider.0).to_owned(),
         creator_login_name: webhook.creator.clone(),
         created: Timestamp::from_unix_ms(webhook.created_at_ms),
         last_modified: Timestamp::from_unix_ms(webhook.modified_at_ms),
@@ -168,8 +168,8 @@ fn checked_subscriptions(caller: &Caller, names: Option<Vec<String>>) -> ApiResu
 }
 
 fn parse_provider(name: &str) -> ApiResult<WebhookProvider> {
-    let found = PROVIDERS.iter().find(|it| it.0 == name);
-    found.map(|it| it.1).ok_or_else(|| {
+    let found = PROVIDERS.iter().find(|provider| provider.0 == name);
+    found.map(|provider| provider.1).ok_or_else(|| {
         let detail = "providerType must be slack, mattermost, googlechat, discord or empty";
         ApiError::bad_request(detail).at("body.providerType")
     })

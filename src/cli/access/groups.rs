@@ -76,8 +76,10 @@ pub(super) async fn run(
 async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let groups = context.api()?.call(LIST_REQUESTABLE_GROUPS.call([])).await?.groups;
     let (requesters, approvers, max_ms, description) =
-        match groups.into_iter().find(|it| it.name == args.group) {
-            Some(it) => (it.requesters, it.approvers, it.max_duration_ms, it.description),
+        match groups.into_iter().find(|group| group.name == args.group) {
+            Some(group) => {
+                (group.requesters, group.approvers, group.max_duration_ms, group.description)
+            }
             None => (vec!["autogroup:member".to_owned()], Vec::new(), DEFAULT_MS, String::new()),
         };
     let body = GroupDeclaration {
@@ -102,11 +104,11 @@ async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()>
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let groups = context.api()?.call(LIST_REQUESTABLE_GROUPS.call([])).await?.groups;
     let mut table = Table::new(&["Group", "Longest time"]);
-    for it in &groups {
-        table.row([it.name.as_str().into(), length(it.max_duration_ms).into()]);
+    for group in &groups {
+        table.row([group.name.as_str().into(), length(group.max_duration_ms).into()]);
     }
-    table.optional_column("Requesters", &groups, |it| it.requesters.join(", "));
-    table.optional_column("Approvers", &groups, |it| it.approvers.join(", "));
-    table.optional_column("Description", &groups, |it| it.description.clone());
+    table.optional_column("Requesters", &groups, |group| group.requesters.join(", "));
+    table.optional_column("Approvers", &groups, |group| group.approvers.join(", "));
+    table.optional_column("Description", &groups, |group| group.description.clone());
     context.out.list(&table, &groups)
 }

@@ -34,7 +34,8 @@ impl Address {
         }
         let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
         let has_path = url.split('/').skip(3).any(|part| !part.is_empty());
-        let url = ServerUrl::parse(&url).map_err(|it| AddressError::Url(text.to_owned(), it))?;
+        let url =
+            ServerUrl::parse(&url).map_err(|error| AddressError::Url(text.to_owned(), error))?;
         if has_path {
             return Err(AddressError::Path(text.to_owned()));
         }

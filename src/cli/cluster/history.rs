@@ -52,9 +52,9 @@ fn totals(samples: &[HistorySample]) -> Table {
             totals.relayed_bytes += replica.relayed_bytes;
         }
     }
-    let seconds = |it: Duration| match it.is_zero() {
+    let seconds = |duration: Duration| match duration.is_zero() {
         true => String::new(),
-        false => time::duration(Duration::from_secs(it.as_secs().max(1))),
+        false => time::duration(Duration::from_secs(duration.as_secs().max(1))),
     };
     let mut table = Table::new(&["ID", "Name", "Leader for", "Down for", "Relayed"]);
     for (id, totals) in replicas {

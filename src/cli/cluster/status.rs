@@ -42,7 +42,7 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
 /// Returns the name of a replica; its id if it is not a member.
 fn name_of(report: &ClusterReport, id: ReplicaId) -> String {
     let name = report.member(id).map(|member| member.status.name.clone());
-    name.filter(|it| !it.is_empty()).unwrap_or_else(|| id.to_string())
+    name.filter(|name| !name.is_empty()).unwrap_or_else(|| id.to_string())
 }
 
 fn headline(report: &ClusterReport) -> String {
@@ -60,8 +60,8 @@ fn headline(report: &ClusterReport) -> String {
         1 => "accepts writes, tolerates 1 failure".to_owned(),
         count => format!("accepts writes, tolerates {count} failures"),
     };
-    let own = status.members.iter().find(|it| it.status.id == status.replica_id);
-    let own = match own.is_some_and(|it| it.status.fault.is_some()) && status.quorum {
+    let own = status.members.iter().find(|member| member.status.id == status.replica_id);
+    let own = match own.is_some_and(|member| member.status.fault.is_some()) && status.quorum {
         true => "; THIS REPLICA IS NOT READY",
         false => "",
     };

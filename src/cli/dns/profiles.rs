@@ -117,7 +117,7 @@ fn table(profiles: &[ProfileJson]) -> Table {
             Vec::from_iter(split).join("; "),
             profile.search_paths.join(", "),
         ];
-        table.row(cells.each_ref().map(|it| it.as_str().into()));
+        table.row(cells.each_ref().map(|cell| cell.as_str().into()));
     }
     table
 }

@@ -166,11 +166,11 @@ async fn set_split(api: &ApiClient, domain: String, addresses: Vec<String>) -> a
 /// the endpoint for all settings accepts.
 fn with_exit_node_option(addresses: &[String], old: &[Resolver]) -> Option<Vec<Resolver>> {
     let server = |address: &String| {
-        let kept = old.iter().find(|it| it.address == *address);
+        let kept = old.iter().find(|resolver| resolver.address == *address);
         kept.cloned().unwrap_or_else(|| address.clone().into())
     };
     let servers: Vec<_> = addresses.iter().map(server).collect();
-    let has_option = servers.iter().any(|it| it.use_with_exit_node);
+    let has_option = servers.iter().any(|resolver| resolver.use_with_exit_node);
     has_option.then_some(servers)
 }
 

@@ -63,7 +63,7 @@ pub struct TagArgs {
 impl TagArgs {
     pub(super) fn request(&self) -> TagsRequest {
         TagsRequest {
-            tags: Some(self.tags.clone()).filter(|it| !it.is_empty()),
+            tags: Some(self.tags.clone()).filter(|tags| !tags.is_empty()),
             add: self.add.clone(),
             remove: self.remove.clone(),
         }
@@ -100,7 +100,7 @@ impl Edit {
         context: &mut Context<'_, '_>,
     ) -> anyhow::Result<()> {
         let before = self.before.as_ref().filter(|_| !context.is_headscale());
-        let text = before.map_or_else(|| sentence.to_owned(), |it| describe(it, after));
+        let text = before.map_or_else(|| sentence.to_owned(), |old| describe(old, after));
         context.out.result(&text, after)
     }
 }

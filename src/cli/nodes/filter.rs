@@ -62,7 +62,7 @@ impl Filter {
             let mut tags = node.tags.iter();
             tags.any(|tag| tag == wanted || tag.strip_prefix("tag:") == Some(wanted))
         };
-        let has_os = |os: &String| device.is_some_and(|it| it.os.eq_ignore_ascii_case(os));
+        let has_os = |os: &String| device.is_some_and(|device| device.os.eq_ignore_ascii_case(os));
         let absence = match (node.online, node.last_seen) {
             (true, _) => Duration::ZERO,
             (false, Some(at)) => clock::now().saturating_since(at),

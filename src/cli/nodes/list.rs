@@ -191,7 +191,7 @@ pub(super) async fn run(
         (None, true, _) | (None, false, Spelling::Old) => Some(VERSION_22),
         (None, false, Spelling::Current) => None,
     };
-    let user = args.namespace.or(args.user).filter(|it| !it.is_empty());
+    let user = args.namespace.or(args.user).filter(|name| !name.is_empty());
     let mut nodes = match (user.as_deref(), old_columns) {
         (Some(name), Some(_)) => {
             let id = users::find(context.api()?, None, Some(name)).await?.id;
@@ -203,22 +203,26 @@ pub(super) async fn run(
         (Some(text), None) if text.contains('@') || text.parse::<u64>().is_ok() => {
             let id = users::find_any(context.api()?, text).await?.id;
             let mut nodes = fetch(None, args.waiting, context).await?;
-            nodes.retain(|it| it.tags.is_empty() && it.user.as_ref().is_some_and(|it| it.id == id));
+            nodes.retain(|node| {
+                node.tags.is_empty() && node.user.as_ref().is_some_and(|owner| owner.id == id)
+            });
             nodes
         }
         (user, _) => fetch(user, args.waiting, context).await?,
     };
-    let devices =
-        match args.filter.needs_device() || args.columns.iter().any(|it| it.needs_device()) {
-            true => fetch_devices(context).await?,
-            false => BTreeMap::new(),
-        };
+    let devices = match args.filter.needs_device()
+        || args.columns.iter().any(|column| column.needs_device())
+    {
+        true => fetch_devices(context).await?,
+        false => BTreeMap::new(),
+    };
     let device = |node: &NodeJson| devices.get(&node.id.to_string());
     nodes.retain(|node| args.filter.selects(node, device(node)));
     if !args.columns.is_empty() {
-        let mut table = Table::new(&Vec::from_iter(args.columns.iter().map(|it| it.column().0)));
+        let mut table =
+            Table::new(&Vec::from_iter(args.columns.iter().map(|column| column.column().0)));
         for node in &nodes {
-            table.row(args.columns.iter().map(|it| it.cell(node, device(node))));
+            table.row(args.columns.iter().map(|column| column.cell(node, device(node))));
         }
         return context.out.list(&table, &nodes);
     }
@@ -262,7 +266,7 @@ async fn fetch_devices(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<BTreeMap<String, DeviceJson>> {
     let answer = context.api()?.call(LIST_DEVICES.call([&OWN_TAILNET])).await?;
-    Ok(answer.devices.into_iter().map(|it| (it.id.clone(), it)).collect())
+    Ok(answer.devices.into_iter().map(|device| (device.id.clone(), device)).collect())
 }
 
 fn user_name(user: Option<&UserJson>) -> Cell {
@@ -280,7 +284,7 @@ fn old_owner(node: &NodeJson) -> Option<&UserJson> {
 fn address_pair(node: &NodeJson) -> Cell {
     let addresses = &node.ip_addresses;
     let of_family = |is_ipv6: bool| {
-        let found = addresses.iter().find(|it| it.contains(':') == is_ipv6);
+        let found = addresses.iter().find(|address| address.contains(':') == is_ipv6);
         found.map_or("", String::as_str)
     };
     format!("{}, {}", of_family(false), of_family(true)).into()
@@ -299,7 +303,7 @@ pub(super) fn is_expired(node: &NodeJson) -> bool {
 pub(super) fn states(node: &NodeJson) -> Vec<String> {
     let mut states = vec![if node.online { "online" } else { "offline" }.to_owned()];
     states.extend(is_expired(node).then(|| "expired".to_owned()));
-    states.extend(Some(no_access_reason(node)).filter(|it| !it.is_empty()));
+    states.extend(Some(no_access_reason(node)).filter(|reason| !reason.is_empty()));
     states
 }
 

@@ -39,9 +39,9 @@ pub(super) async fn run(node: &str, context: &mut Context<'_, '_>) -> anyhow::Re
     let details = Details {
         node,
         device: if_allowed(api, GET_DEVICE.call([&id]).query("fields", "all")).await?,
-        connection: connection.and_then(|it| it.connection),
-        posture: posture.map(|it| it.attributes),
-        creators: lineage.map(|it| it.creators),
+        connection: connection.and_then(|response| response.connection),
+        posture: posture.map(|posture| posture.attributes),
+        creators: lineage.map(|lineage| lineage.creators),
     };
     let sections = [
         general(&details),
@@ -50,8 +50,9 @@ pub(super) async fn run(node: &str, context: &mut Context<'_, '_>) -> anyhow::Re
         network(&details),
         postures(&details),
     ];
-    let sections =
-        Vec::from_iter(sections.into_iter().filter(|it| !it.0.is_empty()).map(|it| it.0));
+    let sections = Vec::from_iter(
+        sections.into_iter().filter(|section| !section.0.is_empty()).map(|section| section.0),
+    );
     context.out.set_form(OutputForm::RestApi);
     context.out.text_or(&sections.join("\n"), &details)
 }
@@ -76,7 +77,9 @@ impl Section {
     /// values, so a line break in one cannot start a line.
     fn add(&mut self, label: &str, values: impl IntoIterator<Item = impl ToString>) {
         let mut label = format!("{label}:");
-        for value in values.into_iter().map(|it| it.to_string()).filter(|it| !it.is_empty()) {
+        for value in
+            values.into_iter().map(|value| value.to_string()).filter(|text| !text.is_empty())
+        {
             self.0 += &format!("{label:LABEL_WIDTH$}{}\n", value.replace(['\n', '\r'], " "));
             label.clear();
         }
@@ -89,26 +92,31 @@ fn general(details: &Details) -> Section {
     section.add("Status", states(node));
     let duplicated = "several clients run with the keys of this node";
     section.add("Warning", node.multiple_connections.then_some(duplicated));
-    section.add("User", node.user.iter().filter(|_| node.tags.is_empty()).map(|it| &it.name));
+    section.add("User", node.user.iter().filter(|_| node.tags.is_empty()).map(|user| &user.name));
     section.add("Tags", &node.tags);
     section.add("Addresses", &node.ip_addresses);
-    section.add("DNS name", device.map(|it| &it.name));
+    section.add("DNS name", device.map(|device| &device.name));
     section.add("Host name", [&node.name]);
     section.add("Last seen", (!node.online).then(|| time::shown(node.last_seen)));
     let connection = details.connection.iter();
     section.add(
         "Replica",
-        connection.map(|it| format!("{}, since {}", it.replica, time::format(it.since))),
+        connection.map(|connection| {
+            format!("{}, since {}", connection.replica, time::format(connection.since))
+        }),
     );
-    section.add("OS", device.map(|it| &it.os));
-    let distro = device.and_then(|it| it.distro.as_ref());
+    section.add("OS", device.map(|device| &device.os));
+    let distro = device.and_then(|device| device.distro.as_ref());
     section.add(
         "Distribution",
-        distro.map(|it| format!("{} {}", it.name, it.version).trim().to_owned()),
+        distro.map(|distro| format!("{} {}", distro.name, distro.version).trim().to_owned()),
     );
-    section.add("Client version", device.map(|it| &it.client_version));
-    section.add("Tailscale SSH", device.and_then(|it| it.ssh_enabled).map(on_or_off));
-    section.add("Shields up", device.filter(|it| it.blocks_incoming_connections).map(|_| "yes"));
+    section.add("Client version", device.map(|device| &device.client_version));
+    section.add("Tailscale SSH", device.and_then(|device| device.ssh_enabled).map(on_or_off));
+    section.add(
+        "Shields up",
+        device.filter(|device| device.blocks_incoming_connections).map(|_| "yes"),
+    );
     section
 }
 
@@ -123,13 +131,13 @@ fn keys(details: &Details) -> Section {
         (None, _) => String::new(),
     };
     section.add("Registered by", [method]);
-    section.add("Created by", details.creators.iter().flatten().map(|it| &it.name));
-    section.add("Ephemeral", device.filter(|it| it.is_ephemeral).map(|_| "yes"));
+    section.add("Created by", details.creators.iter().flatten().map(|creator| &creator.name));
+    section.add("Ephemeral", device.filter(|device| device.is_ephemeral).map(|_| "yes"));
     section.add("Key expiry", [time::or_never(node.expiry)]);
     section.add("Node key", [node.node_key]);
     section.add("Machine key", [node.machine_key]);
-    section.add("Tailnet Lock key", device.map(|it| &it.tailnet_lock_key));
-    section.add("Tailnet Lock error", device.map(|it| &it.tailnet_lock_error));
+    section.add("Tailnet Lock key", device.map(|device| &device.tailnet_lock_key));
+    section.add("Tailnet Lock error", device.map(|device| &device.tailnet_lock_error));
     section
 }
 
@@ -141,7 +149,7 @@ fn routes(node: &NodeJson) -> Section {
         (true, false) => "waits for approval",
         (false, _) => "approved, not advertised",
     };
-    let all = advertised.iter().chain(approved.iter().filter(|it| !advertised.contains(it)));
+    let all = advertised.iter().chain(approved.iter().filter(|route| !advertised.contains(route)));
     let mut section = Section::default();
     section.add("Routes", all.map(|route| format!("{route} ({})", state(route))));
     section
@@ -150,32 +158,38 @@ fn routes(node: &NodeJson) -> Section {
 fn network(details: &Details) -> Section {
     let mut section = Section::default();
     let device = details.device.as_ref();
-    let Some(network) = device.and_then(|it| it.client_connectivity.as_ref()) else {
+    let Some(network) = device.and_then(|device| device.client_connectivity.as_ref()) else {
         return section;
     };
     let Connectivity { client_supports: supports, latency, .. } = network;
     section.add("Home relay", [&network.derp]);
     section.add(
         "Latency to relays",
-        latency.iter().map(|(name, it)| format!("{name}: {:.1} ms", it.latency_ms)),
+        latency.iter().map(|(name, measured)| format!("{name}: {:.1} ms", measured.latency_ms)),
     );
     section.add("Endpoints", &network.endpoints);
     let Some(has_udp) = supports.udp else {
         return section;
     };
     section.add("UDP", [if has_udp { "works" } else { "blocked: all traffic uses a relay" }]);
-    section.add("IPv6", supports.ipv6.map(|it| if it { "works" } else { "not available" }));
+    section.add("IPv6", supports.ipv6.map(|works| if works { "works" } else { "not available" }));
     let is_hard = network.mapping_varies_by_dest_ip;
     section
         .add("NAT", [if is_hard { "hard: direct connections may fail" } else { "easy or none" }]);
     let mappings = [(supports.upnp, "UPnP"), (supports.pmp, "NAT-PMP"), (supports.pcp, "PCP")];
-    section.add("Port mapping", mappings.iter().filter(|it| it.0 == Some(true)).map(|it| it.1));
+    section.add(
+        "Port mapping",
+        mappings.iter().filter(|mapping| mapping.0 == Some(true)).map(|mapping| mapping.1),
+    );
     section
 }
 
 fn postures(details: &Details) -> Section {
     let attributes = details.posture.iter().flatten();
     let mut section = Section::default();
-    section.add("Posture", attributes.map(|it| format!("{} = {}", it.name, it.value)));
+    section.add(
+        "Posture",
+        attributes.map(|attribute| format!("{} = {}", attribute.name, attribute.value)),
+    );
     section
 }

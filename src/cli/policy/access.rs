@@ -57,8 +57,8 @@ fn evaluating_client(context: &mut Context<'_, '_>) -> anyhow::Result<ApiClient>
 /// Returns no names if the nodes cannot be listed, as with a key for the policy alone.
 async fn names(api: &ApiClient) -> Names {
     let answer = api.call(LIST_NODES.call([])).await;
-    let nodes = answer.into_iter().flat_map(|it| it.nodes);
-    nodes.map(|it| (it.id.to_string(), it.given_name)).collect()
+    let nodes = answer.into_iter().flat_map(|response| response.nodes);
+    nodes.map(|node| (node.id.to_string(), node.given_name)).collect()
 }
 
 fn table(list: &AccessList, names: &Names) -> Table {
@@ -85,7 +85,7 @@ fn condition(entry: &AccessEntry) -> String {
         Owners::Same => Some("only nodes of the same user".to_owned()),
         Owners::Other => Some("except nodes of the same user".to_owned()),
     };
-    let postures = Some(entry.postures.join(" or ")).filter(|it| !it.is_empty());
+    let postures = Some(entry.postures.join(" or ")).filter(|names| !names.is_empty());
     let postures = postures.map(|names| format!("only sources that meet {names}"));
     Vec::from_iter(postures.into_iter().chain(owners)).join("; ")
 }

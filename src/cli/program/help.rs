@@ -95,7 +95,7 @@ fn groups(root: &Command) -> String {
 
 /// Returns the subcommand with this name if the help lists it.
 fn listed<'a>(parent: &'a Command, name: &str) -> Option<&'a Command> {
-    parent.find_subcommand(name).filter(|it| !it.is_hide_set())
+    parent.find_subcommand(name).filter(|subcommand| !subcommand.is_hide_set())
 }
 
 /// Adds the examples to a command and its subcommands. `parents` are the words before it, each with a space.

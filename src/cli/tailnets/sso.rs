@@ -57,7 +57,8 @@ pub struct SetArgs {
 struct InvalidRole;
 
 fn parse_role(text: &str) -> Result<(String, String), InvalidRole> {
-    let (role, group) = text.split_once('=').filter(|it| !it.1.is_empty()).ok_or(InvalidRole)?;
+    let (role, group) =
+        text.split_once('=').filter(|parts| !parts.1.is_empty()).ok_or(InvalidRole)?;
     Ok((role.replace('_', "-"), group.to_owned()))
 }
 

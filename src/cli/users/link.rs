@@ -53,7 +53,7 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
         return context.out.list(&table(&links), &links);
     }
     context.out.note(table(&links).render(false).trim_end());
-    let count = |links: &[LinkJson]| links.iter().filter(|it| !it.skipped).count();
+    let count = |links: &[LinkJson]| links.iter().filter(|link| !link.skipped).count();
     if count(&links) == 0 {
         bail!("no user can be changed; the table has the reasons");
     }
@@ -68,13 +68,13 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
 
 fn table(links: &[LinkJson]) -> Table {
     let mut table = Table::new(&["User", "Email", "Role", "Nodes", "Effect"]);
-    for it in links {
+    for link in links {
         let cells = [
-            it.user.name.clone(),
-            it.user.email.clone(),
-            it.user.role.clone().unwrap_or_else(|| "member".to_owned()),
-            it.nodes.to_string(),
-            format!("{}{}", if it.skipped { "skipped: " } else { "" }, it.effect),
+            link.user.name.clone(),
+            link.user.email.clone(),
+            link.user.role.clone().unwrap_or_else(|| "member".to_owned()),
+            link.nodes.to_string(),
+            format!("{}{}", if link.skipped { "skipped: " } else { "" }, link.effect),
         ];
         table.row(cells.map(Into::into));
     }

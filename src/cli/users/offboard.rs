@@ -78,25 +78,27 @@ async fn with_node_ids(api: &ApiClient, entries: &[String]) -> anyhow::Result<Ve
 }
 
 fn preview(left: &LeftoversResponse, request: &OffboardRequest) -> String {
-    let mut table = table(left.leftovers.iter().map(|it| &it.entity));
-    table.optional_column("Decision", &left.leftovers, |it| decision(it, &left.leftovers, request));
+    let mut table = table(left.leftovers.iter().map(|leftover| &leftover.entity));
+    table.optional_column("Decision", &left.leftovers, |leftover| {
+        decision(leftover, &left.leftovers, request)
+    });
     let mut lines = vec![match left.leftovers.is_empty() {
         true => "The user leaves no credential, node or approval behind.".to_owned(),
         false => table.render(false),
     }];
     let mentions = left.mentions.iter();
-    lines.extend(mentions.map(|it| format!("The policy names the user at {it}")));
+    lines.extend(mentions.map(|place| format!("The policy names the user at {place}")));
     lines.join("\n")
 }
 
 /// Describes what the request does with one of `all`.
-fn decision(it: &LeftoverJson, all: &[LeftoverJson], request: &OffboardRequest) -> String {
-    let mut entities = all.iter().map(|it| &it.entity);
-    let client = entities.find(|of| it.through.as_ref() == Some(&of.id));
+fn decision(leftover: &LeftoverJson, all: &[LeftoverJson], request: &OffboardRequest) -> String {
+    let mut entities = all.iter().map(|other| &other.entity);
+    let client = entities.find(|of| leftover.through.as_ref() == Some(&of.id));
     let kept_client = client.filter(|client| ends(client, request) != Some(true));
-    match (kept_client, ends(&it.entity, request)) {
-        _ if it.personal => "ends in any case".to_owned(),
-        _ if request.end.contains(&it.entity.id) => "end".to_owned(),
+    match (kept_client, ends(&leftover.entity, request)) {
+        _ if leftover.personal => "ends in any case".to_owned(),
+        _ if request.end.contains(&leftover.entity.id) => "end".to_owned(),
         (Some(client), _) => format!("stays if {} stays", client.id),
         (None, Some(true)) => "end".to_owned(),
         (None, Some(false)) => "hand over".to_owned(),
@@ -109,12 +111,12 @@ fn ends(entity: &EntityJson, request: &OffboardRequest) -> Option<bool> {
     // The id of a `user-node` starts with a more general kind, whose hand-over does not include it.
     let of_id = entity.id.split(':').next().unwrap_or_default();
     let general = [of_id, "all"];
-    let needs_own = entity.kind != of_id && request.hand_over.iter().any(|it| it == of_id);
+    let needs_own = entity.kind != of_id && request.hand_over.iter().any(|kind| kind == of_id);
     [entity.id.as_str(), &entity.kind]
         .into_iter()
         .chain(general.into_iter().filter(|_| !needs_own))
         .find_map(|entry| {
-            let has = |list: &[String]| list.iter().any(|it| it == entry);
+            let has = |list: &[String]| list.iter().any(|listed| listed == entry);
             (has(&request.end) || has(&request.hand_over)).then(|| has(&request.end))
         })
 }

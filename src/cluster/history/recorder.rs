@@ -83,8 +83,10 @@ impl Recorder {
         let tick =
             Tick { at_ms: now_ms, quorum: status.quorum, members: members(status, load).count() };
         let before = self.last_tick.replace(tick);
-        let was_paused = before.is_none_or(|it| now_ms - it.at_ms > PAUSE_MS * self.multiplier);
-        let has_grown = |it: Tick| (tick.quorum && !it.quorum) || tick.members > it.members;
+        let was_paused =
+            before.is_none_or(|previous| now_ms - previous.at_ms > PAUSE_MS * self.multiplier);
+        let has_grown =
+            |previous: Tick| (tick.quorum && !previous.quorum) || tick.members > previous.members;
         if was_paused || before.is_some_and(has_grown) {
             self.settled_at_ms = now_ms + SETTLE_MS * self.multiplier;
             if self.samples.is_empty() {
@@ -92,13 +94,13 @@ impl Recorder {
             }
         }
         let is_healthy =
-            self.leader(status).is_some() && members(status, load).all(|it| it.reachable);
+            self.leader(status).is_some() && members(status, load).all(|member| member.reachable);
         // Directly after a pause, the status can still be the one from before the pause.
         if !was_paused && (is_healthy || now_ms >= self.settled_at_ms) {
             let recorded = self.last_recorded.replace(tick);
-            if recorded
-                .is_none_or(|it| self.is_gap(it.at_ms, now_ms) || (tick.quorum && !it.quorum))
-            {
+            if recorded.is_none_or(|previous| {
+                self.is_gap(previous.at_ms, now_ms) || (tick.quorum && !previous.quorum)
+            }) {
                 self.counters.clear();
                 self.want_samples(status);
             }
@@ -120,7 +122,9 @@ impl Recorder {
             Kind::Request(Request {}) => {
                 let mut samples = self.samples.clone();
                 // The requester also needs the time since the last tick.
-                if let Some(last) = samples.last_mut().filter(|it| !self.is_gap(it.to_ms, now_ms)) {
+                if let Some(last) =
+                    samples.last_mut().filter(|sample| !self.is_gap(sample.to_ms, now_ms))
+                {
                     last.to_ms = now_ms;
                 }
                 let reply = Reply { requested_ms: envelope.sent_ms, samples };
@@ -153,7 +157,7 @@ impl Recorder {
 
     /// Returns the id of the leader, if it works.
     fn leader(&self, status: &Status) -> Option<u64> {
-        let leader = status.members.iter().find(|it| Some(it.id) == status.leader)?;
+        let leader = status.members.iter().find(|member| Some(member.id) == status.leader)?;
         let has_contact = status.leaderless_ms <= (LEADERLESS_MS * self.multiplier).unsigned_abs();
         (status.quorum && leader.reachable && has_contact).then_some(leader.id.0)
     }
@@ -161,15 +165,17 @@ impl Recorder {
     /// Extends the last sample, or starts a new one.
     fn record(&mut self, status: &Status, load: &impl Load, now_ms: i64) {
         let (quorum, leader) = (status.quorum, self.leader(status));
-        let end_ms = self.samples.last().map(|it| it.to_ms);
+        let end_ms = self.samples.last().map(|sample| sample.to_ms);
         let end_ms = end_ms.filter(|end_ms| !self.is_gap(*end_ms, now_ms));
         let unchanged = self.samples.last_mut().filter(|last| {
-            let states = last.replicas.iter().map(|it| (it.id, it.reachable));
+            let states = last.replicas.iter().map(|replica| (replica.id, replica.reachable));
             end_ms.is_some()
                 && (last.quorum, last.leader) == (quorum, leader)
-                && states.eq(members(status, load).map(|it| (it.id.0, it.reachable)))
+                && states.eq(members(status, load).map(|member| (member.id.0, member.reachable)))
         });
-        if let Some(last) = unchanged.filter(|it| now_ms.saturating_sub(it.from_ms) <= SAMPLE_MS) {
+        if let Some(last) =
+            unchanged.filter(|sample| now_ms.saturating_sub(sample.from_ms) <= SAMPLE_MS)
+        {
             last.to_ms = now_ms;
             return;
         }
@@ -183,7 +189,7 @@ impl Recorder {
         let replicas: Vec<_> = members(status, load).map(replica).collect();
         // Clients move in the first seconds after a change, so the count at the end is more typical.
         if let Some(last) = self.samples.last_mut().filter(|_| end_ms.is_some()) {
-            for replica in last.replicas.iter_mut().filter(|it| it.reachable) {
+            for replica in last.replicas.iter_mut().filter(|sampled| sampled.reachable) {
                 replica.streams = load.streams(ReplicaId(replica.id));
             }
         }
@@ -201,8 +207,9 @@ impl Recorder {
         let Some(Sample { replicas, .. }) = self.samples.last_mut() else {
             return;
         };
-        self.counters.retain(|id, _| replicas.iter().any(|it| it.id == *id && it.reachable));
-        for replica in replicas.iter_mut().filter(|it| it.reachable) {
+        self.counters
+            .retain(|id, _| replicas.iter().any(|replica| replica.id == *id && replica.reachable));
+        for replica in replicas.iter_mut().filter(|replica| replica.reachable) {
             if let Some(total) = load.relayed_bytes(ReplicaId(replica.id))
                 && let Some(before) = self.counters.insert(replica.id, total)
             {
@@ -214,14 +221,14 @@ impl Recorder {
     }
 
     fn want_samples(&mut self, status: &Status) {
-        let others = status.members.iter().filter(|it| it.id != status.replica_id);
-        self.wanted = others.map(|it| (it.id, Requests::default())).collect();
+        let others = status.members.iter().filter(|member| member.id != status.replica_id);
+        self.wanted = others.map(|member| (member.id, Requests::default())).collect();
     }
 
     fn due_requests(&mut self, status: &Status, now_ms: i64) -> Vec<(ReplicaId, Envelope)> {
         let timeout_ms = REPLY_TIMEOUT_MS * self.multiplier;
         let mut due = Vec::new();
-        for member in status.members.iter().filter(|it| it.reachable) {
+        for member in status.members.iter().filter(|member| member.reachable) {
             if let Some(requests) = self.wanted.get_mut(&member.id)
                 && requests.count < REQUESTS_MAX
                 && requests.last_ms.is_none_or(|at| now_ms - at > timeout_ms)
@@ -238,5 +245,5 @@ impl Recorder {
 
 /// Returns the members, without those that wait for their first start.
 fn members<'a>(status: &'a Status, load: &impl Load) -> impl Iterator<Item = &'a MemberStatus> {
-    status.members.iter().filter(|it| it.reachable || load.has_started(it.id))
+    status.members.iter().filter(|member| member.reachable || load.has_started(member.id))
 }

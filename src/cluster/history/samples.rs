@@ -9,7 +9,7 @@ pub(super) const SAMPLES_MAX: usize = 512;
 
 /// Removes the samples that are too old or too many.
 pub(super) fn trim(samples: &mut Vec<Sample>, now_ms: i64) {
-    let old = samples.partition_point(|it| it.to_ms <= now_ms - SPAN_MS);
+    let old = samples.partition_point(|sample| sample.to_ms <= now_ms - SPAN_MS);
     samples.drain(..old.max(samples.len().saturating_sub(SAMPLES_MAX)));
 }
 
@@ -18,7 +18,7 @@ pub(super) fn trim(samples: &mut Vec<Sample>, now_ms: i64) {
 pub(super) fn merge(own: &[Sample], other: &[Sample]) -> Vec<Sample> {
     let mut merged = Vec::new();
     for quorum in [true, false] {
-        for sample in own.iter().chain(other).filter(|it| it.quorum == quorum) {
+        for sample in own.iter().chain(other).filter(|sample| sample.quorum == quorum) {
             fill_gaps(&mut merged, sample);
         }
     }
@@ -28,9 +28,9 @@ pub(super) fn merge(own: &[Sample], other: &[Sample]) -> Vec<Sample> {
 /// Inserts the parts of `sample` that `samples` do not cover.
 fn fill_gaps(samples: &mut Vec<Sample>, sample: &Sample) {
     let mut from_ms = sample.from_ms;
-    let mut index = samples.partition_point(|it| it.to_ms <= from_ms);
+    let mut index = samples.partition_point(|other| other.to_ms <= from_ms);
     while from_ms < sample.to_ms {
-        let next_ms = samples.get(index).map_or(i64::MAX, |it| it.from_ms);
+        let next_ms = samples.get(index).map_or(i64::MAX, |other| other.from_ms);
         if from_ms < next_ms {
             samples.insert(index, part(sample, from_ms, next_ms.min(sample.to_ms)));
         }

@@ -99,17 +99,17 @@ impl Observer {
 
     fn report(&self) -> ClusterHistory {
         let samples = self.recorder.samples();
-        assert!(samples.iter().flat_map(|it| [it.from_ms, it.to_ms]).is_sorted());
+        assert!(samples.iter().flat_map(|sample| [sample.from_ms, sample.to_ms]).is_sorted());
         view::report(samples, self.now_ms(), Timestamp::from_unix_ms(self.elapsed_ms))
     }
 
     fn events(&self) -> Vec<String> {
         let events = self.report().events.into_iter();
-        events.map(|it| format!("{} {}", it.time.unix_ms() / 1000, it.text)).collect()
+        events.map(|event| format!("{} {}", event.time.unix_ms() / 1000, event.text)).collect()
     }
 
     fn relayed_by(&self, index: usize) -> u64 {
-        self.report().samples.iter().map(|it| it.replicas[index].relayed_bytes).sum()
+        self.report().samples.iter().map(|sample| sample.replicas[index].relayed_bytes).sum()
     }
 }
 
@@ -196,7 +196,7 @@ fn traffic_is_counted_over_a_restart_but_not_over_an_outage() {
     let mut observer = Observer::new(1);
     observer.sees("L++", 11).load.relayed_bytes = 0;
     observer.sees("L++", 10).sees("L+-", 50).sees("L++", 10);
-    assert_eq!([1, 2].map(|it| observer.relayed_by(it)), [80_000, 29_500]);
+    assert_eq!([1, 2].map(|index| observer.relayed_by(index)), [80_000, 29_500]);
 }
 
 #[test]

@@ -8,13 +8,13 @@ use hydrascale_types::{ReplicaId, Timestamp};
 pub(super) fn report(samples: &[Sample], now_ms: i64, time: Timestamp) -> ClusterHistory {
     let time_of = |ms: i64| Timestamp::from_unix_ms(ms.saturating_add(time.unix_ms() - now_ms));
     let convert = |sample: &Sample| {
-        let replicas = sample.replicas.iter().map(|it| ReplicaSample {
-            id: ReplicaId(it.id),
-            name: it.name.clone(),
-            reachable: it.reachable,
-            leader: sample.leader == Some(it.id),
-            streams: it.streams,
-            relayed_bytes: it.relayed_bytes,
+        let replicas = sample.replicas.iter().map(|replica| ReplicaSample {
+            id: ReplicaId(replica.id),
+            name: replica.name.clone(),
+            reachable: replica.reachable,
+            leader: sample.leader == Some(replica.id),
+            streams: replica.streams,
+            relayed_bytes: replica.relayed_bytes,
         });
         HistorySample {
             from: time_of(sample.from_ms),
@@ -31,19 +31,19 @@ pub(super) fn report(samples: &[Sample], now_ms: i64, time: Timestamp) -> Cluste
 
 fn events(samples: &[Sample], time_of: impl Fn(i64) -> Timestamp) -> Vec<HistoryEvent> {
     let mut events = Vec::new();
-    let mut leader = samples.first().and_then(|it| it.leader);
+    let mut leader = samples.first().and_then(|sample| sample.leader);
     for (before, sample) in samples.iter().zip(samples.iter().skip(1)) {
         let mut add = |kind: &str, replica: Option<&Replica>, text: &str| {
             events.push(HistoryEvent {
                 time: time_of(sample.from_ms),
                 kind: kind.to_owned(),
-                replica: replica.map(|it| ReplicaId(it.id)),
-                text: format!("{} {text}", replica.map_or("The quorum", |it| &it.name)),
+                replica: replica.map(|replica| ReplicaId(replica.id)),
+                text: format!("{} {text}", replica.map_or("The quorum", |replica| &replica.name)),
             });
         };
         for replica in &sample.replicas {
-            let earlier = before.replicas.iter().find(|it| it.id == replica.id);
-            match (earlier.is_none_or(|it| it.reachable), replica.reachable) {
+            let earlier = before.replicas.iter().find(|other| other.id == replica.id);
+            match (earlier.is_none_or(|earlier| earlier.reachable), replica.reachable) {
                 (true, false) => add("down", Some(replica), "stopped answering"),
                 (false, true) => add("up", Some(replica), "answers again"),
                 (true, true) | (false, false) => {}
@@ -55,7 +55,7 @@ fn events(samples: &[Sample], time_of: impl Fn(i64) -> Timestamp) -> Vec<History
             (true, true) | (false, false) => {}
         }
         // An observer can miss the leader for a moment, which is no change of the leader.
-        if let Some(new) = sample.replicas.iter().find(|it| Some(it.id) == sample.leader)
+        if let Some(new) = sample.replicas.iter().find(|replica| Some(replica.id) == sample.leader)
             && leader.replace(new.id) != Some(new.id)
         {
             add("leader", Some(new), "became the leader");

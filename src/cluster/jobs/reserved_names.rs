@@ -44,13 +44,13 @@ impl Places {
     fn names(&self, state: &State) -> ReserveNames {
         let (dns, relays) = (&self.dns, state.derp_map().regions.unwrap_or_default());
         let relays = relays.values().flat_map(|region| &region.nodes);
-        let trusts = state.oauth_clients().filter_map(|it| it.trust.as_ref());
-        let with_address = dns.extra_records.iter().filter(|it| it.kind != ALIAS);
+        let trusts = state.oauth_clients().filter_map(|client| client.trust.as_ref());
+        let with_address = dns.extra_records.iter().filter(|record| record.kind != ALIAS);
         let places = (self.hosts.iter().chain(&dns.global))
             .chain(dns.split.values().flatten())
             .chain(&dns.search_domains)
-            .chain(dns.extra_records.iter().map(|it| &it.name))
-            .chain(with_address.map(|it| &it.value))
+            .chain(dns.extra_records.iter().map(|record| &record.name))
+            .chain(with_address.map(|record| &record.value))
             .chain(relays.map(|relay| &relay.host_name))
             .chain(trusts.map(|trust| &trust.issuer));
         let (mut labels, mut addresses) = (BTreeSet::new(), BTreeSet::new());
@@ -76,9 +76,12 @@ impl Places {
 /// Returns the aliases of `dns.extra_records`, or of the file `dns.extra_records_path`.
 fn aliases(dns: &DnsConfig, state: &State) -> Vec<pb::ExtraRecord> {
     let records = configured_records(dns, state).into_iter();
-    let aliases = records.filter(|it| it.r#type == ALIAS);
-    let aliases =
-        aliases.map(|it| pb::ExtraRecord { name: it.name, kind: it.r#type, value: it.value });
+    let aliases = records.filter(|record| record.r#type == ALIAS);
+    let aliases = aliases.map(|alias| pb::ExtraRecord {
+        name: alias.name,
+        kind: alias.r#type,
+        value: alias.value,
+    });
     aliases.take(EXTRA_RECORDS_MAX).collect()
 }
 
@@ -160,7 +163,7 @@ mod tests {
         });
         reserve(&places, &cluster).await;
         let state = cluster.state();
-        assert!(state.dns_aliases().map(|it| &it.value).eq(["web"]));
+        assert!(state.dns_aliases().map(|alias| &alias.value).eq(["web"]));
         assert_eq!(state.reserved_because("web"), None);
         assert_eq!(state.configured_names(), places.names(&state));
     }

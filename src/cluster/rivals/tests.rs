@@ -42,7 +42,7 @@ async fn one_meeting_alarms_both_sides_and_stops_one_until_the_other_is_gone() {
     for (cluster, other) in [(&first, "b"), (&second, "a")] {
         let warnings = cluster.report().warnings;
         let expected = format!("another cluster, {other},");
-        let found = warnings.iter().filter(|it| it.starts_with(&expected));
+        let found = warnings.iter().filter(|warning| warning.starts_with(&expected));
         assert_eq!(found.count(), 1, "{warnings:?}");
     }
     assert!(first.check_serving().is_ok() && second.check_serving().is_err());

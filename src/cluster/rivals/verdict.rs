@@ -65,21 +65,23 @@ impl Sightings {
             }
         }
         self.0.push(new);
-        self.0.sort_by_cached_key(|it| (Reverse(it.strength()), it.other.cluster_id.clone()));
+        self.0.sort_by_cached_key(|sighting| {
+            (Reverse(sighting.strength()), sighting.other.cluster_id.clone())
+        });
         self.0.truncate(SIGHTINGS_MAX);
     }
 
     pub(super) fn forget_old(&mut self, now: Instant) {
-        self.0.retain(|it| now < it.seen + SIGHTING_LIFETIME);
+        self.0.retain(|sighting| now < sighting.seen + SIGHTING_LIFETIME);
     }
 
     pub(super) fn verdict(&self, own: &Introduction) -> Verdict {
-        let winner = self.0.iter().find(|it| it.displaces(own));
-        let mut named = BTreeSet::from_iter(winner.map(|it| &it.other.cluster_id));
-        let others = self.0.iter().filter(|it| named.insert(&it.other.cluster_id));
+        let winner = self.0.iter().find(|sighting| sighting.displaces(own));
+        let mut named = BTreeSet::from_iter(winner.map(|sighting| &sighting.other.cluster_id));
+        let others = self.0.iter().filter(|sighting| named.insert(&sighting.other.cluster_id));
         Verdict {
-            yields: winner.map(|it| it.describe(own)),
-            warnings: others.map(|it| it.describe(own)).collect(),
+            yields: winner.map(|sighting| sighting.describe(own)),
+            warnings: others.map(|sighting| sighting.describe(own)).collect(),
         }
     }
 }
@@ -133,10 +135,10 @@ impl Sighting {
 /// Returns true if `one` has the better claim to the URL. Clocks may be wrong, so the time of the
 /// creation decides only if nothing else does.
 fn precedes(one: &Introduction, other: &Introduction) -> bool {
-    let rank = |it: &Introduction, rival: &Introduction| {
-        let is_origin = rival.origins.contains(&it.cluster_id);
-        let age = Reverse((it.created_at_ms, it.cluster_id.clone()));
-        (is_origin, it.has_nodes, it.voters, age)
+    let rank = |cluster: &Introduction, rival: &Introduction| {
+        let is_origin = rival.origins.contains(&cluster.cluster_id);
+        let age = Reverse((cluster.created_at_ms, cluster.cluster_id.clone()));
+        (is_origin, cluster.has_nodes, cluster.voters, age)
     };
     rank(one, other) > rank(other, one)
 }
@@ -148,7 +150,7 @@ mod tests {
     fn cluster(id: &str, created_at_ms: i64, origins: &[&str]) -> Introduction {
         Introduction {
             cluster_id: id.to_owned(),
-            origins: origins.iter().map(|it| (*it).to_owned()).collect(),
+            origins: origins.iter().map(|origin| (*origin).to_owned()).collect(),
             created_at_ms,
             voters: 1,
             has_nodes: true,

@@ -29,8 +29,9 @@ fn the_daily_jobs_are_reproduced() {
 #[test]
 fn no_daily_job_fails_or_needs_an_id() {
     let text = include_str!("../../cli/testdata/daily_jobs.txt");
-    assert!(text.lines().filter(|it| it.starts_with("# ")).count() >= 20);
+    assert!(text.lines().filter(|line| line.starts_with("# ")).count() >= 20);
     assert!(!text.contains("\n?$ "));
-    let mut words = text.lines().filter(|it| it.starts_with("$ ")).flat_map(|it| it.split(' '));
-    assert_eq!(words.find(|it| it.parse::<u64>().is_ok()), None);
+    let mut words =
+        text.lines().filter(|line| line.starts_with("$ ")).flat_map(|line| line.split(' '));
+    assert_eq!(words.find(|word| word.parse::<u64>().is_ok()), None);
 }

@@ -125,7 +125,7 @@ fn scripts_for_released_headscale_read_the_output_of_every_command() {
     assert_eq!(replayed.lines().count(), recorded.lines().count());
 
     let groups = tree::<crate::Command>("headscale");
-    let groups = groups.get_subcommands().filter(|it| !it.is_hide_set());
+    let groups = groups.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
     for group in groups.filter(|group| !ONE_FORM.contains(&group.get_name())) {
         for name in names(group) {
             let is_used = |line: &str| line == name || line.starts_with(&format!("{name} "));

@@ -9,7 +9,7 @@ use super::forms::Replica;
 use super::{call, environment, start_replica};
 
 fn listed(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|it| !it.is_hide_set())
+    command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set())
 }
 
 #[test]

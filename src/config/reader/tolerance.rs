@@ -88,7 +88,7 @@ const GROUPS: &[&str] = &[
 
 /// Returns the consequence of an invalid value of `key`; `None` if such a value is an error.
 pub(super) fn consequence(key: &str) -> Option<&'static str> {
-    KEYS.iter().find(|it| it.0 == key).map(|it| it.1)
+    KEYS.iter().find(|known| known.0 == key).map(|known| known.1)
 }
 
 /// Returns true if `key` is a switch of headscale.

@@ -67,7 +67,7 @@ fn scim_admits_only_provisioned_users_by_default() {
 fn the_highest_role_comes_first_and_an_empty_one_counts() {
     let roles = |keys| {
         let provider = check(&with(keys)).unwrap().oidc.providers[0].scim_provider();
-        Vec::from_iter(provider.roles.iter().map(|it| it.role))
+        Vec::from_iter(provider.roles.iter().map(|role| role.role))
     };
     let [admin, auditor] = [UserRole::Admin, UserRole::Auditor].map(i32::from);
     assert_eq!(roles("roles: {auditor: [a], admin: [b]}"), [admin, auditor]);
@@ -89,7 +89,7 @@ fn a_leaver_does_not_keep_access_silently() {
     }
     assert_eq!(warnings(with("") + "\nnode: {expiry: 30d}"), "");
     let guide = include_str!("../../../deploy/docs/LOGINS.md");
-    let first_block = guide.split("\n\n").find(|it| it.starts_with("    oidc:"));
+    let first_block = guide.split("\n\n").find(|block| block.starts_with("    oidc:"));
     let first_block = format!("\n{}", first_block.unwrap()).replace("\n    ", "\n");
     assert_eq!(warnings(format!("{MINIMAL}{first_block}")), "");
 }

@@ -19,7 +19,7 @@ fn with(lines: &str) -> Config {
 #[test]
 fn a_single_replica_opens_no_public_port_that_headscale_did_not() {
     let ports = with("listen_addr: 0.0.0.0:8080").open_ports();
-    let public = ports.iter().filter(|it| !it.address.ip().is_loopback());
+    let public = ports.iter().filter(|port| !port.address.ip().is_loopback());
     assert_eq!(
         public.map(ToString::to_string).collect::<Vec<_>>(),
         [

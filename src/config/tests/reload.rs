@@ -71,7 +71,7 @@ fn replicas_compare_meanings_and_no_secrets() {
     assert_eq!(keys("node: {expiry: 1d}"), keys("node: {expiry: 24h}"));
     assert_eq!(oidc("one", "a, b"), oidc("two", "b, a"));
     let pairs = oidc("one", "a").into_iter().zip(oidc("one", "b"));
-    let differing: Vec<_> = pairs.filter(|(a, b)| a != b).map(|it| it.0.key).collect();
+    let differing: Vec<_> = pairs.filter(|(a, b)| a != b).map(|pair| pair.0.key).collect();
     assert_eq!(differing, ["oidc.allowed_users"]);
 }
 

@@ -154,8 +154,8 @@ const TOLERATED: &[(&str, &str)] = &[
 #[test]
 fn what_headscale_starts_with_starts_with_a_notice() {
     for (invalid, valid) in TOLERATED {
-        let [invalid, valid] =
-            [invalid, valid].map(|it| file(&it.replace("$OIDC\n", OIDC).replace("$OIDC", OIDC)));
+        let [invalid, valid] = [invalid, valid]
+            .map(|text| file(&text.replace("$OIDC\n", OIDC).replace("$OIDC", OIDC)));
         let (config, expected) = (read(&invalid), read(&valid));
         assert_eq!(settings(&config), settings(&expected), "{invalid}");
         assert_ne!(notices(&config), notices(&expected), "{invalid}");
@@ -251,7 +251,7 @@ fn a_base_domain_may_cover_the_server_only_where_the_move_changes_nothing() {
     ] {
         let config = check(&text(port, dns));
         assert_eq!(config.is_ok(), starts, "{port} {dns}");
-        let said = config.map_or_else(|errors| errors.to_string(), |it| notices(&it));
+        let said = config.map_or_else(|errors| errors.to_string(), |loaded| notices(&loaded));
         assert!(said.contains("covers the host"), "{said}");
     }
 }

@@ -137,8 +137,8 @@ function Input({ id, field, error }: { id: string; field: Field; error?: string 
       {control()}
       {suggestions && (
         <datalist id={`${id}-list`}>
-          {suggestions.map((it) => (
-            <option key={it} value={it} />
+          {suggestions.map((suggestion) => (
+            <option key={suggestion} value={suggestion} />
           ))}
         </datalist>
       )}

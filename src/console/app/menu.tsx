@@ -69,7 +69,7 @@ function List({
     element.showPopover();
     element.querySelector('button')?.focus({ preventScroll: true });
     const listening = new AbortController();
-    const isInside = (event: Event) => [element, anchor].some((it) => it.contains(event.target as Node));
+    const isInside = (event: Event) => [element, anchor].some((part) => part.contains(event.target as Node));
     addEventListener('pointerdown', (event) => isInside(event) || onClose(), { signal: listening.signal });
     addEventListener('scroll', () => place(element, anchor), { signal: listening.signal });
     return () => listening.abort();
@@ -106,7 +106,7 @@ function List({
 
 /** Puts a menu below its button, or above it if there is no room. */
 function place(menu: HTMLElement, anchor: HTMLElement) {
-  const [{ width, height }, { top, bottom, right }] = [menu, anchor].map((it) => it.getBoundingClientRect());
+  const [{ width, height }, { top, bottom, right }] = [menu, anchor].map((part) => part.getBoundingClientRect());
   const fits = bottom + height + 2 * GAP < innerHeight;
   menu.style.top = `${Math.max(GAP, fits ? bottom + GAP : top - height - GAP)}px`;
   menu.style.left = `${Math.max(GAP, right - width)}px`;

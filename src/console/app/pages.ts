@@ -88,7 +88,7 @@ export const PAGES: Record<string, PageEntry[]> = {
 export const findPage = (path: string) =>
   Object.values(PAGES)
     .flat()
-    .find((it) => it.path === path);
+    .find((candidate) => candidate.path === path);
 
 export const isReadable = ({ path, scopes }: PageEntry) =>
   (path !== 'tailnets' || !!live.session?.seesTailnets) &&

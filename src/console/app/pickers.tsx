@@ -39,7 +39,7 @@ export const pickFrom =
     <div class="picks">
       {names.map((name) => {
         const isOn = chosen.includes(name);
-        const onClick = () => choose(isOn ? chosen.filter((it) => it !== name) : [...chosen, name]);
+        const onClick = () => choose(isOn ? chosen.filter((other) => other !== name) : [...chosen, name]);
         return <Toggle key={name} text={label(name)} isOn={isOn} onClick={onClick} />;
       })}
     </div>
@@ -48,7 +48,10 @@ export const pickFrom =
 /** Offers only the scopes that the session has, because the server refuses others. */
 const pickScopes: Picker = (chosen, choose) => {
   function toggle(area: string, scope: string, text: string, title: string) {
-    const [isOn, others] = [chosen.includes(scope), chosen.filter((it) => it !== area && it !== `${area}:read`)];
+    const [isOn, others] = [
+      chosen.includes(scope),
+      chosen.filter((other) => other !== area && other !== `${area}:read`),
+    ];
     const onClick = () => choose(isOn ? others : [...others, scope]);
     return can(scope) && <Toggle text={text} label={`${text}: ${title}`} isOn={isOn} onClick={onClick} />;
   }

@@ -23,7 +23,7 @@ export function sorted<T>(rows: T[], key: SortKey<T>, isDescending = false) {
   const keyed = rows.map((row) => ({ row, key: key(row) }));
   const compare = (a: string | number, b: string | number) =>
     typeof a === 'number' ? a - Number(b) : compareNames(a, String(b));
-  return keyed.sort((a, b) => (isDescending ? compare(b.key, a.key) : compare(a.key, b.key))).map((it) => it.row);
+  return keyed.sort((a, b) => (isDescending ? compare(b.key, a.key) : compare(a.key, b.key))).map((entry) => entry.row);
 }
 
 /** Heading of a column that sorts the table by it, or reverses that order. */

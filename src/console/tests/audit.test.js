@@ -5,7 +5,7 @@ import { names, sentenceOf } from '../app/audit/sentence';
 function text(action, target, fields) {
   const parts = sentenceOf({ action, target, result: 'done', changes: [], ...fields });
   return parts
-    .map((it) => (it.kind ? `[${it.name ?? it.id}]` : it))
+    .map((part) => (part.kind ? `[${part.name ?? part.id}]` : part))
     .join('')
     .trim();
 }
@@ -22,7 +22,7 @@ test('a record is a sentence with the names of its objects', () => {
 
 test('the history of an object has no records of another whose ID starts alike', () => {
   assert.deepEqual(
-    ['node 7', 'node 7 (db)', 'node 70', 'node 70, node 7'].map((it) => names(it, 'node 7')),
+    ['node 7', 'node 7 (db)', 'node 70', 'node 70, node 7'].map((target) => names(target, 'node 7')),
     [true, true, false, true],
   );
 });

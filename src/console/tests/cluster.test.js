@@ -46,7 +46,7 @@ test('without a quorum, no replacement is advised', () => {
 
 test('the headline says what the cluster tolerates', () => {
   const texts = [HEALTHY, { ...HEALTHY, warnings: ['a disk'] }, DEGRADED, { ...DEGRADED, quorum: false }].map(
-    (it) => headlineOf(it).text,
+    (status) => headlineOf(status).text,
   );
   assert.deepEqual(texts, [
     'Healthy, tolerates 1 failure',

@@ -18,7 +18,7 @@ const USERS = [
 ];
 
 test('groups come from the policy and from providers', () => {
-  const short = ({ name, line, members, unknown }) => [name, line, members.map((it) => it.name), unknown];
+  const short = ({ name, line, members, unknown }) => [name, line, members.map((member) => member.name), unknown];
   assert.deepEqual(groupsOf(entriesOf(POLICY), USERS).map(short), [
     ['group:dev', 4, ['ann', 'bob'], ['gone@']],
     ['group:/ops@default', undefined, ['bob'], []],

@@ -46,7 +46,7 @@ test('all words of a query must match', () => {
   };
   for (const [query, names] of Object.entries(queries)) {
     const found = MACHINES.filter(parseFilter(query));
-    assert.equal(found.map((it) => it.givenName).join(' '), names, query);
+    assert.equal(found.map((node) => node.givenName).join(' '), names, query);
   }
   assert.throws(() => parseFilter('is:green'), /unknown state "green": use one of connected/);
   assert.throws(() => parseFilter('lastseen:yesterday'), /invalid lastseen/);
@@ -76,9 +76,11 @@ test('access is selected by node, user, tag, selector and port', () => {
   const entry = { src: { selector: 'group:dev', hosts: 0 }, dst: { selector: 'tag:db', hosts: 1 } };
   const list = { entries: [entry], hosts: [{ nodes: ['1'] }, { nodes: ['2'] }] };
   const counts = ['laptop', 'alice@', 'tag:db', 'group:dev', 'old', 'x'].map(
-    (it) => entriesOf(list, it, MACHINES).length,
+    (query) => entriesOf(list, query, MACHINES).length,
   );
   assert.deepEqual(counts, [1, 1, 1, 1, 0, 0]);
-  const allows = ['*', 'tcp:22', '20-30', 'ssh:root', '2', '23', 'icmp:*'].map((it) => hasPort({ services: [it] }, 22));
+  const allows = ['*', 'tcp:22', '20-30', 'ssh:root', '2', '23', 'icmp:*'].map((service) =>
+    hasPort({ services: [service] }, 22),
+  );
   assert.deepEqual(allows, [true, true, true, true, false, false, false]);
 });

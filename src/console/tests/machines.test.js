@@ -50,9 +50,11 @@ test('a choice changes only its own word of the query', () => {
 });
 
 test('a node is outdated if another one runs a newer stable release', () => {
-  const machines = ['1.98.4', '1.100.0', '1.100.2', '1.101.7', ''].map((it) => machine({}, { clientVersion: it }));
+  const machines = ['1.98.4', '1.100.0', '1.100.2', '1.101.7', ''].map((version) =>
+    machine({}, { clientVersion: version }),
+  );
   markOutdated(machines);
-  assert.equal(machines.map((it) => it.newerRelease).join(), '1.100,,,,');
+  assert.equal(machines.map((node) => node.newerRelease).join(), '1.100,,,,');
 });
 
 test('each obstacle is explained, and its node is not connected', () => {
@@ -63,17 +65,17 @@ test('each obstacle is explained, and its node is not connected', () => {
     [machine({}, { tailnetLockError: 'no valid signature' }), /no valid signature/],
     [machine({ online: false }), /last seen 1 day ago/],
   ];
-  const causes = (it) => diagnose(it).flatMap((check) => check.problem?.[0] ?? []);
-  for (const [it, cause] of cases) {
-    assert.match(causes(it).join(), cause);
-    assert.ok(!parseFilter('is:connected')(it));
+  const causes = (node) => diagnose(node).flatMap((check) => check.problem?.[0] ?? []);
+  for (const [node, cause] of cases) {
+    assert.match(causes(node).join(), cause);
+    assert.ok(!parseFilter('is:connected')(node));
   }
   assert.deepEqual(causes(machine()), []);
 });
 
 test('a router has one role for each route', () => {
   const routes = { availableRoutes: ['0.0.0.0/0', '::/0', 'a', 'b', 'c'], approvedRoutes: ['::/0', 'a', 'b', 'd'] };
-  const roles = (online) => offersOf(machine({ ...routes, subnetRoutes: ['a'], online })).map((it) => it.role);
+  const roles = (online) => offersOf(machine({ ...routes, subnetRoutes: ['a'], online })).map((offer) => offer.role);
   assert.deepEqual(roles(true), ['Available', 'Primary', 'Standby', 'Needs approval', 'Not advertised']);
   assert.deepEqual(roles(false).slice(0, 3), Array(3).fill('Unavailable'));
 });

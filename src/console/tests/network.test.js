@@ -51,7 +51,7 @@ test('the filter for one node leaves out the other tags of its SSH rule', () => 
   const list = { ...LIST, entries: [entry(1, 'group:dev', 'tag:db, tag:web', ['ssh:root'])] };
   const node = { id: '2', givenName: 'db', ipAddresses: [], tags: ['tag:db'] };
   assert.deepEqual(
-    select(linksOf(list, []), list, [node], 'db', '').map((it) => it.dst),
+    select(linksOf(list, []), list, [node], 'db', '').map((link) => link.dst),
     ['tag:db'],
   );
 });

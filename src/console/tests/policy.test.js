@@ -98,7 +98,7 @@ test('only a policy with an entry in a section of tests has tests', () => {
 test('names are offered where they can stand', () => {
   const directory = { users: [{ label: 'alice@' }], groups: [], services: [{ label: 'svc:shop' }] };
   const wanted = ['group:dev', 'tag:db', 'alice@', 'svc:shop', 'autogroup:self'];
-  const at = (...path) => wanted.filter((it) => namesAt(path, POLICY, directory).some(({ label }) => label === it));
+  const at = (...path) => wanted.filter((name) => namesAt(path, POLICY, directory).some(({ label }) => label === name));
   assert.deepEqual(at('grants', 0, 'dst', 0), wanted);
   assert.deepEqual(at('grants', 0, 'src', 0), wanted.slice(0, 3));
   assert.deepEqual(at('groups', 'group:dev', 0), ['alice@']);

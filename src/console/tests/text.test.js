@@ -12,7 +12,7 @@ test('a tag in a copied command stays one word', () => {
 test('a key does not look expired in a browser whose clock is ahead', () => {
   setClock('2001-01-01T00:00:00Z');
   assert.deepEqual(
-    ['2000-12-31T00:00:00Z', '2001-01-02T00:00:00Z'].map((it) => hasPassed(it)),
+    ['2000-12-31T00:00:00Z', '2001-01-02T00:00:00Z'].map((time) => hasPassed(time)),
     [true, false],
   );
 });

@@ -62,7 +62,7 @@ pub(super) async fn finish(call: &Call<'_>, request: TkaRequest) -> Result<TkaRe
     let op = pb::EnableLock { genesis_hash: Bytes::copy_from_slice(&chain.head().0) };
     call.propose(Op::EnableLock(op)).await?;
     tracing::info!(nodes = signatures.len(), "tailnet lock enabled");
-    let keys = call.state.nodes().map(|it| call.state.lock().key_of(it.id));
+    let keys = call.state.nodes().map(|node| call.state.lock().key_of(node.id));
     let nodes = keys.filter(Option::is_none).count();
     if nodes > 0 {
         tracing::warn!(

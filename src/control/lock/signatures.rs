@@ -56,7 +56,7 @@ pub(super) async fn affected(call: &Call<'_>, request: &TkaRequest) -> Result<Tk
     let (mut signatures, mut json_bytes, mut sees_all) = (Vec::new(), 0, true);
     for node in call.state.nodes() {
         let signature = call.state.lock().signature(node);
-        if let Some(signature) = signature.filter(|it| it.signer() == key) {
+        if let Some(signature) = signature.filter(|signature| signature.signer() == key) {
             sees_all &= node.id == call.node.id || engine.sees(call.node.id, node.id);
             json_bytes +=
                 data_encoding::BASE64.encode_len(signature.bytes().len()) + r#""","#.len();

@@ -120,11 +120,11 @@ pub(super) async fn diagnosis(
     let is_trusted = proxies.iter().any(|net| net.contains(&remote.ip()));
     let has_header = request.headers().contains_key("x-forwarded-for");
     let state = control.cluster().state();
-    let relays = state.replicas().filter_map(|it| ReplicaRelay::of(it));
-    let challenge = state.acme_settings().map(|it| it.challenge_type());
+    let relays = state.replicas().filter_map(|replica| ReplicaRelay::of(replica));
+    let challenge = state.acme_settings().map(|settings| settings.challenge_type());
     let diagnosis = Diagnosis {
         replica: control.cluster().replica_id(),
-        public_key: control.noise_key().ok().map(|it| it.public()),
+        public_key: control.noise_key().ok().map(|key| key.public()),
         is_ready: not_ready(&control).is_none(),
         client_address: passing(ends, *remote, has_header, is_trusted),
         server_url: control.options().server_url.clone(),

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     fn decode(response: &RegisterResponse) -> Result<(), String> {
-        let json = serde_json::to_string(response).map_err(|it| it.to_string())?;
+        let json = serde_json::to_string(response).map_err(|error| error.to_string())?;
         let decoded = serde_json::from_str::<ts_control_serde::RegisterResponse<'_>>(&json);
         decoded.map(drop).map_err(|error| format!("{error}: {json}"))
     }

@@ -59,7 +59,9 @@ impl Registration {
         let op = |lock| Op::SetNodeLock(pb::SetNodeLock { node_id: node.id.0, lock });
         if state.lock().locks_out(node) {
             let signature = self.verified_signature();
-            if let Some(signature) = signature.filter(|it| state.lock().is_admitted_by(node, it)) {
+            if let Some(signature) =
+                signature.filter(|signature| state.lock().is_admitted_by(node, signature))
+            {
                 let op = op(self.lock_values(Some(&signature)));
                 let stored = control.cluster().propose(op).await;
                 stored.map_err(|error| Reply::unavailable(error.to_string()))?;
@@ -95,7 +97,7 @@ impl Registration {
         let key = self.lock_key().map(|key| key.as_bytes().to_vec());
         let values = pb::NodeLock {
             key: key.unwrap_or_default().into(),
-            signature: signature.map(|it| it.bytes().clone()).unwrap_or_default(),
+            signature: signature.map(|signature| signature.bytes().clone()).unwrap_or_default(),
         };
         (values != pb::NodeLock::default()).then_some(values)
     }

@@ -18,7 +18,7 @@ pub(super) fn shorten(json: &Bytes) -> Option<Bytes> {
         return Some(json.clone());
     }
     let mut members: BTreeMap<String, &RawValue> = serde_json::from_slice(json).ok()?;
-    members.retain(|name, _| APPROVAL_FIELDS.iter().any(|it| it.eq_ignore_ascii_case(name)));
+    members.retain(|name, _| APPROVAL_FIELDS.iter().any(|field| field.eq_ignore_ascii_case(name)));
     let short = serde_json::to_vec(&members).ok()?;
     (short.len() <= BYTES_MAX).then(|| short.into())
 }

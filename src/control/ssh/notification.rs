@@ -39,7 +39,7 @@ impl Notification {
             _ => "the session continues without a recording",
         };
         let last = self.recording_attempts.last();
-        let error = last.map_or("no recorder", |it| it.failure_message.as_str());
+        let error = last.map_or("no recorder", |attempt| attempt.failure_message.as_str());
         format!("{outcome}: {error}")
     }
 }

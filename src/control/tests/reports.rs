@@ -66,9 +66,9 @@ async fn a_router_without_ip_forwarding_is_reported_to_webhooks() {
     let hostinfo = json!({ "RoutableIPs": ["10.0.0.0/8"] });
     let fields = json!({ "Hostinfo": hostinfo, "DebugFlags": ["warn-ip-forwarding-off"] });
     session.post("/machine/map", &report(&client, fields)).await;
-    stored(&server, &client, |it| it.hostinfo.routable_ips.len() == 1).await;
+    stored(&server, &client, |node| node.hostinfo.routable_ips.len() == 1).await;
     let state = server.cluster.state();
-    let kinds: Vec<_> = state.webhooks().queue(1).map(|it| it.kind()).collect();
+    let kinds: Vec<_> = state.webhooks().queue(1).map(|event| event.kind()).collect();
     assert_eq!(kinds, [EventKind::SubnetForwardingOff]);
 }
 

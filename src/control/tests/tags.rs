@@ -115,7 +115,7 @@ async fn a_join_a_refused_login_and_a_change_of_owner_have_audit_records() {
     assert_eq!(entry.target, "node 1 (device), pre-auth key 2");
     assert!(entry.refusal().contains("tagOwners"), "{entry:?}");
     let mut changes = changed.changes.iter();
-    assert!(changes.any(|it| it.before == "tag:web" && it.after == "tag:db"));
+    assert!(changes.any(|change| change.before == "tag:web" && change.after == "tag:db"));
 }
 
 #[tokio::test]

@@ -114,13 +114,13 @@ impl Connectors {
         usable.sort_by_key(|connector| connector.availability);
         let refuses = |connector: &Connector| connector.availability == Availability::ShieldsUp;
         for app in applications(&engine.attributes(viewer)) {
-            let serving = usable.iter().filter(|it| app.is_served_by(&it.tags));
+            let serving = usable.iter().filter(|connector| app.is_served_by(&connector.tags));
             // Without any resolver, the traffic of the application would bypass its connectors.
-            let all_refuse = serving.clone().all(|it| refuses(it));
+            let all_refuse = serving.clone().all(|connector| refuses(connector));
             let resolvers: Vec<_> = serving
-                .filter(|it| all_refuse || !refuses(it))
+                .filter(|connector| all_refuse || !refuses(connector))
                 .take(RESOLVERS_MAX)
-                .map(|it| it.resolver())
+                .map(|connector| connector.resolver())
                 .collect();
             if !resolvers.is_empty() {
                 let suffixes = app.domains.iter().filter_map(|domain| suffix(domain));

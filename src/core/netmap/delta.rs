@@ -98,7 +98,7 @@ impl Delta {
         // The effect of a new expiry depends on the other peers of a viewer.
         let is_simple = change.nodes.len() <= SEEN_NODES_MAX
             && Arc::ptr_eq(&before.services, &after.services)
-            && !change.nodes.iter().any(|(id, it)| it.expiry || is_router(id));
+            && !change.nodes.iter().any(|(id, node_change)| node_change.expiry || is_router(id));
         Self {
             groups_by_seen: is_only_of_peers && is_simple,
             is_only_of_peers,
@@ -179,7 +179,8 @@ impl Delta {
         let may_see_others = self.difference.is_some() && self.change.nodes.contains_key(&viewer);
         let user = || self.after.state.node(viewer)?.user_id;
         self.changes_all_dns
-            || !self.regrouped.is_empty() && user().is_some_and(|it| self.regrouped.contains(&it))
+            || !self.regrouped.is_empty()
+                && user().is_some_and(|owner| self.regrouped.contains(&owner))
             || may_see_others && self.after.aliases.has_nodes()
             || new.may_differ(old, &self.change, viewer)
             || self.may_describe_anew(viewer)
@@ -353,7 +354,8 @@ impl Delta {
         builder.owners.extend(own);
         let (old, new, id) = (&self.before.engine, &self.after.engine, viewer.id);
         let difference = self.difference.as_ref();
-        let by_policy = difference.is_some_and(|it| it.may_change_attributes(new, id));
+        let by_policy =
+            difference.is_some_and(|difference| difference.may_change_attributes(new, id));
         if by_policy || self.may_change_dns(id) {
             let attributes = [old, new].map(|engine| engine.attributes(id));
             self.add_attributes(builder, config, viewer, &attributes);
@@ -370,7 +372,9 @@ impl Delta {
             }
         }
         let toggles_ssh = self.before.runs_ssh(id) != self.after.runs_ssh(id);
-        if toggles_ssh || difference.is_some_and(|it| it.may_change_ssh_policy(new, id)) {
+        if toggles_ssh
+            || difference.is_some_and(|difference| difference.may_change_ssh_policy(new, id))
+        {
             let ssh_policy = self.after.ssh_policy(id);
             if self.before.ssh_policy(id) != ssh_policy {
                 builder.message.ssh_policy = Some(ssh_policy);
@@ -383,7 +387,7 @@ impl Delta {
         let (before, after) = (&self.before, &self.after);
         let difference = self.difference.as_ref();
         let may_differ = before.connectors.contains(id) != after.connectors.contains(id)
-            || difference.is_some_and(|it| it.may_change_filter(&after.engine, id));
+            || difference.is_some_and(|difference| difference.may_change_filter(&after.engine, id));
         let filters = may_differ.then(|| (before.filter(id), after.filter(id)));
         filters.filter(|(old, new)| old != new)
     }
@@ -424,7 +428,8 @@ fn changes_dns_settings(before: &Basis, after: &Basis, change: &Change) -> bool 
     change.extra_records
         || change.dns_overrides
         || change.policy
-            && !profiles.all(|it| before.engine.has_same_members(&after.engine, &it.target))
+            && !profiles
+                .all(|profile| before.engine.has_same_members(&after.engine, &profile.target))
         || !Arc::ptr_eq(&before.aliases, &after.aliases)
 }
 

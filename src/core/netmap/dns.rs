@@ -121,7 +121,7 @@ pub fn dns_config(
         if dns.override_local_dns { (global, vec![]) } else { (vec![], global) };
     let magic = dns.magic_dns && !config.base_domain.is_empty();
     let base = magic.then(|| config.base_domain.clone());
-    let search = dns.search_domains.iter().map(|it| normal_domain(it));
+    let search = dns.search_domains.iter().map(|domain| normal_domain(domain));
     let own_name = || format!("{}.{}", viewer.given_name, config.base_domain);
     // Clients derive the type from the value. Their proxies and `tailscale nc` ignore a record that
     // names its type.
@@ -145,11 +145,12 @@ pub fn extra_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
     let mut records = configured_records(config, state);
     let mut added = state.added_dns_records().to_vec();
     if !added.is_empty() {
-        let known: BTreeSet<_> = records.iter().map(|it| (&it.name, &it.value)).collect();
-        added.retain(|it| !known.contains(&(&it.name, &it.value)));
+        let known: BTreeSet<_> =
+            records.iter().map(|record| (&record.name, &record.value)).collect();
+        added.retain(|record| !known.contains(&(&record.name, &record.value)));
     }
     records.append(&mut added);
-    records.retain(|it| it.r#type != ALIAS);
+    records.retain(|record| record.r#type != ALIAS);
     records
 }
 
@@ -164,7 +165,7 @@ pub fn configured_records(config: &DnsConfig, state: &State) -> Vec<DnsRecord> {
         true => state.extra_records().map_or_else(Vec::new, |extra| extra.records.clone()),
         false => config.extra_records.iter().map(record).collect(),
     };
-    for alias in records.iter_mut().filter(|it| it.r#type == ALIAS) {
+    for alias in records.iter_mut().filter(|candidate| candidate.r#type == ALIAS) {
         alias.value = alias_value(&alias.value, &config.base_domain);
     }
     records
@@ -178,8 +179,9 @@ fn routes(
     nextdns: &NextDns<'_>,
 ) -> BTreeMap<String, Vec<Resolver>> {
     let split = config.split.iter();
-    let mut routes: BTreeMap<_, Vec<_>> =
-        split.map(|it| (normal_domain(&it.domain), nextdns.resolvers(&it.servers))).collect();
+    let mut routes: BTreeMap<_, Vec<_>> = split
+        .map(|route| (normal_domain(&route.domain), nextdns.resolvers(&route.servers)))
+        .collect();
     if let Some(settings) = settings.filter(|_| config.magic_dns) {
         let v4 = settings.ipv4_prefix.filter(|prefix| !CGNAT.contains(prefix));
         let v6 = settings.ipv6_prefix.filter(|prefix| !TAILSCALE_ULA.contains(prefix));

@@ -94,10 +94,10 @@ fn summarize(
     unjudged_pairs: usize,
 ) -> Explanation {
     let pairs = each.len();
-    let count = |verdict| each.iter().filter(|it| it.verdict == verdict).count();
+    let count = |verdict| each.iter().filter(|answer| answer.verdict == verdict).count();
     let allowed_pairs = count(Verdict::Allowed);
     let verdicts = [Verdict::Allowed, Verdict::Denied, Verdict::Blocked];
-    let verdict = verdicts.into_iter().find(|it| count(*it) == pairs);
+    let verdict = verdicts.into_iter().find(|verdict| count(*verdict) == pairs);
     let mut answers = Answer::grouped(each);
     let more_answers = answers.len().saturating_sub(ANSWERS_MAX);
     answers.truncate(ANSWERS_MAX);

@@ -82,7 +82,7 @@ impl Basis {
     /// Returns the first problem of a node that has Funnel on; `None` for every other node.
     pub fn funnel_problem(&self, id: NodeId) -> Option<FunnelProblem> {
         let state = &self.state;
-        let node = state.node(id).filter(|it| it.hostinfo.ingress_enabled)?;
+        let node = state.node(id).filter(|node| node.hostinfo.ingress_enabled)?;
         let now = state.effective_now(Timestamp::default());
         let ports = self.engine.funnel_ports(id);
         if !node.has_access(now) {

@@ -11,26 +11,26 @@ use crate::Basis;
 impl Basis {
     /// Returns the nodes to which a node of a user may connect, without the user's own, by name.
     pub fn nodes_reached_by(&self, user: UserId, now: Timestamp) -> Vec<&Node> {
-        let ids = self.sources(user, now).flat_map(|it| self.engine.destinations(it.id));
+        let ids = self.sources(user, now).flat_map(|source| self.engine.destinations(source.id));
         let nodes = ids.filter_map(|id| self.state.node(id));
         let lock = self.state.lock();
-        let others = nodes.filter(|it| it.user_id != Some(user) && !lock.locks_out(it));
-        let by_name = BTreeMap::from_iter(others.map(|it| (&it.given_name, &**it)));
+        let others = nodes.filter(|node| node.user_id != Some(user) && !lock.locks_out(node));
+        let by_name = BTreeMap::from_iter(others.map(|node| (&node.given_name, &**node)));
         by_name.into_values().collect()
     }
 
     /// Returns the services that a node of a user may use, by name.
     pub fn services_reached_by(&self, user: UserId, now: Timestamp) -> Vec<&Service> {
         let services = self.sources(user, now);
-        let services = services.flat_map(|it| self.engine.services_known_to(it.id));
-        let by_name = BTreeMap::from_iter(services.map(|it| (&it.name, it)));
+        let services = services.flat_map(|source| self.engine.services_known_to(source.id));
+        let by_name = BTreeMap::from_iter(services.map(|service| (&service.name, service)));
         by_name.into_values().collect()
     }
 
     /// Returns the nodes of a user that get peers.
     fn sources(&self, user: UserId, now: Timestamp) -> impl Iterator<Item = &Node> {
-        let nodes = self.state.nodes_by_user(user).map(|it| &**it);
-        nodes.filter(move |it| it.has_access(now) && !self.state.lock().locks_out(it))
+        let nodes = self.state.nodes_by_user(user).map(|node| &**node);
+        nodes.filter(move |node| node.has_access(now) && !self.state.lock().locks_out(node))
     }
 
     /// Returns false if all connections that need the access of a request end with it. A client checks
@@ -42,7 +42,7 @@ impl Basis {
         let change = Change { users: [user.id].into(), ..Change::default() };
         let follow = |state: State| self.engine.follow(&state, &change);
         let [with, without] =
-            [true, false].map(|it| follow(self.state.assuming_access(request, it)));
+            [true, false].map(|has_access| follow(self.state.assuming_access(request, has_access)));
         let own = Vec::from_iter(self.state.nodes_by_user(user.id).map(|node| node.id));
         let difference = Difference::of(&without, &with);
         let mut staying = own.iter().flat_map(|id| without.peers(*id));

@@ -27,8 +27,11 @@ fn is_kept(old: &FilterRule, filter: &[FilterRule]) -> bool {
     };
     let wider: Vec<&FilterRule> = filter.iter().filter(is_wider).collect();
     let open = wider.iter().flat_map(|rule| rule.dst_ports.iter().flatten());
-    let open: BTreeSet<_> =
-        open.map(|it| (it.ip.as_str(), it.ports.first, it.ports.last)).collect();
+    let open: BTreeSet<_> = open
+        .map(|destination| {
+            (destination.ip.as_str(), destination.ports.first, destination.ports.last)
+        })
+        .collect();
     let is_open = |NetPortRange { ip, ports }: &NetPortRange| {
         [ip.as_str(), ANY].into_iter().any(|ip| {
             let starting_before = open.range((ip, 0, 0)..=(ip, ports.first, u16::MAX));

@@ -98,7 +98,7 @@ impl NodeContext<'_> {
 fn fingerprint(node: &Node) -> u32 {
     let mut hasher = blake3::Hasher::new();
     hasher.update(node.node_key.as_bytes());
-    hasher.update(node.disco_key.as_ref().map_or(&[0; 32], |it| it.as_bytes()));
+    hasher.update(node.disco_key.as_ref().map_or(&[0; 32], |key| key.as_bytes()));
     hasher.update(&node.expires_at.map_or(0, Timestamp::unix_ms).to_le_bytes());
     hasher.update(&node.capver.to_le_bytes());
     let [a, b, c, d, ..] = *hasher.finalize().as_bytes();
@@ -137,7 +137,7 @@ fn describe(
         user: owner(node),
         key: node.node_key,
         key_expiry: node.expires_at,
-        key_signature: signature.map(|it| tailcfg::Base64(it.bytes().to_vec())),
+        key_signature: signature.map(|signature| tailcfg::Base64(signature.bytes().to_vec())),
         disco_key: node.disco_key,
         allowed_ips: Some(addresses.iter().copied().chain(routes).collect()),
         addresses,

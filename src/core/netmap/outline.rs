@@ -82,7 +82,8 @@ impl Outline {
             outline.removed.extend(removed);
         }
         let has_new_expiry = |id: &NodeId| {
-            visible.added.contains(id) || change.nodes.get(id).is_some_and(|it| it.expiry)
+            visible.added.contains(id)
+                || change.nodes.get(id).is_some_and(|node_change| node_change.expiry)
         };
         let expiring = outline.full.keys().copied().filter(has_new_expiry);
         outline.advances_expiry = advances_expiry((before, after), viewer, expiring, now);

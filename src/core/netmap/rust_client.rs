@@ -81,7 +81,7 @@ impl Basis {
     fn refused_resolver(&self, config: &DnsConfig, viewer: &Node) -> Option<RefusedValue> {
         let now = self.state.effective_now(Timestamp::default());
         let dns = self.dns_config(config, (viewer, &self.engine.attributes(viewer.id)), now);
-        let split = dns.routes.into_iter().flatten().flat_map(|(_, it)| it);
+        let split = dns.routes.into_iter().flatten().flat_map(|(_, resolvers)| resolvers);
         let all = dns.resolvers.into_iter().chain(dns.fallback_resolvers);
         let mut addresses = all.chain(split).map(|resolver| resolver.addr);
         let refused = addresses.find(|address| !rust_client_takes_resolver(address));
@@ -93,7 +93,7 @@ impl Basis {
 /// another server.
 pub(super) fn for_all_clients(mut map: DerpMap) -> DerpMap {
     let make_plain = |text: &mut String| text.retain(|c| !needs_escape(c));
-    for region in map.regions.iter_mut().flat_map(|it| it.values_mut()) {
+    for region in map.regions.iter_mut().flat_map(|regions| regions.values_mut()) {
         make_plain(&mut region.region_code);
         make_plain(&mut region.region_name);
         for relay in &mut region.nodes {

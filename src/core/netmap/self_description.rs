@@ -30,7 +30,7 @@ pub(super) fn endpoints(node: &Node) -> Vec<SocketAddr> {
     if all.len() > ENDPOINTS_MAX {
         all.to_mut().sort_by_key(|endpoint| endpoint.kind == LOCAL_ENDPOINT);
     }
-    all.iter().take(ENDPOINTS_MAX).map(|it| it.addr).collect()
+    all.iter().take(ENDPOINTS_MAX).map(|endpoint| endpoint.addr).collect()
 }
 
 /// Returns the fields of the Hostinfo that peers need; the others stay private. `ShareeNode` is not

@@ -110,7 +110,9 @@ impl ServiceRoutes {
 fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candidate> {
     let is_ready = |id: &&NodeId| {
         let advertised = state.services().advertised(**id, &service.name);
-        advertised.is_some_and(|it| it.active && service.missing_port(it).is_none())
+        advertised.is_some_and(|advertised| {
+            advertised.active && service.missing_port(advertised).is_none()
+        })
     };
     let ready = || hosts.iter().filter(is_ready).copied();
     let best = ready().map(|id| state.availability(id)).min();
@@ -120,7 +122,7 @@ fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candida
     let of_service = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
     let candidate = |id: NodeId| Candidate {
         id,
-        region: state.node(id).and_then(|it| state.services().region_of(it)),
+        region: state.node(id).and_then(|node| state.services().region_of(node)),
         seed: mix(of_service ^ id.0),
     };
     chosen.map(candidate).collect()
@@ -177,8 +179,8 @@ impl Basis {
         let service = self.services.services.get(name);
         let service = service.filter(|_| self.engine.may_use_service(viewer, name))?;
         // A host that gets connections also answers its own.
-        let service =
-            Some(service).filter(|it| it.candidates.iter().all(|host| host.id != viewer))?;
+        let service = Some(service)
+            .filter(|offered| offered.candidates.iter().all(|host| host.id != viewer))?;
         Some((service.host_for(self.placement(viewer))?, &service.routes))
     }
 
@@ -192,7 +194,7 @@ impl Basis {
         {
             return moved;
         }
-        for name in [self, after].iter().flat_map(|it| it.services.services.keys()) {
+        for name in [self, after].iter().flat_map(|side| side.services.services.keys()) {
             let [old, new] = [self, after].map(|basis| basis.service_route(viewer, name));
             if old != new {
                 moved.extend(old.into_iter().chain(new).map(|(host, _)| host));

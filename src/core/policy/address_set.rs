@@ -230,7 +230,9 @@ impl AddressSet {
             if range.last - range.first >= NODE_RANGE_MIN - 1 {
                 texts.push(range.text());
             } else {
-                texts.extend((range.first..=range.last).map(|it| range.address(it).to_string()));
+                texts.extend(
+                    (range.first..=range.last).map(|number| range.address(number).to_string()),
+                );
             }
         }
         texts

@@ -65,11 +65,12 @@ impl Served {
         for app in Application::all(values).filter(|app| app.is_served_by(&node.tags)) {
             let domains = app.domains.iter().map(|domain| domain.to_lowercase());
             served.domains.extend(domains);
-            let ranges = app.routes.iter().filter_map(|it| it.parse::<IpNet>().ok());
-            served.ranges.extend(ranges.filter(|it| it.prefix_len() > 0));
+            let ranges = app.routes.iter().filter_map(|route| route.parse::<IpNet>().ok());
+            served.ranges.extend(ranges.filter(|range| range.prefix_len() > 0));
         }
-        let removed_at = node.learned.as_ref().and_then(|it| it.domain_removed_at);
-        let has_missed = |at| node.last_seen.is_none_or(|it| it.saturating_since(at) < NOTICE_TIME);
+        let removed_at = node.learned.as_ref().and_then(|learned| learned.domain_removed_at);
+        let has_missed =
+            |at| node.last_seen.is_none_or(|seen| seen.saturating_since(at) < NOTICE_TIME);
         served.is_outdated = !state.is_online(node.id) && removed_at.is_some_and(has_missed);
         served
     }
@@ -82,7 +83,8 @@ impl Served {
 
     /// Returns true if the node has learned a route, and may no longer have it.
     pub(super) fn has_ended(&self, node: &Node, route: &IpNet) -> bool {
-        let is_learned = node.learned.as_ref().is_some_and(|it| it.routes.contains(route));
+        let is_learned =
+            node.learned.as_ref().is_some_and(|learned| learned.routes.contains(route));
         let is_in_doubt = self.is_outdated && !self.ranges.contains(route);
         is_learned && (is_in_doubt || !self.explains(route))
     }
@@ -92,9 +94,9 @@ impl Served {
         let old = node.learned.clone().unwrap_or_default();
         let advertised = BTreeSet::from_iter(node.hostinfo.routable_ips.iter().copied());
         let new = advertised.difference(&old.routes);
-        let learned = new.filter(|it| **it == it.trunc() && self.explains(it));
+        let learned = new.filter(|route| **route == route.trunc() && self.explains(route));
         let approved = node.approved_routes.iter();
-        let withdrawn = approved.filter(|it| self.has_ended(node, it));
+        let withdrawn = approved.filter(|route| self.has_ended(node, route));
         let op = SetLearnedRoutes {
             node_id: node.id.0,
             policy_version,

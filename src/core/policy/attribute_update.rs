@@ -131,7 +131,7 @@ mod tests {
             (Capability, json!({DISABLE_HYBRID_HANDSHAKES: []}), forbidden),
         ] {
             let error = attribute_updates(kind, values.as_object().unwrap()).err();
-            assert_eq!(error.map(|it| it.is_forbidden), expected, "{values}");
+            assert_eq!(error.map(|error| error.is_forbidden), expected, "{values}");
         }
     }
 }

@@ -153,7 +153,7 @@ pub(super) fn has_attribute(
     index: usize,
     name: &str,
 ) -> bool {
-    let mut giving = grants.iter().filter(|it| it.attributes.contains_key(name));
+    let mut giving = grants.iter().filter(|grant| grant.attributes.contains_key(name));
     table.node(index).is_some_and(|node| {
         giving.any(|grant| grant.applies_to(terms, index)) || node.attributes.has_capability(name)
     })

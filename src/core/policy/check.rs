@@ -193,7 +193,7 @@ fn validate(
         Err(_) => return Err(errors),
     };
     let term_entries = Size::of(&document)?.term_entries();
-    for Text { at, text: name } in document.node_attrs.iter().flat_map(|it| &it.names) {
+    for Text { at, text: name } in document.node_attrs.iter().flat_map(|entry| &entry.names) {
         if let Some(reason) = harm(name) {
             errors.push(*at, format!("nodeAttrs: remove {name:?}: {reason}"));
         }
@@ -225,9 +225,10 @@ fn attribute_warnings(document: &Document) -> impl Iterator<Item = PolicyError> 
     let hybrid_is_off = disables_hybrid_handshakes(document);
     let warnings = document.node_attrs.iter().flat_map(move |entry| {
         entry.names.iter().filter_map(move |Text { at, text: name }| {
-            let has_values = entry.app.get(name).is_some_and(|it| !it.is_empty());
+            let has_values = entry.app.get(name).is_some_and(|values| !values.is_empty());
             // Only a policy that was stored without this check can have a harmful attribute.
-            let harmful = harm(name).map(|it| format!("{name:?} is not sent to clients: {it}"));
+            let harmful =
+                harm(name).map(|reason| format!("{name:?} is not sent to clients: {reason}"));
             let is_ignored = name == DISABLE_HYBRID_HANDSHAKES && !hybrid_is_off;
             let ignored = || format!("{name:?} has no effect unless its target is \"*\"");
             let message = harmful

@@ -153,7 +153,9 @@ fn changed_for_peers(
     let (old, new) = (before.table.ids(), after.table.ids());
     let affected: Vec<&NodeId> = match affected {
         AffectedNodes::All => old.iter().chain(new).collect(),
-        AffectedNodes::Indexes(indexes) => indexes.iter().filter_map(|it| new.get(it)).collect(),
+        AffectedNodes::Indexes(indexes) => {
+            indexes.iter().filter_map(|index| new.get(index)).collect()
+        }
     };
     let routers = before.nodes_with_routes().chain(after.nodes_with_routes());
     let for_peers = |engine: &Engine, id| (engine.peer_attributes(id), engine.hides_ipv4(id));

@@ -105,13 +105,13 @@ impl Document {
     /// Returns [`Self::selectors`] with their positions.
     pub(super) fn located_selectors(&self) -> impl Iterator<Item = &LocatedSelector> {
         let acls = self.acls.iter().flatten();
-        let acls = acls.flat_map(|it| it.src.iter().chain(it.dst.iter().map(|(dst, _)| dst)));
+        let acls = acls.flat_map(|acl| acl.src.iter().chain(acl.dst.iter().map(|(dst, _)| dst)));
         let grants = self.grants.iter().flatten();
         let ssh = self.ssh.iter().flatten();
         let approvers = &self.auto_approvers;
-        acls.chain(grants.flat_map(|it| it.src.iter().chain(&it.dst)))
-            .chain(ssh.flat_map(|it| it.src.iter().chain(&it.dst)))
-            .chain(self.node_attrs.iter().flat_map(|it| &it.target))
+        acls.chain(grants.flat_map(|grant| grant.src.iter().chain(&grant.dst)))
+            .chain(ssh.flat_map(|rule| rule.src.iter().chain(&rule.dst)))
+            .chain(self.node_attrs.iter().flat_map(|entry| &entry.target))
             .chain(self.names.tag_owners.values().flatten())
             .chain(approvers.routes.iter().flat_map(|(_, owners)| owners))
             .chain(&approvers.exit_node)

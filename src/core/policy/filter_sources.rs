@@ -33,7 +33,8 @@ pub(super) fn exclude_sources(filter: &mut Vec<FilterRule>, excluded: &AddressSe
 fn exclude(sources: &mut Vec<String>, excluded: &AddressSet) {
     let mut rests = Vec::new();
     sources.retain(|text| {
-        let set = parse(text).filter(|set| set.ranges().any(|it| excluded.overlaps_range(it)));
+        let set =
+            parse(text).filter(|set| set.ranges().any(|range| excluded.overlaps_range(range)));
         rests.extend(set.iter().flat_map(|set| set.minus(excluded).texts()));
         set.is_none()
     });
@@ -69,7 +70,7 @@ mod tests {
             ("0.0.0.0/0", "*", false),
         ] {
             let [wide, narrow] =
-                [wide, narrow].map(|it| Vec::from_iter(it.split(' ').map(String::from)));
+                [wide, narrow].map(|text| Vec::from_iter(text.split(' ').map(String::from)));
             assert_eq!(includes_sources(&wide, &narrow), expected, "{wide:?}");
         }
     }

@@ -131,7 +131,7 @@ fn check_audience(before: &Engine, after: &Engine, state: &State) {
     let difference = Difference::of(before, after);
     let results = |engine: &Engine, id| {
         let peers = engine.peers(id).map(|peer| {
-            let primary = state.node(peer).map(|it| state.carried_subnets(it));
+            let primary = state.node(peer).map(|node| state.carried_subnets(node));
             let routes = engine.routes(id, peer, &primary.unwrap_or_default());
             let marks = (engine.peer_attributes(peer), engine.hides_ipv4(peer));
             (peer, routes, marks)
@@ -140,7 +140,7 @@ fn check_audience(before: &Engine, after: &Engine, state: &State) {
         (Vec::from_iter(peers), filter(engine, id), own)
     };
     for id in state.nodes().map(|node| node.id) {
-        if difference.audience().is_some_and(|it| !it.contains(&id)) {
+        if difference.audience().is_some_and(|audience| !audience.contains(&id)) {
             assert_eq!(results(before, id), results(after, id), "results of {id:?}");
         }
         for peer in after.peers(id) {

@@ -245,7 +245,7 @@ impl Engine {
         let Some((ingresses, node)) = self.funnel.ingresses_of(id).zip(node) else {
             return filter;
         };
-        let addresses = || ingresses.values().flat_map(|it| it.addresses.iter().copied());
+        let addresses = || ingresses.values().flat_map(|ingress| ingress.addresses.iter().copied());
         exclude_sources(&mut filter, &AddressSet::of(addresses().map(IpNet::from)));
         let mut sources: Vec<String> = addresses().map(|address| address.to_string()).collect();
         sources.sort_unstable();
@@ -263,7 +263,7 @@ impl Engine {
     pub(super) fn with_funnel_attributes(&self, node: NodeId, mut attributes: CapMap) -> CapMap {
         if let Some(ingress) = self.funnel.ingresses.get(&node) {
             let entries = self.document().node_attrs.iter();
-            for entry in entries.filter(|it| tags(it).any(|tag| ingress.tags.contains(tag))) {
+            for entry in entries.filter(|entry| tags(entry).any(|tag| ingress.tags.contains(tag))) {
                 attributes.extend(entry.attr.iter().map(|name| (name.clone(), Vec::new())));
                 attributes.extend(entry.app.clone());
             }

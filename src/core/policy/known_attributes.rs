@@ -127,7 +127,7 @@ pub(super) fn known() -> impl Iterator<Item = &'static str> {
 /// Returns a warning if an attribute has no effect, or if it is neither known nor named after the
 /// domain of an application.
 pub fn attribute_warning(name: &str, has_values: bool) -> Option<String> {
-    let reason = if let Some((_, reason)) = INEFFECTIVE.iter().find(|(it, _)| *it == name) {
+    let reason = if let Some((_, reason)) = INEFFECTIVE.iter().find(|(known, _)| *known == name) {
         *reason
     } else if ATTRIBUTES_OF_ALL.contains(&name) {
         OF_ALL

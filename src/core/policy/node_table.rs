@@ -90,7 +90,7 @@ impl NodeTable {
     /// prevent changes of the policy.
     pub(super) fn for_tests(state: &State) -> Self {
         Self {
-            ipv4_prefix: state.tailnet().and_then(|it| it.settings.ipv4_prefix),
+            ipv4_prefix: state.tailnet().and_then(|tailnet| tailnet.settings.ipv4_prefix),
             services: state.services().iter().cloned().collect(),
             ..Self::with(state, true, BTreeSet::new(), |_| true)
         }
@@ -164,7 +164,7 @@ impl NodeTable {
         // Of the nodes that Tailnet Lock admits or locks out, the change lists only routers.
         if change.signatures {
             let is_recorder = |tag: &String| self.recorder_tags.contains(tag);
-            for node in state.nodes().filter(|it| it.tags.iter().any(is_recorder)) {
+            for node in state.nodes().filter(|node| node.tags.iter().any(is_recorder)) {
                 changed_nodes.extend(next.update(node.id, state).ok()?);
             }
         }
@@ -210,9 +210,9 @@ impl NodeTable {
         self.nodes.set(index, new.clone());
         self.all.set(index, new.is_some());
         let both = [&old, &new].map(Option::as_deref);
-        let owners = both.map(|node| node.map_or(&[][..], |it| it.owner.as_slice()));
+        let owners = both.map(|node| node.map_or(&[][..], |node| node.owner.as_slice()));
         self.owned.move_index(index, owners);
-        let tags = both.map(|node| node.map_or(&[][..], |it| &it.tags));
+        let tags = both.map(|node| node.map_or(&[][..], |node| &node.tags));
         self.tagged.move_index(index, tags);
         Ok(Some(ChangedNode { index, old, new }))
     }
@@ -322,7 +322,7 @@ impl NodeTable {
         // Many nodes have equal attributes.
         let mut known: BTreeMap<(&Device, Option<NodeId>), bool> = BTreeMap::new();
         let mut conforming = NodeSet::default();
-        for (index, node) in nodes.iter().filter_map(|it| Some((it, self.node(it)?))) {
+        for (index, node) in nodes.iter().filter_map(|index| Some((index, self.node(index)?))) {
             // Nodes with attributes of their own share no result.
             let alone = (!node.attributes.is_empty()).then_some(node.id);
             let meets = known.entry((&node.device, alone));

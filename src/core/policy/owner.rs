@@ -34,7 +34,7 @@ impl<'a> Owner<'a> {
         users: &PolicyUsers,
     ) -> bool {
         let is_temporary = matches!((selector, self), (Selector::Group(name), Self::User(user))
-            if user.temporary_groups().any(|it| it == name));
+            if user.temporary_groups().any(|group| group == name));
         is_temporary || self.matches(selector, names, users)
     }
 

@@ -62,8 +62,9 @@ impl Permissions {
         let entries = self.document.node_attrs.iter();
         let mut entries = entries.filter(|attr| !attr.ip_pool.is_empty());
         let all: BTreeSet<&IpNet> = entries.clone().flat_map(|attr| &attr.ip_pool).collect();
-        let is_any = |it: &LocatedSelector| it.selector == Selector::Any;
-        let own = entries.find(|it| it.target.iter().any(is_any) || self.names(owner, &it.target));
+        let is_any = |located: &LocatedSelector| located.selector == Selector::Any;
+        let own = entries
+            .find(|entry| entry.target.iter().any(is_any) || self.names(owner, &entry.target));
         let own = own.map_or(&[][..], |attr| &attr.ip_pool);
         let others = all.iter().filter(|pool| !own.contains(pool));
         (!all.is_empty()).then(|| AddressPools {
@@ -92,15 +93,15 @@ impl Permissions {
     pub fn mentions(&self, user: &User) -> Vec<String> {
         let names = [&user.name, &user.email, &user.provider_id];
         let members = self.document.names.groups.values().flatten();
-        let named = self.document.located_selectors().filter_map(|it| {
-            let Selector::User(token) = &it.selector else {
+        let named = self.document.located_selectors().filter_map(|located| {
+            let Selector::User(token) = &located.selector else {
                 return None;
             };
-            Some((it.at, token))
+            Some((located.at, token))
         });
-        let tokens = members.map(|it| (it.at, &it.text)).chain(named);
+        let tokens = members.map(|member| (member.at, &member.text)).chain(named);
         let is_own =
-            |token: &str| names.iter().any(|it| !it.is_empty() && *it == local_name(token));
+            |token: &str| names.iter().any(|name| !name.is_empty() && *name == local_name(token));
         let own = BTreeSet::from_iter(tokens.filter(|(_, token)| is_own(token)));
         let place = |(at, token): (Position, _)| {
             format!("line {}, column {}: {token:?}", at.line, at.column)
@@ -232,13 +233,13 @@ impl Permissions {
     /// Returns true if one of the selectors names the owner or an address of a node.
     fn targets(&self, node: &Node, selectors: &[LocatedSelector]) -> bool {
         let own = [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)];
-        let has_address = |it: &LocatedSelector| {
-            let term = Term::Named(it.selector.clone(), Vec::new());
+        let has_address = |located: &LocatedSelector| {
+            let term = Term::Named(located.selector.clone(), Vec::new());
             let named = fixed_addresses(&term, &self.document.names);
             named.is_some_and(|named| own.into_iter().flatten().any(|ip| named.contains(ip)))
         };
         let mut each = selectors.iter();
-        each.any(|it| it.selector == Selector::Any || has_address(it))
+        each.any(|located| located.selector == Selector::Any || has_address(located))
             || self.names(self.owner_of(node), selectors)
     }
 

@@ -90,7 +90,7 @@ impl Plan {
     /// Returns the service with this name.
     pub(super) fn service(&self, name: &str) -> Option<&PlannedService> {
         let services = &self.services;
-        let found = services.binary_search_by_key(&name, |it| &it.hosted.service.name);
+        let found = services.binary_search_by_key(&name, |planned| &planned.hosted.service.name);
         services.get(found.ok()?)
     }
 

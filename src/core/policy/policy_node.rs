@@ -112,7 +112,8 @@ pub(super) struct ChangedNode {
 impl ChangedNode {
     /// Returns true if the node has other addresses, is new, or was removed.
     pub(super) fn is_readdressed(&self) -> bool {
-        let [old, new] = [&self.old, &self.new].map(|node| node.as_ref().map(|it| &it.addresses));
+        let [old, new] =
+            [&self.old, &self.new].map(|node| node.as_ref().map(|node| &node.addresses));
         old != new
     }
 }

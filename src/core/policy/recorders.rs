@@ -22,10 +22,10 @@ const ADDRESSES_FIELD: &str = "recorderAddrs";
 
 /// Returns the tags of all recorders of a policy.
 pub(super) fn recorder_tags(document: &Document) -> BTreeSet<String> {
-    let of_ssh = document.ssh.iter().flatten().flat_map(|it| &it.recorder);
+    let of_ssh = document.ssh.iter().flatten().flat_map(|rule| &rule.recorder);
     let grants = document.grants.iter().flatten();
     let of_grants = grants.flat_map(|grant| tags_of_capabilities(&grant.app));
-    let tags = of_ssh.map(|it| it.text.as_str()).chain(of_grants);
+    let tags = of_ssh.map(|recorder| recorder.text.as_str()).chain(of_grants);
     tags.map(str::to_owned).collect()
 }
 

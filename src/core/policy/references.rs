@@ -31,7 +31,7 @@ pub fn references(text: &str, state: &State) -> PolicyReferences {
 }
 
 fn users(document: &Document) -> BTreeSet<String> {
-    let members = document.names.groups.values().flatten().map(|it| &it.text);
+    let members = document.names.groups.values().flatten().map(|member| &member.text);
     let named = document.selectors().filter_map(|selector| {
         let Selector::User(token) = selector else {
             return None;
@@ -39,7 +39,7 @@ fn users(document: &Document) -> BTreeSet<String> {
         Some(token)
     });
     let tokens = members.chain(named);
-    tokens.map(|it| local_name(it).to_ascii_lowercase()).collect()
+    tokens.map(|token| local_name(token).to_ascii_lowercase()).collect()
 }
 
 fn prefixes(document: &Document) -> BTreeSet<IpNet> {
@@ -50,7 +50,7 @@ fn prefixes(document: &Document) -> BTreeSet<IpNet> {
         };
         Some(*prefix)
     });
-    let pools = document.node_attrs.iter().flat_map(|it| &it.ip_pool);
+    let pools = document.node_attrs.iter().flat_map(|entry| &entry.ip_pool);
     written
         .chain(names.hosts.values().chain(pools).copied())
         .chain(names.ipsets.values().flat_map(|set| set.prefixes()))
@@ -67,7 +67,8 @@ fn services(document: &Document) -> Vec<ServiceReference> {
         Some(name)
     });
     let mut services = BTreeMap::from_iter(named.map(|name| (name, Vec::new())));
-    for (name, hosts) in approvers.iter().filter(|it| it.0.starts_with(SERVICE_PREFIX)) {
+    for (name, hosts) in approvers.iter().filter(|approver| approver.0.starts_with(SERVICE_PREFIX))
+    {
         let tags = hosts.iter().filter_map(|host| {
             let Selector::Tag(tag) = &host.selector else {
                 return None;

@@ -80,13 +80,15 @@ pub(super) fn lasting_uses(document: &Document, name: &str) -> Vec<PolicyError> 
     let approvers = &document.auto_approvers;
     let owners = document.names.tag_owners.values().flatten();
     let routes = approvers.routes.iter().flat_map(|(_, owners)| owners);
-    let pools = document.node_attrs.iter().filter(|it| !it.ip_pool.is_empty());
-    let uses = (owners.map(|it| (it, "own tags")))
-        .chain(routes.chain(&approvers.exit_node).map(|it| (it, "approve routes")))
-        .chain(pools.flat_map(|it| &it.target).map(|it| (it, "have an ipPool")));
-    let own = uses.filter(|(it, _)| matches!(&it.selector, Selector::Group(it) if it == name));
-    let error = |(it, what): (&super::LocatedSelector, _)| PolicyError {
-        at: it.at,
+    let pools = document.node_attrs.iter().filter(|entry| !entry.ip_pool.is_empty());
+    let uses = (owners.map(|owner| (owner, "own tags")))
+        .chain(routes.chain(&approvers.exit_node).map(|approver| (approver, "approve routes")))
+        .chain(pools.flat_map(|entry| &entry.target).map(|target| (target, "have an ipPool")));
+    let own = uses.filter(
+        |(located, _)| matches!(&located.selector, Selector::Group(group) if group == name),
+    );
+    let error = |(located, what): (&super::LocatedSelector, _)| PolicyError {
+        at: located.at,
         message: format!(
             "{name:?} cannot be requestable and {what}, because that would outlast the access: use \
              two groups"

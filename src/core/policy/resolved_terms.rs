@@ -88,7 +88,7 @@ impl ResolvedTerm {
         let mut is_same = true;
         for changed in changed_nodes {
             let (index, new) = (changed.index, changed.new.as_deref());
-            let is_addressed = new.is_some_and(|it| contains_node(&self.scope.addresses, it));
+            let is_addressed = new.is_some_and(|node| contains_node(&self.scope.addresses, node));
             for (set, is_in) in
                 [(&mut nodes, new.is_some_and(&is_named)), (&mut by_address, is_addressed)]
             {
@@ -132,12 +132,12 @@ impl ResolvedTerm {
             return OnceLock::new();
         };
         let addresses = |named: &NodeSet, side: fn(&ChangedNode) -> Option<&PolicyNode>| {
-            let nodes = changed_nodes.iter().filter(|it| named.contains(it.index));
-            let addresses = nodes.filter_map(side).flat_map(|it| &it.addresses);
+            let nodes = changed_nodes.iter().filter(|changed| named.contains(changed.index));
+            let addresses = nodes.filter_map(side).flat_map(|node| &node.addresses);
             AddressSet::of(addresses.copied().map(IpNet::from))
         };
-        let kept = known.minus(&addresses(&self.scope.nodes, |it| it.old.as_deref()));
-        kept.union(&addresses(named, |it| it.new.as_deref())).into()
+        let kept = known.minus(&addresses(&self.scope.nodes, |changed| changed.old.as_deref()));
+        kept.union(&addresses(named, |changed| changed.new.as_deref())).into()
     }
 
     fn is_equal(&self, other: &Self) -> bool {
@@ -172,13 +172,14 @@ impl ResolvedTerms {
         table: &NodeTable,
         earlier: &[Option<TermNo>],
     ) -> Self {
-        let definitions: Arc<[_]> = terms.iter().map(|it| Definition::of(it, names)).collect();
+        let definitions: Arc<[_]> = terms.iter().map(|term| Definition::of(term, names)).collect();
         let mut postures = PostureResults::default();
         let all = terms.iter().zip(&*definitions).enumerate();
         let resolved_terms = all.map(|(number, (term, definition))| {
             let earlier = earlier.get(number).copied().flatten();
-            let same = earlier.filter(|it| self.definitions.get(*it) == Some(definition));
-            if let Some(known) = same.and_then(|it| self.resolved(it)) {
+            let same =
+                earlier.filter(|old_number| self.definitions.get(*old_number) == Some(definition));
+            if let Some(known) = same.and_then(|old_number| self.resolved(old_number)) {
                 return Arc::clone(known);
             }
             let named = named_scope(term, definition, names, table);
@@ -219,8 +220,9 @@ impl ResolvedTerms {
     /// Replaces results by equal earlier ones, so that a pointer comparison finds them equal.
     pub(super) fn share<'a>(&mut self, earlier: impl Fn(TermNo) -> Option<&'a Arc<ResolvedTerm>>) {
         for (term, resolved) in self.resolved_terms.iter_mut().enumerate() {
-            let is_equal =
-                |it: &&Arc<ResolvedTerm>| Arc::ptr_eq(it, resolved) || it.is_equal(resolved);
+            let is_equal = |other: &&Arc<ResolvedTerm>| {
+                Arc::ptr_eq(other, resolved) || other.is_equal(resolved)
+            };
             if let Some(same) = earlier(term).filter(is_equal) {
                 *resolved = Arc::clone(same);
             }

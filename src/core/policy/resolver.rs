@@ -44,7 +44,8 @@ impl<'a> Resolver<'a> {
         let mut scope = self.resolve(selector);
         let names = &self.engine.document().names;
         let services = self.engine.services();
-        let named = services.filter_map(|it| named_addresses(&[selector], &it.service, names));
+        let named =
+            services.filter_map(|hosted| named_addresses(&[selector], &hosted.service, names));
         let named = AddressSet::of(named.flatten().map(Into::into));
         if !named.is_empty() {
             Arc::make_mut(&mut scope).addresses = scope.addresses.union(&named);

@@ -69,7 +69,7 @@ fn approves(document: &Document, service: &Service, node: &Node) -> bool {
     let entries = document.auto_approvers.services.iter();
     let entries = entries.filter(|(key, _)| *key == service.name || service.tags.contains(key));
     let mut approvers = entries.flat_map(|(_, approvers)| approvers);
-    approvers.any(|it| owner.matches(&it.selector, &document.names, &no_users))
+    approvers.any(|approver| owner.matches(&approver.selector, &document.names, &no_users))
 }
 
 /// A service with its hosts: the authorized nodes that advertise it and are approved.
@@ -86,10 +86,10 @@ impl HostedService {
     pub(super) fn all(document: &Document, state: &State) -> Vec<Self> {
         let services = state.services();
         let mut all: Vec<Self> = services.iter().cloned().map(Self::without_hosts).collect();
-        let nodes = services.reports().filter_map(|it| state.node(NodeId(it.node_id)));
+        let nodes = services.reports().filter_map(|report| state.node(NodeId(report.node_id)));
         for node in nodes.filter(|node| node.is_authorized()) {
             for service in services.advertised_by(node.id) {
-                let found = all.binary_search_by_key(&&service.name, |it| &it.service.name);
+                let found = all.binary_search_by_key(&&service.name, |hosted| &hosted.service.name);
                 if let Some(hosted) = found.ok().and_then(|found| all.get_mut(found))
                     && HostApproval::of(document, service, node).is_approved()
                 {
@@ -143,7 +143,7 @@ pub(super) fn named_addresses(
     if dst.iter().any(names_service) {
         return Some(service.addresses.clone());
     }
-    let is_named = |ip: &IpAddr| dst.iter().any(|it| names_address(it, *ip, names));
+    let is_named = |ip: &IpAddr| dst.iter().any(|selector| names_address(selector, *ip, names));
     let named: Vec<IpAddr> = service.addresses.iter().copied().filter(is_named).collect();
     (!named.is_empty()).then_some(named)
 }
@@ -153,21 +153,24 @@ pub(super) fn addresses_in_sources(document: &Document, services: &[HostedServic
     if services.is_empty() {
         return AddressSet::default();
     }
-    let acls = document.acls.iter().flatten().flat_map(|it| &it.src);
-    let grants = document.grants.iter().flatten().flat_map(|it| &it.src);
-    let has_addresses =
-        |it: &&Selector| matches!(it, Selector::Prefix(_) | Selector::Host(_) | Selector::IpSet(_));
-    let sources = Vec::from_iter(acls.chain(grants).map(|it| &it.selector).filter(has_addresses));
-    let is_named = |ip: &IpAddr| sources.iter().any(|it| names_address(it, *ip, &document.names));
-    let addresses = services.iter().flat_map(|it| &it.service.addresses);
+    let acls = document.acls.iter().flatten().flat_map(|acl| &acl.src);
+    let grants = document.grants.iter().flatten().flat_map(|grant| &grant.src);
+    let has_addresses = |selector: &&Selector| {
+        matches!(selector, Selector::Prefix(_) | Selector::Host(_) | Selector::IpSet(_))
+    };
+    let sources =
+        Vec::from_iter(acls.chain(grants).map(|located| &located.selector).filter(has_addresses));
+    let is_named =
+        |ip: &IpAddr| sources.iter().any(|source| names_address(source, *ip, &document.names));
+    let addresses = services.iter().flat_map(|hosted| &hosted.service.addresses);
     AddressSet::of(addresses.copied().filter(is_named).map(Into::into))
 }
 
 fn names_address(selector: &Selector, ip: IpAddr, names: &Names) -> bool {
     match selector {
         Selector::Prefix(prefix) => prefix.contains(&ip),
-        Selector::Host(name) => names.hosts.get(name).is_some_and(|it| it.contains(&ip)),
-        Selector::IpSet(name) => names.ipsets.get(name).is_some_and(|it| it.contains(ip)),
+        Selector::Host(name) => names.hosts.get(name).is_some_and(|prefix| prefix.contains(&ip)),
+        Selector::IpSet(name) => names.ipsets.get(name).is_some_and(|set| set.contains(ip)),
         Selector::Any
         | Selector::User(_)
         | Selector::Domain(_)

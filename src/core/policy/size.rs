@@ -109,7 +109,7 @@ impl<'a> Size<'a> {
             self.add(located.text.len() / ENTRY_BYTES + names.sum::<usize>(), uses.max(1))?;
             if self.terms.insert((&located.text, postures)) {
                 let members = self.names.groups.get(&located.text).map_or(0, Vec::len);
-                let named = postures.iter().filter_map(|it| self.names.postures.get(it));
+                let named = postures.iter().filter_map(|name| self.names.postures.get(name));
                 let conditions = named.flat_map(|posture| &posture.conditions);
                 let conditions = conditions.map(condition_entries).take(ENTRIES_MAX);
                 let entries = self.ranges(located) + members + conditions.sum::<usize>();

@@ -216,8 +216,8 @@ pub(super) fn texts(source: &Source, terms: &ResolvedTerms, table: &NodeTable) -
                 return texts.map(|texts| texts.to_vec()).unwrap_or_default();
             }
             let all = terms.each(&source.terms);
-            let direct = AddressSet::union_of(all.clone().map(|it| &it.scope.addresses));
-            let of_nodes = AddressSet::union_of(all.map(|it| it.node_addresses(table)));
+            let direct = AddressSet::union_of(all.clone().map(|term| &term.scope.addresses));
+            let of_nodes = AddressSet::union_of(all.map(|term| term.node_addresses(table)));
             filter_entries(&direct, &of_nodes)
         }
     }

@@ -43,7 +43,8 @@ impl Translation {
 
     /// Removes the sections that headscale ignored up to 0.26, and returns their names.
     pub fn remove_newer_sections(&mut self) -> Vec<String> {
-        let is_old = |name: &str| OLD_SECTIONS.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let is_old =
+            |name: &str| OLD_SECTIONS.iter().any(|section| section.eq_ignore_ascii_case(name));
         let newer = self.sections().filter(|name| !is_old(name));
         let newer = newer.cloned().collect();
         self.0.retain(|name, _| is_old(name));
@@ -73,7 +74,7 @@ impl Translation {
     /// Appends `@` to the names of users, lists all tags in `tagOwners`, and quotes protocol numbers.
     pub fn modernize(&mut self) -> bool {
         let before = self.0.clone();
-        let hosts = member(&mut self.0, "hosts").and_then(|it| it.as_object().cloned());
+        let hosts = member(&mut self.0, "hosts").and_then(|section| section.as_object().cloned());
         let (hosts, no_hosts) = (hosts.unwrap_or_default(), Map::new());
         let mut tags = BTreeSet::new();
         for section in ["groups", "tagOwners", "autoApprovers"] {
@@ -84,7 +85,7 @@ impl Translation {
         for section in ["acls", "ssh", "tests"] {
             let rules = member(&mut self.0, section).and_then(Value::as_array_mut);
             for rule in rules.into_iter().flatten().filter_map(Value::as_object_mut) {
-                if let Some(proto) = member(rule, "proto").filter(|it| it.is_number()) {
+                if let Some(proto) = member(rule, "proto").filter(|proto| proto.is_number()) {
                     *proto = Value::String(proto.to_string());
                 }
                 for field in ["src", "dst", "accept", "deny"] {

@@ -34,13 +34,13 @@ impl User {
     /// Returns the groups of the policy in which the user is for a limited time.
     pub fn temporary_groups(&self) -> impl Iterator<Item = &str> {
         let active = self.access.iter();
-        let active = active.filter(|it| it.state() == AccessState::Active);
-        active.map(|it| it.group.as_str())
+        let active = active.filter(|request| request.state() == AccessState::Active);
+        active.map(|request| request.group.as_str())
     }
 
     /// Returns the time at which the next request ends or is deleted.
     pub(super) fn next_access_change(&self) -> Option<Timestamp> {
-        let ends = self.access.iter().map(|it| it.until_ms);
+        let ends = self.access.iter().map(|request| request.until_ms);
         ends.min().map(Timestamp::from_unix_ms)
     }
 
@@ -62,7 +62,7 @@ impl User {
                 close(request, AccessState::Ended, until);
             }
         }
-        user.access.retain(|it| it.until_ms > now.unix_ms());
+        user.access.retain(|request| request.until_ms > now.unix_ms());
         user
     }
 }
@@ -75,7 +75,7 @@ impl State {
 
     /// Returns the declaration of a group.
     pub fn requestable_group(&self, name: &str) -> Option<&RequestableGroup> {
-        self.requestable_groups().iter().find(|it| it.name == name)
+        self.requestable_groups().iter().find(|group| group.name == name)
     }
 
     /// Returns all requests with their users. The time depends only on the number of requests.
@@ -112,7 +112,7 @@ impl State {
         let mut state = self.clone();
         if let Some((user, request)) = self.access_request(id) {
             let mut user = user.clone();
-            user.access.retain(|it| it.group != request.group);
+            user.access.retain(|other| other.group != request.group);
             user.access.extend(
                 is_active.then(|| AccessRequest {
                     state: AccessState::Active.into(),

@@ -238,7 +238,7 @@ impl Txn<'_> {
             None => self.dispatch(op),
         }?;
         // `tailscale up --client-id` creates a key for each join.
-        let credential = audited.caller.as_ref().and_then(|it| it.credential.as_ref());
+        let credential = audited.caller.as_ref().and_then(|caller| caller.credential.as_ref());
         let is_of_joins =
             matches!((credential, op), (Some(Credential::OauthToken(_)), Op::CreatePreAuthKey(_)));
         self.audit(entry, &before, done, is_of_joins)

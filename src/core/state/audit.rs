@@ -144,8 +144,8 @@ impl AuditLog {
     /// Returns the record with its ID and its hashes as the next one.
     pub(super) fn link(&self, mut record: AuditRow) -> AuditRow {
         let members = self.chains.get(&AuditChain::of(&record));
-        let previous = members.and_then(|it| self.records.get(it.ids.get_max()?));
-        record.previous_hash = previous.map(|it| it.hash.clone()).unwrap_or_default();
+        let previous = members.and_then(|members| self.records.get(members.ids.get_max()?));
+        record.previous_hash = previous.map(|previous| previous.hash.clone()).unwrap_or_default();
         record.id = self.records.get_max().map_or(1, |(id, _)| id + 1);
         record.hash = audit_hash(&record);
         record

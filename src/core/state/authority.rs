@@ -78,7 +78,7 @@ impl Authority {
     /// Returns true if the creator of an entity is the local socket, or still exists and has all
     /// rights of the entity.
     pub(super) fn creator_covers(state: &State, entity: &Entity) -> bool {
-        let creator = state.creation(entity).and_then(|it| it.creator.parse().ok());
+        let creator = state.creation(entity).and_then(|creation| creation.creator.parse().ok());
         let own = match creator {
             None => return true,
             Some(Entity::User(id)) => state.user(id).map(|user| Self::of_user(user)),
@@ -115,8 +115,8 @@ impl Authority {
             all.roles = all.rights;
         }
         if key.scopes.iter().any(|scope| is_owner_scope(scope)) {
-            let tags = key.scopes.iter().filter(|it| it.starts_with("tag:"));
-            let users = key.scopes.iter().filter_map(|it| it.strip_prefix("user:"));
+            let tags = key.scopes.iter().filter(|scope| scope.starts_with("tag:"));
+            let users = key.scopes.iter().filter_map(|scope| scope.strip_prefix("user:"));
             all.tags = Some(tags.cloned().collect());
             all.users = Some(users.filter_map(|id| id.parse().ok()).map(UserId).collect());
         }
@@ -130,7 +130,7 @@ impl Authority {
         }
         let mut all = Self::of_key(state, key);
         if let Some((users, own)) =
-            all.users.as_mut().zip(key.user_id.and_then(|it| state.user(it)))
+            all.users.as_mut().zip(key.user_id.and_then(|id| state.user(id)))
         {
             let own = Self::of_user(own);
             users.retain(|user| own.lack_of_user(state, *user).is_none());
@@ -256,7 +256,7 @@ impl Authority {
         }
         let missing = match tags {
             _ if self.tags.is_none() || is_planted(Bug::TagsNotCompared) => None,
-            Some(tags) => tags.iter().find(|it| !self.has_tag(it)).map(String::as_str),
+            Some(tags) => tags.iter().find(|tag| !self.has_tag(tag)).map(String::as_str),
             None => changes_owned.then_some("all tags"),
         };
         let mut users = user.iter().chain(users.iter().flatten());

@@ -27,20 +27,21 @@ impl State {
     /// Returns the time at which the users of an identity provider were last checked there.
     pub fn last_refresh(&self, provider: &str) -> Option<Timestamp> {
         let mut rounds = self.tailnet()?.refresh_rounds.iter();
-        let round = rounds.find(|it| it.provider == provider)?;
+        let round = rounds.find(|round| round.provider == provider)?;
         Some(Timestamp::from_unix_ms(round.at_ms))
     }
 
     /// Returns true if new nodes wait for the approval of an administrator.
     pub fn requires_device_approval(&self) -> bool {
-        self.tailnet().is_some_and(|it| it.device_approval)
+        self.tailnet().is_some_and(|tailnet| tailnet.device_approval)
     }
 
     /// Returns true if a login can be refused because its user or its key has too many nodes.
     pub fn limits_nodes(&self) -> bool {
         let settings = self.settings();
-        settings.is_some_and(|it| it.nodes_per_user_max != 0 || it.nodes_per_key_max != 0)
-            || self.quota(Quota::Nodes).is_some_and(|max| self.nodes.len() as u64 >= max)
+        settings.is_some_and(|settings| {
+            settings.nodes_per_user_max != 0 || settings.nodes_per_key_max != 0
+        }) || self.quota(Quota::Nodes).is_some_and(|max| self.nodes.len() as u64 >= max)
     }
 
     /// Returns the nodes that wait for device approval, in ID order.

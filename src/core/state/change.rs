@@ -82,8 +82,13 @@ impl Change {
             pending_logins: self.pending_logins.clone(),
             ..Self::default()
         };
-        let is_routine = |it: &NodeChange| {
-            !(it.removed || it.full || it.routes || it.attributes || it.node_key || it.expiry)
+        let is_routine = |change: &NodeChange| {
+            !(change.removed
+                || change.full
+                || change.routes
+                || change.attributes
+                || change.node_key
+                || change.expiry)
         };
         of_nodes == *self && self.nodes.values().all(is_routine)
     }

@@ -33,7 +33,7 @@ impl State {
 
     /// Returns the ID of the tailnet.
     pub fn id(&self) -> TailnetId {
-        self.entry().map_or(TailnetId::FIRST, |it| TailnetId(it.id))
+        self.entry().map_or(TailnetId::FIRST, |entry| TailnetId(entry.id))
     }
 
     /// Returns what the operators have decided about the tailnet; `None` for the first tailnet.
@@ -48,12 +48,12 @@ impl State {
 
     /// Returns true if the tailnet is suspended or deleted. Its nodes and credentials then have no access.
     pub fn is_closed(&self) -> bool {
-        self.is_deleted() || self.entry().is_some_and(|it| it.suspended)
+        self.is_deleted() || self.entry().is_some_and(|entry| entry.suspended)
     }
 
     /// Returns true if the tailnet is deleted, and can still be brought back.
     pub fn is_deleted(&self) -> bool {
-        self.entry().is_some_and(|it| it.deleted_at_ms.is_some())
+        self.entry().is_some_and(|entry| entry.deleted_at_ms.is_some())
     }
 
     /// Returns true if further tailnets point to the same rows in both versions of the first tailnet,
@@ -65,7 +65,7 @@ impl State {
     }
 
     pub(super) fn point_to(&mut self, first: &Self, entry: &Arc<TailnetEntry>) {
-        let key = first.tailnet().map(|it| it.noise_private_key.clone());
+        let key = first.tailnet().map(|tailnet| tailnet.noise_private_key.clone());
         self.cluster_rows = Some(Arc::new(ClusterRows {
             entry: Arc::clone(entry),
             noise_private_key: key.unwrap_or_default(),

@@ -25,7 +25,7 @@ pub(super) struct Creators {
 
 /// Returns the contributors and the creator of an entity.
 pub(super) fn parents(row: &CreatorRow) -> impl Iterator<Item = &String> {
-    let creator = Some(&row.creator).filter(|it| !it.is_empty());
+    let creator = Some(&row.creator).filter(|creator| !creator.is_empty());
     row.contributors.iter().chain(creator)
 }
 
@@ -45,7 +45,7 @@ impl Creators {
 
     /// Returns the rows of an entity and its ancestors, the nearest first.
     fn above(&self, entity: &Entity) -> Vec<&CreatorRow> {
-        self.reach(entity, |row| parents(row).filter_map(|it| self.row(it)))
+        self.reach(entity, |row| parents(row).filter_map(|parent| self.row(parent)))
     }
 
     /// Returns the rows of an entity and its descendants, the nearest first.
@@ -59,7 +59,7 @@ impl Creators {
         next: impl Fn(&'a CreatorRow) -> I,
     ) -> Vec<&'a CreatorRow> {
         let mut rows = Vec::from_iter(self.row(&start.to_string()));
-        let mut seen: BTreeSet<&'a String> = rows.iter().copied().map(|it| &it.entity).collect();
+        let mut seen: BTreeSet<&'a String> = rows.iter().copied().map(|row| &row.entity).collect();
         let mut done = 0;
         while let Some(row) = rows.get(done).copied() {
             for found in next(row) {
@@ -131,14 +131,14 @@ impl State {
             false => self.creators.below(entity).into_iter().skip(1).collect(),
         };
         let entities = rows.into_iter().filter_map(|row| row.entity.parse().ok());
-        entities.filter(|it| self.name_of(it).is_some()).collect()
+        entities.filter(|candidate| self.name_of(candidate).is_some()).collect()
     }
 
     /// Returns all that a user has, has created, or has taken over, and that is not handed over to
     /// someone else. A client comes before what descends from it.
     pub fn leftovers(&self, user: UserId) -> Vec<Leftover> {
         let is_own = |row: &CreatorRow| {
-            let owner = row.entity.parse().ok().and_then(|it| self.user_of(&it));
+            let owner = row.entity.parse().ok().and_then(|entity| self.user_of(&entity));
             let has_seen = row.seen_by_id == Some(user.0)
                 && !row.handed_over
                 && row.entity.starts_with("client:");
@@ -152,13 +152,14 @@ impl State {
             next += 1;
             let is_of_successor = row.handed_over && !is_own(row);
             let entity = row.entity.parse::<Entity>().ok();
-            let Some(entity) = entity.filter(|it| !is_of_successor && seen.insert(it.clone()))
+            let Some(entity) =
+                entity.filter(|entity| !is_of_successor && seen.insert(entity.clone()))
             else {
                 continue;
             };
             let exists = self.name_of(&entity).is_some();
-            let client =
-                Some(entity.clone()).filter(|it| exists && matches!(it, Entity::Client(_)));
+            let client = Some(entity.clone())
+                .filter(|candidate| exists && matches!(candidate, Entity::Client(_)));
             let children = self.creators.children(&row.entity);
             due.extend(children.map(|child| (child, through.clone().or_else(|| client.clone()))));
             if exists {
@@ -174,11 +175,11 @@ impl State {
 
     /// Returns the sessions, API keys and pre-auth keys that still work, and act as a user.
     pub fn keys_acting_as(&self, user: UserId, now: Timestamp) -> Vec<Entity> {
-        let api_keys = self.api_keys().filter(|it| it.user_id == Some(user));
-        let auth_keys = self.pre_auth_keys().filter(|it| it.user_id == Some(user));
-        let keys = api_keys.map(|it| Entity::ApiKey(it.id));
-        keys.chain(auth_keys.map(|it| Entity::AuthKey(it.id)))
-            .filter(|it| self.user_of(it).is_some() && self.is_active(it, now))
+        let api_keys = self.api_keys().filter(|key| key.user_id == Some(user));
+        let auth_keys = self.pre_auth_keys().filter(|key| key.user_id == Some(user));
+        let keys = api_keys.map(|key| Entity::ApiKey(key.id));
+        keys.chain(auth_keys.map(|key| Entity::AuthKey(key.id)))
+            .filter(|entity| self.user_of(entity).is_some() && self.is_active(entity, now))
             .collect()
     }
 
@@ -186,7 +187,7 @@ impl State {
     fn user_of(&self, entity: &Entity) -> Option<UserId> {
         match entity {
             Entity::ApiKey(id) => self.api_key(*id)?.user_id,
-            Entity::AuthKey(id) => self.pre_auth_key(*id).filter(|it| !it.is_tagged())?.user_id,
+            Entity::AuthKey(id) => self.pre_auth_key(*id).filter(|key| !key.is_tagged())?.user_id,
             Entity::Node(id) | Entity::Approval(id, _) => self.node(*id)?.user_id,
             Entity::User(_) | Entity::Client(_) | Entity::Webhook(_) | Entity::JoinToken(_) => None,
         }
@@ -211,7 +212,7 @@ impl State {
         let user = key.user_id.filter(|_| !key.is_tagged());
         let user = user.and_then(|id| self.user(id));
         user.is_some_and(|user| !user.is_confirmed())
-            || person.into_iter().chain(key.user_id).any(|it| self.has_left(it))
+            || person.into_iter().chain(key.user_id).any(|user_id| self.has_left(user_id))
     }
 
     /// Returns the message for a client whose key is stopped.
@@ -227,7 +228,7 @@ impl State {
     pub fn is_join_token_stopped(&self, id: &str) -> bool {
         let row = self.creation(&Entity::JoinToken(id.to_owned()));
         row.is_some_and(|row| {
-            row.ended || row.person_id.is_some_and(|it| self.has_left(UserId(it)))
+            row.ended || row.person_id.is_some_and(|user| self.has_left(UserId(user)))
         })
     }
 
@@ -260,7 +261,7 @@ impl State {
     /// each with that user.
     pub fn exposed_secrets(&self, now: Timestamp) -> impl Iterator<Item = (Entity, UserId)> {
         self.creations().filter_map(move |row| {
-            let user = row.seen_by_id.map(UserId).filter(|it| self.has_left(*it))?;
+            let user = row.seen_by_id.map(UserId).filter(|user| self.has_left(*user))?;
             let entity: Entity = row.entity.parse().ok()?;
             let is_stopped = match &entity {
                 Entity::AuthKey(id) => self.is_key_stopped(self.pre_auth_key(*id)?),

@@ -123,11 +123,11 @@ impl State {
             if text.is_empty() { format!("r{}", replica.id) } else { text.to_owned() }
         };
         let order = dial_order(replica, ring);
-        let mut relays = order.iter().filter_map(|it| it.relay.as_ref());
+        let mut relays = order.iter().filter_map(|member| member.relay.as_ref());
         let first = relays.next().unwrap_or(relay);
         // Clients close their connection to a region whose definition changes. Otherwise they send
         // through a frozen relay until their read timeout of 120 s (Tailscale 1.102).
-        let is_down = order.first().is_some_and(|it| it.down_since.is_some());
+        let is_down = order.first().is_some_and(|member| member.down_since.is_some());
         let suffix = if is_down { " (down)" } else { "" };
         let region = DerpRegion {
             region_id: id,

@@ -19,7 +19,8 @@ impl State {
         }));
         let announced = |state: &Self| state.tailnet().map(|tailnet| tailnet.announced_until);
         if announced(self) != announced(other) {
-            let expired = self.nodes().filter(|it| self.is_connected(it) != other.is_connected(it));
+            let expired =
+                self.nodes().filter(|node| self.is_connected(node) != other.is_connected(node));
             ids.extend(expired.map(|node| node.id));
         }
         let users = BTreeSet::from_iter(self.users.changed_since(&other.users));

@@ -23,8 +23,8 @@ impl State {
     /// Returns the aliases in effect: the configured ones, then those that administrators added.
     pub fn dns_aliases(&self) -> impl Iterator<Item = &DnsRecord> {
         let extra = self.extra_records.as_deref().into_iter();
-        let records = extra.flat_map(|it| it.configured_aliases.iter().chain(&it.added));
-        records.filter(|it| it.r#type == ALIAS)
+        let records = extra.flat_map(|row| row.configured_aliases.iter().chain(&row.added));
+        records.filter(|record| record.r#type == ALIAS)
     }
 
     /// Returns the target of an alias with this value.

@@ -196,7 +196,7 @@ impl State {
     }
 
     fn is_federated(&self, id: &str) -> bool {
-        self.oauth_client(id).is_some_and(|it| it.trust.is_some())
+        self.oauth_client(id).is_some_and(|client| client.trust.is_some())
     }
 
     fn is_approved(&self, id: NodeId, approval: &Approval) -> bool {
@@ -205,13 +205,13 @@ impl State {
             // A node keeps its identity while it is cut off, and can be approved again with it.
             Approval::Identity => {
                 let row = self.creation(&Entity::Approval(id, Approval::Identity));
-                row.is_some_and(|it| !it.ended)
+                row.is_some_and(|row| !row.ended)
             }
             Approval::Attributes => node.attributes != node.attributes.reported(),
             Approval::Routes => !node.approved_routes.is_empty(),
             Approval::Host(name) => {
                 let service = self.services.get(name);
-                service.is_some_and(|it| it.decisions.get(&id) == Some(&true))
+                service.is_some_and(|service| service.decisions.get(&id) == Some(&true))
             }
         })
     }

@@ -45,19 +45,19 @@ const TYPES: [(EventKind, &str, Option<&str>); 29] = [
 
 /// Returns the `type` of an event in Tailscale's payload.
 pub fn event_name(kind: EventKind) -> &'static str {
-    TYPES.iter().find(|it| it.0 == kind).map_or("", |it| it.1)
+    TYPES.iter().find(|event_type| event_type.0 == kind).map_or("", |event_type| event_type.1)
 }
 
 /// Returns the valid subscriptions.
 pub fn subscription_names() -> impl Iterator<Item = &'static str> {
-    let types = TYPES.iter().filter_map(|it| it.2.and(Some(it.1)));
+    let types = TYPES.iter().filter_map(|event_type| event_type.2.and(Some(event_type.1)));
     let categories = [MANAGEMENT, MISCONFIGURATIONS].into_iter();
     categories.chain(types).chain(USER_APPROVAL)
 }
 
 /// Returns the kinds of events that a webhook with these subscriptions gets.
 pub fn subscribed_kinds(subscriptions: &[String]) -> impl Iterator<Item = EventKind> {
-    let is_listed = |name: &str| subscriptions.iter().any(|it| it == name);
+    let is_listed = |name: &str| subscriptions.iter().any(|subscription| subscription == name);
     let types = TYPES.iter();
     types
         .filter(move |(_, name, category)| category.is_none_or(is_listed) || is_listed(name))
@@ -65,5 +65,5 @@ pub fn subscribed_kinds(subscriptions: &[String]) -> impl Iterator<Item = EventK
 }
 
 pub(super) fn is_subscribed(webhook: &WebhookRow, kind: EventKind) -> bool {
-    subscribed_kinds(&webhook.subscriptions).any(|it| it == kind)
+    subscribed_kinds(&webhook.subscriptions).any(|subscribed| subscribed == kind)
 }

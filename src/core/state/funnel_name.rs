@@ -9,7 +9,8 @@ impl Node {
         // A client that starts reports no Funnel until it has a netmap. Only then does it listen on
         // the port of its peer API.
         let mut services = self.hostinfo.peer_api.iter();
-        let has_started = services.any(|it| matches!(&*it.proto, "peerapi4" | "peerapi6"));
+        let has_started =
+            services.any(|service| matches!(&*service.proto, "peerapi4" | "peerapi6"));
         if self.hostinfo.ingress_enabled && self.funnel_name.is_empty() {
             self.funnel_name = format!("{}.{base_domain}", self.given_name).into();
         } else if !self.hostinfo.ingress_enabled && has_started {

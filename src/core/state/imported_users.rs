@@ -25,7 +25,7 @@ impl State {
 
 /// Returns the parts of an ID that headscale keeps.
 fn segments(id: &str) -> impl Iterator<Item = &str> {
-    id.split('/').map(str::trim).filter(|it| !it.is_empty())
+    id.split('/').map(str::trim).filter(|part| !part.is_empty())
 }
 
 /// Decodes the escapes of a URL. A text with an invalid escape is returned unchanged.

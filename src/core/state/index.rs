@@ -124,7 +124,8 @@ impl Index {
         let subnets = |node: &Node| Vec::from_iter(node.subnets());
         let [from, to] = [old, new].map(|node| node.map(subnets).unwrap_or_default());
         self.routers_by_subnet.move_to_keys(&from, &to, &id);
-        let [from, to] = [old, new].map(|node| node.map_or(&[][..], |it| &it.approved_routes[..]));
+        let [from, to] =
+            [old, new].map(|node| node.map_or(&[][..], |node| &node.approved_routes[..]));
         self.nodes_by_approved_route.move_to_keys(from, to, &id);
         match [old, new].map(|node| node.is_some_and(offers_routes)) {
             [false, true] => drop(self.offering_routes.insert(id)),

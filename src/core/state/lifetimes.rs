@@ -70,12 +70,12 @@ impl MaxLifetimes {
 
     pub(super) fn from_proto(stored: Option<v1::MaxLifetimes>) -> Self {
         let max = |ms| (ms != 0).then(|| Duration::from_millis(ms));
-        stored.map_or_else(Self::default, |it| Self {
-            auth_key: max(it.auth_key_ms),
-            api_key: max(it.api_key_ms),
-            client_secret: max(it.client_secret_ms),
-            api_v2: max(it.api_v2_ms),
-            console: max(it.console_ms),
+        stored.map_or_else(Self::default, |stored| Self {
+            auth_key: max(stored.auth_key_ms),
+            api_key: max(stored.api_key_ms),
+            client_secret: max(stored.client_secret_ms),
+            api_v2: max(stored.api_v2_ms),
+            console: max(stored.console_ms),
         })
     }
 

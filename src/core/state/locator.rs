@@ -35,7 +35,7 @@ impl State {
         let (index, other_index) = (&self.index, &other.index);
         let mut changed = BTreeSet::new();
         for id in changed_keys(&self.nodes, &other.nodes) {
-            let keys = |state: &Self| state.node(id).map(|it| (it.node_key, it.machine_key));
+            let keys = |state: &Self| state.node(id).map(|node| (node.node_key, node.machine_key));
             let versions = [keys(self), keys(other)];
             for (node, machine) in
                 versions.into_iter().flatten().filter(|_| versions[0] != versions[1])

@@ -76,7 +76,7 @@ impl Lock {
     pub fn is_admitted_by(&self, node: &Node, signature: &KeySignature) -> bool {
         self.locks_out(node)
             && signature.node_key() == node.node_key
-            && self.enabled().is_some_and(|it| it.trusts(signature.signer()))
+            && self.enabled().is_some_and(|authority| authority.trusts(signature.signer()))
     }
 
     /// Returns the secret of the disabled lock that had this update.

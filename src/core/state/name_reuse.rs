@@ -16,7 +16,7 @@ impl State {
     /// them can wait for the same label.
     pub fn due_successors(&self, now: Timestamp) -> impl Iterator<Item = NodeId> {
         let reachable_since = LazyCell::new(|| {
-            let open = self.map_streams().filter(|it| self.is_stream_open(it));
+            let open = self.map_streams().filter(|stream| self.is_stream_open(stream));
             open.map(|stream| stream.opened_at).min()
         });
         let nodes = self.reuses_names().then(|| self.nodes().rev());
@@ -32,7 +32,7 @@ impl State {
     }
 
     fn reuses_names(&self) -> bool {
-        self.settings().is_some_and(|it| it.reuses_names)
+        self.settings().is_some_and(|settings| settings.reuses_names)
     }
 
     /// `reachable_since` returns the start of the oldest map stream that is open.
@@ -51,7 +51,7 @@ impl State {
             // nodes have lost their connection since it left.
             let is_replaced = node.created_at.saturating_add(RECONNECT_TIME) >= left
                 && reachable_since().is_some_and(|since| since <= left);
-            let grace = self.settings().map_or(RECONNECT_TIME, |it| it.stream_grace);
+            let grace = self.settings().map_or(RECONNECT_TIME, |settings| settings.stream_grace);
             match is_replaced {
                 true => now.saturating_since(left) >= grace,
                 false => now.saturating_since(left.max(stream.opened_at)) >= RECONNECT_TIME,
@@ -59,7 +59,9 @@ impl State {
         };
         let holder = self.node_by_given_name(&label);
         let is_vacant = match holder {
-            Some(it) => !self.is_online(it.id) && node.may_replace(it) && has_left(it),
+            Some(current) => {
+                !self.is_online(current.id) && node.may_replace(current) && has_left(current)
+            }
             None => node.has_predecessor,
         };
         let name = Name::Host(label.clone());

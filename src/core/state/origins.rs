@@ -41,11 +41,11 @@ impl State {
 
     /// Returns the greatest IDs that were ever assigned.
     pub fn last_ids(&self) -> LastIds {
-        self.tailnet().map_or_else(LastIds::default, |it| LastIds {
-            user: it.last_user_id,
-            node: it.last_node_id,
-            pre_auth_key: it.last_pre_auth_key_id,
-            api_key: it.last_api_key_id,
+        self.tailnet().map_or_else(LastIds::default, |tailnet| LastIds {
+            user: tailnet.last_user_id,
+            node: tailnet.last_node_id,
+            pre_auth_key: tailnet.last_pre_auth_key_id,
+            api_key: tailnet.last_api_key_id,
         })
     }
 
@@ -61,9 +61,10 @@ impl State {
     /// Names data that another Noise key would make useless; `None` if the key can be replaced.
     pub fn noise_key_dependent(&self) -> Option<&'static str> {
         let has_own_nodes = self.nodes().any(|node| self.origin_of(node).is_none());
-        let has_token_key = self.token_keys().is_some_and(|it| it.current.is_some());
+        let has_token_key = self.token_keys().is_some_and(|keys| keys.current.is_some());
         let acme = self.acme.progress.as_ref();
-        let has_acme = acme.is_some_and(|it| it.account.is_some() || it.certificate.is_some());
+        let has_acme =
+            acme.is_some_and(|acme| acme.account.is_some() || acme.certificate.is_some());
         [
             (has_own_nodes, "nodes that registered here"),
             (!self.further_tailnets.is_empty(), "several tailnets"),

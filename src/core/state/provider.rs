@@ -17,7 +17,7 @@ pub fn provider_id(issuer: &str, subject: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~$&+,:;=@".contains(&byte);
     // Go escapes these only together with other characters.
     let is_optional = |byte: u8| b"!'()*[]".contains(&byte);
-    let is_valid = subject.bytes().all(|it| is_plain(it) || is_optional(it));
+    let is_valid = subject.bytes().all(|byte| is_plain(byte) || is_optional(byte));
     let mut id = format!("{}/", issuer.strip_suffix('/').unwrap_or(issuer));
     for byte in subject.bytes() {
         if is_valid || is_plain(byte) {

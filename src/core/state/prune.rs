@@ -59,21 +59,22 @@ impl State {
     /// service. A deleted node could return as a new one, without that decision.
     fn is_refused(&self, node: &Node) -> bool {
         let mut services = self.services.iter();
-        node.approval_revoked || services.any(|it| it.decisions.get(&node.id) == Some(&false))
+        node.approval_revoked
+            || services.any(|service| service.decisions.get(&node.id) == Some(&false))
     }
 
     /// Returns true if the leader must propose `ObserveNodes`.
     pub fn is_observation_due(&self, now: Timestamp) -> bool {
-        let is_old = |it: &ObservedPeriod| age(it, now) >= OBSERVATION_INTERVAL;
+        let is_old = |period: &ObservedPeriod| age(period, now) >= OBSERVATION_INTERVAL;
         self.observed().last().is_none_or(is_old) && self.has_open_stream()
     }
 
     pub(super) fn has_open_stream(&self) -> bool {
-        self.map_streams().any(|it| self.is_stream_open(it))
+        self.map_streams().any(|stream| self.is_stream_open(stream))
     }
 
     fn observed(&self) -> &[ObservedPeriod] {
-        self.tailnet().map_or(&[], |it| &it.observed)
+        self.tailnet().map_or(&[], |tailnet| &tailnet.observed)
     }
 
     /// Returns the part of the time from `since` to `now` that lies in observed periods.

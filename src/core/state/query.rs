@@ -71,7 +71,7 @@ impl State {
     /// Returns the Noise private key of the control plane as stored: 32 raw bytes, or the sealed
     /// key.
     pub fn noise_private_key(&self) -> Option<&[u8]> {
-        let of_cluster = self.cluster_rows.as_ref().map(|it| &it.noise_private_key);
+        let of_cluster = self.cluster_rows.as_ref().map(|rows| &rows.noise_private_key);
         let own = self.tailnet().map(|tailnet| &tailnet.noise_private_key);
         of_cluster.or(own).map(AsRef::as_ref)
     }
@@ -343,11 +343,11 @@ impl State {
     /// Returns the names to which the configuration refers, as the leader has reported them.
     pub fn configured_names(&self) -> ReserveNames {
         let extra = self.extra_records.as_deref();
-        extra.map_or_else(ReserveNames::default, |it| ReserveNames {
-            labels: it.reserved_labels.iter().cloned().collect(),
-            addresses: it.reserved_addresses.iter().cloned().collect(),
-            base_domain: it.base_domain.clone(),
-            aliases: Vec::from_iter(it.configured_aliases.iter().map(record_to_proto)),
+        extra.map_or_else(ReserveNames::default, |extra| ReserveNames {
+            labels: extra.reserved_labels.iter().cloned().collect(),
+            addresses: extra.reserved_addresses.iter().cloned().collect(),
+            base_domain: extra.base_domain.clone(),
+            aliases: Vec::from_iter(extra.configured_aliases.iter().map(record_to_proto)),
         })
     }
 

@@ -25,8 +25,8 @@ pub const fn quota_name(quota: Quota) -> &'static str {
 
 /// Returns the value of a quota of a tailnet.
 pub fn quota_of(entry: &TailnetEntry, quota: Quota) -> u64 {
-    let set = entry.quotas.iter().find(|it| it.quota() == quota);
-    set.map_or(QUOTAS[quota as usize].2, |it| it.max)
+    let set = entry.quotas.iter().find(|limit| limit.quota() == quota);
+    set.map_or(QUOTAS[quota as usize].2, |limit| limit.max)
 }
 
 impl State {
@@ -42,13 +42,15 @@ impl State {
             Quota::Nodes => self.nodes.len(),
             Quota::Users => {
                 let directories = self.scim().iter();
-                let rows: usize = directories.map(|(_, it)| it.users.len() + it.groups.len()).sum();
+                let rows: usize = directories
+                    .map(|(_, directory)| directory.users.len() + directory.groups.len())
+                    .sum();
                 self.users.rows.len().max(rows.div_ceil(SCIM_ROWS_PER_USER))
             }
             Quota::Keys => {
                 self.pre_auth_keys.len() + self.api_keys.len() + self.oauth_clients.len()
             }
-            Quota::PolicyBytes => self.policy().map_or(0, |it| it.text.len()),
+            Quota::PolicyBytes => self.policy().map_or(0, |policy| policy.text.len()),
             Quota::AuditBytes | Quota::ChangesPerSecond | Quota::RelayedBytesPerSecond => {
                 return None;
             }

@@ -25,11 +25,12 @@ impl State {
     /// Returns true if recording this refusal would add something to the list.
     pub fn lacks_refused_client(&self, client: &RefusedClient, now: Timestamp) -> bool {
         let clients = self.refused_clients.clients.iter();
-        let mut recent = clients.filter(|it| age(it, now) < RENEW_AFTER);
-        let has_no_place = |it: &&RefusedClient| it.has_credential || !client.has_credential;
+        let mut recent = clients.filter(|listed| age(listed, now) < RENEW_AFTER);
+        let has_no_place =
+            |listed: &&RefusedClient| listed.has_credential || !client.has_credential;
         // Clients do not replace each other in turns while more are refused than can be listed.
         recent.clone().filter(has_no_place).count() < CLIENTS_MAX
-            && !recent.any(|it| it.machine_key == client.machine_key)
+            && !recent.any(|listed| listed.machine_key == client.machine_key)
     }
 
     /// Returns true if a node of the device has been online or was created since the refusal, and

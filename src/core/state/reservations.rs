@@ -148,12 +148,12 @@ impl State {
 
     /// Returns the pre-auth keys, clients and nodes that have a tag.
     pub fn entities_with_tag<'a>(&'a self, tag: &'a String) -> impl Iterator<Item = Entity> {
-        let keys = self.pre_auth_keys().filter(|it| it.tags.contains(tag));
-        let clients = self.oauth_clients().filter(|it| it.tags.contains(tag));
-        let nodes = self.nodes().filter(|it| it.tags.contains(tag));
-        keys.map(|it| Entity::AuthKey(it.id))
-            .chain(clients.map(|it| Entity::Client(it.id.clone())))
-            .chain(nodes.map(|it| Entity::Node(it.id)))
+        let keys = self.pre_auth_keys().filter(|key| key.tags.contains(tag));
+        let clients = self.oauth_clients().filter(|client| client.tags.contains(tag));
+        let nodes = self.nodes().filter(|node| node.tags.contains(tag));
+        keys.map(|key| Entity::AuthKey(key.id))
+            .chain(clients.map(|client| Entity::Client(client.id.clone())))
+            .chain(nodes.map(|node| Entity::Node(node.id)))
     }
 
     /// Returns true if `taker` can have a name although nobody gives it: it carries no rights, or
@@ -167,8 +167,11 @@ impl State {
 
     /// Returns true if `autoApprovers.services` lists one of these tags for this very service.
     pub(super) fn is_meant_for(&self, service: &str, tags: &[String]) -> bool {
-        let services = self.registry.policy.references.iter().flat_map(|it| &it.services);
-        let mut hosts = services.filter(|it| it.name == service).flat_map(|it| &it.host_tags);
+        let services =
+            self.registry.policy.references.iter().flat_map(|references| &references.services);
+        let mut hosts = services
+            .filter(|referenced| referenced.name == service)
+            .flat_map(|referenced| &referenced.host_tags);
         hosts.any(|tag| tags.contains(tag))
     }
 
@@ -180,16 +183,17 @@ impl State {
             IpAddr::V4(_) => IpNet::V4(settings.ipv4_prefix?),
             IpAddr::V6(_) => IpNet::V6(settings.ipv6_prefix?),
         };
-        let has_old =
-            |range: &IpNet| old.map_or_else(|| range.contains(&prefix), |it| range.contains(&it));
+        let has_old = |range: &IpNet| {
+            old.map_or_else(|| range.contains(&prefix), |address| range.contains(&address))
+        };
         let mut ranges = self.registry.ranges.iter().copied();
         ranges.find(|range| range.contains(&new) != has_old(range))
     }
 
     /// Returns true if a node or a service can have an address of this prefix.
     pub fn overlaps_tailnet(&self, prefix: IpNet) -> bool {
-        let has_prefix = self.settings().is_some_and(|it| {
-            let own = [it.ipv4_prefix.map(IpNet::V4), it.ipv6_prefix.map(IpNet::V6)];
+        let has_prefix = self.settings().is_some_and(|settings| {
+            let own = [settings.ipv4_prefix.map(IpNet::V4), settings.ipv6_prefix.map(IpNet::V6)];
             own.iter().flatten().any(|own| prefix.contains(own))
         });
         has_prefix || self.is_tailnet_route(prefix)
@@ -197,7 +201,7 @@ impl State {
 
     /// Returns the domain of the nodes' names, as the leader has reported it.
     pub fn base_domain(&self) -> &str {
-        self.extra_records.as_ref().map_or("", |it| &it.base_domain)
+        self.extra_records.as_ref().map_or("", |extra| &extra.base_domain)
     }
 
     pub(crate) fn index_references<R>(&mut self, _key: &(), _old: Option<&R>, _new: Option<&R>) {
@@ -208,10 +212,10 @@ impl State {
     pub(super) fn refresh_references(&mut self) {
         let none = PolicyReferences::default();
         let policy = self.registry.policy.references.as_ref().unwrap_or(&none);
-        let prefixes = policy.prefixes.iter().filter_map(|it| it.parse::<IpNet>().ok());
+        let prefixes = policy.prefixes.iter().filter_map(|prefix| prefix.parse::<IpNet>().ok());
         let (single, ranges): (Vec<_>, _) =
             prefixes.partition(|net| net.prefix_len() == net.max_prefix_len());
-        let labels = policy.services.iter().filter_map(|it| it.name.split_once(':'));
+        let labels = policy.services.iter().filter_map(|service| service.name.split_once(':'));
         let of_policy = (policy.users.iter().map(|name| Name::user(name)))
             .chain(single.iter().map(|net| Name::Address(net.addr())))
             .chain(labels.map(|(_, label)| Name::Host(label.to_owned())));
@@ -233,24 +237,25 @@ impl State {
     /// Returns the names to which records, name servers, the configuration and `hosts` refer.
     fn dns_references(&self, hosts: &[String]) -> Vec<Name> {
         let extra = self.extra_records.as_deref();
-        let records = extra.iter().flat_map(|it| it.records.iter().chain(&it.added));
+        let records = extra.iter().flat_map(|row| row.records.iter().chain(&row.added));
         let dns = self.dns_overrides().cloned().unwrap_or_default();
         let search = dns.search.unwrap_or_default().domains;
-        let split = dns.split.into_iter().flat_map(|it| it.domains);
-        let servers = dns.global.into_iter().flat_map(|it| it.servers);
-        let servers = Vec::from_iter(servers.chain(split.flat_map(|it| it.servers)));
-        let places = records.flat_map(|it| {
-            let address = (it.r#type != ALIAS).then_some(&it.value);
-            address.into_iter().chain([&it.name])
+        let split = dns.split.into_iter().flat_map(|split| split.domains);
+        let servers = dns.global.into_iter().flat_map(|global| global.servers);
+        let servers = Vec::from_iter(servers.chain(split.flat_map(|domain| domain.servers)));
+        let places = records.flat_map(|record| {
+            let address = (record.r#type != ALIAS).then_some(&record.value);
+            address.into_iter().chain([&record.name])
         });
-        let places = places.chain(servers.iter().map(|it| &it.address)).chain(hosts).chain(&search);
-        let places = places.chain(self.dns_profiles().iter().flat_map(|it| {
-            let split = it.split.iter().flat_map(|split| &split.servers);
-            let servers = it.servers.iter().chain(split);
-            servers.map(|server| &server.address).chain(&it.search)
+        let places =
+            places.chain(servers.iter().map(|server| &server.address)).chain(hosts).chain(&search);
+        let places = places.chain(self.dns_profiles().iter().flat_map(|profile| {
+            let split = profile.split.iter().flat_map(|split| &split.servers);
+            let servers = profile.servers.iter().chain(split);
+            servers.map(|server| &server.address).chain(&profile.search)
         }));
-        let places = places.chain(extra.iter().flat_map(|it| &it.reserved_addresses));
-        let labels = extra.iter().flat_map(|it| &it.reserved_labels);
+        let places = places.chain(extra.iter().flat_map(|row| &row.reserved_addresses));
+        let labels = extra.iter().flat_map(|row| &row.reserved_labels);
         let found = places.filter_map(|place| Name::in_place(place, self.base_domain()));
         found.chain(labels.cloned().map(Name::Host)).collect()
     }
@@ -294,7 +299,7 @@ impl State {
             description: format!("node {}", node.id),
             user_id: node.user_id.map(|id| id.0),
             tags: node.tags.clone(),
-            credential: creation.map(|it| it.creator.clone()).unwrap_or_default(),
+            credential: creation.map(|creation| creation.creator.clone()).unwrap_or_default(),
             ..Holder::default()
         }
     }

@@ -21,7 +21,7 @@ impl RouteTable {
         // Two routes can carry the same prefix. The more specific route comes later, and keeps it.
         for route in state.subnets() {
             if let Some(id) = state.primary_router(route) {
-                routers.extend(state.carried_by(route).into_iter().map(|it| (it, id)));
+                routers.extend(state.carried_by(route).into_iter().map(|carried| (carried, id)));
             }
         }
         let mut primary: BTreeMap<NodeId, Vec<IpNet>> = BTreeMap::new();

@@ -82,8 +82,8 @@ impl State {
         let announced = self.effective_now(Timestamp::default());
         let node = self.node(id);
         let availability = match (self.is_online(id) && !self.is_locked_out(id), row.failing) {
-            _ if node.is_some_and(|it| it.is_expired(announced)) => Availability::Expired,
-            _ if node.is_some_and(|it| it.hostinfo.shields_up) => Availability::ShieldsUp,
+            _ if node.is_some_and(|node| node.is_expired(announced)) => Availability::Expired,
+            _ if node.is_some_and(|node| node.hostinfo.shields_up) => Availability::ShieldsUp,
             (true, false) => Availability::Healthy,
             (true, true) => Availability::Failing,
             (false, _) => Availability::Offline,

@@ -25,7 +25,7 @@ impl Directories {
 
     /// Returns all directories with the names of their providers.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Directory)> {
-        self.0.iter().map(|(name, it)| (name.as_str(), it.as_ref()))
+        self.0.iter().map(|(name, directory)| (name.as_str(), directory.as_ref()))
     }
 
     fn edit(&mut self, provider: &str, edit: impl FnOnce(&mut Directory)) {
@@ -68,12 +68,12 @@ pub enum ScimKey {
 impl Directory {
     /// Returns a user, unless it was deleted.
     pub fn user(&self, id: u64) -> Option<&ScimUserRow> {
-        self.users.get(&id).map(Arc::as_ref).filter(|it| !it.deleted)
+        self.users.get(&id).map(Arc::as_ref).filter(|user| !user.deleted)
     }
 
     /// Returns the users that are not deleted, in the order of their IDs.
     pub fn users(&self) -> impl Iterator<Item = &ScimUserRow> {
-        self.users.values().map(Arc::as_ref).filter(|it| !it.deleted)
+        self.users.values().map(Arc::as_ref).filter(|user| !user.deleted)
     }
 
     /// Returns the entries of [`Self::users`] that have this key.
@@ -123,7 +123,8 @@ impl Directory {
         // Once an `externalId` has been a subject, a different one belongs to another person. That
         // cannot be determined for a login with fewer subjects: imported users lack the `oid` of
         // Entra ID.
-        let subjects = |it: &ScimLoginRow| it.identity.as_ref().map(|it| it.subjects.len());
+        let subjects =
+            |row: &ScimLoginRow| row.identity.as_ref().map(|identity| identity.subjects.len());
         let proven = self.linked_by_subject.get_min().and_then(|id| self.login(id));
         let needs_subject = proven.is_some_and(|proven| subjects(login) >= subjects(proven));
         let mut free = matching.into_iter().filter(|user| {
@@ -210,7 +211,7 @@ pub(super) fn policy_names(group: &ScimGroupRow) -> Vec<String> {
 
 pub(super) fn has_subject(login: &ScimLoginRow, user: &ScimUserRow) -> bool {
     let mut identity = login.identity.iter();
-    identity.any(|it| it.subjects.contains(&user.external_id))
+    identity.any(|known| known.subjects.contains(&user.external_id))
 }
 
 fn user_keys(user: &ScimUserRow) -> [ScimKey; 2] {

@@ -54,7 +54,7 @@ impl Service {
 
     /// Returns the ports that a host must serve.
     pub fn required_ports(&self) -> impl Iterator<Item = &String> {
-        self.ports.iter().filter(|it| *it != ports::ANY_PORTS)
+        self.ports.iter().filter(|port| *port != ports::ANY_PORTS)
     }
 
     /// Returns a required port that a host does not serve. A service without ports requires any one.
@@ -123,7 +123,7 @@ impl Services {
     /// Returns what a node advertises for a service.
     pub fn advertised(&self, node: NodeId, name: &str) -> Option<&AdvertisedService> {
         let services = &self.report(node)?.services;
-        let found = services.binary_search_by_key(&name, |it| &it.name);
+        let found = services.binary_search_by_key(&name, |service| &service.name);
         services.get(found.ok()?)
     }
 
@@ -135,8 +135,8 @@ impl Services {
 
     /// Returns the existing services that a node advertises.
     pub fn advertised_by(&self, node: NodeId) -> impl Iterator<Item = &Arc<Service>> {
-        let advertised = self.report(node).into_iter().flat_map(|it| &it.services);
-        advertised.filter_map(|it| self.get(&it.name))
+        let advertised = self.report(node).into_iter().flat_map(|report| &report.services);
+        advertised.filter_map(|service| self.get(&service.name))
     }
 
     /// Returns the relay region by which a node is matched with hosts: its first home region since

@@ -91,7 +91,7 @@ impl State {
     /// order of their routers. Routes that are not advertised are included.
     pub fn route_conflicts(&self) -> impl Iterator<Item = RouteConflict> {
         self.nodes().flat_map(move |node| {
-            let subnets = node.approved_routes.iter().filter(|it| it.prefix_len() > 0);
+            let subnets = node.approved_routes.iter().filter(|route| route.prefix_len() > 0);
             subnets.filter_map(move |route| {
                 Some(RouteConflict {
                     router: node.id,
@@ -112,8 +112,8 @@ impl State {
             IpAddr::V4(_) => settings.ipv4_prefix?.prefix_len(),
             IpAddr::V6(_) => settings.ipv6_prefix?.prefix_len(),
         };
-        let around = (length + 1..=128).map_while(|it| IpNet::new(address, it).ok());
-        around.map(|it| it.trunc()).find(|it| routes.contains_key(*it))
+        let around = (length + 1..=128).map_while(|bits| IpNet::new(address, bits).ok());
+        around.map(|prefix| prefix.trunc()).find(|prefix| routes.contains_key(*prefix))
     }
 
     /// Returns the routers with a route that carries other prefixes than before a change.
@@ -135,7 +135,9 @@ impl State {
             return BTreeSet::new();
         }
         let changed = change.nodes.iter();
-        let changed = changed.filter(|(_, it)| it.added || it.removed || it.full);
+        let changed = changed.filter(|(_, node_change)| {
+            node_change.added || node_change.removed || node_change.full
+        });
         let versions =
             changed.flat_map(|(id, _)| before.node(*id).into_iter().chain(self.node(*id)));
         let addresses = versions.flat_map(|node| crate::index::addresses(node));
@@ -240,7 +242,8 @@ mod tests {
     fn many_addresses_end_a_route_inside_the_prefixes_but_not_a_wider_one() {
         let mut tailnet = Tailnet::new();
         let carries = |tailnet: &Tailnet| {
-            ["100.64.0.0/10", "0.0.0.0/1"].map(|it| !tailnet.state.carried_by(net(it)).is_empty())
+            ["100.64.0.0/10", "0.0.0.0/1"]
+                .map(|prefix| !tailnet.state.carried_by(net(prefix)).is_empty())
         };
         for device in (1..).take(ROUTE_GAPS_MAX) {
             tailnet.add_node(device);
@@ -263,13 +266,13 @@ mod tests {
             step(&mut tailnet);
             let change = tailnet.take_change();
             assert!(!change.nodes.contains_key(&wide));
-            change.nodes.get(&inside).is_some_and(|it| it.routes)
+            change.nodes.get(&inside).is_some_and(|node_change| node_change.routes)
         };
-        assert!(!announces(&|it| assert_eq!(it.add_node(3), NodeId(3))));
-        assert!(announces(&|it| drop(it.ok(set_ip(7)))));
-        assert!(announces(&|it| drop(it.ok(set_ip(99)))));
-        assert!(announces(&|it| drop(it.ok(set_ip(6)))));
-        assert!(announces(&|it| it.delete(NodeId(3))));
+        assert!(!announces(&|copy| assert_eq!(copy.add_node(3), NodeId(3))));
+        assert!(announces(&|copy| drop(copy.ok(set_ip(7)))));
+        assert!(announces(&|copy| drop(copy.ok(set_ip(99)))));
+        assert!(announces(&|copy| drop(copy.ok(set_ip(6)))));
+        assert!(announces(&|copy| copy.delete(NodeId(3))));
         let service = PutService {
             definition: Some(ServiceDefinition {
                 name: "svc:web".to_owned(),
@@ -278,7 +281,7 @@ mod tests {
             }),
             ..Default::default()
         };
-        assert!(announces(&|it| drop(it.ok(service.clone()))));
+        assert!(announces(&|copy| drop(copy.ok(service.clone()))));
     }
 
     #[test]

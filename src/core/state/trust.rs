@@ -226,7 +226,7 @@ mod tests {
             issuer: words.next().unwrap().into(),
             audience: "tailnet".into(),
             subject: words.next().unwrap().into(),
-            claims: words.filter_map(|it| it.split_once('=')).map(rule).collect(),
+            claims: words.filter_map(|word| word.split_once('=')).map(rule).collect(),
         }
     }
 

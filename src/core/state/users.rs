@@ -97,7 +97,7 @@ impl Users {
     pub fn renamed_since(&self, earlier: &Self) -> BTreeSet<UserId> {
         let changed = BTreeSet::from_iter(self.changed_since(earlier));
         let rows = changed.iter().flat_map(|id| [earlier.get(*id), self.get(*id)]);
-        let names = rows.flatten().flat_map(|it| [&it.name, &it.email, &it.provider_id]);
+        let names = rows.flatten().flat_map(|row| [&row.name, &row.email, &row.provider_id]);
         let names = BTreeSet::from_iter(names.filter(|name| !name.is_empty()));
         let keys = names.into_iter().cloned();
         let keys = keys.flat_map(|name| [UserKey::Name(name.clone()), UserKey::Identity(name)]);

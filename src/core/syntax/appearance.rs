@@ -40,7 +40,7 @@ impl Characters {
     /// tests fail.
     fn of(class: &str) -> Self {
         if let Ok(HirKind::Class(Class::Unicode(set))) =
-            regex_syntax::parse(class).map(|it| it.into_kind())
+            regex_syntax::parse(class).map(|hir| hir.into_kind())
         {
             return Self(set);
         }

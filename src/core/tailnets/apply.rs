@@ -87,12 +87,12 @@ impl Tailnets {
         command: &Command,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let Some(mut state) = self.further.get(&id).map(|it| State::clone(it)) else {
+        let Some(mut state) = self.further.get(&id).map(|tailnet| State::clone(tailnet)) else {
             applied.outcome.result = Some(outcome::Result::Refusal(tailnet_not_found(id)));
             return Ok(());
         };
         let is_foreign = |key: &NodeKey| {
-            self.holders(&Locator::Node(*key)).any(|it| it.id() != id)
+            self.holders(&Locator::Node(*key)).any(|tailnet| tailnet.id() != id)
                 && !is_planted(Bug::ForeignKeyAccepted)
         };
         let own = state.apply_beside(ctx, command, &is_foreign)?;
@@ -117,9 +117,9 @@ impl Tailnets {
             set_time: own.set_time,
             ..Applied::default()
         };
-        if before
-            .is_some_and(|it| !it.shares_cluster_rows_with(&self.first) || own.set_time.is_some())
-        {
+        if before.is_some_and(|before| {
+            !before.shares_cluster_rows_with(&self.first) || own.set_time.is_some()
+        }) {
             followers.extend(self.further.keys());
             applied.changes.of_cluster = Some(Change {
                 replicas: own.change.replicas.clone(),
@@ -145,8 +145,10 @@ impl Tailnets {
             applied.add(id, deletions, Change::default());
             return self.set(id, None);
         };
-        let mut state = old
-            .map_or_else(|| State::of_further_tailnet(&self.first, entry), |it| State::clone(it));
+        let mut state = old.map_or_else(
+            || State::of_further_tailnet(&self.first, entry),
+            |tailnet| State::clone(tailnet),
+        );
         let own = state.follow(ctx, (&self.first, entry), applied.set_time);
         if !own.writes.is_empty() || !own.change.is_empty() {
             applied.add(id, own.writes, own.change);

@@ -56,7 +56,7 @@ impl Tailnets {
     /// Returns the tailnet with this name, former name, base domain or ID, in any case.
     pub fn find(&self, text: &str) -> Option<&Arc<State>> {
         let of_first = [FIRST_TAILNET_NAME, "1", self.first.base_domain()];
-        if !text.is_empty() && of_first.iter().any(|it| it.eq_ignore_ascii_case(text)) {
+        if !text.is_empty() && of_first.iter().any(|name| name.eq_ignore_ascii_case(text)) {
             return Some(&self.first);
         }
         self.get(TailnetId(self.first.further_tailnets().find(text)?.id))
@@ -70,7 +70,7 @@ impl Tailnets {
 
     /// Returns the tailnets that have a key or a credential, in the order of their IDs.
     pub fn holders<'a>(&'a self, locator: &'a Locator) -> impl Iterator<Item = &'a Arc<State>> {
-        let first = Some(&self.first).filter(|it| it.has(locator));
+        let first = Some(&self.first).filter(|tailnet| tailnet.has(locator));
         let further = self.index.holders(locator).filter_map(|id| self.get(id));
         first.into_iter().chain(further)
     }
@@ -79,9 +79,9 @@ impl Tailnets {
     /// then the secret decides.
     pub fn of_secret(&self, secret: &SecretText) -> Option<&Arc<State>> {
         let locator = Locator::Secret(secret.kind(), secret.prefix().to_owned());
-        let ids = Vec::from_iter(self.holders(&locator).map(|it| it.id()));
+        let ids = Vec::from_iter(self.holders(&locator).map(|tailnet| tailnet.id()));
         let mut holders = ids.iter().filter_map(|id| self.get(*id));
-        let verified = holders.clone().find(|it| ids.len() > 1 && it.has_secret(secret));
+        let verified = holders.clone().find(|tailnet| ids.len() > 1 && tailnet.has_secret(secret));
         verified.or_else(|| holders.next())
     }
 

@@ -36,7 +36,9 @@ impl Cluster {
         assert!(Tailnets::load(self.tailnets.rows()).unwrap() == self.tailnets);
         match applied.outcome.result.unwrap() {
             outcome::Result::Done(done) => Ok(done.id),
-            outcome::Result::Refusal(it) => Err(format!("{}: {}", it.reason, it.message)),
+            outcome::Result::Refusal(refusal) => {
+                Err(format!("{}: {}", refusal.reason, refusal.message))
+            }
             outcome::Result::Batch(_) => Ok(0),
         }
     }
@@ -114,7 +116,10 @@ fn names_and_addresses_repeat_but_ids_do_not() {
     assert_eq!((first.id.0, acme.id.0), (1, 3_000_000_001));
     assert_eq!(acme.user_id.unwrap().0, 3_000_000_001);
     let locator = Locator::Node(acme.node_key);
-    assert_eq!(Vec::from_iter(cluster.tailnets.holders(&locator).map(|it| it.id())), [ACME]);
+    assert_eq!(
+        Vec::from_iter(cluster.tailnets.holders(&locator).map(|tailnet| tailnet.id())),
+        [ACME]
+    );
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn is_host(text: &str) -> bool {
             && !label.ends_with('-')
     };
     let name = text.strip_suffix('.').unwrap_or(text);
-    let is_mistyped_address = name.bytes().all(|it| it.is_ascii_digit() || it == b'.');
+    let is_mistyped_address = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     name.len() <= 253 && name.split('.').all(is_label) && !is_mistyped_address
 }
 

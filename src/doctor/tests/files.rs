@@ -93,7 +93,7 @@ fn each_file_that_the_service_cannot_use_is_named_with_its_key() {
 fn a_closed_folder_behind_a_symbolic_link_is_named() {
     let installation = Installation::new();
     let [key, archive, real] =
-        ["tls.key", "archive", "archive/1.pem"].map(|it| installation.path(it));
+        ["tls.key", "archive", "archive/1.pem"].map(|name| installation.path(name));
     fs::create_dir(&archive).unwrap();
     fs::rename(&key, &real).unwrap();
     symlink(real, key).unwrap();

@@ -93,7 +93,7 @@ async fn a_frozen_replica_is_named_and_does_not_stop_the_run() {
     let config = with_ports(folder.path(), &format!("http://{addr}"), addr, "");
     let probe = Probe { timeout: SHORT, ..probe() };
     let report = run(&probe, &config, VALID).await;
-    let checks: Vec<Check> = report.findings.iter().map(|it| it.check).collect();
+    let checks: Vec<Check> = report.findings.iter().map(|finding| finding.check).collect();
     assert_eq!(checks, [Check::Ports, Check::Cluster], "{report}");
     assert!(report.to_string().contains("if it is frozen"));
 }
@@ -117,7 +117,7 @@ async fn on_a_stopped_replica_its_ports_and_its_certificate_are_checked() {
         let config = with_ports(folder.path(), &format!("https://{closed}"), client, tls);
         let mut report = run(&issued.trusting(), &config, VALID).await;
         assert!(report.to_string().contains("this replica is not running: "));
-        report.findings.retain(|it| it.check != Check::Cluster);
+        report.findings.retain(|finding| finding.check != Check::Cluster);
         report
     };
     assert_silent(&check(free, "127.0.0.1").await);

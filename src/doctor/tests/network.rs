@@ -46,7 +46,9 @@ async fn behind(balancer: Balancer, expects_proxy: bool, issued: Option<&Issued>
     let addr = replica.start().await;
     let front = balancer.start(vec![addr]).await;
     let (url, tls) = match issued {
-        Some(it) => (format!("https://hs.test:{}", front.port()), it.install(folder.path())),
+        Some(certificate) => {
+            (format!("https://hs.test:{}", front.port()), certificate.install(folder.path()))
+        }
         None => (format!("http://{front}"), ""),
     };
     let proxy = if expects_proxy { EXPECTS_PROXY } else { "" };
@@ -81,7 +83,7 @@ async fn a_proxy_that_is_not_trusted_is_named() {
 async fn a_proxy_that_drops_the_upgrade_is_named() {
     let drops = Balancer::Rewrites("upgrade:", "x-upgrade:");
     let mut report = plain(drops.start(vec![Replica::default().start().await]).await).await;
-    report.findings.retain(|it| it.severity == Error);
+    report.findings.retain(|finding| finding.severity == Error);
     assert_names(&report, Check::Balancer, Error, &["POST /ts2021", "Upgrade"]);
 }
 

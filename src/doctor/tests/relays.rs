@@ -37,7 +37,7 @@ async fn announcing(relay: Relay) -> Report {
 
 #[tokio::test]
 async fn an_announced_address_is_named_unless_its_replica_answers() {
-    let start = |()| TestRelay::start_with(|_| Verdict::Allow, |it| it.replica = OWNER);
+    let start = |()| TestRelay::start_with(|_| Verdict::Allow, |options| options.replica = OWNER);
     let [own, other] = [(); 2].map(start);
     let (_own_stun, stun_port) = start_stun(&own, own.handle.identity());
     let (_other_stun, other_port) = start_stun(&other, other.handle.identity());

@@ -59,7 +59,7 @@ pub(super) fn assert_names(report: &Report, check: Check, severity: Severity, pa
     };
     assert_eq!((found.check, found.severity), (check, severity), "{report}");
     let text = report.to_string();
-    assert!(parts.iter().all(|it| text.contains(it)), "{text}");
+    assert!(parts.iter().all(|part| text.contains(part)), "{text}");
 }
 
 /// Returns the configuration of a replica whose files are in `folder`.

@@ -25,7 +25,7 @@ pub(super) fn check_issuer(claims: &Claims, trust: &Trust) -> Result<(), Refusal
 pub(super) fn check(claims: &Claims, trust: &Trust, now: Timestamp) -> Result<Workload, Refusal> {
     let valid_until = check_times(claims, now)?;
     require("audience", claims.get("aud"), |value| {
-        elements(value).iter().any(|it| *it == trust.audience)
+        elements(value).iter().any(|audience| *audience == trust.audience)
     })?;
     let subject = claims.get("sub");
     require("subject", subject, |value| value.is_string() && value_matches(&trust.subject, value))?;
@@ -33,7 +33,7 @@ pub(super) fn check(claims: &Claims, trust: &Trust, now: Timestamp) -> Result<Wo
         let name = format!("claim {}", rule.name);
         require(&name, find(claims, &rule.name), |value| {
             let mut values = elements(value).iter();
-            values.any(|it| value_matches(&rule.pattern, it))
+            values.any(|claim| value_matches(&rule.pattern, claim))
         })?;
     }
     Ok(Workload {
@@ -56,7 +56,7 @@ fn check_times(claims: &Claims, now: Timestamp) -> Result<Timestamp, Refusal> {
     }
     for name in ["nbf", "iat"] {
         let start = claims.contains_key(name).then(|| time(name)).transpose()?;
-        if let Some(start) = start.filter(|it| it.saturating_since(now) > CLOCK_LEEWAY) {
+        if let Some(start) = start.filter(|start| start.saturating_since(now) > CLOCK_LEEWAY) {
             return Err(Refusal::Early(start));
         }
     }

@@ -129,8 +129,8 @@ impl Issuers {
         }
         self.start_fetch(issuer);
         // The wait also ends if the entry is removed.
-        let fetched = updates.wait_for(|it| !it.is_fetching).await;
-        let known = fetched.map(|it| it.clone()).unwrap_or(known);
+        let fetched = updates.wait_for(|keys| !keys.is_fetching).await;
+        let known = fetched.map(|keys| keys.clone()).unwrap_or(known);
         if known.verifies(token, USABLE_FOR) {
             return Ok(());
         }
@@ -140,7 +140,7 @@ impl Issuers {
     fn subscribe(&self, issuer: &str, state: &State) -> watch::Receiver<Known> {
         let mut entries = self.entries.lock();
         if !entries.contains_key(issuer) {
-            let trusts = || state.oauth_clients().filter_map(|it| it.trust.as_ref());
+            let trusts = || state.oauth_clients().filter_map(|client| client.trust.as_ref());
             entries.retain(|known, _| trusts().any(|trust| trust.issuer == *known));
         }
         let entry = entries.entry(issuer.to_owned()).or_default();

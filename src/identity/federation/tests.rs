@@ -96,9 +96,9 @@ async fn each_wrong_claim_is_named() {
     ] {
         let mut claims = claims();
         claims[name] = value;
-        claims.as_object_mut().unwrap().retain(|_, it| !it.is_null());
+        claims.as_object_mut().unwrap().retain(|_, claim| !claim.is_null());
         let result = verifier.verify(&verifier.issuer.sign(&claims)).await;
-        let text = result.map_or_else(|it| it.to_string(), |_| "accepted".into());
+        let text = result.map_or_else(|error| error.to_string(), |_| "accepted".into());
         assert!(text.starts_with(expected), "{claims}: {text}");
     }
     assert_eq!(verifier.fetches(), 1);

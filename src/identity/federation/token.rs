@@ -59,7 +59,7 @@ pub(super) fn read_keys(set: &Value) -> Vec<Key> {
         let jwk: Jwk = serde_json::from_value(value.clone()).ok()?;
         let key = DecodingKey::from_jwk(&jwk).ok()?;
         let purpose = jwk.common.public_key_use;
-        let can_sign = purpose.is_none_or(|it| it == PublicKeyUse::Signature);
+        let can_sign = purpose.is_none_or(|purpose| purpose == PublicKeyUse::Signature);
         (can_sign && key.family() != AlgorithmFamily::Hmac)
             .then_some(Key { id: jwk.common.key_id, key })
     };

@@ -108,7 +108,7 @@ impl Visit {
         let code = form.code.replace(['-', ' '], "").to_ascii_uppercase();
         let login = state
             .cli_logins(self.sso.now())
-            .find(|it| it.user_id.is_none() && !it.denied && it.user_code == code);
+            .find(|login| login.user_id.is_none() && !login.denied && login.user_code == code);
         let Some(login) = login else {
             let reason = "the entered code is wrong, expired or used";
             self.sso.cluster.audit_refusal(self.event.clone(), reason);

@@ -46,11 +46,13 @@ impl AdminTask {
 
     pub(super) fn link(self) -> String {
         match self {
-            Self::Loopback(it) => format!("/cli/{}.{}", it.port, it.state()),
+            Self::Loopback(loopback) => format!("/cli/{}.{}", loopback.port, loopback.state()),
             Self::Test(id) => id.link(),
             Self::DeviceCode => "/cli/device".to_owned(),
             Self::ApproveDevices => "/admin/devices".to_owned(),
-            Self::Console(it) => format!("/admin/console.{}", BASE64URL_NOPAD.encode(&it)),
+            Self::Console(console) => {
+                format!("/admin/console.{}", BASE64URL_NOPAD.encode(&console))
+            }
         }
     }
 

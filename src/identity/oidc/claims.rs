@@ -42,7 +42,8 @@ impl Claims {
     /// Reads the verified claims of an ID token or of the userinfo endpoint.
     pub(super) fn of(verified: &impl Serialize, names: &ClaimNames) -> Self {
         let json = serde_json::to_value(verified).unwrap_or_default();
-        let text = |value: &Value| value.as_str().filter(|it| !it.is_empty()).map(str::to_owned);
+        let text =
+            |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
         let (groups, email) = (claim(&json, &names.groups), claim(&json, &names.email));
         let email_verified = match &names.email_verified {
             Some(name) => claim(&json, name).as_bool(),
@@ -93,7 +94,7 @@ impl Claims {
         ] {
             dropped |= text.take_if(|text| text.len() > CLAIM_BYTES_MAX).is_some();
         }
-        if let Some(groups) = self.groups.as_mut().filter(|it| it.len() > USER_GROUPS_MAX) {
+        if let Some(groups) = self.groups.as_mut().filter(|groups| groups.len() > USER_GROUPS_MAX) {
             let with_role = config.roles.iter().flat_map(|(_, groups)| groups);
             let configured: Vec<_> = with_role.chain(&config.allowed_groups).collect();
             groups.sort();
@@ -116,13 +117,15 @@ impl Claims {
     /// Checks that the account passes every configured list.
     pub(super) fn check_allowed(&self, config: &ProviderConfig) -> Result<(), Failure> {
         let email = self.trusted_email(config);
-        let domain = email.and_then(|it| it.rsplit_once('@')).map(|it| it.1);
+        let domain = email.and_then(|email| email.rsplit_once('@')).map(|parts| parts.1);
         let passes = |list: &[String], value: Option<&str>| {
-            let is_listed = |value: &str| list.iter().any(|it| it.eq_ignore_ascii_case(value));
+            let is_listed =
+                |value: &str| list.iter().any(|listed| listed.eq_ignore_ascii_case(value));
             list.is_empty() || value.is_some_and(is_listed)
         };
         let groups = &config.allowed_groups;
-        let has_group = groups.is_empty() || groups.iter().any(|it| self.groups().contains(it));
+        let has_group =
+            groups.is_empty() || groups.iter().any(|group| self.groups().contains(group));
         let problem =
             match (passes(&config.allowed_domains, domain), passes(&config.allowed_users, email)) {
                 (true, true) if has_group => return Ok(()),
@@ -146,7 +149,7 @@ impl Claims {
             display_name: self.name.clone().unwrap_or_default(),
             email: email.unwrap_or_default().to_owned(),
             picture_url: self.picture.clone().unwrap_or_default(),
-            groups: groups.map(|it| provider_group(it, &config.name)).collect(),
+            groups: groups.map(|group| provider_group(group, &config.name)).collect(),
             // Apply derives it, because SCIM can add and remove groups.
             role: None,
             scim_provider: Some(config.scim_provider()),

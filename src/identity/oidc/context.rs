@@ -65,7 +65,10 @@ impl Sso {
     /// Replaces the providers. An unchanged one keeps its discovery and its limits.
     pub(super) fn set_providers(&self, config: &OidcConfig) {
         let old = self.providers();
-        let provider = |config: &ProviderConfig| match old.iter().find(|it| it.config == *config) {
+        let provider = |config: &ProviderConfig| match old
+            .iter()
+            .find(|provider| provider.config == *config)
+        {
             Some(unchanged) => Arc::clone(unchanged),
             None => Arc::new(Provider::new(config.clone(), &self.server_url)),
         };
@@ -88,7 +91,7 @@ impl Sso {
 
     pub(super) fn provider(&self, name: &str) -> Result<Arc<Provider>, Failure> {
         let providers = self.providers();
-        let found = providers.iter().find(|it| it.config.name == name);
+        let found = providers.iter().find(|provider| provider.config.name == name);
         let found = found.filter(|_| self.is_on()).cloned();
         found.ok_or_else(|| Reason::Malformed.because("this identity provider is not configured"))
     }

@@ -58,7 +58,7 @@ impl Discovered {
     /// Returns true unless the provider lists its scopes without this one.
     pub(super) fn may_have_scope(&self, scope: &str) -> bool {
         let supported = self.metadata.scopes_supported();
-        supported.is_none_or(|all| all.iter().any(|it| **it == scope))
+        supported.is_none_or(|all| all.iter().any(|offered| **offered == scope))
     }
 }
 

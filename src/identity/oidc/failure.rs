@@ -185,7 +185,9 @@ impl From<ReadError> for Failure {
 impl From<ProposeError> for Failure {
     fn from(error: ProposeError) -> Self {
         let reason = match &error {
-            ProposeError::Refused(it) if it.code() == RefusalCode::LoginNotFound => Reason::Expired,
+            ProposeError::Refused(refusal) if refusal.code() == RefusalCode::LoginNotFound => {
+                Reason::Expired
+            }
             ProposeError::Refused(_) => Reason::Refused,
             ProposeError::Unavailable { .. } | ProposeError::Unknown { .. } => Reason::Unavailable,
         };

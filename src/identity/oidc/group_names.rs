@@ -20,7 +20,8 @@ pub(super) fn problem_of_users(config: &ProviderConfig, state: &State) -> Option
         return without_groups(config);
     }
     let suffix = provider_group("", &config.name);
-    let sent = || users().flat_map(|user| &user.groups).filter_map(|it| it.strip_suffix(&suffix));
+    let sent =
+        || users().flat_map(|user| &user.groups).filter_map(|group| group.strip_suffix(&suffix));
     let mut missing = configured(config).filter(|(_, wanted)| {
         let group = provider_group(wanted, &config.name);
         !users().any(|user| user.groups.contains(&group))
@@ -40,8 +41,8 @@ pub(super) fn without_groups(config: &ProviderConfig) -> Option<String> {
 /// Returns each group with its key.
 fn configured(config: &ProviderConfig) -> impl Iterator<Item = (&'static str, &String)> {
     let with_role = config.roles.iter().flat_map(|(_, groups)| groups);
-    let allowed = config.allowed_groups.iter().map(|it| ("allowed_groups", it));
-    allowed.chain(with_role.map(|it| ("roles", it)))
+    let allowed = config.allowed_groups.iter().map(|group| ("allowed_groups", group));
+    allowed.chain(with_role.map(|group| ("roles", group)))
 }
 
 fn misspelled<'a>(
@@ -50,7 +51,7 @@ fn misspelled<'a>(
     wanted: &str,
     mut sent: impl Iterator<Item = &'a str>,
 ) -> Option<String> {
-    let similar = sent.find(|it| is_path_of(it, wanted) || is_path_of(wanted, it))?;
+    let similar = sent.find(|group| is_path_of(group, wanted) || is_path_of(wanted, group))?;
     Some(format!(
         "{}.{key} has the group {wanted:?}, but the provider sends {similar:?}; if that is the \
          same group, write it as it is sent",
@@ -61,5 +62,5 @@ fn misspelled<'a>(
 /// Returns true if `path` is `name` in another case or with a leading slash, or if its last part is.
 fn is_path_of(path: &str, name: &str) -> bool {
     let forms = [Some(path), path.strip_prefix('/'), path.rsplit('/').next()];
-    forms.into_iter().flatten().any(|it| it.eq_ignore_ascii_case(name))
+    forms.into_iter().flatten().any(|form| form.eq_ignore_ascii_case(name))
 }

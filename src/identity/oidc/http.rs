@@ -65,7 +65,8 @@ impl Http {
         let request = self.client.post(url).body(body);
         let mut request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         if let Some(basic) = basic {
-            let [user, password] = basic.map(|it| String::from_iter(byte_serialize(it.as_bytes())));
+            let [user, password] =
+                basic.map(|part| String::from_iter(byte_serialize(part.as_bytes())));
             request = request.basic_auth(user, Some(password));
         }
         self.send(request.build().map_err(no_answer)?).await

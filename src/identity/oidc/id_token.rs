@@ -74,7 +74,7 @@ impl Signed {
 
     /// A wrong nonce is no fault of the provider: the code belongs to another sign-in.
     pub(super) fn check_nonce(&self, nonce: &str) -> Result<(), Failure> {
-        if self.0.nonce().is_none_or(|it| it.secret() != nonce) {
+        if self.0.nonce().is_none_or(|sent| sent.secret() != nonce) {
             return Err(Reason::InvalidGrant.because("the ID token has a wrong nonce"));
         }
         Ok(())

@@ -152,7 +152,7 @@ async fn token(
         return Err(refusal(StatusCode::UNAUTHORIZED, "invalid_client"));
     }
     let mut sessions = shared.sessions.lock();
-    let session = sessions.iter_mut().find(|it| it.is_granted_by(&form));
+    let session = sessions.iter_mut().find(|session| session.is_granted_by(&form));
     let session = session.ok_or_else(|| refusal(StatusCode::BAD_REQUEST, "invalid_grant"))?;
     let (now, lifetime) = (settings.now(), settings.lifetime.as_secs());
     session.code = None;
@@ -179,12 +179,13 @@ async fn user_info(
     State(shared): State<Arc<Shared>>,
     headers: HeaderMap,
 ) -> Result<Json<MockUser>, Refusal> {
-    let header = headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok());
-    let token = header.and_then(|it| it.strip_prefix("Bearer "));
+    let header = headers.get(AUTHORIZATION).and_then(|header| header.to_str().ok());
+    let token = header.and_then(|header| header.strip_prefix("Bearer "));
     let now = shared.settings.now();
-    let is_valid = |it: &&Session| token == Some(&it.access_token) && now < it.expires_at;
+    let is_valid =
+        |session: &&Session| token == Some(&session.access_token) && now < session.expires_at;
     let sessions = shared.sessions.lock();
-    let user = sessions.iter().find(is_valid).map(|it| it.user.clone());
+    let user = sessions.iter().find(is_valid).map(|session| session.user.clone());
     user.map(Json).ok_or_else(|| refusal(StatusCode::UNAUTHORIZED, "invalid_token"))
 }
 

@@ -50,7 +50,7 @@ impl Sso {
         loop {
             self.set_providers(&configs.borrow_and_update());
             let providers = self.providers();
-            let work = providers.iter().map(|it| self.run_provider(it));
+            let work = providers.iter().map(|provider| self.run_provider(provider));
             let changed = async {
                 // `self` owns the sender.
                 let _ = configs.changed().await;
@@ -81,7 +81,8 @@ impl Sso {
             } else if since.elapsed() >= pause.min(interval) {
                 since = Instant::now();
                 let result = self.refresh_all(provider).await;
-                let is_down = result.as_ref().is_err_and(|it| it.reason == Reason::ProviderDown);
+                let is_down =
+                    result.as_ref().is_err_and(|failure| failure.reason == Reason::ProviderDown);
                 pause = if is_down { RETRY_PAUSE } else { interval };
                 if !is_down {
                     self.record_round(provider).await;

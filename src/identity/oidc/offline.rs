@@ -35,10 +35,9 @@ impl<'a> Account<'a> {
             provider,
             stored: Grant::of(sso, &provider.config, state, user),
             is_shared: !state.is_first()
-                || state
-                    .further_tailnets()
-                    .iter()
-                    .any(|it| it.providers.iter().any(|it| it.name == provider.config.name)),
+                || state.further_tailnets().iter().any(|tailnet| {
+                    tailnet.providers.iter().any(|enabled| enabled.name == provider.config.name)
+                }),
             is_refused: user.is_refused_by_provider(),
         }
     }

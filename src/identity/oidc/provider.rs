@@ -106,7 +106,7 @@ impl Provider {
     fn scopes(&self, found: &Discovered, offline: bool) -> Vec<String> {
         let mut scopes = self.config.scope.clone();
         if self.config.refresh_interval.is_some() {
-            scopes.retain(|it| it != OFFLINE_ACCESS);
+            scopes.retain(|scope| scope != OFFLINE_ACCESS);
             if offline && self.has_offline_scope(found) {
                 scopes.push(OFFLINE_ACCESS.to_owned());
             }
@@ -116,7 +116,7 @@ impl Provider {
 
     pub(super) fn has_offline_scope(&self, found: &Discovered) -> bool {
         found.may_have_scope(OFFLINE_ACCESS)
-            || self.config.scope.iter().any(|it| it == OFFLINE_ACCESS)
+            || self.config.scope.iter().any(|scope| scope == OFFLINE_ACCESS)
     }
 
     /// Returns the URL of the provider's login page, unless the provider is known to be down.
@@ -134,7 +134,7 @@ impl Provider {
             prompts.push("login");
         }
         // Without consent, a provider may ignore `offline_access` (OpenID Connect Core, 11).
-        if values.offline && params.get("prompt").is_none_or(|it| it.contains("consent")) {
+        if values.offline && params.get("prompt").is_none_or(|prompt| prompt.contains("consent")) {
             prompts.push("consent");
         }
         if prompts.contains(&"login") || !params.contains_key("prompt") {
@@ -160,8 +160,8 @@ impl Provider {
             "invalid_scope" => {
                 let found = self.discovery.cached().await.ok()?;
                 let mut scopes = self.scopes(&found, offline);
-                if !scopes.iter().all(|it| found.may_have_scope(it)) {
-                    scopes.retain(|it| !found.may_have_scope(it));
+                if !scopes.iter().all(|scope| found.may_have_scope(scope)) {
+                    scopes.retain(|scope| !found.may_have_scope(scope));
                 }
                 format!(
                     "invalid_scope: the provider refuses a scope of [{}]; remove it from \
@@ -189,8 +189,8 @@ impl Provider {
             return false;
         };
         let target = found.http.redirect_of(&url).await;
-        target.is_some_and(|it| {
-            it.query_pairs().any(|(name, value)| name == "error" && value == error)
+        target.is_some_and(|target| {
+            target.query_pairs().any(|(name, value)| name == "error" && value == error)
         })
     }
 
@@ -264,14 +264,14 @@ impl Provider {
     /// Returns true if the provider says that a refresh token is not valid (RFC 7662). Unlike a
     /// refresh, this does not rotate the token, so every replica can ask.
     pub(super) async fn is_token_inactive(&self, token: &RefreshToken) -> bool {
-        let answer = self.send_token(token, |it| &it.introspection_endpoint).await;
+        let answer = self.send_token(token, |endpoints| &endpoints.introspection_endpoint).await;
         let answer = answer.and_then(|body| serde_json::from_slice::<Value>(&body).ok());
-        answer.is_some_and(|it| it["active"] == false)
+        answer.is_some_and(|answer| answer["active"] == false)
     }
 
     /// Revokes a refresh token, if the provider can (RFC 7009).
     pub(super) async fn revoke(&self, token: &RefreshToken) {
-        self.send_token(token, |it| &it.revocation_endpoint).await;
+        self.send_token(token, |endpoints| &endpoints.revocation_endpoint).await;
     }
 
     /// Returns the body of a successful answer.
@@ -347,7 +347,7 @@ impl Provider {
 
     async fn client(&self, found: &Discovered) -> Result<Box<Client>, Failure> {
         // A public client has no secret, so it accepts no token that is signed with one.
-        let secret = Some(client_secret(&self.config).await?).filter(|it| !it.is_empty());
+        let secret = Some(client_secret(&self.config).await?).filter(|secret| !secret.is_empty());
         let secret = secret.map(openidconnect::ClientSecret::new);
         let id = ClientId::new(self.config.client_id.clone());
         let redirect = RedirectUrl::new(self.redirect_url.clone())
@@ -385,7 +385,8 @@ pub(super) async fn client_secret(config: &ProviderConfig) -> Result<String, Fai
 
 fn auth_type(found: &Discovered, swaps: bool) -> AuthType {
     let methods = found.metadata.token_endpoint_auth_methods_supported();
-    let basic = methods.is_none_or(|it| it.contains(&CoreClientAuthMethod::ClientSecretBasic));
+    let basic =
+        methods.is_none_or(|methods| methods.contains(&CoreClientAuthMethod::ClientSecretBasic));
     if basic == swaps { AuthType::RequestBody } else { AuthType::BasicAuth }
 }
 
@@ -394,7 +395,9 @@ fn auth_type(found: &Discovered, swaps: bool) -> AuthType {
 fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Option<Failure> {
     let code = answer.error().as_ref();
     let is_declined = REFRESH_REFUSALS.contains(&code);
-    let is_disabled = answer.error_description().is_some_and(|it| describes_disabled_account(it));
+    let is_disabled = answer
+        .error_description()
+        .is_some_and(|description| describes_disabled_account(description));
     if is_disabled && (is_declined || code == "invalid_grant") {
         return Some(Reason::Disabled.because("the provider calls the account disabled"));
     }
@@ -406,7 +409,7 @@ fn refresh_refusal(answer: &StandardErrorResponse<CoreErrorResponseType>) -> Opt
 fn describes_disabled_account(description: &str) -> bool {
     let text = description.to_ascii_lowercase();
     let has = |words: &[&str]| {
-        text.split(|c: char| !c.is_ascii_alphabetic()).any(|it| words.contains(&it))
+        text.split(|c: char| !c.is_ascii_alphabetic()).any(|word| words.contains(&word))
     };
     has(&["user", "account"])
         && has(&["disabled", "deactivated", "blocked", "suspended", "deleted"])
@@ -423,10 +426,12 @@ pub(super) fn token_failure(error: TokenError) -> Failure {
     let is_about_client = refuses_client(&error);
     let problem = match error {
         TokenError::Request(failure) => return failure,
-        TokenError::ServerResponse(it) if *it.error() == CoreErrorResponseType::InvalidGrant => {
+        TokenError::ServerResponse(response)
+            if *response.error() == CoreErrorResponseType::InvalidGrant =>
+        {
             return Reason::InvalidGrant.because("the provider answers invalid_grant");
         }
-        TokenError::ServerResponse(it) => match it.error().as_ref() {
+        TokenError::ServerResponse(response) => match response.error().as_ref() {
             "not_allowed" => {
                 return Reason::OfflineRefused.because(
                     "token endpoint: not_allowed: the account may not have the offline token that \

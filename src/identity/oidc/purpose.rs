@@ -136,7 +136,9 @@ impl Pending<'_> {
         match self {
             Self::Admin(task) => task.authorize(state, user),
             Self::Node(_) => Ok(()),
-            Self::Check(check) if owner(state, check).is_some_and(|it| it.id == user.id) => Ok(()),
+            Self::Check(check) if owner(state, check).is_some_and(|owner| owner.id == user.id) => {
+                Ok(())
+            }
             Self::Check(_) => Err(Reason::NotOwner.because("the source node has another owner")),
         }
     }
@@ -223,16 +225,16 @@ impl Pending<'_> {
     /// Returns the page after the approval, whose result is `id`.
     pub(super) fn last_page(self, state: &State, id: u64) -> Page {
         let page = match self {
-            Self::Node(_) if state.node(NodeId(id)).is_some_and(|it| it.awaits_approval) => {
+            Self::Node(_) if state.node(NodeId(id)).is_some_and(|node| node.awaits_approval) => {
                 Page::new("This device waits for approval")
                     .text("It connects as soon as an administrator approves it.")
             }
             Self::Node(_) => Page::new("Device connected").fact("Device", name(state, NodeId(id))),
             Self::Check(_) | Self::Admin(_) => Page::new("Login approved"),
         };
-        let owner = state.node(NodeId(id)).and_then(|it| state.user(it.user_id?));
+        let owner = state.node(NodeId(id)).and_then(|node| state.user(node.user_id?));
         let page = match self {
-            Self::Node(_) if owner.is_some_and(|it| state.namesake(it).is_some()) => page.warning(
+            Self::Node(_) if owner.is_some_and(|owner| state.namesake(owner).is_some()) => page.warning(
                 "Another user already has your name or e-mail address, so you may lack your usual \
                  access. Ask an administrator to run: hydrascale users link",
             ),

@@ -56,7 +56,8 @@ impl Visit {
         let query = other_account.then(|| format!("?{OTHER_ACCOUNT}"));
         let query = query.unwrap_or_default();
         let providers = self.sso.providers();
-        let providers: Vec<_> = providers.iter().filter(|it| pending.accepts(&state, it)).collect();
+        let providers: Vec<_> =
+            providers.iter().filter(|provider| pending.accepts(&state, provider)).collect();
         let page = providers.iter().fold(pending.first_page(), |page, provider| {
             let url = format!("{server}/oidc/start/{}{link}{query}", provider.config.name);
             page.button(format!("Sign in with {}", provider.config.display_name), url)
@@ -118,7 +119,7 @@ impl Visit {
         attempt: &Attempt,
         other_account: bool,
     ) -> Result<Authorization, Failure> {
-        let tailnet = self.sso.cluster.state().entry().map(|it| format!("{}.", it.id));
+        let tailnet = self.sso.cluster.state().entry().map(|entry| format!("{}.", entry.id));
         let encrypted = self.sso.encrypt(&self.label("state"), attempt)?;
         Ok(Authorization {
             state: tailnet.unwrap_or_default() + &BASE64URL_NOPAD.encode(&encrypted),

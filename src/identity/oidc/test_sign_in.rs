@@ -124,13 +124,13 @@ impl Visit {
         let report = TestReport {
             provider: config.name.clone(),
             claims: serde_json::to_string(&verified.claims).unwrap_or_default(),
-            groups: user.groups.iter().map(|it| format!("group:{it}")).collect(),
+            groups: user.groups.iter().map(|group| format!("group:{group}")).collect(),
             role: role.to_ascii_lowercase().replace('_', "-"),
             name: user.name,
             email: user.email,
             refresh_token: refresh_token.to_owned(),
             warnings: warning.into_iter().chain(nameless.map(str::to_owned)).collect(),
-            refusal: refusal.map(|it| it.detail).unwrap_or_default(),
+            refusal: refusal.map(|refusal| refusal.detail).unwrap_or_default(),
         };
         self.finish_test(id, &report).await
     }

@@ -49,7 +49,7 @@ impl FromRequestParts<Arc<Sso>> for Visit {
             sso: Arc::clone(sso),
             event: AuditEvent {
                 actor: String::new(),
-                source: parts.extensions.get::<ClientAddress>().map(|it| it.0),
+                source: parts.extensions.get::<ClientAddress>().map(|address| address.0),
                 action: "sso.sign_in".to_owned(),
                 target: String::new(),
             },

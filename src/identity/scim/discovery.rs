@@ -44,13 +44,14 @@ pub(super) fn resource_types(base: &str) -> Vec<Value> {
 
 pub(super) fn schemas(base: &str) -> Vec<Value> {
     let schema = |urn, name, attributes: &[Attribute]| {
-        let is_own = |it: &&Attribute| ![EXTERNAL_ID, ENTERPRISE].contains(it);
+        let is_own = |attribute: &&Attribute| ![EXTERNAL_ID, ENTERPRISE].contains(attribute);
         let own = attributes.iter().filter(is_own);
         let mut document = document(base, "Schema", urn, name);
-        document["attributes"] = own.map(|it| describe(name, it)).collect();
+        document["attributes"] = own.map(|attribute| describe(name, attribute)).collect();
         document
     };
-    let [user, group] = RESOURCES.map(|it| schema(it.urn(), it.name(), it.attributes()));
+    let [user, group] =
+        RESOURCES.map(|resource| schema(resource.urn(), resource.name(), resource.attributes()));
     let enterprise = schema(ENTERPRISE.name, "EnterpriseUser", ENTERPRISE.children());
     vec![user, group, enterprise]
 }
@@ -66,7 +67,8 @@ fn document(base: &str, kind: &str, id: &str, name: &str) -> Value {
 
 fn describe(parent: &str, attribute: &Attribute) -> Value {
     let name = attribute.name;
-    let is_key = RESOURCES.map(|it| (it.name(), it.key())).contains(&(parent, name));
+    let is_key =
+        RESOURCES.map(|resource| (resource.name(), resource.key())).contains(&(parent, name));
     let kind = match attribute.kind {
         Kind::Text | Kind::Id => "string",
         Kind::Boolean => "boolean",

@@ -182,7 +182,7 @@ async fn store(call: &Call, op: PutScimGroup) -> Result<(), ScimError> {
 
 /// Describes a change for the audit log: `group ops (1 added, 1 removed) +ann -bob`.
 fn describe(directory: &Directory, op: &PutScimGroup) -> String {
-    let old = directory.group(op.id).map(|it| it.display_name.as_str());
+    let old = directory.group(op.id).map(|group| group.display_name.as_str());
     let new = op.name.as_ref().map(|name| name.text.as_str());
     let mut names = Vec::from_iter(old.into_iter().chain(new));
     names.dedup();

@@ -113,7 +113,7 @@ impl Operation {
         if filter.is_some() && !matches!(first.kind, Kind::List(_)) {
             return Err(invalid("only a list can have a filter".to_owned()));
         }
-        let filter = filter.map(|it| Filter::of_item(first, &it)).transpose()?;
+        let filter = filter.map(|filter| Filter::of_item(first, &filter)).transpose()?;
         let value = match (verb, last.kind, &filter) {
             (_, Kind::List(_), None) => last.canonical(value)?,
             (Verb::Remove, ..) => Value::Null,
@@ -169,7 +169,7 @@ impl Operation {
         items: &mut Vec<Value>,
     ) -> Result<(), ScimError> {
         check_count(items.len())?;
-        let selects = |item: &Value| self.filter.as_ref().is_none_or(|it| it.matches(item));
+        let selects = |item: &Value| self.filter.as_ref().is_none_or(|filter| filter.matches(item));
         // Entra ID sets `emails[type eq "work"].value` and expects the item to be created.
         if !self.value.is_null() && !items.iter().any(selects) {
             let required = |name| Some((name, self.filter.as_ref()?.required(name)?.clone()));

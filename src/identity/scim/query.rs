@@ -32,12 +32,12 @@ impl Query {
         params: &Map<String, Value>,
     ) -> Result<Self, ScimError> {
         let number = |name| {
-            let parsed = text(params, name).map(|it| it.parse::<isize>()).transpose();
+            let parsed = text(params, name).map(|raw| raw.parse::<isize>()).transpose();
             let parsed = parsed.map_err(|_| ScimError::Value(format!("{name} must be an integer")));
-            parsed.map(|number| number.map(|it| it.max(0).unsigned_abs()))
+            parsed.map(|number| number.map(|number| number.max(0).unsigned_abs()))
         };
-        let list = |name| text(params, name).map(|it| paths(resource, name, &it));
-        let filter = text(params, "filter").map(|it| Filter::parse(resource, &it));
+        let list = |name| text(params, name).map(|raw| paths(resource, name, &raw));
+        let filter = text(params, "filter").map(|raw| Filter::parse(resource, &raw));
         Ok(Self {
             filter: filter.transpose()?,
             start: number("startIndex")?.unwrap_or(1).max(1),
@@ -122,7 +122,7 @@ pub(super) fn list(
 /// Returns a parameter as it is written in a query string; an empty one counts as absent.
 fn text(params: &Map<String, Value>, name: &str) -> Option<String> {
     let value = member(params, name).filter(|value| !value.is_null())?;
-    let plain = |it: &Value| it.as_str().map_or_else(|| it.to_string(), str::to_owned);
+    let plain = |json: &Value| json.as_str().map_or_else(|| json.to_string(), str::to_owned);
     let parts: Vec<String> = items(value).iter().map(plain).collect();
     Some(parts.join(",")).filter(|text| !text.is_empty())
 }

@@ -92,7 +92,9 @@ impl Attribute {
     pub(super) fn canonical(&self, value: &Value) -> Result<Value, ScimError> {
         match (self.kind, value) {
             (_, Value::Null) => Ok(Value::Null),
-            (Kind::List(_), Value::Array(items)) => items.iter().map(|it| self.item(it)).collect(),
+            (Kind::List(_), Value::Array(items)) => {
+                items.iter().map(|element| self.item(element)).collect()
+            }
             (Kind::List(_), _) => Ok(json!([self.item(value)?])),
             (Kind::Object(_), Value::Array(items)) if items.len() == 1 => self.item(&value[0]),
             (Kind::Object(_), _) => self.item(value),

@@ -105,7 +105,7 @@ async fn serve(
     let is_read = request.method() == Method::GET;
     let mut event = AuditEvent {
         actor: String::new(),
-        source: request.extensions().get::<ClientAddress>().map(|it| it.0),
+        source: request.extensions().get::<ClientAddress>().map(|address| address.0),
         action: "scim.authenticate".to_owned(),
         target: format!("{} {}", request.method(), request.uri().path()),
     };
@@ -194,7 +194,7 @@ impl Service {
             (head.method.as_str(), id, Query::parse(resource, &params)?)
         };
         let providers = self.providers.get();
-        let issuers = providers.configs().map(|it| it.issuer.clone());
+        let issuers = providers.configs().map(|config| config.issuer.clone());
         let call = Call {
             cluster: AuditedCluster::new(&self.cluster),
             provider,
@@ -235,11 +235,12 @@ async fn dispatch(
 
 /// Responds for all endpoints except users and groups.
 fn describe(base: &str, method: &Method, endpoint: &str, id: &str) -> Result<Response, ScimError> {
-    let select = |documents: Vec<Value>| match documents.iter().find(|it| it["id"] == id) {
-        Some(document) => Ok(respond(StatusCode::OK, document)),
-        None if id.is_empty() => Ok(query::list(documents.len(), 1, &documents)),
-        None => Err(ScimError::not_found("document", id)),
-    };
+    let select =
+        |documents: Vec<Value>| match documents.iter().find(|document| document["id"] == id) {
+            Some(document) => Ok(respond(StatusCode::OK, document)),
+            None if id.is_empty() => Ok(query::list(documents.len(), 1, &documents)),
+            None => Err(ScimError::not_found("document", id)),
+        };
     let response = match endpoint {
         "serviceproviderconfig" => {
             respond(StatusCode::OK, &discovery::service_provider_config(base))

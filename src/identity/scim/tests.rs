@@ -126,9 +126,9 @@ impl Api {
         let start = Timestamp::from_unix_ms(1_750_000_000_000);
         let (cluster, control) = Tailnet::builder().at(start).start().await;
         let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
-        let routers = [&cluster, &lagging].map(|it| {
+        let routers = [&cluster, &lagging].map(|replica| {
             let providers = super::Providers::new(&config.oidc).into();
-            router(config.server_url.as_str(), providers, it, &ScimMetrics::default())
+            router(config.server_url.as_str(), providers, replica, &ScimMetrics::default())
         });
         Self { cluster, control, routers: routers.into(), token: "a".repeat(32), folder }
     }

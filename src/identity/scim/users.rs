@@ -50,7 +50,7 @@ pub(super) async fn replace(
     let edit = |old: &ScimUserRow| {
         with_attributes(old, canonical(call.resource.attributes(), body)?.into())
     };
-    let active = member(body, ACTIVE.name).and_then(|it| ACTIVE.canonical(it).ok());
+    let active = member(body, ACTIVE.name).and_then(|member| ACTIVE.canonical(member).ok());
     update(call, id, edit, active == Some(Value::Bool(false))).await
 }
 
@@ -142,7 +142,7 @@ async fn store(call: &Call, user: &ScimUserRow, action: &str) -> Result<(), Prop
 fn imported(call: &Call, state: &State, user: &ScimUserRow) -> Vec<ScimLoginRow> {
     let prefix = provider_id(&call.provider.issuer, "");
     let exact = provider_id(&call.provider.issuer, &user.external_id);
-    let by_subject = state.user_by_provider_id(&exact).map(|it| it.id);
+    let by_subject = state.user_by_provider_id(&exact).map(|account| account.id);
     let by_subject = by_subject.or_else(|| Some(state.imported_user(&exact, &user.name)?.id));
     // The issuer of another provider can start with this one.
     let is_own = |id: &str| {
@@ -150,19 +150,19 @@ fn imported(call: &Call, state: &State, user: &ScimUserRow) -> Vec<ScimLoginRow>
         let containing = issuers.filter(|start| id.starts_with(start.as_str()));
         containing.max_by_key(String::len).as_ref() == Some(&prefix)
     };
-    let matching = state.users().filter(|it| {
-        (Some(it.id) == by_subject || it.email.eq_ignore_ascii_case(&user.name))
-            && is_own(&it.provider_id)
-            && call.directory(state).login(&it.provider_id).is_none()
+    let matching = state.users().filter(|account| {
+        (Some(account.id) == by_subject || account.email.eq_ignore_ascii_case(&user.name))
+            && is_own(&account.provider_id)
+            && call.directory(state).login(&account.provider_id).is_none()
     });
-    let logins = matching.map(|it| ScimLoginRow {
-        provider_id: it.provider_id.clone(),
+    let logins = matching.map(|account| ScimLoginRow {
+        provider_id: account.provider_id.clone(),
         identity: Some(ScimIdentity {
-            subjects: vec![match it.provider_id.strip_prefix(&prefix) {
-                Some(subject) if Some(it.id) != by_subject => subject.to_owned(),
+            subjects: vec![match account.provider_id.strip_prefix(&prefix) {
+                Some(subject) if Some(account.id) != by_subject => subject.to_owned(),
                 _ => user.external_id.clone(),
             }],
-            names: vec![it.email.to_ascii_lowercase()],
+            names: vec![account.email.to_ascii_lowercase()],
         }),
         ..ScimLoginRow::default()
     });

@@ -175,7 +175,7 @@ impl C2n {
     /// found on this replica.
     fn replica_of(&self, node: NodeId) -> ReplicaId {
         let state = self.cluster.state();
-        let open = state.map_stream(node).filter(|it| state.is_stream_open(it));
+        let open = state.map_stream(node).filter(|stream| state.is_stream_open(stream));
         open.map_or_else(|| self.cluster.replica_id(), |stream| stream.replica)
     }
 

@@ -62,7 +62,7 @@ impl Inbox<'_> {
 impl Drop for Inbox<'_> {
     fn drop(&mut self) {
         let mut inboxes = self.inboxes.0.lock();
-        if inboxes.get(&self.node).is_some_and(|it| it.number == self.number) {
+        if inboxes.get(&self.node).is_some_and(|inbox| inbox.number == self.number) {
             inboxes.remove(&self.node);
         }
     }

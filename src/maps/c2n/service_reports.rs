@@ -121,7 +121,7 @@ impl ServiceReporter {
         let permissions = self.cluster.policy(&state).await.permissions();
         let permissions = permissions.unwrap_or_default();
         let advertised = state.services().report(node.id).into_iter();
-        let names = advertised.flat_map(|it| &it.services).map(|it| &it.name);
+        let names = advertised.flat_map(|report| &report.services).map(|service| &service.name);
         let new = names.filter(|name| before.services().advertised(node.id, name).is_none());
         let refused = new.filter_map(|name| {
             let problem = match state.services().get(name) {
@@ -152,7 +152,9 @@ fn changed_nodes(change: &AppliedChange) -> Option<Vec<NodeId>> {
         return None;
     };
     let nodes = change.nodes.iter();
-    let nodes = nodes.filter(|(_, it)| it.hostinfo || it.online || it.routes);
+    let nodes = nodes.filter(|(_, node_change)| {
+        node_change.hostinfo || node_change.online || node_change.routes
+    });
     Some(nodes.map(|(id, _)| *id).collect())
 }
 
@@ -164,7 +166,7 @@ fn outdated(state: &State, id: NodeId) -> Option<&Arc<Node>> {
 }
 
 fn stored_hash(state: &State, id: NodeId) -> &str {
-    state.services().report(id).map_or("", |it| &it.hash)
+    state.services().report(id).map_or("", |report| &report.hash)
 }
 
 fn parse_report(node: NodeId, answer: &[u8]) -> Option<ReportServices> {

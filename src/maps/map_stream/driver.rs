@@ -275,7 +275,7 @@ impl<'a> Driver<'a> {
             ServiceState::Drained => Some(DRAINED_SPREAD),
             ServiceState::CutOff => Some(CUT_OFF_SPREAD),
         };
-        let at = spread.map(|it| Instant::now() + it.mul_f64(rand::rng().random()));
+        let at = spread.map(|spread| Instant::now() + spread.mul_f64(rand::rng().random()));
         self.leave_at = at.map(|at| self.leave_at.map_or(at, |before| before.min(at)));
     }
 

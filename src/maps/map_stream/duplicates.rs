@@ -48,14 +48,14 @@ pub(super) fn announce(is_duplicated: bool, message: &mut MapResponse, capver: u
 
 /// Logs the nodes that are duplicated in only one of two states.
 pub(super) fn log_changes(before: &State, after: &State) {
-    for node in after.duplicated_nodes().filter(|it| !before.is_duplicated(it.id)) {
+    for node in after.duplicated_nodes().filter(|node| !before.is_duplicated(node.id)) {
         tracing::warn!(
             node.id = node.id.0,
             node.name = node.given_name,
             "node runs on several devices; delete the state folder of each copy and log in again"
         );
     }
-    for node in before.duplicated_nodes().filter(|it| !after.is_duplicated(it.id)) {
+    for node in before.duplicated_nodes().filter(|node| !after.is_duplicated(node.id)) {
         tracing::info!(node.id = node.id.0, "node no longer runs on several devices");
     }
 }

@@ -37,7 +37,8 @@ hydrascale_net::metrics! {
             "Time to update peers and routes for a batch of changes",
             Histogram::new(exponential_buckets(0.000_25, 4.0, 8));
         "nodestore_peers_calculation_duration_seconds",
-            "Time to update peers and routes for a batch of changes", |it| it.batch_duration.clone();
+            "Time to update peers and routes for a batch of changes",
+            |metrics| metrics.batch_duration.clone();
     }
 }
 

@@ -39,8 +39,9 @@ impl Joins {
     /// Adds the next delta. Returns false if it changes anything but new nodes.
     pub(super) fn try_add(&mut self, delta: &Delta) -> bool {
         let change = delta.change();
-        let is_joining =
-            |(id, it): (&NodeId, &NodeChange)| it.added || self.change.nodes.contains_key(id);
+        let is_joining = |(id, node_change): (&NodeId, &NodeChange)| {
+            node_change.added || self.change.nodes.contains_key(id)
+        };
         if !change.nodes.iter().all(is_joining) || !change.is_routine() {
             return false;
         }

@@ -63,8 +63,8 @@ impl Notices {
         let longest = state.node_expiry().map(|life| life / WARNED_PART_OF_LIFE);
         let warning = settings.expiry_warning.min(longest.unwrap_or(Duration::MAX));
         // The message about the account already asks for a login, and clients report an expired key.
-        let valid = state.node(node).filter(|it| !it.is_expired(state.effective_now(now)));
-        let expiry = valid.and_then(|it| it.expires_at);
+        let valid = state.node(node).filter(|stored| !stored.is_expired(state.effective_now(now)));
+        let expiry = valid.and_then(|stored| stored.expires_at);
         let expiry = expiry.filter(|_| account.is_none() && !warning.is_zero());
         let wait = expiry.map(|at| at.saturating_since(now).saturating_sub(warning));
         let wait = wait.filter(|wait| !wait.is_zero());
@@ -72,9 +72,10 @@ impl Notices {
             account,
             version: required.or(recommended),
             key_expiry: expiry.filter(|_| wait.is_none()),
-            shielded_role: valid.and_then(|it| state.shielded_role(it)),
+            shielded_role: valid.and_then(|stored| state.shielded_role(stored)),
             // A node without access has another message about that.
-            funnel: (basis.funnel_problem(node)).filter(|it| *it != FunnelProblem::NoAccess),
+            funnel: (basis.funnel_problem(node))
+                .filter(|problem| *problem != FunnelProblem::NoAccess),
         };
         (notices, wait.map(|wait| now.saturating_add(wait)))
     }
@@ -86,7 +87,7 @@ impl Notices {
         for (id, (due, shown)) in IDS.into_iter().zip(both) {
             if capver < DISPLAY_MESSAGES_CAPVER {
                 let health = message.health.get_or_insert_default();
-                health.extend(due.map(|it| format!("{}: {}", it.title, it.text)));
+                health.extend(due.map(|notice| format!("{}: {}", notice.title, notice.text)));
             } else if due.is_some() || shown.is_some() {
                 message.display_messages.insert(id.to_owned(), due);
             }

@@ -164,7 +164,9 @@ impl Recorder {
     fn compare(&mut self) {
         let state = self.cluster.state();
         let compared = self.compared.replace(Arc::clone(&state));
-        if let Some(changed) = compared.and_then(|it| state.map_streams_changed_since(&it)) {
+        if let Some(changed) =
+            compared.and_then(|earlier| state.map_streams_changed_since(&earlier))
+        {
             return self.due.extend(changed);
         }
         self.due.extend(self.registry.nodes());
@@ -231,8 +233,9 @@ impl Recorder {
         self.checked.remove(&result.node);
         self.compared = None;
         let stream = self.registry.stream(result.node);
-        let stream =
-            stream.filter(|it| result.is_running && it.number == result.stream && !it.opening);
+        let stream = stream.filter(|stream| {
+            result.is_running && stream.number == result.stream && !stream.opening
+        });
         if let Some(stream) = stream {
             self.open(result.node, &stream, self.cluster.newest_stream(result.node));
         }

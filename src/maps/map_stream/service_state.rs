@@ -40,9 +40,11 @@ impl ServiceState {
     /// Computes the service state. `drained` is true if clients should move to other replicas.
     pub fn of(outage: Option<&Outage>, drained: bool) -> Self {
         match outage {
-            Some(it) if it.should_move_clients(HAND_OFF_AFTER) => Self::CutOff,
+            Some(current) if current.should_move_clients(HAND_OFF_AFTER) => Self::CutOff,
             // Also when drained: the other replicas may not commit either.
-            Some(it) if it.refuses_requests || it.duration >= WARN_AFTER => Self::Degraded,
+            Some(current) if current.refuses_requests || current.duration >= WARN_AFTER => {
+                Self::Degraded
+            }
             Some(_) | None if drained => Self::Drained,
             Some(_) | None => Self::Normal,
         }

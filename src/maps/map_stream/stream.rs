@@ -245,7 +245,7 @@ impl MapStream {
     /// Computes the messages for the user.
     pub(super) fn update_notices(&mut self, config: &NetmapConfig, basis: &Basis, now: Timestamp) {
         let node = basis.state.node(self.request.node_id);
-        self.has_funnel = node.is_some_and(|it| it.hostinfo.ingress_enabled);
+        self.has_funnel = node.is_some_and(|node| node.hostinfo.ingress_enabled);
         let client = (self.request.node_id, self.request.release);
         (self.notices, self.warn_at) = Notices::of(&config.features, basis, client, now);
     }
@@ -304,7 +304,7 @@ impl MapStream {
         let shown = std::mem::replace(&mut self.shown_notices, self.notices);
         self.notices.announce(shown, message, self.request.capver);
         // Client 1.80 shows only the last entry of the list.
-        if let Some(health) = message.health.as_mut().filter(|it| it.len() > 1) {
+        if let Some(health) = message.health.as_mut().filter(|health| health.len() > 1) {
             *health = vec![health.join(" ")];
         }
     }

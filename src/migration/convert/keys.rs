@@ -86,7 +86,7 @@ pub(super) fn oauth_clients(tables: &Tables, report: &mut Report) -> Vec<OauthCl
                 return Err(RowError::Revoked);
             }
             let scopes: Vec<String> = row.json("scopes")?;
-            for scope in scopes.iter().filter(|it| Rights::of_scope(it).is_err()) {
+            for scope in scopes.iter().filter(|scope| Rights::of_scope(scope).is_err()) {
                 report.note(subject, format!("the scope {scope} is unknown"), "it grants nothing");
             }
             Ok(OauthClient {

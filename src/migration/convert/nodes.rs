@@ -115,7 +115,7 @@ fn add_addresses(node: &mut Node, row: Row<'_>, subject: &str, report: &mut Repo
         ("", "") => row.blob("ip_addresses").into_owned(),
         (ipv4, ipv6) => format!("{ipv4},{ipv6}"),
     };
-    for text in list.split(',').map(str::trim).filter(|it| !it.is_empty()) {
+    for text in list.split(',').map(str::trim).filter(|text| !text.is_empty()) {
         match text.parse().map(|ip: IpAddr| ip.to_canonical()) {
             Ok(IpAddr::V4(ip)) if node.ipv4.is_none() => node.ipv4 = Some(ip),
             Ok(IpAddr::V6(ip)) if node.ipv6.is_none() => node.ipv6 = Some(ip),

@@ -47,7 +47,9 @@ pub(super) fn policy(
             reasons.push("it has no acls, which allowed nothing in that version");
         }
     }
-    if version == Version(22) && translation.sections().any(|it| it.eq_ignore_ascii_case("ssh")) {
+    if version == Version(22)
+        && translation.sections().any(|section| section.eq_ignore_ascii_case("ssh"))
+    {
         let problem = "0.22 applied its ssh rules only with HEADSCALE_EXPERIMENTAL_FEATURE_SSH";
         report.note("policy", problem, "they apply here");
     }

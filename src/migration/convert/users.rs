@@ -67,7 +67,7 @@ pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {
 
 /// Reports users of single sign-on from before 0.24, of whom headscale stored only a name.
 pub(super) fn note_unlinked(document: &Document, report: &mut Report) {
-    let nodes = document.nodes.iter().filter(|it| it.register_method == "oidc");
+    let nodes = document.nodes.iter().filter(|node| node.register_method == "oidc");
     let owners: BTreeSet<u64> = nodes.filter_map(|node| node.user_id).collect();
     for user in &document.users {
         if user.provider_id.is_empty() && owners.contains(&user.id) {

@@ -17,19 +17,27 @@ impl Planner<'_> {
         let wanted: BTreeSet<String> = (document.users.iter().map(user_origin))
             .chain(document.nodes.iter().map(origin_of))
             .chain(
-                document.pre_auth_keys.iter().map(|it| origin_name(Kind::PreAuthKeys, &it.prefix)),
+                document
+                    .pre_auth_keys
+                    .iter()
+                    .map(|key| origin_name(Kind::PreAuthKeys, &key.prefix)),
             )
-            .chain(document.api_keys.iter().map(|it| origin_name(Kind::ApiKeys, &it.prefix)))
-            .chain(document.oauth_clients.iter().map(|it| origin_name(Kind::OauthClients, &it.id)))
+            .chain(document.api_keys.iter().map(|key| origin_name(Kind::ApiKeys, &key.prefix)))
+            .chain(
+                document
+                    .oauth_clients
+                    .iter()
+                    .map(|client| origin_name(Kind::OauthClients, &client.id)),
+            )
             .collect();
-        let missing = self.state.origins().filter(|it| !wanted.contains(&it.name));
+        let missing = self.state.origins().filter(|origin| !wanted.contains(&origin.name));
         let missing: Vec<_> = missing.cloned().collect();
         for kind in [Kind::Nodes, Kind::PreAuthKeys, Kind::ApiKeys, Kind::OauthClients, Kind::Users]
         {
             for origin in &missing {
                 let identity = origin.name.strip_prefix(&origin_name(kind, ""));
                 let Some((name, change)) =
-                    identity.and_then(|it| self.deletion(kind, it, origin.id))
+                    identity.and_then(|identity| self.deletion(kind, identity, origin.id))
                 else {
                     continue;
                 };

@@ -18,14 +18,14 @@ const PLAINTEXT_BYTES_MAX: usize = 255;
 impl Planner<'_> {
     pub(super) fn merge_keys(&mut self) {
         let (document, last) = (self.document, self.state.last_ids());
-        for key in in_order(&document.pre_auth_keys, last.pre_auth_key, |it| (it.id, false)) {
+        for key in in_order(&document.pre_auth_keys, last.pre_auth_key, |key| (key.id, false)) {
             let (subject, result) =
                 (format!("pre-auth key {}", key.id), self.merge_pre_auth_key(key));
             if let Some(id) = self.report_result(Kind::PreAuthKeys, &subject, key.id, result) {
                 self.key_ids.insert(key.id, id);
             }
         }
-        for key in in_order(&document.api_keys, last.api_key, |it| (it.id, false)) {
+        for key in in_order(&document.api_keys, last.api_key, |key| (key.id, false)) {
             let (subject, result) = (format!("API key {}", key.id), self.merge_api_key(key));
             self.report_result(Kind::ApiKeys, &subject, key.id, result);
         }
@@ -39,8 +39,8 @@ impl Planner<'_> {
                 self.pass.note(&format!("OAuth token {}", token.prefix), problem, "skipped");
             }
         }
-        let ends = document.pre_auth_keys.iter().map(|it| it.revoked_at.or(it.expires_at));
-        let ends = ends.chain(document.api_keys.iter().map(|it| it.expires_at));
+        let ends = document.pre_auth_keys.iter().map(|key| key.revoked_at.or(key.expires_at));
+        let ends = ends.chain(document.api_keys.iter().map(|key| key.expires_at));
         let invalid = ends.flatten().filter(|at| *at <= self.now).count();
         if invalid > 0 {
             self.pass.note(

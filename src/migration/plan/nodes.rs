@@ -25,14 +25,15 @@ impl Planner<'_> {
         let wanted: BTreeSet<String> = self.document.nodes.iter().map(origin_of).collect();
         for node in &self.document.nodes {
             let name = origin_of(node);
-            let same = self.state.nodes_by_machine(node.machine_key).find(|it| {
-                it.node_key == node.node_key
-                    || (it.id.0, it.created_at) == (node.id, node.created_at)
+            let same = self.state.nodes_by_machine(node.machine_key).find(|stored| {
+                stored.node_key == node.node_key
+                    || (stored.id.0, stored.created_at) == (node.id, node.created_at)
             });
             let Some(same) = same.filter(|_| self.state.origin(&name).is_none()) else {
                 continue;
             };
-            let earlier = self.state.origin_of(same).map(|it| it.name.clone()).unwrap_or_default();
+            let earlier =
+                self.state.origin_of(same).map(|origin| origin.name.clone()).unwrap_or_default();
             if !wanted.contains(&earlier) {
                 let origin = OriginRow { name, id: same.id.0, digests: Vec::new() };
                 self.push(None, Some(origin), &earlier).map_err(ImportError::conflict)?;
@@ -42,7 +43,8 @@ impl Planner<'_> {
     }
 
     pub(super) fn merge_nodes(&mut self) -> Result<(), ImportError> {
-        let names: BTreeSet<&str> = self.document.nodes.iter().map(|it| it.name.as_str()).collect();
+        let names: BTreeSet<&str> =
+            self.document.nodes.iter().map(|node| node.name.as_str()).collect();
         let key = |node: &Node| (node.id, self.state.origin(&origin_of(node)).is_some());
         for node in in_order(&self.document.nodes, self.state.last_ids().node, key) {
             let result = self.merge_node(node, &names);
@@ -59,7 +61,8 @@ impl Planner<'_> {
     fn merge_node(&mut self, node: &Node, names: &BTreeSet<&str>) -> Result<u64, MergeError> {
         let name = origin_of(node);
         let origin = self.state.origin(&name);
-        let old = origin.map(|it| self.state.node(NodeId(it.id)).ok_or(MergeError::DeletedHere));
+        let old =
+            origin.map(|origin| self.state.node(NodeId(origin.id)).ok_or(MergeError::DeletedHere));
         let old = old.transpose()?.map(|old| NodeRow::from(&**old));
         let mut row = old.clone().unwrap_or_else(|| NodeRow {
             id: self.state.imported_id(node.id, self.state.last_ids().node),
@@ -72,7 +75,7 @@ impl Planner<'_> {
         if label {
             row.given_name = free_label(&node.name, |label| {
                 let holder = self.state.node_by_given_name(label);
-                holder.is_some_and(|it| it.id.0 != row.id)
+                holder.is_some_and(|holder| holder.id.0 != row.id)
                     || label != node.name && names.contains(label)
             });
             if row.given_name != node.name {
@@ -116,7 +119,7 @@ impl Planner<'_> {
         let method = METHODS.iter().find(|(name, _)| *name == node.register_method);
         let key = node.pre_auth_key_id.and_then(|id| self.key_ids.get(&id));
         row.node_key = node.node_key.as_bytes().to_vec().into();
-        row.set_register_method(method.map(|it| it.1).unwrap_or_default());
+        row.set_register_method(method.map(|method| method.1).unwrap_or_default());
         row.pre_auth_key_id = key.copied().or(row.pre_auth_key_id);
         row.ephemeral = node.ephemeral;
     }
@@ -126,7 +129,7 @@ impl Planner<'_> {
     fn refuse_taken_address(&self, node: &Node) -> Result<(), ImportError> {
         for ip in node.addresses() {
             let holder = self.state.node_by_ip(ip);
-            if let Some(holder) = holder.filter(|it| self.state.origin_of(it).is_none()) {
+            if let Some(holder) = holder.filter(|holder| self.state.origin_of(holder).is_none()) {
                 return Err(ImportError::Conflict(format!(
                     "{} of headscale has the address {ip}, like {} here; delete one of them, for \
                      example with `nodes delete -i {}`",
@@ -148,7 +151,7 @@ impl Planner<'_> {
             (node.ipv4.map(IpAddr::V4), settings.ipv4_prefix.map(ipnet::IpNet::V4)),
             (node.ipv6.map(IpAddr::V6), settings.ipv6_prefix.map(ipnet::IpNet::V6)),
         ] {
-            if let Some(ip) = ip.filter(|ip| !prefix.is_some_and(|it| it.contains(ip))) {
+            if let Some(ip) = ip.filter(|ip| !prefix.is_some_and(|prefix| prefix.contains(ip))) {
                 self.pass.note(
                     subject,
                     format!("{ip} is outside the configured prefixes"),
@@ -187,11 +190,11 @@ fn digests(node: &Node) -> [u64; 7] {
 /// Copies the values that the client reported, with which peers reach it until it reconnects.
 fn copy_reports(node: &Node, row: &mut NodeRow) {
     let hostinfo: Hostinfo = tailcfg::decode(node.hostinfo.as_bytes()).unwrap_or_default();
-    let home = hostinfo.net_info.as_ref().and_then(|it| it.home_derp());
+    let home = hostinfo.net_info.as_ref().and_then(|net_info| net_info.home_derp());
     row.home_derp = home.map_or(0, |region| region.0.into());
     row.hostname.clone_from(&node.hostname);
     row.hostinfo_json = node.hostinfo.clone().into();
-    row.disco_key = node.disco_key.map(|it| it.as_bytes().to_vec()).unwrap_or_default().into();
+    row.disco_key = node.disco_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default().into();
     row.endpoints = Some(Endpoints {
         addresses: node.endpoints.iter().map(ToString::to_string).collect(),
         types: vec![0; node.endpoints.len()],

@@ -75,7 +75,7 @@ impl<'a> Planner<'a> {
         origin: Option<OriginRow>,
         delete_origin: &str,
     ) -> Result<(), MergeError> {
-        let replaces = change.as_ref().map(|it| self.state.replaced_digest(it));
+        let replaces = change.as_ref().map(|change| self.state.replaced_digest(change));
         let step = ImportStep {
             change,
             replaces: replaces.unwrap_or_default().into(),
@@ -188,7 +188,7 @@ pub(super) fn digest(value: &impl Serialize) -> u64 {
 
 /// Returns for each digest if the value has changed in headscale since the last import.
 pub(super) fn changed<const N: usize>(origin: Option<&OriginRow>, digests: &[u64; N]) -> [bool; N] {
-    std::array::from_fn(|at| origin.and_then(|it| it.digests.get(at)) != digests.get(at))
+    std::array::from_fn(|at| origin.and_then(|origin| origin.digests.get(at)) != digests.get(at))
 }
 
 /// Sorts objects so that most keep their IDs, which can only grow: first the existing objects, then

@@ -26,19 +26,21 @@ impl Planner<'_> {
     pub(super) fn link_users(&mut self) -> Result<(), ImportError> {
         let wanted: BTreeSet<String> = self.document.users.iter().map(user_origin).collect();
         let start = origin_name(Kind::Users, "");
-        let origins = self.state.origins().filter(|it| it.name.starts_with(&start));
+        let origins = self.state.origins().filter(|origin| origin.name.starts_with(&start));
         let mut linked: BTreeMap<u64, String> =
-            origins.map(|it| (it.id, it.name.clone())).collect();
+            origins.map(|origin| (origin.id, origin.name.clone())).collect();
         for user in &self.document.users {
             let name = user_origin(user);
-            let exported =
-                self.state.user(UserId(user.id)).filter(|it| it.created_at == user.created_at);
+            let exported = self
+                .state
+                .user(UserId(user.id))
+                .filter(|stored| stored.created_at == user.created_at);
             let same = match user.provider_id.as_str() {
                 "" => self.local_user(&user.name),
-                id => self.state.user_by_provider_id(id).map(|it| it.id),
+                id => self.state.user_by_provider_id(id).map(|stored| stored.id),
             };
             let same = same.filter(|id| !linked.contains_key(&id.0));
-            let Some(UserId(id)) = exported.map(|it| it.id).or(same) else {
+            let Some(UserId(id)) = exported.map(|stored| stored.id).or(same) else {
                 continue;
             };
             let earlier = linked.get(&id).cloned().unwrap_or_default();
@@ -70,8 +72,9 @@ impl Planner<'_> {
     fn merge_user(&mut self, user: &User) -> Result<u64, MergeError> {
         let name = user_origin(user);
         let origin = self.state.origin(&name);
-        let old =
-            origin.map(|it| self.state.user(UserId(it.id)).cloned().ok_or(MergeError::DeletedHere));
+        let old = origin.map(|origin| {
+            self.state.user(UserId(origin.id)).cloned().ok_or(MergeError::DeletedHere)
+        });
         let old = old.transpose()?;
         let mut new = old.as_deref().cloned().unwrap_or_else(|| hydrascale_state::User {
             id: UserId(self.state.imported_id(user.id, self.state.last_ids().user)),

@@ -30,7 +30,8 @@ pub(crate) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
         // `docker exec -t` adds carriage returns.
         let line = line.trim_end_matches('\r');
         if let Some((name, table)) = block.take_if(|_| line == "\\.") {
-            if Tables::names().any(|it| it == name) && tables.0.insert(name, table).is_some() {
+            if Tables::names().any(|known| known == name) && tables.0.insert(name, table).is_some()
+            {
                 return Err(io::Error::other(
                     "it has several databases or schemas; dump only headscale's database",
                 ));

@@ -116,9 +116,9 @@ async fn query(client: &Client, statement: &str) -> Result<Table, tokio_postgres
     let mut table = Table::default();
     for message in client.simple_query(statement).await? {
         if let SimpleQueryMessage::RowDescription(columns) = &message {
-            table.columns = columns.iter().map(|it| it.name().to_owned()).collect();
+            table.columns = columns.iter().map(|column| column.name().to_owned()).collect();
         } else if let SimpleQueryMessage::Row(row) = &message {
-            let cells = (0..row.len()).map(|at| row.try_get(at).map(|it| it.map(String::from)));
+            let cells = (0..row.len()).map(|at| row.try_get(at).map(|cell| cell.map(String::from)));
             table.rows.push(cells.collect::<Result<_, _>>()?);
         }
     }

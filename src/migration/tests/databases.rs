@@ -186,7 +186,7 @@ fn a_permanent_node_is_not_exported_as_ephemeral() {
     let mut importer = Importer::new(V30);
     importer.import();
     let mut document = export(&importer.state, &NOISE_KEY, importer.now);
-    document.nodes.iter_mut().for_each(|it| it.ephemeral = false);
+    document.nodes.iter_mut().for_each(|node| node.ephemeral = false);
     let folder = importer.folder.path().join("export");
     write_headscale(&document, &folder).unwrap();
     let mut other = Importer::new("");

@@ -126,7 +126,7 @@ fn an_interrupted_import_allows_no_more_than_the_policy_and_is_continued() {
             importer.import();
             results.push(std::mem::replace(&mut importer.state, interrupted).digest());
         }
-        assert!(results.iter().all(|it| *it == importer.state.digest()));
+        assert!(results.iter().all(|result| *result == importer.state.digest()));
     }
 }
 

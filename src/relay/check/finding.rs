@@ -16,7 +16,7 @@ const OWN_ADDRESS: &str = "write each replica's own address in derp.server.ipv4,
 /// the one of `server_url`.
 pub(super) fn duplicates(relays: &[Announced], server: Server<'_>) -> Vec<Finding> {
     let mut by_address: BTreeMap<Address, Vec<&Announced>> = BTreeMap::new();
-    for owner in relays.iter().filter(|it| !it.is_dead) {
+    for owner in relays.iter().filter(|relay| !relay.is_dead) {
         for address in owner.addresses(server) {
             by_address.entry(address).or_default().push(owner);
         }
@@ -50,10 +50,12 @@ pub(super) fn judge(
         Ok(None) if address.is_shared && address.service == Service::Stun => return None,
         Err(error) => (format!("does not work ({error})"), remedy(address, error)),
         Ok(identity) => {
-            let found = relays.iter().find(|it| Some(it.identity()) == *identity);
+            let found = relays.iter().find(|relay| Some(relay.identity()) == *identity);
             let who = match found {
-                Some(it) if is_balanced || it.addresses(server).contains(address) => return None,
-                Some(it) => names(&[it]),
+                Some(relay) if is_balanced || relay.addresses(server).contains(address) => {
+                    return None;
+                }
+                Some(relay) => names(&[relay]),
                 None => "a server outside this cluster".to_owned(),
             };
             let remedy = match address.is_shared {
@@ -104,7 +106,7 @@ fn remedy(address: &Address, error: &ProbeError) -> String {
 
 fn names(replicas: &[&Announced]) -> String {
     let noun = if replicas.len() == 1 { "replica" } else { "replicas" };
-    let each = replicas.iter().map(|it| format!("{} ({})", it.id, it.name));
+    let each = replicas.iter().map(|replica| format!("{} ({})", replica.id, replica.name));
     format!("{noun} {}", each.collect::<Vec<_>>().join(", "))
 }
 

@@ -45,7 +45,7 @@ async fn warnings(relays: &[Announced], answer: impl Fn(&Address) -> Answer) -> 
 }
 
 fn assert_start(warnings: &[String], expected: &[&str]) {
-    let starts = warnings.iter().zip(expected).all(|(it, start)| it.starts_with(start));
+    let starts = warnings.iter().zip(expected).all(|(warning, start)| warning.starts_with(start));
     assert!(starts && warnings.len() == expected.len(), "{warnings:#?}");
 }
 

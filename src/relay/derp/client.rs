@@ -54,7 +54,7 @@ impl Client {
     }
 
     pub(crate) fn tailnet(&self) -> TailnetId {
-        self.share.as_ref().map_or(TailnetId::FIRST, |it| it.id)
+        self.share.as_ref().map_or(TailnetId::FIRST, |share| share.id)
     }
 
     /// Returns true if this connection receives the packets for its key.

@@ -160,7 +160,7 @@ impl Clients {
     /// Returns the connection that gets packets for `dst` in the tailnet of `from`, and registers it
     /// to get a `PeerGone` when the key of `from` disconnects.
     pub(crate) fn route(&self, from: &Client, dst: &NodeKey) -> Option<Arc<Client>> {
-        let target = self.active(dst).filter(|it| it.tailnet() == from.tailnet())?;
+        let target = self.active(dst).filter(|client| client.tailnet() == from.tailnet())?;
         let mut shard = self.shard(&from.key).lock();
         shard.get_mut(&from.key)?.watchers.insert(&target);
         Some(target)
@@ -279,7 +279,7 @@ impl Clients {
 
 impl Peer {
     fn ping(&self) {
-        for client in self.connections.iter().filter(|it| it.can_ack_pings) {
+        for client in self.connections.iter().filter(|client| client.can_ack_pings) {
             client.queue.push_ping(Instant::now());
         }
     }

@@ -81,7 +81,8 @@ impl RelayHandle {
     /// were admitted.
     pub fn close_unless(&self, is_member: impl Fn(&NodeKey, TailnetId) -> bool) -> usize {
         let clients = &self.0.clients;
-        clients.close_where(|it| !is_member(&it.key, it.tailnet()), CloseReason::Removed)
+        clients
+            .close_where(|client| !is_member(&client.key, client.tailnet()), CloseReason::Removed)
     }
 
     /// Like [`Self::close_where`] for one node, without a pass over the other connections.

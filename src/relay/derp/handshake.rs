@@ -180,7 +180,7 @@ mod tests {
 
     fn open(json: &[u8]) -> Result<ClientInfo, HandshakeError> {
         AuthenticatedClient::open(&relay(), &client_info(&relay(), json))
-            .map(|it| it.info().clone())
+            .map(|client| client.info().clone())
     }
 
     #[test]

@@ -76,7 +76,7 @@ impl Mesh {
         if *self.hub.read() != Hub::This {
             return None;
         }
-        let replica = self.remote_clients.find(key).filter(|it| *it != from)?;
+        let replica = self.remote_clients.find(key).filter(|replica| *replica != from)?;
         self.links.read().get(&replica).map(Arc::clone)
     }
 

@@ -107,10 +107,12 @@ hydrascale_net::metrics! {
         pub received: Traffic;
         /// Packets to clients.
         pub sent: Traffic;
-        "derp_packets_received_kind", "Packets received from clients", |it| it.received.by_kind();
-        "derp_packets_sent_kind", "Packets sent to clients", |it| it.sent.by_kind();
-        "derp_bytes_received", "Packet bytes received from clients", |it| it.received.bytes.clone();
-        "derp_bytes_sent", "Packet bytes sent to clients", |it| it.sent.bytes.clone();
+        "derp_packets_received_kind", "Packets received from clients",
+        |metrics| metrics.received.by_kind();
+        "derp_packets_sent_kind", "Packets sent to clients", |metrics| metrics.sent.by_kind();
+        "derp_bytes_received", "Packet bytes received from clients",
+        |metrics| metrics.received.bytes.clone();
+        "derp_bytes_sent", "Packet bytes sent to clients", |metrics| metrics.sent.bytes.clone();
         pub queue_wait_us: Counter = "derp_queue_wait_microseconds", "Total time of packets in send queues";
         /// Packets for a connection that has ended.
         pub dropped_gone: Traffic;
@@ -146,11 +148,14 @@ hydrascale_net::metrics! {
         pub forwarded_in: Traffic;
         /// Packets to other relays.
         pub forwarded_out: Traffic;
-        "derp_packets_forwarded_in", "Packets received from other relays", |it| it.forwarded_in.by_kind();
-        "derp_packets_forwarded_out", "Packets sent to other relays", |it| it.forwarded_out.by_kind();
+        "derp_packets_forwarded_in", "Packets received from other relays",
+        |metrics| metrics.forwarded_in.by_kind();
+        "derp_packets_forwarded_out", "Packets sent to other relays",
+        |metrics| metrics.forwarded_out.by_kind();
         "derp_bytes_forwarded_in", "Packet bytes received from other relays",
-            |it| it.forwarded_in.bytes.clone();
-        "derp_bytes_forwarded_out", "Packet bytes sent to other relays", |it| it.forwarded_out.bytes.clone();
+            |metrics| metrics.forwarded_in.bytes.clone();
+        "derp_bytes_forwarded_out", "Packet bytes sent to other relays",
+        |metrics| metrics.forwarded_out.bytes.clone();
         pub clients_remote: Gauge = "derp_clients_remote", "Node keys connected to other relays";
         pub mesh_links: Gauge = "derp_mesh_links", "Other relays with an open stream";
         pub mesh_clients_refused: Counter = "derp_mesh_clients_refused",
@@ -182,7 +187,7 @@ impl RelayMetrics {
     }
 
     fn dropped_bytes(&self) -> CounterSet {
-        let bytes = self.dropped().map(|(reason, it)| (reason, &it.bytes));
+        let bytes = self.dropped().map(|(reason, counters)| (reason, &counters.bytes));
         CounterSet::new("reason", bytes)
     }
 

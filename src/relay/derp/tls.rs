@@ -74,7 +74,7 @@ struct Resolver {
 impl ResolvesServerCert for Resolver {
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let issued = self.issued.load_full();
-        Some(issued.map_or_else(|| self.own.get(), |it| Arc::clone(&it.certificate)))
+        Some(issued.map_or_else(|| self.own.get(), |shared| Arc::clone(&shared.certificate)))
     }
 }
 

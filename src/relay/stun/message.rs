@@ -153,7 +153,8 @@ pub(crate) fn parse_probe_response(
 ) -> Option<Option<Identity>> {
     let is_response = datagram.starts_with(&BINDING_SUCCESS)
         && datagram.get(8..HEADER_BYTES) == Some(&transaction[..]);
-    let identity = find_attribute(datagram, IDENTITY).and_then(|it| it.try_into().ok());
+    let identity =
+        find_attribute(datagram, IDENTITY).and_then(|attribute| attribute.try_into().ok());
     is_response.then_some(identity.map(Identity))
 }
 

@@ -23,7 +23,7 @@ hydrascale_net::metrics! {
         /// Answered requests over IPv6.
         pub ipv6: Counter;
         "stun_addrfamily", "Answered requests by address family",
-            |it| CounterSet::new("family", [("ipv4", &it.ipv4), ("ipv6", &it.ipv6)]);
+            |metrics| CounterSet::new("family", [("ipv4", &metrics.ipv4), ("ipv6", &metrics.ipv6)]);
     }
 }
 

@@ -46,7 +46,9 @@ fn is_trusted(access: &DebugAccess, address: IpAddr) -> bool {
         IpAddr::V4(address) => TAILNET_V4.contains(&address) && !CHROME_OS.contains(&address),
         IpAddr::V6(address) => TAILNET_V6.contains(&address),
     };
-    in_tailnet || address.is_loopback() || access.networks.iter().any(|it| it.contains(&address))
+    in_tailnet
+        || address.is_loopback()
+        || access.networks.iter().any(|network| network.contains(&address))
 }
 
 async fn has_key(uri: &Uri, path: &Path) -> bool {

@@ -42,15 +42,15 @@ fn describe(state: &State, node: &Node) -> Value {
         "MachineKey": node.machine_key,
         "NodeKey": node.node_key,
         "DiscoKey": node.disco_key.unwrap_or_default(),
-        "Endpoints": node.endpoints.iter().map(|it| it.addr).collect::<Vec<_>>(),
+        "Endpoints": node.endpoints.iter().map(|endpoint| endpoint.addr).collect::<Vec<_>>(),
         "Hostinfo": hostinfo,
         "IPv4": node.ipv4,
         "IPv6": node.ipv6,
         "Hostname": node.hostname,
         "GivenName": node.given_name,
         "UserID": node.user_id,
-        "User": user.map(|it| json!({
-            "ID": it.id, "Name": it.name, "DisplayName": it.display_name, "Email": it.email,
+        "User": user.map(|user| json!({
+            "ID": user.id, "Name": user.name, "DisplayName": user.display_name, "Email": user.email,
         })),
         "RegisterMethod": method,
         "Tags": node.tags,

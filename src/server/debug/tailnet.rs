@@ -11,13 +11,13 @@ use super::view::{Rendered, View, pretty};
 pub(super) fn overview(view: &View) -> Rendered {
     let state = &view.basis.state;
     let total = state.node_count();
-    let online = state.nodes().filter(|it| state.is_connected(it)).count();
-    let expired = state.nodes().filter(|it| it.is_expired(view.now)).count();
-    let ephemeral = state.nodes().filter(|it| it.ephemeral).count();
+    let online = state.nodes().filter(|node| state.is_connected(node)).count();
+    let expired = state.nodes().filter(|node| node.is_expired(view.now)).count();
+    let ephemeral = state.nodes().filter(|node| node.ephemeral).count();
     let mut users = BTreeMap::<&str, usize>::new();
     for node in state.nodes() {
         let user = node.user_id.filter(|_| !node.is_tagged()).and_then(|id| state.user(id));
-        *users.entry(user.map_or("tagged-devices", |it| &it.name)).or_default() += 1;
+        *users.entry(user.map_or("tagged-devices", |user| &user.name)).or_default() += 1;
     }
     let user_count = state.users().count();
     let regions = view.basis.derp_map().regions.unwrap_or_default().len();
@@ -77,7 +77,7 @@ pub(super) fn derp(view: &View) -> Rendered {
 pub(super) fn routes(view: &View) -> Rendered {
     let state = &view.basis.state;
     let mut available = BTreeMap::<_, Vec<_>>::new();
-    for node in state.nodes().filter(|it| state.is_connected(it)) {
+    for node in state.nodes().filter(|node| state.is_connected(node)) {
         for route in &node.approved_routes {
             if node.hostinfo.routable_ips.contains(route) {
                 available.entry(node.id).or_default().push(route);
@@ -97,7 +97,7 @@ pub(super) fn routes(view: &View) -> Rendered {
 /// Shows no auth id: it is the secret of its login.
 pub(super) fn logins(view: &View) -> Rendered {
     let state = &view.basis.state;
-    let seconds = state.settings().map_or(0, |it| it.login_ttl.as_secs());
+    let seconds = state.settings().map_or(0, |settings| settings.login_ttl.as_secs());
     Ok(pretty(&json!({
         "type": "replicated",
         "expiration": format!("{}m{}s", seconds / 60, seconds % 60),
@@ -109,8 +109,8 @@ pub(super) fn logins(view: &View) -> Rendered {
 
 fn primary_routes(state: &State) -> BTreeMap<String, NodeId> {
     let (table, mut routes) = (RouteTable::of(state), BTreeMap::new());
-    for node in state.nodes().filter(|it| state.is_connected(it)) {
-        routes.extend(table.primary(node.id).iter().map(|it| (it.to_string(), node.id)));
+    for node in state.nodes().filter(|node| state.is_connected(node)) {
+        routes.extend(table.primary(node.id).iter().map(|route| (route.to_string(), node.id)));
     }
     routes
 }

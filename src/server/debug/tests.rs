@@ -27,7 +27,7 @@ async fn only_trusted_addresses_and_the_key_give_access() {
         assert_eq!(fetch(&pages, from, "", "accept").await.0, 200, "{from}");
         assert_eq!(fetch(&pages, from, "", "x-forwarded-for").await.0, 403);
     }
-    for name in PAGES.iter().map(|it| it.0).chain(["", "ping", "?debugkey="]) {
+    for name in PAGES.iter().map(|page| page.0).chain(["", "ping", "?debugkey="]) {
         assert_eq!(fetch(&pages, "10.2.0.1", name, "accept").await.0, 403, "{name}");
     }
     std::fs::write(&key, "right\n").unwrap();

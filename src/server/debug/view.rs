@@ -41,7 +41,7 @@ impl Selection {
             (_, Ok(address)) => state.node_by_ip(address),
             _ => state
                 .node_by_given_name(text)
-                .or_else(|| state.nodes().find(|it| it.hostname == text)),
+                .or_else(|| state.nodes().find(|node| node.hostname == text)),
         };
         let unknown = "there is no node with this id, name or address\n";
         node.map(Some).ok_or_else(|| (StatusCode::NOT_FOUND, unknown.to_owned()))

@@ -241,7 +241,8 @@ fn many_unknown_writes_take_no_long_search() {
 fn a_mismatch_that_only_an_unknown_write_explains_takes_no_long_search() {
     let write = |value| Op::Write { key: key(0), value };
     let written = |value, times| done(value, write(value), times, Answer::Nothing);
-    let mut operations: Vec<_> = (101..140).map(|it| unknown(written(it, (0, 1)))).collect();
+    let mut operations: Vec<_> =
+        (101..140).map(|number| unknown(written(number, (0, 1)))).collect();
     let (from, to) = (1, 4);
     let swap = Op::Swap { key: key(0), from, to };
     let read = Answer::Value { value: 1 };

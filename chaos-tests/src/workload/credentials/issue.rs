@@ -179,7 +179,7 @@ impl Issuer<'_> {
         let (_, key) = self.new_reusable_key(&user).await?;
         let suspend = suspend.causing("userSuspended", &self.name);
         Some(Issued {
-            restore: restore.map(|it| it.causing("userRestored", &self.name)),
+            restore: restore.map(|request| request.causing("userRestored", &self.name)),
             ..self.issued(vec![node, key], suspend, Some(user))
         })
     }

@@ -109,7 +109,7 @@ impl Owner {
         let mut request = change.request.clone();
         for _ in 0..ATTEMPTS_MAX {
             match self.attempt(op.clone(), &request).await? {
-                (Outcome::Ok, reply) => return reply.map(|it| it.body),
+                (Outcome::Ok, reply) => return reply.map(|reply| reply.body),
                 (_, Some(reply)) if reply.status < 500 && reply.status != 429 => return None,
                 (_, _) if self.client.is_stopped() => return None,
                 (_, _) => sleep(ATTEMPT_PAUSE).await,

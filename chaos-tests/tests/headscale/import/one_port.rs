@@ -73,7 +73,7 @@ async fn grow(context: Context) -> Result<()> {
     netns::move_host(CONTROL_NAME, &first_ip, &BALANCER_IP.to_string())?;
     let is_sound = async || {
         let status = servers[1].command("cluster status").await.ok()?;
-        let voters = status["members"].as_array()?.iter().filter(|it| it["voter"] == true);
+        let voters = status["members"].as_array()?.iter().filter(|member| member["voter"] == true);
         (voters.count() == 3 && status["warnings"] == json!([])).then_some(())
     };
     wait::until("three voters and no warning", STEP_LIMIT, is_sound).await?;
@@ -174,8 +174,8 @@ proxy_protocol: {{client: [{BALANCER_IP}/24], optional: true}}",
 async fn check_public_ports() -> Result<()> {
     let sockets = Command::new("ss").arg("-Hlntu").output().await?.stdout;
     let sockets = String::from_utf8(sockets)?;
-    let addresses = sockets.lines().filter_map(|it| it.split_whitespace().nth(4));
-    let mut public: Vec<_> = addresses.filter(|it| !it.starts_with("127.")).collect();
+    let addresses = sockets.lines().filter_map(|line| line.split_whitespace().nth(4));
+    let mut public: Vec<_> = addresses.filter(|address| !address.starts_with("127.")).collect();
     public.sort_unstable();
     let expected = [STUN_PORT, CLIENT_PORT].map(|port| format!("{}:{port}", replica_ip(0)));
     ensure!(public == expected, "open ports: {public:?}");

@@ -125,7 +125,7 @@ impl Site {
     /// Returns true if the source can connect to an address of the destination.
     async fn connects(&self, answer: &Answer) -> bool {
         let source = self.clients[0].local_api();
-        let addresses = answer.pairs.iter().flat_map(|it| &it.dst.ip_addresses);
+        let addresses = answer.pairs.iter().flat_map(|pair| &pair.dst.ip_addresses);
         let dials = addresses.map(|address| Box::pin(source.dial(address, self.case.port)));
         let first = timeout(SILENCE, futures::future::select_ok(dials)).await;
         matches!(first, Ok(Ok(_)))
@@ -229,7 +229,7 @@ impl Site {
         if !old.served.is_empty() {
             client.run(&format!("serve clear {SERVICE}")).await?;
         }
-        for port in new.served.iter().map(|it| it.trim_start_matches("tcp:")) {
+        for port in new.served.iter().map(|port| port.trim_start_matches("tcp:")) {
             let serve = format!("serve --service={SERVICE} --tcp={port} tcp://127.0.0.1:{port}");
             client.run(&serve).await?;
         }
@@ -250,7 +250,7 @@ async fn set_preference(client: &Tailscaled, name: &str, value: Value) -> Result
 /// Listens at the IPv4 addresses behind routers, to which `user` has no route of its own.
 async fn start_hosts(user: u32) -> Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
-    for address in ADDRESSES.into_iter().filter(|it| !it.contains(':')) {
+    for address in ADDRESSES.into_iter().filter(|address| !address.contains(':')) {
         ip(&format!("route add local {address} dev lo"))?;
         ip(&format!("rule add pref 10 uidrange {user}-{user} to {address} unreachable"))?;
         for port in [web::PORT, web::SECOND_PORT] {

@@ -26,8 +26,9 @@ impl Internet {
         command.args(["--net", "sleep", "infinity"]);
         let holder = Process::start("internet", command, &context.scratch().join("internet.log"))?;
         let (pid, own) = (holder.pid(), fs::read_link("/proc/self/ns/net")?);
-        let look =
-            async || fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|it| *it != own);
+        let look = async || {
+            fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|namespace| *namespace != own)
+        };
         wait::until("the namespace exists", START_LIMIT, look).await?;
         netns::ip(&format!("link add public up type veth peer name eth0 netns {pid}"))?;
         for ip in INGRESS_IPS {

@@ -49,7 +49,8 @@ impl Tear {
 /// A file cannot be read, or the manifest is damaged.
 pub(super) fn check(folder: &Path) -> Result<Vec<Tear>, EngineError> {
     if let Some(manifest) = manifest(folder).map_err(failed)?
-        && let Some(offset) = first_invalid(&manifest, |it| !is_unfinished(it)).map_err(failed)?
+        && let Some(offset) =
+            first_invalid(&manifest, |record| !is_unfinished(record)).map_err(failed)?
     {
         let damage = Damage::Manifest { offset };
         return Err(EngineError::new("check the manifest", damage));

@@ -215,7 +215,7 @@ impl Engine for RocksEngine {
         framing::check_present(path)?;
         let locked = self.lock.metadata().map_err(framing::failed)?;
         if locked.nlink() == 0
-            || fs::metadata(path.join(FILE)).is_ok_and(|it| it.ino() != locked.ino())
+            || fs::metadata(path.join(FILE)).is_ok_and(|metadata| metadata.ino() != locked.ino())
         {
             return Err(framing::missing(path.join(FILE)));
         }

@@ -85,11 +85,11 @@ impl LogReader {
             return Ok(Vec::new());
         }
         let entries = self.read(start, Some(end), READ_BYTES_MAX).await?;
-        if entries.first().is_some_and(|it| it.log_id.index() == start) {
+        if entries.first().is_some_and(|entry| entry.log_id.index() == start) {
             return Ok(entries);
         }
         let tail = self.tail.lock();
-        let is_purged = tail.last_purged.is_some_and(|it| start <= it.index());
+        let is_purged = tail.last_purged.is_some_and(|purged| start <= purged.index());
         match is_purged || tail.truncations != truncations {
             true => Ok(Vec::new()),
             false => Err(missing_entry(start)),

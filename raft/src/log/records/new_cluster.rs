@@ -26,7 +26,7 @@ impl ClusterRecords {
         let mut origin = self.origin.clone();
         origin.cluster_ids.insert(0, cluster_id.to_owned());
         origin.cluster_ids.truncate(ORIGINS_MAX);
-        origin.addrs.retain(|it| !addrs.contains(it));
+        origin.addrs.retain(|addr| !addrs.contains(addr));
         addrs.append(&mut origin.addrs);
         addrs.truncate(ORIGINS_MAX);
         put(ORIGIN_KEY.into(), &OriginRow { addrs, ..origin })

@@ -29,7 +29,7 @@ impl ClusterRecords {
 
     /// Returns the repairs that have assigned a new id.
     pub(crate) fn rejoins(&self) -> impl Iterator<Item = &RepairRow> {
-        self.repairs().filter(|it| it.kind() != RepairKind::Takeover)
+        self.repairs().filter(|repair| repair.kind() != RepairKind::Takeover)
     }
 
     /// Returns the repair that has assigned the id `with`.
@@ -40,7 +40,7 @@ impl ClusterRecords {
     /// Returns true if the repair that assigned the id `with` ended before the replacement was made.
     pub(crate) fn is_abandoned(&self, with: u64) -> bool {
         let repair = self.rejoin_of(with);
-        repair.is_some_and(|it| it.ended && !self.is_removed(it.replica_id))
+        repair.is_some_and(|repair| repair.ended && !self.is_removed(repair.replica_id))
     }
 
     /// Returns the member that a replica is about to replace, or else the replica itself.
@@ -56,12 +56,14 @@ impl ClusterRecords {
 
     /// Checks that a repair of `place` may begin. It supersedes a running rejoin of the same place.
     pub(crate) fn check_repair(&self, place: Option<u64>) -> Result<(), Reason> {
-        if let Some(settings) = self.repair_settings.values().find(|it| it.manual) {
+        if let Some(settings) = self.repair_settings.values().find(|settings| settings.manual) {
             return Err(refusals::repair_off(settings.replica_id));
         }
         match self.running_repair() {
-            Some(it) if it.kind() == RepairKind::Takeover || Some(it.replica_id) != place => {
-                Err(refusals::repair_running(it.replica_id))
+            Some(repair)
+                if repair.kind() == RepairKind::Takeover || Some(repair.replica_id) != place =>
+            {
+                Err(refusals::repair_running(repair.replica_id))
             }
             Some(_) | None => Ok(()),
         }
@@ -69,7 +71,8 @@ impl ClusterRecords {
 
     pub(super) fn begin_rejoin(&mut self, index: u64, now_ms: i64, op: &BeginRejoin) -> Applied {
         self.check_joinable(&op.ca_sha256)?;
-        let is_same = |it: &&RepairRow| it.public_key == op.public_key && !self.is_removed(it.with);
+        let is_same =
+            |row: &&RepairRow| row.public_key == op.public_key && !self.is_removed(row.with);
         if let Some(repeated) = self.running_repair().filter(is_same) {
             return Ok((Vec::new(), repeated.with));
         }
@@ -111,9 +114,9 @@ impl ClusterRecords {
         {
             return Err(refusals::already_replaced(place, with));
         }
-        let is_recent = |it: &&RepairRow| now_ms.saturating_sub(it.begun_at_ms) < DAY_MS;
+        let is_recent = |row: &&RepairRow| now_ms.saturating_sub(row.begun_at_ms) < DAY_MS;
         let recent = self.rejoins().filter(is_recent);
-        if recent.filter(|it| it.name == op.name).count() >= REJOINS_PER_DAY_MAX {
+        if recent.filter(|repair| repair.name == op.name).count() >= REJOINS_PER_DAY_MAX {
             return Err(refusals::repair_limit(&op.name, REJOINS_PER_DAY_MAX));
         }
         self.check_repair(Some(place)).map(|()| place)
@@ -156,7 +159,7 @@ impl ClusterRecords {
     }
 
     fn note_repair(&mut self, repair: RepairRow) -> Vec<RowWrite> {
-        let superseded = self.running_repair().map(|it| it.number);
+        let superseded = self.running_repair().map(|running| running.number);
         let mut writes = superseded.map_or_else(Vec::new, |number| self.end_repair(number));
         if self.repairs.len() >= REPAIRS_KEPT
             && let Some((oldest, _)) = self.repairs.pop_first()

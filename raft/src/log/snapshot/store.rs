@@ -86,7 +86,7 @@ impl SnapshotStore {
         };
         let verified = SnapshotReader::open(file.path()).and_then(SnapshotReader::verify);
         // A newer snapshot may have replaced the file meanwhile.
-        match self.current().is_some_and(|it| it.path() == file.path()) {
+        match self.current().is_some_and(|current| current.path() == file.path()) {
             true => verified.map(drop),
             false => Ok(()),
         }

@@ -83,8 +83,8 @@ mod tests {
     }
 
     fn file(folder: &Path, part: &str) -> PathBuf {
-        let paths = fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
-        let named = paths.filter(|it| it.file_name().unwrap().to_str().unwrap().contains(part));
+        let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+        let named = paths.filter(|path| path.file_name().unwrap().to_str().unwrap().contains(part));
         named.max().unwrap()
     }
 

@@ -189,10 +189,10 @@ impl JoinService {
         let stored = self.core.effective_membership();
         let stays = |id: u64| id != token.replaces && !records.is_removed(id);
         let members = || stored.membership().nodes().filter(|(id, _)| stays(**id));
-        let name = members().find(|(_, it)| it.name == join.name);
-        let name = name.map(|(id, it)| (id, "name", &it.name, "replica_name"));
-        let addr = members().find(|(_, it)| it.addr.eq_ignore_ascii_case(addr));
-        let addr = addr.map(|(id, it)| (id, "address", &it.addr, "peer_advertise_addr"));
+        let name = members().find(|(_, member)| member.name == join.name);
+        let name = name.map(|(id, member)| (id, "name", &member.name, "replica_name"));
+        let addr = members().find(|(_, member)| member.addr.eq_ignore_ascii_case(addr));
+        let addr = addr.map(|(id, member)| (id, "address", &member.addr, "peer_advertise_addr"));
         let (id, what, value, key) = name.or(addr)?;
         Some(format!(
             "replica {id} has the {what} {value} and is still a member; if it lost its data, run \

@@ -148,7 +148,7 @@ impl Core {
     fn absence_before_failover(&self, leader: u64) -> Duration {
         let stored = self.effective_membership();
         let view = self.view();
-        let place = |id: u64| (view.reports.get(&id).is_some_and(|it| it.rests), id);
+        let place = |id: u64| (view.reports.get(&id).is_some_and(|report| report.rests), id);
         let is_earlier = |id: &u64| *id != leader && place(*id) < place(self.id());
         let rivals = stored.voter_ids().filter(is_earlier);
         let before_me = u32::try_from(rivals.count()).unwrap_or(u32::MAX);

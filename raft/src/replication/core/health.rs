@@ -55,8 +55,8 @@ impl Core {
         if !has_failed && self.lacks_leader().is_none() {
             return None;
         }
-        let outage = self.outage().filter(|it| it.refuses_requests);
-        outage.map(|it| it.reason)
+        let outage = self.outage().filter(|outage| outage.refuses_requests);
+        outage.map(|outage| outage.reason)
     }
 
     /// Returns the outage according to `view`.
@@ -97,8 +97,9 @@ impl Core {
         let (now, within) = (now(), self.timing.reachable_within());
         let health = self.health.lock();
         let received = health.received.iter();
-        let recent = received.filter(|(_, it)| now.saturating_duration_since(it.at) <= within);
-        recent.map(|(id, it)| (*id, it.report.clone())).collect()
+        let recent =
+            received.filter(|(_, latest)| now.saturating_duration_since(latest.at) <= within);
+        recent.map(|(id, latest)| (*id, latest.report.clone())).collect()
     }
 
     /// Returns the report of this replica without its fault.
@@ -117,7 +118,7 @@ impl Core {
             rests: health.rest.lasts(now()),
             sync: health.disk.expected(),
             usual_sync: health.disk.usual(),
-            links: health.links.iter().map(|(id, it)| (*id, link(it))).collect(),
+            links: health.links.iter().map(|(id, step)| (*id, link(step))).collect(),
             proven_at: working.map(Step::proven_at).min().flatten(),
             last_log_index: last_log_index.unwrap_or(0),
         }
@@ -129,7 +130,7 @@ impl Core {
         let [disk, apply, log] = {
             let health = self.health.lock();
             let log = health.log.waited().saturating_sub(health.transfer_time);
-            [health.disk.waited(), health.apply.waited(), log].map(|it| it > patience)
+            [health.disk.waited(), health.apply.waited(), log].map(|waited| waited > patience)
         };
         if let Some(reason) = self.divergence.halted() {
             Some(reason.to_owned())
@@ -155,18 +156,20 @@ impl Core {
     /// Returns the reason why this replica has no leader that takes its writes.
     fn leader_fault(&self, view: &View) -> Option<String> {
         let (id, leader) = (self.id(), self.leader());
-        let lacks_leader = self.lacks_leader().map(|it| Outage::without_leader(it).reason);
+        let lacks_leader =
+            self.lacks_leader().map(|duration| Outage::without_leader(duration).reason);
         if leader == Some(id) && self.disk.is_low() {
             return Some(format!("the disk of replica {id} is nearly full: free some space"));
         }
-        let needed = match leader.filter(|it| *it != id) {
+        let needed = match leader.filter(|leader| *leader != id) {
             Some(leader) => vec![leader],
             None if view.followers(id) < view.quorum() => view.voters.clone(),
             None => Vec::new(),
         };
         // A replica that has stopped explains its links.
-        let is_explained = |it: &u64| lacks_leader.is_some() && !view.reports.contains_key(it);
-        let needed = needed.into_iter().filter(|it| !is_explained(it));
+        let is_explained =
+            |voter: &u64| lacks_leader.is_some() && !view.reports.contains_key(voter);
+        let needed = needed.into_iter().filter(|voter| !is_explained(voter));
         let mut links = needed.flat_map(|other| [(id, other), (other, id)]);
         if let Some((from, to)) = links.find(|(from, to)| view.link(*from, *to).is_none()) {
             return Some(broken_link(from, to));
@@ -197,7 +200,7 @@ impl Core {
     pub(super) fn advance_health(&self) -> bool {
         let passed = self.advance_steps();
         let (view, others, now) = (self.view(), self.others(), now());
-        let fault = view.reports.get(&self.id()).and_then(|it| it.fault.as_ref());
+        let fault = view.reports.get(&self.id()).and_then(|report| report.fault.as_ref());
         let has_leader = self.lacks_leader().is_none();
         let health = &mut *self.health.lock();
         // A change of the leader is logged anyway.
@@ -228,9 +231,9 @@ impl Core {
         health.down_for = down.collect();
         let abstains = !view.stands(self.id()) || (has_leader && health.rest.lasts(now));
         self.pause_elections(ElectionPause::Abstains, abstains);
-        let is_urgent = view.reports.values().any(|it| it.fault.is_some());
+        let is_urgent = view.reports.values().any(|report| report.fault.is_some());
         let mut steps = health.links.values().chain([&health.disk]);
-        if is_urgent || steps.any(|it| it.is_changing(self.timing.slow())) {
+        if is_urgent || steps.any(|step| step.is_changing(self.timing.slow())) {
             self.activity.note();
         }
         is_urgent
@@ -309,13 +312,13 @@ impl Core {
         let (ms, incarnation) = (Duration::from_millis, report.incarnation);
         let links = report.links.iter().take(LINKS_MAX);
         let report = Report {
-            fault: report.fault.map(|it| format!("{it:.FAULT_CHARS_MAX$}")),
+            fault: report.fault.map(|fault| format!("{fault:.FAULT_CHARS_MAX$}")),
             is_stuck: report.stuck,
             declines: report.declines,
             rests: report.rests,
             sync: ms(report.sync_ms),
             usual_sync: ms(report.usual_sync_ms),
-            links: links.map(|it| (it.to, it.ms.map(ms))).collect(),
+            links: links.map(|link| (link.to, link.ms.map(ms))).collect(),
             proven_at: (report.proof_age_ms).and_then(|age| written_at.checked_sub(ms(age))),
             last_log_index: report.last_log_index,
         };
@@ -325,7 +328,7 @@ impl Core {
         let received = Received { at: now(), incarnation, report };
         let health = &mut *self.health.lock();
         let before = health.received.insert(from, received);
-        if before.is_none_or(|it| it.incarnation != incarnation) {
+        if before.is_none_or(|before| before.incarnation != incarnation) {
             health.down_for.remove(&from);
             health.links.entry(from).or_default().forgive();
         }

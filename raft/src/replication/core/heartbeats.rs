@@ -60,7 +60,9 @@ pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
 fn is_quiet(overdue: Duration, timing: Timing) -> bool {
     let period = timing.election().saturating_mul(2).as_millis();
     let since = overdue.checked_sub(timing.probe());
-    since.is_some_and(|it| it.as_millis().checked_div(period).is_some_and(|count| count % 2 == 0))
+    since.is_some_and(|elapsed| {
+        elapsed.as_millis().checked_div(period).is_some_and(|count| count % 2 == 0)
+    })
 }
 
 #[cfg(test)]

@@ -26,7 +26,8 @@ impl Outages {
         self.0.retain(|id, _| results.contains_key(id));
         for (id, result) in results {
             let Err(error) = result else {
-                if let Some(outage) = self.0.remove(id).filter(|it| it.logged_at.is_some()) {
+                if let Some(outage) = self.0.remove(id).filter(|outage| outage.logged_at.is_some())
+                {
                     let elapsed_s = now.saturating_duration_since(outage.since).as_secs();
                     tracing::info!(replica.id = id, elapsed_s, "replica reachable again");
                 }

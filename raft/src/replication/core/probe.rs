@@ -133,7 +133,7 @@ impl Probes {
         let mut answers = self.answers.lock();
         if let Some(before) = answers.get(&replica) {
             let older = answer.round_trips.iter_mut().skip(1);
-            older.zip(before.round_trips).for_each(|(to, it)| *to = it);
+            older.zip(before.round_trips).for_each(|(to, round_trip)| *to = round_trip);
         }
         answers.insert(replica, answer);
     }

@@ -33,7 +33,7 @@ impl Core {
         }
         // The members may have exchanged their addresses.
         let stored = self.effective_membership();
-        let recorded = stored.membership().nodes().map(|(_, it)| &it.addr);
+        let recorded = stored.membership().nodes().map(|(_, member)| &member.addr);
         let mut places: BTreeSet<String> = recorded.chain(&self.config.peers).cloned().collect();
         places.remove(&self.config.advertise_addr);
         for (_, answer) in &responding {

@@ -103,7 +103,7 @@ impl Dialer {
         let Ok(Ok(found)) = tokio::time::timeout(self.timeout, lookup).await else {
             return;
         };
-        let addrs: Vec<String> = found.take(SEARCHED_MAX).map(|it| it.to_string()).collect();
+        let addrs: Vec<String> = found.take(SEARCHED_MAX).map(|addr| addr.to_string()).collect();
         let replicas = join_all(addrs.iter().map(|addr| self.replica_at(targets, addr))).await;
         for (addr, replica) in addrs.iter().zip(replicas) {
             let has_moved = |id: &u64| {

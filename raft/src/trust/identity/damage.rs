@@ -61,13 +61,13 @@ impl Folder {
 
     /// Returns true if the files contain this identity and these credentials.
     pub(crate) fn contains(&self, identity: &Identity, credentials: &Credentials) -> bool {
-        let is_own = |it: Identity| {
-            it.cluster_id == identity.cluster_id && it.replica_id == identity.replica_id
+        let is_own = |stored: Identity| {
+            stored.cluster_id == identity.cluster_id && stored.replica_id == identity.replica_id
         };
-        let is_same = |it: Credentials| {
-            it.trusted().eq(credentials.trusted())
-                && it.certificate == credentials.certificate
-                && it.key.public_key() == credentials.key.public_key()
+        let is_same = |stored: Credentials| {
+            stored.trusted().eq(credentials.trusted())
+                && stored.certificate == credentials.certificate
+                && stored.key.public_key() == credentials.key.public_key()
         };
         self.identity().ok().flatten().is_some_and(is_own) && self.credentials().is_ok_and(is_same)
     }
@@ -89,8 +89,8 @@ impl Folder {
         let next = self.next();
         let prepare = || {
             // The exchange moves a part away only if the next identity has one too.
-            let parts = [TLS, DATABASE_FOLDER, SNAPSHOT_FOLDER].map(|it| next.path.join(it));
-            let created = parts.iter().try_for_each(|it| create_private(it));
+            let parts = [TLS, DATABASE_FOLDER, SNAPSHOT_FOLDER].map(|name| next.path.join(name));
+            let created = parts.iter().try_for_each(|part| create_private(part));
             created
                 .and_then(|()| self.sync())
                 .map_err(|source| IdentityError::Io { path: next.path.clone(), source })?;
@@ -116,7 +116,7 @@ impl Folder {
         let next = self.next().identity().ok()??;
         let is_newer = |own: Identity| {
             (own.cluster_id != next.cluster_id || own.replica_id > next.replica_id)
-                && self.credentials().is_ok_and(|it| own.has_certificate(&it))
+                && self.credentials().is_ok_and(|credentials| own.has_certificate(&credentials))
         };
         let is_outdated = self.identity().ok().flatten().is_some_and(is_newer);
         (!is_outdated).then_some(next)

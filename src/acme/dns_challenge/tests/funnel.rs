@@ -93,7 +93,7 @@ async fn the_next_leader_deletes_the_records_of_a_withdrawn_name() {
         let left = if withdrawal == op::rename_node(1, "shop") { 2 } else { 0 };
         dns.cluster.ok(withdrawal).await;
         dns.leader(&ADDRESSES).sync().await.unwrap();
-        assert!(dns.records().iter().all(|it| it.starts_with("shop.")));
+        assert!(dns.records().iter().all(|record| record.starts_with("shop.")));
         assert_eq!(dns.records().len(), left);
         assert_eq!(dns.cluster.state().funnel_record_names().count(), left / 2);
     }

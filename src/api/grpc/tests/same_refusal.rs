@@ -13,7 +13,7 @@ async fn post_as(routes: &Router, key: &str, path: &str, body: impl Into<Body>) 
 /// Approves a route on each API, checks that all refuse it alike, and returns the two codes.
 async fn refusal(routes: &Router, key: &str, node: u64, route: &str) -> (u16, Code) {
     let body = json!({"nodeId": node, "routes": [route]}).to_string();
-    let method = descriptor().methods().find(|it| it.name() == "SetApprovedRoutes");
+    let method = descriptor().methods().find(|method| method.name() == "SetApprovedRoutes");
     let message = wire::encode(method.unwrap().input(), body.as_bytes()).unwrap();
     let grpc = post_as(routes, key, &format!("/{SERVICE}/SetApprovedRoutes"), message).await;
     let v1 =

@@ -34,7 +34,7 @@ pub(super) fn requested(
 pub(super) fn require_none(body: &KeyRequest) -> ApiResult<()> {
     let texts = [&body.issuer, &body.audience, &body.subject];
     let has_text = texts.into_iter().flatten().any(|text| !text.is_empty());
-    if has_text || body.custom_claim_rules.iter().any(|it| !it.is_empty()) {
+    if has_text || body.custom_claim_rules.iter().any(|rules| !rules.is_empty()) {
         let detail = "must be federated for a key with an issuer, audience, subject or claim rules";
         return Err(ApiError::bad_request(detail).at("body.keyType"));
     }

@@ -18,7 +18,7 @@ async fn filters_need_all_items_of_a_list_and_any_other_value() {
     ] {
         let list = api.ok(&format!("GET devices?{query}")).await;
         let devices = list["devices"].as_array().unwrap().iter();
-        let ids: Value = devices.map(|it| it["nodeId"].clone()).collect();
+        let ids: Value = devices.map(|device| device["nodeId"].clone()).collect();
         assert_eq!(ids, expected, "{query}");
     }
 }

@@ -19,30 +19,31 @@ const DEFAULT_MS = 3_600_000;
 export function RequestableGroups({ groups }: { groups: Group[] }) {
   const users = (can('policy_file') && readUsers().data?.users) || [];
   const columns = {
-    Group: (it: Group) => [<Chip text={it.name} />, <small>{it.description}</small>],
-    'Longest time': (it: Group) => shortDuration(it.maxDurationMs),
+    Group: (group: Group) => [<Chip text={group.name} />, <small>{group.description}</small>],
+    'Longest time': (group: Group) => shortDuration(group.maxDurationMs),
     ...(can('policy_file:read') && {
-      Requesters: (it: Group) => chips(it.requesters),
-      Approvers: (it: Group) => (it.approvers.length > 0 ? chips(it.approvers) : 'Whoever may change the policy'),
+      Requesters: (group: Group) => chips(group.requesters),
+      Approvers: (group: Group) =>
+        group.approvers.length > 0 ? chips(group.approvers) : 'Whoever may change the policy',
     }),
   };
-  function actions(it: Group) {
+  function actions(group: Group) {
     const items = [
-      users.length > 0 && dialogItem('Add user for a time', () => grant(it, users), { icon: UserPlus }),
-      dialogItem('Edit', () => declare([], it), { icon: Pencil }),
-      dialogItem('Stop requests', () => remove(it), { icon: Trash2, isDestructive: true }),
+      users.length > 0 && dialogItem('Add user for a time', () => grant(group, users), { icon: UserPlus }),
+      dialogItem('Edit', () => declare([], group), { icon: Pencil }),
+      dialogItem('Stop requests', () => remove(group), { icon: Trash2, isDestructive: true }),
     ];
     return [
-      it.canRequest && (
-        <DialogButton about={it.name} dialog={() => request(it)}>
+      group.canRequest && (
+        <DialogButton about={group.name} dialog={() => request(group)}>
           Request
         </DialogButton>
       ),
-      can('policy_file') && <Menu label={`Actions for ${it.name}`} items={items} />,
+      can('policy_file') && <Menu label={`Actions for ${group.name}`} items={items} />,
     ];
   }
   const empty = can('policy_file:read') ? 'No group is requestable.' : 'There is no group for which you can ask.';
-  return <Table rows={groups} columns={columns} id={(it) => it.name} actions={actions} empty={empty} />;
+  return <Table rows={groups} columns={columns} id={(group) => group.name} actions={actions} empty={empty} />;
 }
 
 const termsFields = ({ maxDurationMs }: Group): Field[] => [
@@ -74,7 +75,7 @@ const grant = (group: Group, users: User[]) => ({
   submit: 'Add user',
   fields: [userField(users, 'Type to search.'), ...termsFields(group)],
   async action(values: Values) {
-    const found = users.filter((it) => it.name === values.user.trim());
+    const found = users.filter((user) => user.name === values.user.trim());
     if (found.length !== 1) throw new ApiError('choose a name that exactly one user has', 400, 'body.user');
     const body = { user: found[0].id, ...termsOf(group, values) };
     const { warnings } = await change<AccessRequest>('POST /v1/access/grant', body).catch(blameTime);

@@ -28,11 +28,11 @@ export function decisionCount() {
 }
 
 const COLUMNS = {
-  User: (it: Request) => <strong>{it.user}</strong>,
-  Group: (it: Request) => <Chip text={it.group} />,
-  Time: (it: Request) => shortDuration(it.durationMs),
-  Reason: (it: Request) => it.reason,
-  Requested: (it: Request) => <Time at={it.createdAt} />,
+  User: (request: Request) => <strong>{request.user}</strong>,
+  Group: (request: Request) => <Chip text={request.group} />,
+  Time: (request: Request) => shortDuration(request.durationMs),
+  Reason: (request: Request) => request.reason,
+  Requested: (request: Request) => <Time at={request.createdAt} />,
   State: ({ state, until, decidedBy }: Request) => [
     <Status tone={STATES[state][0]}>{STATES[state][1]}</Status>,
     state === 'active' && (
@@ -45,7 +45,7 @@ const COLUMNS = {
 };
 
 export const Requests = ({ requests, empty }: { requests: Request[]; empty: string }) => (
-  <Table rows={requests} columns={COLUMNS} id={(it) => it.id} actions={actions} empty={empty} />
+  <Table rows={requests} columns={COLUMNS} id={(request) => request.id} actions={actions} empty={empty} />
 );
 
 function actions(request: Request) {

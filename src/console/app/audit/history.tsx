@@ -20,8 +20,8 @@ export function History({ target }: { target: string }) {
   // Most records have the name after the ID, which finds older ones too.
   const exact = (wide.data?.next && page(`${target} (`).data?.records) || [];
   function show({ records }: AuditPage) {
-    const own = records.filter((it) => names(it.target, target));
-    const all = [...own, ...exact.filter((it) => !own.some(({ id }) => id === it.id))];
+    const own = records.filter((record) => names(record.target, target));
+    const all = [...own, ...exact.filter((record) => !own.some(({ id }) => id === record.id))];
     if (all.length === 0) return <p class="empty">The audit log has no record of this.</p>;
     return (
       <ol class="records card">

@@ -35,13 +35,13 @@ function lookUp({ kind, id }: Mention): { name?: string; href?: string } {
   if (kind === 'service') return { name: id, href: can('services:read') ? `#/services/${id}` : undefined };
   const users = kind === 'user' && can('users:read') ? read<ListUsersResponse>('/v1/user').data?.users : undefined;
   const machines = kind === 'node' ? readMachines().data : undefined;
-  const name = users?.find((it) => it.id === id)?.name ?? machines?.find((it) => it.id === id)?.givenName;
+  const name = users?.find((user) => user.id === id)?.name ?? machines?.find((machine) => machine.id === id)?.givenName;
   return name ? { name, href: `#/${kind === 'node' ? 'nodes' : 'users'}/${id}` } : {};
 }
 
 export function Changes({ record }: { record: AuditRecord }) {
   const [isOpen, setOpen] = useState(false);
-  const version = record.changes.find((it) => it.field === 'policy version');
+  const version = record.changes.find((change) => change.field === 'policy version');
   if (record.reason)
     return (
       <small>
@@ -57,7 +57,7 @@ export function Changes({ record }: { record: AuditRecord }) {
     );
   }
   const [{ changes }, hidden] = [record, record.changes.length - CHANGES_SHOWN];
-  const hasOneObject = changes.every((it) => it.object === changes[0].object);
+  const hasOneObject = changes.every((change) => change.object === changes[0].object);
   return (
     <div class="changes">
       {changes.slice(0, isOpen ? undefined : CHANGES_SHOWN).map(({ object, field, before, after }) => (

@@ -51,7 +51,7 @@ export function partsOf(text: string, record?: AuditRecord): Part[] {
   let end = 0;
   for (const match of text.matchAll(MENTION)) {
     const [whole, kind, id, name, service] = match;
-    const named = changes.find((it) => it.object === `${kind} ${id}` && it.field === 'name');
+    const named = changes.find((change) => change.object === `${kind} ${id}` && change.field === 'name');
     const mention = { kind: (kind ?? 'service') as Mention['kind'], id: id ?? service };
     parts.push(text.slice(end, match.index), { ...mention, name: named?.before || name || named?.after || undefined });
     end = match.index + whole.length;

@@ -15,18 +15,20 @@ const DOWNLOAD_TIMEOUT_MS = 600_000;
 
 export function Backups() {
   const columns = {
-    Time: (it: AuditRecord) => <Time at={it.time} />,
-    By: (it: AuditRecord) => it.actor,
-    Replica: (it: AuditRecord) => it.replica,
+    Time: (record: AuditRecord) => <Time at={record.time} />,
+    By: (record: AuditRecord) => record.actor,
+    Replica: (record: AuditRecord) => record.replica,
     // The replica cannot know whether a download was completed and kept.
-    File: (it: AuditRecord) => (it.actor === SCHEDULE ? it.target : 'download requested'),
+    File: (record: AuditRecord) => (record.actor === SCHEDULE ? record.target : 'download requested'),
   };
   const empty = (
     <Notice tone="warn">
       <Message text="The audit log has no backup. For regular ones, set `backup.directory` on a replica." />
     </Notice>
   );
-  const show = ({ records }: AuditPage) => <Table rows={records} columns={columns} id={(it) => it.id} empty={empty} />;
+  const show = ({ records }: AuditPage) => (
+    <Table rows={records} columns={columns} id={(record) => record.id} empty={empty} />
+  );
   return (
     <Section title="Backups">
       <Loaded from={read<AuditPage>('/v1/audit?action=cluster.backup&result=requested&limit=5')} show={show} />

@@ -11,7 +11,7 @@ export function Picture({ status }: { status: ClusterStatus }) {
   const { members } = status;
   const placed = members.map((member, index) => ({ member, ...place(index, members.length) }));
   const leader = placed.find(({ member }) => member.id === status.leader && member.reachable && status.quorum);
-  const clients = members.reduce((sum, it) => sum + streamsOf(it), 0);
+  const clients = members.reduce((sum, member) => sum + streamsOf(member), 0);
   const history = readHistory().data;
   const relayed = ({ id, reachable }: Member) => {
     const last = reachable && history && trafficOf(history, id).at(-1);

@@ -20,7 +20,7 @@ export function Recent({ members }: { members: Member[] }) {
       <div class="lanes">
         {members.map(({ id, name }) => [<span>{name}</span>, <Lane history={history} id={id} />])}
         <span>Clients</span>
-        <Chart history={history} steps={clientsOf(history)} format={(it) => count(it, 'client')} />
+        <Chart history={history} steps={clientsOf(history)} format={(clients) => count(clients, 'client')} />
         <span>Relayed</span>
         <Chart history={history} steps={trafficOf(history)} format={rate} />
         <div class="axis">
@@ -82,7 +82,7 @@ function Lane({ history, id }: { history: ClusterHistory; id: number }) {
 
 function Chart(props: { history: ClusterHistory; steps: Step[]; format: (value: number) => string }) {
   const { x } = axisOf(props.history);
-  const most = Math.max(0, ...props.steps.map((it) => it.value));
+  const most = Math.max(0, ...props.steps.map((step) => step.value));
   const bar = ({ from, to, value }: Step) => area<number>(x, 100, 100 - (92 * value) / (most || 1))([from, to]);
   const label = `up to ${props.format(most)}`;
   return (

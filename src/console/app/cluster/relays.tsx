@@ -20,14 +20,19 @@ export function Relays() {
   const latency = ({ latencies }: Relay, part: number) =>
     `${latencies[Math.floor(part * (latencies.length - 1))].toFixed(1)} ms`;
   const columns = {
-    Relay: (it: Relay) => it.name,
-    'Home of': (it: Relay) => count(it.homes, 'node'),
-    Latency: (it: Relay) => latency(it, 0.5),
-    'Slowest 5 %': (it: Relay) => latency(it, 0.95),
+    Relay: (relay: Relay) => relay.name,
+    'Home of': (relay: Relay) => count(relay.homes, 'node'),
+    Latency: (relay: Relay) => latency(relay, 0.5),
+    'Slowest 5 %': (relay: Relay) => latency(relay, 0.95),
   };
   return (
     <Section title="Relays">
-      <Table rows={relays} columns={columns} id={(it) => it.name} empty="No connected node has measured a relay." />
+      <Table
+        rows={relays}
+        columns={columns}
+        id={(relay) => relay.name}
+        empty="No connected node has measured a relay."
+      />
     </Section>
   );
 }

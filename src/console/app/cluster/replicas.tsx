@@ -17,25 +17,27 @@ export function Replicas({ status }: { status: ClusterStatus }) {
   const known = (member: Member, value: number | null | undefined, show: (value: number) => string) =>
     member.reachable && (value == null ? 'unknown' : show(value));
   const columns = {
-    Replica: (it: Member) => [
-      <strong>{it.name}</strong>,
-      <small>{it.zone ? `${it.addr}, ${it.zone}` : it.addr}</small>,
+    Replica: (member: Member) => [
+      <strong>{member.name}</strong>,
+      <small>{member.zone ? `${member.addr}, ${member.zone}` : member.addr}</small>,
     ],
-    State: (it: Member) => <State status={status} member={it} />,
-    Version: (it: Member) => it.announced?.version,
-    Clients: (it: Member) => known(it, it.announced?.streams, (number) => `${number} connected`),
-    Relay: (it: Member) => [
-      <Relayed member={it} />,
-      <small>{known(it, it.announced?.homes, (number) => `home of ${count(number, 'node')}`)}</small>,
+    State: (member: Member) => <State status={status} member={member} />,
+    Version: (member: Member) => member.announced?.version,
+    Clients: (member: Member) => known(member, member.announced?.streams, (number) => `${number} connected`),
+    Relay: (member: Member) => [
+      <Relayed member={member} />,
+      <small>{known(member, member.announced?.homes, (number) => `home of ${count(number, 'node')}`)}</small>,
     ],
-    Behind: (it: Member) => known(it, lagOf(status, it), (lag) => count(lag, 'change')),
-    'Free disk': (it: Member) => known(it, it.diskFreeBytes, (bytes) => `${(bytes / 2 ** 30).toFixed(1)} GiB`),
-    'Internal certificate ends': (it: Member) => it.certificate && <Time at={it.certificate.expiry} />,
+    Behind: (member: Member) => known(member, lagOf(status, member), (lag) => count(lag, 'change')),
+    'Free disk': (member: Member) =>
+      known(member, member.diskFreeBytes, (bytes) => `${(bytes / 2 ** 30).toFixed(1)} GiB`),
+    'Internal certificate ends': (member: Member) => member.certificate && <Time at={member.certificate.expiry} />,
   };
-  const actions = can('cluster') && status.quorum ? (it: Member) => <Actions status={status} member={it} /> : undefined;
+  const actions =
+    can('cluster') && status.quorum ? (member: Member) => <Actions status={status} member={member} /> : undefined;
   return (
     <Section title="Replicas">
-      <Table rows={status.members} columns={columns} id={(it) => it.id} actions={actions} empty="" />
+      <Table rows={status.members} columns={columns} id={(member) => member.id} actions={actions} empty="" />
     </Section>
   );
 }
@@ -55,7 +57,7 @@ function State({ status, member }: { status: ClusterStatus; member: Member }) {
 
 function Actions({ status, member }: { status: ClusterStatus; member: Member }) {
   const { id, name, reachable, voter, announced } = member;
-  const serves = (it: Member) => it.reachable && !it.announced?.drained;
+  const serves = (other: Member) => other.reachable && !other.announced?.drained;
   const item = (label: string, title: string, text: string, path: string, body?: object) =>
     dialogItem(label, () => confirm(title, text, `POST /v1/cluster/${path}`, body));
   const items = [
@@ -64,7 +66,7 @@ function Actions({ status, member }: { status: ClusterStatus; member: Member }) 
       id !== status.leader &&
       item('Make leader', `Make ${name} the leader`, 'Changes pause for a moment.', 'leader', { to: id }),
     serves(member) &&
-      status.members.some((it) => it.id !== id && serves(it)) &&
+      status.members.some((other) => other.id !== id && serves(other)) &&
       item('Drain', `Drain ${name}`, 'Its clients move to the other replicas.', `replica/${id}/drain`),
     reachable &&
       announced?.drained &&

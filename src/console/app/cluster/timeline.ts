@@ -16,7 +16,7 @@ export interface Step<T = number> {
 
 const stepOf = <T>({ from, to }: HistorySample, value: T) => ({ from: Date.parse(from), to: Date.parse(to), value });
 const sum = (replicas: ReplicaSample[], field: 'streams' | 'relayedBytes') =>
-  replicas.reduce((total, it) => total + it[field], 0);
+  replicas.reduce((total, replica) => total + replica[field], 0);
 
 /** Returns the length of the time axis, and the position of a time on it in percent. */
 export function axisOf({ time, samples }: ClusterHistory) {
@@ -29,7 +29,7 @@ export function axisOf({ time, samples }: ClusterHistory) {
 export function periodsOf({ samples }: ClusterHistory, id: number) {
   const periods: Step<string>[] = [];
   for (const sample of samples) {
-    const [replica, last] = [sample.replicas.find((it) => it.id === id), periods.at(-1)];
+    const [replica, last] = [sample.replicas.find((sampled) => sampled.id === id), periods.at(-1)];
     if (!replica) continue;
     const step = stepOf(sample, !replica.reachable ? 'down' : replica.leader ? 'leader' : 'up');
     if (last?.value === step.value && last.to === step.from) last.to = step.to;
@@ -38,24 +38,25 @@ export function periodsOf({ samples }: ClusterHistory, id: number) {
   return periods;
 }
 
-export const clientsOf = ({ samples }: ClusterHistory) => samples.map((it) => stepOf(it, sum(it.replicas, 'streams')));
+export const clientsOf = ({ samples }: ClusterHistory) =>
+  samples.map((sample) => stepOf(sample, sum(sample.replicas, 'streams')));
 
 /** Returns the relayed bytes per second of one replica, or of all. */
 export function trafficOf({ samples }: ClusterHistory, id?: number): Step[] {
   const steps: Step[] = [];
   for (const sample of samples) {
-    const replicas = sample.replicas.filter((it) => id === undefined || it.id === id);
+    const replicas = sample.replicas.filter((replica) => id === undefined || replica.id === id);
     const [step, last] = [stepOf(sample, sum(replicas, 'relayedBytes')), steps.at(-1)];
     if (last?.to === step.from && step.to - step.from < RATE_MS)
       Object.assign(last, { to: step.to, value: last.value + step.value });
     else steps.push(step);
   }
-  return steps.map((it) => ({ ...it, value: (1000 * it.value) / Math.max(1000, it.to - it.from) }));
+  return steps.map((step) => ({ ...step, value: (1000 * step.value) / Math.max(1000, step.to - step.from) }));
 }
 
 export function rate(bytesPerSecond: number) {
   const units = ['B/s', 'kB/s', 'MB/s', 'GB/s'];
   const rounded = Number(Math.round(bytesPerSecond).toPrecision(2));
-  const power = [1e3, 1e6, 1e9].filter((it) => rounded >= it).length;
+  const power = [1e3, 1e6, 1e9].filter((threshold) => rounded >= threshold).length;
   return `${rounded / 1000 ** power} ${units[power]}`;
 }

@@ -21,15 +21,15 @@ export const PRESETS = {
 export type { Configuration, Resolver };
 
 const load = () => call<Configuration>(`GET ${CONFIGURATION}`);
-export const addresses = (resolvers: Resolver[]) => resolvers.map((it) => it.address);
+export const addresses = (resolvers: Resolver[]) => resolvers.map((resolver) => resolver.address);
 
 /** Only the route for all settings accepts this option. */
-const hasOption = (resolvers: Resolver[]) => resolvers.some((it) => it.useWithExitNode);
+const hasOption = (resolvers: Resolver[]) => resolvers.some((resolver) => resolver.useWithExitNode);
 
 /** Returns the resolvers without some addresses, and with others. */
 function edited(resolvers: Resolver[], removed: string[], added: string[]) {
-  const kept = resolvers.filter((it) => !removed.includes(it.address));
-  const fresh = [...new Set(added)].filter((it) => !addresses(kept).includes(it));
+  const kept = resolvers.filter((resolver) => !removed.includes(resolver.address));
+  const fresh = [...new Set(added)].filter((address) => !addresses(kept).includes(address));
   return [...kept, ...fresh.map((address) => ({ address, useWithExitNode: false }))];
 }
 
@@ -50,7 +50,7 @@ async function editSplit(domain: string, removed: string[], added: string[]) {
 export const removeSplit = (domain: string) => change(`PATCH ${DNS}/split-dns`, { [domain]: null });
 
 export async function editSearchDomains(removed: string[], added: string[]) {
-  const kept = (await load()).searchPaths.filter((it) => !removed.includes(it));
+  const kept = (await load()).searchPaths.filter((path) => !removed.includes(path));
   return change(`POST ${DNS}/searchpaths`, { searchPaths: [...new Set([...kept, ...added])] });
 }
 
@@ -87,7 +87,7 @@ export const addSplit = () => ({
   fields: [{ name: 'domain', label: 'Domain', hint: 'Such as corp.example.com.' }, serversField()],
   action: ({ domain, servers }: Values) =>
     editSplit(domain.trim(), [], words(servers)).catch(
-      blame(({ message }) => (words(servers).some((it) => message.includes(`"${it}"`)) ? 'servers' : 'domain')),
+      blame(({ message }) => (words(servers).some((word) => message.includes(`"${word}"`)) ? 'servers' : 'domain')),
     ),
 });
 
@@ -99,8 +99,8 @@ export const changeSplit = (domain: string, before: string[]) => ({
     const after = words(servers);
     return editSplit(
       domain,
-      before.filter((it) => !after.includes(it)),
-      after.filter((it) => !before.includes(it)),
+      before.filter((entry) => !after.includes(entry)),
+      after.filter((entry) => !before.includes(entry)),
     );
   },
 });

@@ -4,6 +4,6 @@ import { readMachines } from '../machines/list';
 
 /** The API tells the domain only within the names of machines. */
 export function readDomain() {
-  const name = readMachines().data?.find((it) => it.device)?.device?.name;
+  const name = readMachines().data?.find((machine) => machine.device)?.device?.name;
   return name?.split('.').slice(1).join('.');
 }

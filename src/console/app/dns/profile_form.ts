@@ -3,7 +3,7 @@
 import type { DnsProfile, Resolver } from '../openapi';
 import { words } from '../text';
 
-const addresses = (resolvers: Resolver[]) => resolvers.map((it) => it.address).join(', ');
+const addresses = (resolvers: Resolver[]) => resolvers.map((resolver) => resolver.address).join(', ');
 
 export const textsOf = ({ priority, nameservers, splitDNS, searchPaths }: DnsProfile) => ({
   priority: String(priority),
@@ -17,7 +17,7 @@ export const textsOf = ({ priority, nameservers, splitDNS, searchPaths }: DnsPro
 /** Returns the body of the request. A name server of `old` keeps its option for exit nodes. */
 export function bodyOf(texts: Record<string, string>, old?: DnsProfile) {
   const resolvers = (list: string[], known: Resolver[] = []) =>
-    list.map((address) => known.find((it) => it.address === address) ?? { address });
+    list.map((address) => known.find((resolver) => resolver.address === address) ?? { address });
   const [oldSplit, split] = [new Map(Object.entries(old?.splitDNS ?? {})), new Map<string, Resolver[]>()];
   for (const [domain, ...list] of texts.splitDNS.split('\n').map(words))
     if (domain) split.set(domain, [...(split.get(domain) ?? []), ...resolvers(list, oldSplit.get(domain))]);

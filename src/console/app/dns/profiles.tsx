@@ -34,23 +34,29 @@ const COLUMNS = {
       <Chip text={target} /> {warnings.length > 0 && <Badge tone="warn">No effect</Badge>}
     </>
   ),
-  Priority: (it: DnsProfile) => String(it.priority),
-  'Name servers': (it: DnsProfile) => it.nameservers.map(resolver),
-  'Split DNS': (it: DnsProfile) => split(it.splitDNS),
-  'Search domains': (it: DnsProfile) => it.searchPaths.join(', '),
+  Priority: (profile: DnsProfile) => String(profile.priority),
+  'Name servers': (profile: DnsProfile) => profile.nameservers.map(resolver),
+  'Split DNS': (profile: DnsProfile) => split(profile.splitDNS),
+  'Search domains': (profile: DnsProfile) => profile.searchPaths.join(', '),
 };
 
 export function Profiles() {
   const show = ({ profiles }: ListDnsProfilesResponse) => (
     <>
       {profiles
-        .flatMap((it) => it.warnings)
+        .flatMap((profile) => profile.warnings)
         .map((text) => (
           <Notice key={text} tone="warn">
             <Message text={text} />
           </Notice>
         ))}
-      <Table rows={profiles} columns={COLUMNS} id={(it) => it.target} actions={actions} empty="There is no profile." />
+      <Table
+        rows={profiles}
+        columns={COLUMNS}
+        id={(profile) => profile.target}
+        actions={actions}
+        empty="There is no profile."
+      />
     </>
   );
   return (
@@ -104,7 +110,7 @@ const fields = (texts: typeof EMPTY): Field[] => [
 ];
 
 const load = async (target: string) =>
-  (await call<ListDnsProfilesResponse>(`GET ${PROFILES}`)).profiles.find((it) => it.target === target);
+  (await call<ListDnsProfilesResponse>(`GET ${PROFILES}`)).profiles.find((profile) => profile.target === target);
 
 async function save(target: string, texts: Values, old?: DnsProfile) {
   const { profile } = await change<SetDnsProfileResponse>(path`PUT /v1/dns/profile/${target}`, bodyOf(texts, old));

@@ -14,15 +14,15 @@ const SUGGESTIONS_MAX = 1000;
 const ORIGINS = { config: 'Configuration file', file: 'File of records', api: 'Console or API' };
 
 const COLUMNS = {
-  Name: { key: (it: DnsRecord) => it.name, cell: (it: DnsRecord) => it.name },
-  Type: (it: DnsRecord) => it.type,
+  Name: { key: (record: DnsRecord) => record.name, cell: (record: DnsRecord) => record.name },
+  Type: (record: DnsRecord) => record.type,
   Value: ({ value, addresses }: DnsRecord) => (
     <>
       <code>{value}</code> {addresses?.length === 0 && <Badge tone="warn">No target</Badge>}
       {addresses && <div class="quiet">{addresses.join(', ')}</div>}
     </>
   ),
-  Origin: (it: DnsRecord) => ORIGINS[it.source],
+  Origin: (record: DnsRecord) => ORIGINS[record.source],
 };
 
 export function Records() {
@@ -59,7 +59,7 @@ const add = () => ({
       hint: 'An IPv4 or IPv6 address. For an alias, the name of a node, or svc:NAME.',
       suggestions: readMachines()
         .data?.slice(0, SUGGESTIONS_MAX)
-        .map((it) => it.givenName),
+        .map((machine) => machine.givenName),
     },
   ],
   async action({ name, value }: Values) {

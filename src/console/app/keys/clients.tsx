@@ -36,43 +36,49 @@ const ISSUERS = ['https://token.actions.githubusercontent.com', 'https://gitlab.
 
 type Kind = keyof typeof KINDS;
 
-const nameOf = (it: Credential) => it.description || it.id;
+const nameOf = (credential: Credential) => credential.description || credential.id;
 
-const trust = (it: Credential) => (
+const trust = (credential: Credential) => (
   <>
-    <code>{it.subject}</code>
-    <small>{[it.issuer, ...formatClaims(it.customClaimRules)].join(', ')}</small>
+    <code>{credential.subject}</code>
+    <small>{[credential.issuer, ...formatClaims(credential.customClaimRules)].join(', ')}</small>
   </>
 );
 
 export function Clients({ kind }: { kind: Kind }) {
   const [{ title, noun, scope, summary }, tags] = [KINDS[kind], readTags().data ?? []];
   const columns = {
-    Client: (it: Credential) => [it.description && <div>{it.description}</div>, <Copyable text={it.id} />],
+    Client: (credential: Credential) => [
+      credential.description && <div>{credential.description}</div>,
+      <Copyable text={credential.id} />,
+    ],
     ...(kind === 'federated' && { Accepts: trust }),
-    Scopes: (it: Credential) => chips(it.scopes),
-    Tags: (it: Credential) => chips(it.tags),
-    'Last used': (it: Credential) =>
-      it.lastUsed ? <Time at={it.lastUsed} /> : <span class="quiet">Not recorded</span>,
-    Created: (it: Credential) => [<Time at={it.created} />, it.creator && <small>by {shortCaller(it.creator)}</small>],
+    Scopes: (credential: Credential) => chips(credential.scopes),
+    Tags: (credential: Credential) => chips(credential.tags),
+    'Last used': (credential: Credential) =>
+      credential.lastUsed ? <Time at={credential.lastUsed} /> : <span class="quiet">Not recorded</span>,
+    Created: (credential: Credential) => [
+      <Time at={credential.created} />,
+      credential.creator && <small>by {shortCaller(credential.creator)}</small>,
+    ],
   };
-  function actions(it: Credential) {
+  function actions(credential: Credential) {
     // The server refuses to change a client that has more rights than the session.
-    const canChange = can(scope) && (can('all') || (it.scopes ?? []).every(can));
+    const canChange = can(scope) && (can('all') || (credential.scopes ?? []).every(can));
     const items = [
-      kind === 'federated' && { label: 'Show how to log in', onSelect: () => showUse(nameOf(it), it) },
-      canChange && dialogItem('Edit', () => edit(kind, tags, it), { icon: Pencil }),
-      canChange && kind === 'client' && dialogItem('Rotate secret', () => rotate(it), { icon: RefreshCw }),
-      canChange && dialogItem('Delete', () => remove(it), { icon: Trash2, isDestructive: true }),
-      canChange && revokeAsStolen(`client:${it.id}`, nameOf(it)),
+      kind === 'federated' && { label: 'Show how to log in', onSelect: () => showUse(nameOf(credential), credential) },
+      canChange && dialogItem('Edit', () => edit(kind, tags, credential), { icon: Pencil }),
+      canChange && kind === 'client' && dialogItem('Rotate secret', () => rotate(credential), { icon: RefreshCw }),
+      canChange && dialogItem('Delete', () => remove(credential), { icon: Trash2, isDestructive: true }),
+      canChange && revokeAsStolen(`client:${credential.id}`, nameOf(credential)),
     ];
-    return <Menu label={`Actions for ${nameOf(it)}`} items={items} />;
+    return <Menu label={`Actions for ${nameOf(credential)}`} items={items} />;
   }
   const show = ({ keys }: { keys: Credential[] }) => (
     <Table
-      rows={keys.filter((it) => it.keyType === kind)}
+      rows={keys.filter((key) => key.keyType === kind)}
       columns={columns}
-      id={(it) => it.id}
+      id={(credential) => credential.id}
       actions={actions}
       empty={`There is no ${noun}.`}
     />
@@ -111,7 +117,8 @@ function trustOf({ issuer, subject, audience, ...values }: Values) {
 }
 
 /** Leaves out the details, which only the list has. */
-const settingsOf = (it: Credential) => JSON.stringify({ ...it, creator: undefined, lastUsed: undefined });
+const settingsOf = (credential: Credential) =>
+  JSON.stringify({ ...credential, creator: undefined, lastUsed: undefined });
 
 /** Returns the dialog that changes a client, or that creates one. */
 function edit(kind: Kind, tags: string[], old?: Credential) {
@@ -146,7 +153,7 @@ function showUse(title: string, { id, key, audience, tags, scopes }: Credential)
   // Without `baseURL`, the client would send the secret to Tailscale's service.
   const authKey = `${key?.replace(/^hskey-/, 'tskey-')}?baseURL=${server.url}`;
   const use =
-    tags?.length && scopes?.some((it) => ['auth_keys', 'all'].includes(it))
+    tags?.length && scopes?.some((scope) => ['auth_keys', 'all'].includes(scope))
       ? `tailscale up --login-server ${server.url} --advertise-tags ${shellWord(`${tags}`)} --auth-key ${shellWord(authKey)}`
       : `curl -d client_id=${id} -d client_secret=${key} ${server.url}/api/v2/oauth/token`;
   const join = `tailscale up --login-server ${server.url} --advertise-tags ${shellWord(`${tags}`)} --client-id ${id} --id-token "$ID_TOKEN"`;

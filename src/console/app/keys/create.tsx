@@ -73,7 +73,7 @@ export function createAuthKey(users: User[] | undefined, tags: string[]) {
 /** Returns the id of the user with a name. */
 async function findUser(name: string, mayCreate: boolean) {
   const { users } = await call<ListUsersResponse>('GET /v1/user');
-  const found = users.find((it) => it.name === name) ?? users.find((it) => it.email === name);
+  const found = users.find((user) => user.name === name) ?? users.find((user) => user.email === name);
   if (found) return found.id;
   if (!mayCreate) throw invalid('user', `there is no user "${name}"; choose one from the list`);
   return (await change<CreateUserResponse>('POST /v1/user', { name }).catch(blame(() => 'user'))).user.id;

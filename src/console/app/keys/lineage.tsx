@@ -15,10 +15,10 @@ export const canSeeCreators = () => can('logs:configuration:read');
 /** `id` is a kind and an id, such as `node:5`. */
 export const readLineage = (id: string) => read<GetLineageResponse>(path`/v1/lineage/${id}`);
 
-const COLUMNS = { Name: (it: Entity) => it.name, Details: (it: Entity) => it.details };
+const COLUMNS = { Name: (entity: Entity) => entity.name, Details: (entity: Entity) => entity.details };
 
 export const EntityTable = ({ entities }: { entities: Entity[] }) => (
-  <Table rows={entities} columns={COLUMNS} id={(it) => it.id} empty="" />
+  <Table rows={entities} columns={COLUMNS} id={(entity) => entity.id} empty="" />
 );
 
 /** Part of a dialog. Shows nothing without entities. */
@@ -44,7 +44,9 @@ export const Warnings = ({ texts }: { texts: string[] }) => (
 export function creatorsOf(id: string) {
   const lineage = canSeeCreators() && readLineage(id).data;
   if (!lineage) return undefined;
-  return [...lineage.creators.map((it) => it.name), lineage.firstCaller].filter(Boolean).join(', created by ');
+  return [...lineage.creators.map((creator) => creator.name), lineage.firstCaller]
+    .filter(Boolean)
+    .join(', created by ');
 }
 
 /** Ends only the credential itself, and tells what stays. */
@@ -98,7 +100,10 @@ function Preview({ id }: { id: string }) {
     <>
       <p>This ends the credential and every credential that descends from it. You cannot undo it.</p>
       {descendants.length === 0 && <p>Nothing that still works descends from it.</p>}
-      <Entities title="Credentials that end with it" entities={descendants.filter((it) => !isOfMachine(it))} />
+      <Entities
+        title="Credentials that end with it"
+        entities={descendants.filter((descendant) => !isOfMachine(descendant))}
+      />
       <Entities title="Its nodes and approvals" entities={descendants.filter(isOfMachine)} />
     </>
   );

@@ -33,7 +33,7 @@ export const hasExpired = ({ expiration = null }: AuthKey | ApiKey) => hasPassed
 export function readAuthKeys(): Resource<AuthKey[]> {
   if (!can('auth_keys:read')) return { data: [] };
   const { data, error } = read<{ preAuthKeys: AuthKey[] }>('/v1/preauthkey?details=true');
-  const machines = new Map(data?.preAuthKeys.map((it) => [it.id, [] as Machine[]]));
+  const machines = new Map(data?.preAuthKeys.map((key) => [key.id, [] as Machine[]]));
   for (const machine of readMachines().data ?? []) machines.get(machine.preAuthKey?.id ?? '')?.push(machine);
   function complete(stored: AuthKey): AuthKey {
     // This list has the year 1 for an auth key without an expiry.

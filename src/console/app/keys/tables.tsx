@@ -20,7 +20,7 @@ export const chips = (texts: string[] = []) => texts.map((text) => <Chip key={te
 
 const DATES = {
   Created: {
-    key: (it: Key) => Date.parse(it.createdAt),
+    key: (key: Key) => Date.parse(key.createdAt),
     cell: ({ createdAt, creator }: Key) => (
       <>
         <Time at={createdAt} />
@@ -29,9 +29,9 @@ const DATES = {
     ),
   },
   Expiry: {
-    key: (it: Key) => (it.expiration ? Date.parse(it.expiration) : Number.MAX_SAFE_INTEGER),
-    cell: (it: Key) =>
-      hasExpired(it) ? <Badge>Expired</Badge> : it.expiration ? <Time at={it.expiration} /> : 'never',
+    key: (key: Key) => (key.expiration ? Date.parse(key.expiration) : Number.MAX_SAFE_INTEGER),
+    cell: (key: Key) =>
+      hasExpired(key) ? <Badge>Expired</Badge> : key.expiration ? <Time at={key.expiration} /> : 'never',
   },
 };
 
@@ -44,12 +44,12 @@ function revoke(key: Key, name: string, route: string, effect: string) {
   return !hasExpired(key) && dialogItem('Revoke', dialog, { icon: Ban, isDestructive: true });
 }
 
-const machineLink = (it: Machine) => <a href={`#/nodes/${it.id}`}>{it.givenName}</a>;
+const machineLink = (machine: Machine) => <a href={`#/nodes/${machine.id}`}>{machine.givenName}</a>;
 const nameOf = (key: AuthKey) => key.description || prefixOf(key.key);
 
 function showMachines(key: AuthKey) {
   addEventListener('hashchange', () => document.querySelector('dialog')?.close(), { once: true });
-  const columns = { Node: machineLink, Registered: (it: Machine) => <Time at={it.createdAt} /> };
+  const columns = { Node: machineLink, Registered: (machine: Machine) => <Time at={machine.createdAt} /> };
   openDialog({
     title: `Nodes of ${nameOf(key)}`,
     content: <Table rows={key.machines} columns={columns} empty="" />,
@@ -59,26 +59,26 @@ function showMachines(key: AuthKey) {
 const AUTH_COLUMNS = {
   Key: {
     key: nameOf,
-    cell: (it: AuthKey) => [
-      it.description && <div>{it.description}</div>,
-      <code class={it.description && 'quiet'}>{it.key}</code>,
+    cell: (key: AuthKey) => [
+      key.description && <div>{key.description}</div>,
+      <code class={key.description && 'quiet'}>{key.key}</code>,
     ],
   },
   Owner: {
-    key: (it: AuthKey) => it.aclTags.join() || (it.user?.name ?? ''),
+    key: (key: AuthKey) => key.aclTags.join() || (key.user?.name ?? ''),
     cell: ({ aclTags, user }: AuthKey) =>
       aclTags.length > 0 ? chips(aclTags) : user && <a href={userLink(user)}>{user.name}</a>,
   },
-  Kind: (it: AuthKey) =>
+  Kind: (key: AuthKey) =>
     [
-      it.reusable ? 'Reusable' : it.used ? 'Used' : 'Single use',
-      it.ephemeral && 'Ephemeral',
-      it.preapproved && 'Preapproved',
+      key.reusable ? 'Reusable' : key.used ? 'Used' : 'Single use',
+      key.ephemeral && 'Ephemeral',
+      key.preapproved && 'Preapproved',
     ].map((label) => label && <Badge>{label}</Badge>),
 };
 
 const MACHINES = {
-  key: (it: AuthKey) => it.machines.length,
+  key: (key: AuthKey) => key.machines.length,
   cell: ({ machines }: AuthKey) =>
     machines.length === 0 ? (
       <span class="quiet">None</span>
@@ -88,21 +88,21 @@ const MACHINES = {
 };
 
 export function AuthKeyTable({ keys, empty }: { keys: AuthKey[]; empty: ComponentChildren }) {
-  const items = (it: AuthKey) => [
-    it.machines.length > 1 && {
-      label: `Show ${count(it.machines.length, 'node')}`,
+  const items = (key: AuthKey) => [
+    key.machines.length > 1 && {
+      label: `Show ${count(key.machines.length, 'node')}`,
       icon: MonitorSmartphone,
-      onSelect: () => showMachines(it),
+      onSelect: () => showMachines(key),
     },
-    can('auth_keys') && revoke(it, nameOf(it), '/v1/preauthkey/expire', 'Nodes that have joined with it stay.'),
-    revokeAsStolen(`auth-key:${it.id}`, nameOf(it)),
+    can('auth_keys') && revoke(key, nameOf(key), '/v1/preauthkey/expire', 'Nodes that have joined with it stay.'),
+    revokeAsStolen(`auth-key:${key.id}`, nameOf(key)),
   ];
   return (
     <Table
       rows={keys}
       columns={{ ...AUTH_COLUMNS, ...(can('devices:core:read') && { Nodes: MACHINES }), ...DATES }}
-      id={(it) => it.id}
-      actions={(it) => <Menu label={`Actions for ${nameOf(it)}`} items={items(it)} />}
+      id={(credential) => credential.id}
+      actions={(key) => <Menu label={`Actions for ${nameOf(key)}`} items={items(key)} />}
       empty={empty}
     />
   );
@@ -110,38 +110,38 @@ export function AuthKeyTable({ keys, empty }: { keys: AuthKey[]; empty: Componen
 
 /** The server refuses to revoke a key that has more rights than the session. */
 const canRevoke = ({ scopes = ['all'] }: ApiKey) =>
-  can('all') || (can('api_access_tokens') && scopes.every((it) => /^(user|tag):/.test(it) || can(it)));
+  can('all') || (can('api_access_tokens') && scopes.every((scope) => /^(user|tag):/.test(scope) || can(scope)));
 
 export function ApiKeyTable({ keys, empty }: { keys: ApiKey[]; empty: ComponentChildren }) {
-  const users = new Map(readUsers().data?.users.map((it) => [it.id, it.name]));
+  const users = new Map(readUsers().data?.users.map((user) => [user.id, user.name]));
   const owner = ({ userId }: ApiKey) => (userId ? (users.get(userId) ?? `user ${userId}`) : '');
   const columns = {
-    Key: (it: ApiKey) => (
+    Key: (key: ApiKey) => (
       <>
-        {it.description && <div>{it.isSession ? `Sign-in from ${it.description}` : it.description}</div>}
-        <code class={it.description && 'quiet'}>{it.prefix}</code>{' '}
-        {it.isCurrent && <Badge tone="good">This session</Badge>}
+        {key.description && <div>{key.isSession ? `Sign-in from ${key.description}` : key.description}</div>}
+        <code class={key.description && 'quiet'}>{key.prefix}</code>{' '}
+        {key.isCurrent && <Badge tone="good">This session</Badge>}
       </>
     ),
     Owner: {
       key: owner,
-      cell: (it: ApiKey) =>
-        it.userId ? <a href={userLink({ id: it.userId })}>{owner(it)}</a> : <span class="quiet">No user</span>,
+      cell: (key: ApiKey) =>
+        key.userId ? <a href={userLink({ id: key.userId })}>{owner(key)}</a> : <span class="quiet">No user</span>,
     },
-    Scopes: (it: ApiKey) => (it.scopes || !it.userId ? chips(it.scopes ?? ['all']) : "Those of the owner's role"),
+    Scopes: (key: ApiKey) => (key.scopes || !key.userId ? chips(key.scopes ?? ['all']) : "Those of the owner's role"),
     'Last used': {
-      key: (it: ApiKey) => (it.lastSeen ? Date.parse(it.lastSeen) : 0),
-      cell: (it: ApiKey) => (it.lastSeen ? <Time at={it.lastSeen} /> : <span class="quiet">Not recorded</span>),
+      key: (key: ApiKey) => (key.lastSeen ? Date.parse(key.lastSeen) : 0),
+      cell: (key: ApiKey) => (key.lastSeen ? <Time at={key.lastSeen} /> : <span class="quiet">Not recorded</span>),
     },
     ...DATES,
   };
-  function actions(it: ApiKey) {
-    const [name, effect] = [prefixOf(it.prefix), it.isCurrent ? 'This page uses it, so your session ends.' : ''];
+  function actions(key: ApiKey) {
+    const [name, effect] = [prefixOf(key.prefix), key.isCurrent ? 'This page uses it, so your session ends.' : ''];
     const item =
-      (it.isCurrent ? can('api_access_tokens') : canRevoke(it)) && revoke(it, name, '/v1/apikey/expire', effect);
+      (key.isCurrent ? can('api_access_tokens') : canRevoke(key)) && revoke(key, name, '/v1/apikey/expire', effect);
     return (
-      <Menu label={`Actions for ${name}`} items={[item, canRevoke(it) && revokeAsStolen(`api-key:${it.id}`, name)]} />
+      <Menu label={`Actions for ${name}`} items={[item, canRevoke(key) && revokeAsStolen(`api-key:${key.id}`, name)]} />
     );
   }
-  return <Table rows={keys} columns={columns} id={(it) => it.id} actions={actions} empty={empty} />;
+  return <Table rows={keys} columns={columns} id={(key) => key.id} actions={actions} empty={empty} />;
 }

@@ -24,7 +24,7 @@ interface Action {
 function actionsFor(machines: Machine[]): Action[] {
   const waiting = machines.filter((machine) => machine.awaitsApproval);
   const [canWrite, only] = [can('devices:core'), machines.length === 1 && machines[0]];
-  const hasRoutes = only ? routesOf(only).length > 0 : machines.some((it) => waitingRoutes(it).length > 0);
+  const hasRoutes = only ? routesOf(only).length > 0 : machines.some((machine) => waitingRoutes(machine).length > 0);
   // A key that is limited to users or tags may only rename and tag, and remove machines that are approved.
   const isUnlimited = canWrite && !isLimited();
   const action = (label: string, icon: LucideIcon, dialog: Action['dialog']) => ({ label, icon, dialog });
@@ -41,7 +41,7 @@ function actionsFor(machines: Machine[]): Action[] {
       ...action('Remove', Trash2, () => remove(machines)),
       isDestructive: true,
     },
-  ].filter((it) => !!it);
+  ].filter((entry) => !!entry);
 }
 
 export const actionItems = (machines: Machine[]) =>
@@ -85,7 +85,7 @@ const setAddress = ({ id, givenName, ipAddresses }: Machine) => ({
     {
       name: 'ipv4',
       label: 'IPv4 address',
-      value: ipAddresses.find((it) => !it.includes(':')),
+      value: ipAddresses.find((address) => !address.includes(':')),
       hint: 'Open connections over IPv4 end.',
     },
   ],

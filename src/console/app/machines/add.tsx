@@ -119,7 +119,7 @@ function KeyStep({ guide, onKey }: { guide: Guide; onKey: (key: Key) => void }) 
   const reusable: Field = { name: 'reusable', label: 'For several nodes', type: 'checkbox' };
   const users = (can('users:read') && readUserOptions().data) || ownUsers();
   function idOf(name: string) {
-    const found = users.filter((it) => it[1] === name);
+    const found = users.filter((user) => user[1] === name);
     return name.startsWith('tag:') ? name : found.length === 1 ? found[0][0] : '';
   }
   const show = (owner: Field) => {
@@ -164,8 +164,8 @@ function Arrivals() {
   hurry('/v1/inventory');
   const machines = readMachines().data;
   const known = useRef<Set<string> | undefined>(undefined);
-  known.current ??= machines && new Set(machines.map((it) => it.id));
-  const added = machines?.filter((it) => !known.current!.has(it.id)) ?? [];
+  known.current ??= machines && new Set(machines.map((machine) => machine.id));
+  const added = machines?.filter((machine) => !known.current!.has(machine.id)) ?? [];
   const arrival = (machine: Machine) => (
     <Notice key={machine.id} tone={isConnected(machine) ? 'good' : 'plain'}>
       <MachineLink machine={machine} /> {isConnected(machine) ? 'is connected' : 'has registered'} with the address{' '}

@@ -26,7 +26,7 @@ interface Step {
 
 export function Checklist({ machines }: { machines: Machine[] }) {
   if (machines.length > MACHINES_MAX || !can('devices:core') || localStorage.getItem(HIDDEN)) return null;
-  const steps = [can('users') && userStep(), ...deviceSteps(machines), ...laterSteps()].filter((it) => !!it);
+  const steps = [can('users') && userStep(), ...deviceSteps(machines), ...laterSteps()].filter((step) => !!step);
   const done = steps.filter((step) => step.isDone).length;
   if (done === steps.length) return null;
   if (steps.some((step) => step.isDone === undefined)) return <div class="checklist-pending" />;

@@ -5,19 +5,19 @@ import { isConnected, ownerOf, seenAt } from './filter';
 import { systemOf, versionOf } from './versions';
 
 const COLUMNS: Record<string, (machine: Machine) => unknown> = {
-  ID: (it) => it.id,
-  Name: (it) => it.givenName,
-  'Host name': (it) => it.name,
-  User: (it) => ownerOf(it)?.name,
-  Tags: (it) => it.tags.join(' '),
-  Addresses: (it) => it.ipAddresses.join(' '),
+  ID: (machine) => machine.id,
+  Name: (machine) => machine.givenName,
+  'Host name': (machine) => machine.name,
+  User: (machine) => ownerOf(machine)?.name,
+  Tags: (machine) => machine.tags.join(' '),
+  Addresses: (machine) => machine.ipAddresses.join(' '),
   System: systemOf,
   Version: versionOf,
   Connected: isConnected,
-  'Last seen': (it) => new Date(seenAt(it)).toISOString(),
-  Created: (it) => it.createdAt,
-  'Key expiry': (it) => it.expiry,
-  'Approved routes': (it) => it.approvedRoutes.join(' '),
+  'Last seen': (machine) => new Date(seenAt(machine)).toISOString(),
+  Created: (machine) => machine.createdAt,
+  'Key expiry': (machine) => machine.expiry,
+  'Approved routes': (machine) => machine.approvedRoutes.join(' '),
 };
 
 /** Clients choose their host names. An apostrophe keeps a spreadsheet from running one as a formula. */

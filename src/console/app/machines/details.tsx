@@ -25,7 +25,7 @@ import { linkItems } from './table';
 const BACK: [string, string] = ['Nodes', '#/nodes'];
 
 export function Details({ id, machines }: { id: string; machines: Resource<Machine[]> }) {
-  const machine = machines.data?.find((it) => it.id === id);
+  const machine = machines.data?.find((candidate) => candidate.id === id);
   if (machine) return <Found machine={machine} all={machines.data!} />;
   const missing = () => <Empty icon={SearchX} title="This node does not exist, or was removed." />;
   return (

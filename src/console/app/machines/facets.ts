@@ -37,7 +37,7 @@ export function facetsOf(machines: Machine[]): Facet[] {
   const fixed = (title: string, key: string, labels: Record<string, string>) => {
     const countOf = (value: string) => machines.filter(parseFilter(`${key}:${value}`)).length;
     const choices = Object.entries(labels).map(([value, label]) => ({ value, label, count: countOf(value) }));
-    return { title, key, choices: choices.filter((it) => it.count > 0) };
+    return { title, key, choices: choices.filter((choice) => choice.count > 0) };
   };
   const found = (title: string, key: string, labelsOf: (machine: Machine) => string[]) => ({
     title,
@@ -46,10 +46,10 @@ export function facetsOf(machines: Machine[]): Facet[] {
   });
   return [
     fixed('Status', 'is', STATES),
-    found('User', 'user', (it) => [ownerOf(it)?.name ?? '']),
-    found('Tag', 'tag', (it) => it.tags),
-    found('System', 'os', (it) => [systemOf(it)]),
-    found('Version', 'version', (it) => [versionOf(it)]),
+    found('User', 'user', (machine) => [ownerOf(machine)?.name ?? '']),
+    found('Tag', 'tag', (machine) => machine.tags),
+    found('System', 'os', (machine) => [systemOf(machine)]),
+    found('Version', 'version', (machine) => [versionOf(machine)]),
     fixed('Feature', 'has', FEATURES),
   ];
 }
@@ -69,7 +69,7 @@ const hasKey = (word: string, key: string) => word.toLowerCase().startsWith(`${k
 
 /** Returns the values of the first word with a key. */
 export function chosenValues(query: string, key: string) {
-  const word = wordsOf(query).find((it) => hasKey(it, key)) ?? '';
+  const word = wordsOf(query).find((candidate) => hasKey(candidate, key)) ?? '';
   return word
     .toLowerCase()
     .slice(key.length + 1)
@@ -80,8 +80,8 @@ export function chosenValues(query: string, key: string) {
 /** Adds a value to the first word with a key, or removes it from that word. */
 export function toggled(query: string, key: string, value: string) {
   const [words, before] = [wordsOf(query), chosenValues(query, key)];
-  const after = before.includes(value) ? before.filter((it) => it !== value) : [...before, value];
-  const index = words.findIndex((it) => hasKey(it, key));
+  const after = before.includes(value) ? before.filter((other) => other !== value) : [...before, value];
+  const index = words.findIndex((word) => hasKey(word, key));
   words[index < 0 ? words.length : index] = after.length > 0 ? `${key}:${after.join(',')}` : '';
   return words.filter(Boolean).join(' ');
 }

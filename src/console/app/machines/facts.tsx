@@ -97,9 +97,9 @@ export function Connectivity({ device }: { device: Device }) {
   const facts = {
     'Home relay': derp,
     'Latency to relays': <Latencies device={device} />,
-    Endpoints: endpoints.map((it) => (
+    Endpoints: endpoints.map((endpoint) => (
       <div>
-        <code>{it}</code>
+        <code>{endpoint}</code>
       </div>
     )),
     UDP: supports.udp ? 'Works' : 'Blocked: all traffic uses a relay',
@@ -120,8 +120,8 @@ export function Connectivity({ device }: { device: Device }) {
 
 function Latencies({ device }: { device: Device }) {
   // Clients report the value, and JSON turns one that is too large into null.
-  const measured = Object.entries(device.clientConnectivity.latency).filter(([, it]) => it.latencyMs !== null);
-  const relays = sorted(measured, ([, it]) => it.latencyMs);
+  const measured = Object.entries(device.clientConnectivity.latency).filter(([, relay]) => relay.latencyMs !== null);
+  const relays = sorted(measured, ([, relay]) => relay.latencyMs);
   const slowest = relays.at(-1)?.[1].latencyMs;
   return (
     <span class="latencies">
@@ -150,7 +150,7 @@ export function OwnRoutes({ machine, all }: Props & { all: Machine[] }) {
   const edit = can('devices:routes') && <DialogButton dialog={() => editRoutes(machine)}>Edit routes</DialogButton>;
   return (
     <Section title="Routes" actions={edit}>
-      <Table rows={offers} columns={columns} id={(it) => it.route} empty="" />
+      <Table rows={offers} columns={columns} id={(offer) => offer.route} empty="" />
     </Section>
   );
 }

@@ -25,27 +25,27 @@ export const waitingRoutes = (machine: Machine) =>
 export const expiresSoon = ({ expiry }: Machine) => !hasPassed(expiry) && hasPassed(expiry, now() + EXPIRY_WARNING_MS);
 
 /** Returns true if other machines refuse this one, whatever the policy says. */
-export const isBlocked = (it: Machine) =>
-  !!(suspensionOf(it) || it.awaitsApproval || hasPassed(it.expiry) || it.device?.tailnetLockError);
+export const isBlocked = (machine: Machine) =>
+  !!(suspensionOf(machine) || machine.awaitsApproval || hasPassed(machine.expiry) || machine.device?.tailnetLockError);
 
 export const isConnected = (machine: Machine) => machine.online && !isBlocked(machine);
 
 const STATES: Record<string, Test> = {
   connected: isConnected,
-  disconnected: (it) => !isConnected(it),
+  disconnected: (machine) => !isConnected(machine),
   expiring: expiresSoon,
-  'locked-out': (it) => it.device && !!it.device.tailnetLockError,
-  outdated: (it) => it.device && !!it.newerRelease,
-  suspended: (it) => !!suspensionOf(it),
-  expired: (it) => hasPassed(it.expiry),
-  'needs-approval': (it) => !!it.awaitsApproval,
-  tagged: (it) => it.tags.length > 0,
-  ephemeral: (it) => it.device?.isEphemeral,
-  ssh: (it) => it.device?.sshEnabled,
-  'expiry-disabled': (it) => it.expiry === null,
-  subnet: (it) => it.availableRoutes.some((route) => !isExitRoute(route)),
-  'exit-node': (it) => it.availableRoutes.some(isExitRoute),
-  'unapproved-routes': (it) => waitingRoutes(it).length > 0,
+  'locked-out': (machine) => machine.device && !!machine.device.tailnetLockError,
+  outdated: (machine) => machine.device && !!machine.newerRelease,
+  suspended: (machine) => !!suspensionOf(machine),
+  expired: (machine) => hasPassed(machine.expiry),
+  'needs-approval': (machine) => !!machine.awaitsApproval,
+  tagged: (machine) => machine.tags.length > 0,
+  ephemeral: (machine) => machine.device?.isEphemeral,
+  ssh: (machine) => machine.device?.sshEnabled,
+  'expiry-disabled': (machine) => machine.expiry === null,
+  subnet: (machine) => machine.availableRoutes.some((route) => !isExitRoute(route)),
+  'exit-node': (machine) => machine.availableRoutes.some(isExitRoute),
+  'unapproved-routes': (machine) => waitingRoutes(machine).length > 0,
 };
 
 const KEYS: Record<string, (value: string) => Test> = {
@@ -54,11 +54,11 @@ const KEYS: Record<string, (value: string) => Test> = {
   property: state,
   disabled: (value) => (value === 'any' ? isBlocked : state(value)),
   lastseen: lastSeen,
-  managedby: (value) => (it) => isManagedBy(it, value),
-  user: (value) => (it) => isManagedBy(it, value),
-  tag: (value) => (it) => isManagedBy(it, `tag:${value}`),
-  os: (value) => (it) => it.device && it.device.os.toLowerCase() === value,
-  version: (value) => (it) => it.device && `${versionOf(it)}.`.startsWith(value.replace(/\.?$/, '.')),
+  managedby: (value) => (machine) => isManagedBy(machine, value),
+  user: (value) => (machine) => isManagedBy(machine, value),
+  tag: (value) => (machine) => isManagedBy(machine, `tag:${value}`),
+  os: (value) => (machine) => machine.device && machine.device.os.toLowerCase() === value,
+  version: (value) => (machine) => machine.device && `${versionOf(machine)}.`.startsWith(value.replace(/\.?$/, '.')),
 };
 
 /** Returns the test for a query. Throws an error that names an invalid word. */
@@ -77,8 +77,8 @@ function parseWord(word: string): Test {
 
 const hasText =
   (text: string): Test =>
-  (it) =>
-    searchText(it).includes(text) || (it.device && false);
+  (machine) =>
+    searchText(machine).includes(text) || (machine.device && false);
 
 function state(name: string): Test {
   if (Object.hasOwn(STATES, name)) return STATES[name];
@@ -93,7 +93,7 @@ function lastSeen(value: string): Test {
   const time = /^[<>]\d{4}-\d\d-\d\d$/.test(value) ? Date.parse(value.slice(1)) : NaN;
   if (isNaN(time))
     throw new Error(`invalid lastseen "${value}": use connected, disconnected, <2026-01-31 or >2026-01-31`);
-  return (it) => seenAt(it) < time === value.startsWith('<');
+  return (machine) => seenAt(machine) < time === value.startsWith('<');
 }
 
 /** Returns true if a machine has a tag, or belongs to a user who is named as in a policy. `name` is in lower case. */

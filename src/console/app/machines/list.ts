@@ -25,12 +25,15 @@ const loadOwn = async (path: string) => ({ data: byName((await (await send(`GET 
 
 /** Loads only the chunks of the list that have changed. */
 async function loadChanges(path: string, earlier: Inventory = { chunks: [], machines: [] }) {
-  const response = await send(`POST ${path}`, { body: { known: earlier.chunks.map((it) => it.digest) }, isRead: true });
+  const response = await send(`POST ${path}`, {
+    body: { known: earlier.chunks.map((chunk) => chunk.digest) },
+    isRead: true,
+  });
   const { added, removed }: ListNodeChangesResponse = await response.json();
   if (added.length + removed.length === 0) return { data: earlier };
   const outdated = new Set(removed);
-  const chunks = [...earlier.chunks.filter((it) => !outdated.has(it.digest)), ...added];
-  const machines = chunks.flatMap((it) => it.nodes).map(({ node, device }) => ({ ...node, device }) as Machine);
+  const chunks = [...earlier.chunks.filter((chunk) => !outdated.has(chunk.digest)), ...added];
+  const machines = chunks.flatMap((chunk) => chunk.nodes).map(({ node, device }) => ({ ...node, device }) as Machine);
   markOutdated(machines);
   return { data: { chunks, machines: byName(machines) } };
 }

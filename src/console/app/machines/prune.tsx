@@ -40,9 +40,9 @@ export const cleanUp = (): DialogProps => ({
 
 function showPreview({ nodes, unconfirmed }: PreviewPruneResponse, rule: Rule) {
   const columns = {
-    Node: (it: Node) => it.givenName,
-    Owner: (it: Node) => it.tags.join(', ') || it.user?.name,
-    'Last seen': (it: Node) => it.lastSeen && <Time at={it.lastSeen} />,
+    Node: (node: Node) => node.givenName,
+    Owner: (node: Node) => node.tags.join(', ') || node.user?.name,
+    'Last seen': (node: Node) => node.lastSeen && <Time at={node.lastSeen} />,
   };
   const content = (
     <>
@@ -52,7 +52,7 @@ function showPreview({ nodes, unconfirmed }: PreviewPruneResponse, rule: Rule) {
           much time without an outage, a leap of the clock, an import or a restore.
         </Notice>
       )}
-      <Table rows={nodes} columns={columns} id={(it) => it.id} empty="No node has been absent for that long." />
+      <Table rows={nodes} columns={columns} id={(node) => node.id} empty="No node has been absent for that long." />
     </>
   );
   openDialog({
@@ -72,7 +72,7 @@ function remover(nodes: Node[], rule: Rule) {
     const signal = changeSignal();
     for (; sent < nodes.length; sent += BATCH_MAX) {
       if (signal.aborted) return;
-      const nodeIds = nodes.slice(sent, sent + BATCH_MAX).map((it) => it.id);
+      const nodeIds = nodes.slice(sent, sent + BATCH_MAX).map((node) => node.id);
       removed += (await change<PruneNodesResponse>('POST /v1/node/prune', { ...rule, nodeIds })).deleted.length;
     }
     const content = removed < nodes.length && <p>The others have connected or changed since they were listed.</p>;

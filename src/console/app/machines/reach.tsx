@@ -13,7 +13,11 @@ const SUGGESTIONS_MAX = 500;
 export function Reach({ machine, all }: { machine: Machine; all: Machine[] }) {
   const [result, setResult] = useState<Explanation | undefined>(undefined);
   const suggestions = useMemo(
-    () => [...new Set([...all.flatMap((it) => it.tags), ...all.map((it) => it.givenName)])].slice(0, SUGGESTIONS_MAX),
+    () =>
+      [...new Set([...all.flatMap((other) => other.tags), ...all.map((other) => other.givenName)])].slice(
+        0,
+        SUGGESTIONS_MAX,
+      ),
     [all],
   );
   const fields: Field[] = [

@@ -33,7 +33,7 @@ export const offersOf = (machine: Machine): Offer[] =>
   routesOf(machine).map((route) => ({ route, machine, role: roleOf(route, machine) }));
 
 function roleOf(route: string, machine: Machine): Offer['role'] {
-  const isIn = (routes: string[]) => withBothFamilies(route).some((it) => routes.includes(it));
+  const isIn = (routes: string[]) => withBothFamilies(route).some((prefix) => routes.includes(prefix));
   if (!isIn(machine.availableRoutes)) return 'Not advertised';
   if (!isIn(machine.approvedRoutes)) return 'Needs approval';
   if (!isConnected(machine) || machine.device?.blocksIncomingConnections) return 'Unavailable';
@@ -42,4 +42,4 @@ function roleOf(route: string, machine: Machine): Offer['role'] {
 }
 
 export const primaryOf = (route: string, machines: Machine[]) =>
-  machines.find((it) => it.subnetRoutes.includes(route) && isConnected(it));
+  machines.find((machine) => machine.subnetRoutes.includes(route) && isConnected(machine));

@@ -20,12 +20,12 @@ NARROW.addEventListener('change', redraw);
 const ROW_REM = { wide: 2.25, narrow: 3.5 };
 
 export const SORT_KEYS: Record<string, SortKey<Machine>> = {
-  Node: (it) => it.givenName,
-  Owner: (it) => ownerOf(it)?.name ?? it.tags.join(),
-  Address: (it) => it.ipAddresses[0] ?? '',
-  System: (it) => `${systemOf(it)} ${versionOf(it)}`,
-  'Last seen': (it) => (isConnected(it) ? Number.MIN_SAFE_INTEGER : -seenAt(it)),
-  'Key expiry': (it) => (it.expiry ? Date.parse(it.expiry) : Number.MAX_SAFE_INTEGER),
+  Node: (machine) => machine.givenName,
+  Owner: (machine) => ownerOf(machine)?.name ?? machine.tags.join(),
+  Address: (machine) => machine.ipAddresses[0] ?? '',
+  System: (machine) => `${systemOf(machine)} ${versionOf(machine)}`,
+  'Last seen': (machine) => (isConnected(machine) ? Number.MIN_SAFE_INTEGER : -seenAt(machine)),
+  'Key expiry': (machine) => (machine.expiry ? Date.parse(machine.expiry) : Number.MAX_SAFE_INTEGER),
 };
 
 interface TableProps {
@@ -40,7 +40,7 @@ export function MachineTable({ machines, order, onSort, selected, select }: Tabl
   const rem = parseFloat(getComputedStyle(document.documentElement).fontSize);
   const height = Math.round(rem * (NARROW.matches ? ROW_REM.narrow : ROW_REM.wide));
   const { body, first, end } = useVirtualRows(machines.length, height);
-  const areAll = machines.every((it) => selected.has(it.id));
+  const areAll = machines.every((machine) => selected.has(machine.id));
   const spacer = (rows: number) => rows > 0 && <tr aria-hidden style={{ height: `${rows * height}px` }} />;
   return (
     <table class="machines" aria-rowcount={machines.length + 1}>

@@ -21,6 +21,6 @@ const releaseOf = (machine: Machine) => Number(/^1\.(\d+)\./.exec(versionOf(mach
 /** Marks the machines that are behind the newest stable release in the tailnet. Odd releases are unstable. */
 export function markOutdated(machines: Machine[]) {
   const releases = machines.map(releaseOf);
-  const newest = releases.reduce((newest, it) => (it % 2 === 0 ? Math.max(newest, it) : newest), 0);
+  const newest = releases.reduce((newest, release) => (release % 2 === 0 ? Math.max(newest, release) : newest), 0);
   machines.forEach((machine, index) => releases[index] < newest && (machine.newerRelease = `1.${newest}`));
 }

@@ -58,7 +58,7 @@ export function select(links: Link[], list: AccessList, machines: Machine[], nam
     const fits = ({ tags }: Machine) =>
       selector === all ||
       (selector.startsWith('tag:') ? tags.includes(selector) : tags.length === 0 || /^\*|tagged$/.test(selector));
-    return named.some((it) => fits(it) && list.hosts[hosts].nodes.includes(it.id));
+    return named.some((machine) => fits(machine) && list.hosts[hosts].nodes.includes(machine.id));
   };
   const isConcerned = (link: Link) =>
     entries.has(link.entry!) && (named.length === 0 || hasEnd(link, 'src') || hasEnd(link, 'dst'));
@@ -78,8 +78,8 @@ export function arrange(links: Link[]) {
     cells.set(src, row.set(dst, cell));
   }
   // A rule for `*` also reaches the machines of the other columns.
-  const columns = [...new Set(links.map((link) => link.dst))].filter((it) =>
-    /^(tag|group):|@|:(member|tagged|self)$/.test(it),
+  const columns = [...new Set(links.map((link) => link.dst))].filter((destination) =>
+    /^(tag|group):|@|:(member|tagged|self)$/.test(destination),
   );
   for (const [src, row] of cells) {
     const toAll = row.get('*')?.links;

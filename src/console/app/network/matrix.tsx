@@ -13,7 +13,7 @@ interface Props {
 
 const isIdle = (cell: Cell) => cell.links.every((link) => !link.entry);
 const toneOf = (cell: Cell) =>
-  isIdle(cell) ? 'idle' : portsOf(cell).some((it) => it.startsWith('all')) ? 'open' : 'limited';
+  isIdle(cell) ? 'idle' : portsOf(cell).some((port) => port.startsWith('all')) ? 'open' : 'limited';
 const labelOf = (cell: Cell) =>
   `${cell.src} to ${cell.dst}: ${portsOf(cell).join(' ')}${isIdle(cell) ? ', no nodes yet' : ''}`;
 

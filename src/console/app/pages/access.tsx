@@ -13,14 +13,14 @@ import { readEntries } from '../users/list';
 export function Access() {
   const [groups, requests] = [read<ListRequestableGroupsResponse>('/v1/access/group'), readRequests()];
   const waiting = requests.data?.requests.filter(needsDecision) ?? [];
-  const names = inSection(readEntries().data ?? [], 'groups').map((it) => it.name);
+  const names = inSection(readEntries().data ?? [], 'groups').map((entry) => entry.name);
   const create = can('policy_file') && (
     <DialogButton icon={Plus} dialog={() => declare(names)}>
       Make a group requestable
     </DialogButton>
   );
   const others = (all: ListAccessRequestsResponse) => (
-    <Requests requests={all.requests.filter((it) => !needsDecision(it))} empty="There is no request." />
+    <Requests requests={all.requests.filter((request) => !needsDecision(request))} empty="There is no request." />
   );
   return (
     <Page title="Requests" summary="Access for a limited time, after another person has approved it." actions={create}>

@@ -48,7 +48,7 @@ export function Audit() {
         </Empty>
       )}
       {[...new Set(records.map(dayOf))].map((day) => (
-        <Day key={day} day={day} records={records.filter((it) => dayOf(it) === day)} />
+        <Day key={day} day={day} records={records.filter((record) => dayOf(record) === day)} />
       ))}
       <p class="buttons">
         {before && (
@@ -87,7 +87,8 @@ export function Audit() {
 
 function Toolbar({ filters, records }: { filters: Filters; records: AuditRecord[] }) {
   const choice = (title: string, name: string, values: Record<string, string>) => {
-    const chosen = filters[name] && (Object.keys(values).find((it) => values[it] === filters[name]) ?? filters[name]);
+    const chosen =
+      filters[name] && (Object.keys(values).find((label) => values[label] === filters[name]) ?? filters[name]);
     const items = Object.entries({ Any: '', ...values }).map(([label, value]) => ({
       label,
       onSelect: () => filterBy({ [name]: value }),
@@ -99,7 +100,7 @@ function Toolbar({ filters, records }: { filters: Filters; records: AuditRecord[
       </Menu>
     );
   };
-  const actors = [...new Set(records.map((it) => it.actor).filter(Boolean))].sort();
+  const actors = [...new Set(records.map((record) => record.actor).filter(Boolean))].sort();
   return (
     <div class="toolbar">
       <Search
@@ -109,7 +110,7 @@ function Toolbar({ filters, records }: { filters: Filters; records: AuditRecord[
         onChange={(target) => filterBy({ target })}
       />
       <Period filters={filters} />
-      {choice('Actor', 'actor', Object.fromEntries(actors.map((it) => [it, it])))}
+      {choice('Actor', 'actor', Object.fromEntries(actors.map((actor) => [actor, actor])))}
       {choice('Action', 'action', AREAS)}
       {choice('Result', 'result', RESULTS)}
       {Object.values(filters).some(Boolean) && (

@@ -41,7 +41,7 @@ export function Dns() {
   const configuration = read<Configuration>(CONFIGURATION);
   // The first rows also show these responses, and would move the others when they arrive.
   const others = [readMachines(), can('feature_settings:read') && readSettings(), can('cluster:read') && readStatus()];
-  const isWaiting = others.some((it) => it && !it.data && !it.error);
+  const isWaiting = others.some((resource) => resource && !resource.data && !resource.error);
   const reset = can('dns') && <ResetButton keys={Object.values(KEYS)} path={CONFIGURATION} />;
   return (
     <Page title="DNS" summary="How nodes resolve names while they are connected." actions={reset}>
@@ -140,7 +140,7 @@ const NameServers = ({ nameservers }: Configuration) => (
     <Table
       rows={nameservers}
       columns={{ Address: resolver, Operator: operatorOf }}
-      id={(it) => it.address}
+      id={(server) => server.address}
       actions={({ address }) => rowMenu(address, () => changes.editNameServers([address], []))}
       empty="Nodes use their local name servers."
     />

@@ -29,22 +29,28 @@ export function Groups() {
 
 function List() {
   const [query, entries] = [parameter('q'), readEntries().data ?? []];
-  const names = (it: Group) => it.members.map((user) => user.name);
-  const matches = (it: Group) => [it.name, ...names(it)].join(' ').toLowerCase().includes(query.toLowerCase());
-  const uses = (it: Group) => usesOf(entries, it.name).length;
+  const names = (group: Group) => group.members.map((user) => user.name);
+  const matches = (group: Group) => [group.name, ...names(group)].join(' ').toLowerCase().includes(query.toLowerCase());
+  const uses = (group: Group) => usesOf(entries, group.name).length;
   const columns = {
-    Group: { key: (it: Group) => it.name, cell: (it: Group) => <a href={groupLink(it.name)}>{it.name}</a> },
+    Group: {
+      key: (group: Group) => group.name,
+      cell: (group: Group) => <a href={groupLink(group.name)}>{group.name}</a>,
+    },
     Members: {
-      key: (it: Group) => it.members.length,
-      cell: (it: Group) => (
+      key: (group: Group) => group.members.length,
+      cell: (group: Group) => (
         <>
-          {count(it.members.length, 'user')} <span class="quiet">{some(names(it), 3)}</span>{' '}
-          {it.unknown.length > 0 && <Badge tone="warn">{count(it.unknown.length, 'unknown name')}</Badge>}
+          {count(group.members.length, 'user')} <span class="quiet">{some(names(group), 3)}</span>{' '}
+          {group.unknown.length > 0 && <Badge tone="warn">{count(group.unknown.length, 'unknown name')}</Badge>}
         </>
       ),
     },
     ...(seesPolicy() && {
-      'Used in': { key: uses, cell: (it: Group) => (uses(it) ? count(uses(it), 'place') : <Badge>Unused</Badge>) },
+      'Used in': {
+        key: uses,
+        cell: (group: Group) => (uses(group) ? count(uses(group), 'place') : <Badge>Unused</Badge>),
+      },
     }),
     Source: { key: sourceOf, cell: sourceOf },
   };
@@ -72,7 +78,7 @@ function List() {
         <Table
           rows={groups.filter(matches)}
           columns={columns}
-          id={(it) => it.name}
+          id={(group) => group.name}
           order={{ column: 'Group' }}
           empty="No group matches the search."
         />
@@ -90,11 +96,11 @@ function List() {
 }
 
 const USE_COLUMNS = {
-  Line: (it: Entry) => <a href={lineLink(it.line)}>Line {it.line}</a>,
-  Section: (it: Entry) => it.section,
-  From: (it: Entry) => chips(propertyOf(it, 'src')),
-  To: (it: Entry) => chips(['dst', 'target'].flatMap((name) => propertyOf(it, name))),
-  Allows: (it: Entry) => ['ip', 'users', 'attr'].flatMap((name) => propertyOf(it, name)).join(', '),
+  Line: (entry: Entry) => <a href={lineLink(entry.line)}>Line {entry.line}</a>,
+  Section: (entry: Entry) => entry.section,
+  From: (entry: Entry) => chips(propertyOf(entry, 'src')),
+  To: (entry: Entry) => chips(['dst', 'target'].flatMap((name) => propertyOf(entry, name))),
+  Allows: (entry: Entry) => ['ip', 'users', 'attr'].flatMap((name) => propertyOf(entry, name)).join(', '),
 };
 
 function Uses({ name }: { name: string }) {
@@ -103,13 +109,17 @@ function Uses({ name }: { name: string }) {
   return (
     <>
       <Section title="Rules" summary="Parts of the policy that name this group.">
-        <Table rows={uses.filter((it) => !tags.includes(it))} columns={USE_COLUMNS} empty="No rule names this group." />
+        <Table
+          rows={uses.filter((entry) => !tags.includes(entry))}
+          columns={USE_COLUMNS}
+          empty="No rule names this group."
+        />
       </Section>
       {tags.length > 0 && (
         <Section title="Tags" summary="Members can give these tags to their nodes.">
           <div class="card">
-            {tags.map((it) => (
-              <Chip text={it.name} href={lineLink(it.line)} />
+            {tags.map((tag) => (
+              <Chip text={tag.name} href={lineLink(tag.line)} />
             ))}
           </div>
         </Section>
@@ -120,7 +130,7 @@ function Uses({ name }: { name: string }) {
 
 function GroupPage({ group }: { group: Group }) {
   const { name, line, members, unknown } = group;
-  const ids = new Set(members.map((it) => it.id));
+  const ids = new Set(members.map((member) => member.id));
   const summary = line ? `Defined in line ${line} of the policy.` : `${sourceOf(group)} decides who is a member.`;
   const edit = line && (
     <a class="button" href={lineLink(line)}>
@@ -135,7 +145,7 @@ function GroupPage({ group }: { group: Group }) {
       <Section title="Members" summary={count(members.length, 'user')}>
         <Loaded
           from={readPeople()}
-          show={(all) => <UserTable users={all.filter((it) => ids.has(it.id))} empty="This group has no member." />}
+          show={(all) => <UserTable users={all.filter((user) => ids.has(user.id))} empty="This group has no member." />}
         />
       </Section>
       {seesPolicy() && <Uses name={name} />}

@@ -59,19 +59,19 @@ export function Keys() {
     ),
   ];
   const links = Object.fromEntries(tabs.map(({ id, title }) => [title, link('keys', { tab: id })]));
-  const names = new Map(users?.map((it) => [it.id, it.name]));
-  const authText = (it: AuthKey) => [
-    it.key,
-    it.description,
-    it.user?.name,
-    it.aclTags,
-    it.machines.map((one) => one.givenName),
+  const names = new Map(users?.map((user) => [user.id, user.name]));
+  const authText = (key: AuthKey) => [
+    key.key,
+    key.description,
+    key.user?.name,
+    key.aclTags,
+    key.machines.map((one) => one.givenName),
   ];
-  const apiText = (it: ApiKey) => [it.prefix, it.description, it.scopes, names.get(it.userId ?? '')];
+  const apiText = (key: ApiKey) => [key.prefix, key.description, key.scopes, names.get(key.userId ?? '')];
   const showApiKeys = (all: ApiKey[]) => (
     <Filtered
       tab={tab}
-      keys={all.filter((it) => !!it.isSession === (tab.id === 'sessions'))}
+      keys={all.filter((key) => !!key.isSession === (tab.id === 'sessions'))}
       textOf={apiText}
       Table={ApiKeyTable}
     />
@@ -107,8 +107,8 @@ interface FilteredProps<T> {
 function Filtered<T extends AuthKey | ApiKey>({ tab, keys, textOf, Table }: FilteredProps<T>) {
   if (keys.length === 0) return <Empty icon={KeyRound} title={tab.none} />;
   const [query, showsAll] = [parameter('q'), !!parameter('all')];
-  const found = keys.filter((it) => textOf(it).join(' ').toLowerCase().includes(query.toLowerCase()));
-  const valid = found.filter((it) => it.isValid);
+  const found = keys.filter((key) => textOf(key).join(' ').toLowerCase().includes(query.toLowerCase()));
+  const valid = found.filter((key) => key.isValid);
   return (
     <>
       <div class="toolbar">

@@ -80,25 +80,25 @@ const reject = ({ authId }: Login, name: string) => (
 function Registrations({ logins }: { logins: Registration[] }) {
   const users = readUsers().data?.users ?? [];
   const columns = {
-    'Reported name': (it: Registration) => [it.hostname, ' ', chips(it.requestedTags)],
-    System: (it: Registration) => it.os,
-    'Source address': (it: Registration) => it.source,
-    ...(can('devices:core') && { Link: (it: Registration) => <code>…/{it.authId}</code> }),
-    Started: (it: Registration) => <Time at={it.createdAt} />,
+    'Reported name': (registration: Registration) => [registration.hostname, ' ', chips(registration.requestedTags)],
+    System: (registration: Registration) => registration.os,
+    'Source address': (registration: Registration) => registration.source,
+    ...(can('devices:core') && { Link: (registration: Registration) => <code>…/{registration.authId}</code> }),
+    Started: (registration: Registration) => <Time at={registration.createdAt} />,
   };
-  const actions = (it: Registration) => (
+  const actions = (registration: Registration) => (
     <>
-      <DialogButton about={it.hostname} dialog={() => register(it, users)}>
+      <DialogButton about={registration.hostname} dialog={() => register(registration, users)}>
         Register
       </DialogButton>{' '}
-      {reject(it, it.hostname)}
+      {reject(registration, registration.hostname)}
     </>
   );
   return (
     <Table
       rows={newestFirst(logins)}
       columns={columns}
-      id={(it) => it.authId ?? undefined}
+      id={(registration) => registration.authId ?? undefined}
       actions={can('devices:core') ? actions : undefined}
       empty="No login is waiting."
     />
@@ -123,19 +123,20 @@ const register = ({ authId, hostname, requestedTags }: Registration, users: User
 function Waiting({ machines }: { machines: Machine[] }) {
   const detailed = (machines.length > 0 && readMachines().data) || [];
   const columns = {
-    Node: (it: Machine) => <MachineLink machine={it} />,
-    Owner: (it: Machine) => <Owner machine={it} />,
-    System: (it: Machine) => <System machine={detailed.find(({ id }) => id === it.id) ?? it} />,
-    'Host name': (it: Machine) => it.name,
-    'Registered by': (it: Machine) => (it.preAuthKey ? <code>{it.preAuthKey.key}</code> : METHODS[it.registerMethod]),
-    Created: (it: Machine) => <Time at={it.createdAt} />,
+    Node: (machine: Machine) => <MachineLink machine={machine} />,
+    Owner: (machine: Machine) => <Owner machine={machine} />,
+    System: (machine: Machine) => <System machine={detailed.find(({ id }) => id === machine.id) ?? machine} />,
+    'Host name': (machine: Machine) => machine.name,
+    'Registered by': (machine: Machine) =>
+      machine.preAuthKey ? <code>{machine.preAuthKey.key}</code> : METHODS[machine.registerMethod],
+    Created: (machine: Machine) => <Time at={machine.createdAt} />,
   };
-  const actions = (it: Machine) => (
+  const actions = (machine: Machine) => (
     <>
-      <DialogButton about={it.givenName} dialog={() => approve([it])}>
+      <DialogButton about={machine.givenName} dialog={() => approve([machine])}>
         Approve
       </DialogButton>{' '}
-      <DialogButton kind="destructive" about={it.givenName} dialog={() => remove([it])}>
+      <DialogButton kind="destructive" about={machine.givenName} dialog={() => remove([machine])}>
         Remove
       </DialogButton>
     </>
@@ -144,7 +145,7 @@ function Waiting({ machines }: { machines: Machine[] }) {
     <Table
       rows={machines}
       columns={columns}
-      id={(it) => it.id}
+      id={(credential) => credential.id}
       actions={can('devices:core') && !isLimited() ? actions : undefined}
       empty="No node is waiting."
     />
@@ -152,25 +153,25 @@ function Waiting({ machines }: { machines: Machine[] }) {
 }
 
 function SshLogins({ logins }: { logins: SshLogin[] }) {
-  const name = (it: SshLogin) =>
-    `${machineName(it.srcNodeId)} to ${machineName(it.dstNodeId)} ${it.localUser ? `as ${it.localUser}` : '(web client)'}`;
-  const allow = (it: SshLogin) => ({
-    title: `Approve ${name(it)}`,
-    action: () => change('POST /v1/auth/approve', { authId: it.authId }),
+  const name = (login: SshLogin) =>
+    `${machineName(login.srcNodeId)} to ${machineName(login.dstNodeId)} ${login.localUser ? `as ${login.localUser}` : '(web client)'}`;
+  const allow = (login: SshLogin) => ({
+    title: `Approve ${name(login)}`,
+    action: () => change('POST /v1/auth/approve', { authId: login.authId }),
   });
-  const actions = (it: SshLogin) => (
+  const actions = (login: SshLogin) => (
     <>
-      <DialogButton about={name(it)} dialog={() => allow(it)}>
+      <DialogButton about={name(login)} dialog={() => allow(login)}>
         Approve
       </DialogButton>{' '}
-      {reject(it, name(it))}
+      {reject(login, name(login))}
     </>
   );
   return (
     <Table
       rows={newestFirst(logins)}
-      columns={{ Login: name, Started: (it) => <Time at={it.createdAt} /> }}
-      id={(it) => it.authId ?? undefined}
+      columns={{ Login: name, Started: (login) => <Time at={login.createdAt} /> }}
+      id={(registration) => registration.authId ?? undefined}
       actions={can('devices:core') ? actions : undefined}
       empty="No check is waiting."
     />

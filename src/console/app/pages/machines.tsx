@@ -63,7 +63,7 @@ function Overview({ all }: { all: Machine[] }) {
   const facets = useMemo(() => facetsOf(all), [all]);
   const [selected, setSelected] = useState(new Set<string>());
   // An action never applies to a machine that the filter hides.
-  const chosen = useMemo(() => machines.filter((it) => selected.has(it.id)), [machines, selected]);
+  const chosen = useMemo(() => machines.filter((machine) => selected.has(machine.id)), [machines, selected]);
   const select = (some: Machine[], isSelected: boolean) => {
     const next = new Set(selected);
     some.forEach(({ id }) => (isSelected ? next.add(id) : next.delete(id)));

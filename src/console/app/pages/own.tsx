@@ -13,17 +13,21 @@ import { grouped, hasPassed } from '../text';
 import { Button, Copyable, Empty, Loaded, Notice, Page, Search, Section, Status, Time } from '../ui';
 
 const NODE_COLUMNS = {
-  Node: (it: OwnNode) => [<strong>{it.name}</strong>, <small>{it.os}</small>],
-  'DNS name': (it: OwnNode) => <Copyable text={it.dnsName} />,
-  Address: (it: OwnNode) => it.addresses[0] && <Copyable text={it.addresses[0]} />,
-  'Last seen': (it: OwnNode) =>
-    it.online && !hasPassed(it.expiry ?? null) ? <Status tone="good">Connected</Status> : <Time at={it.lastSeen} />,
-  'Key expiry': (it: OwnNode) => (it.expiry ? <Time at={it.expiry} /> : 'Never'),
+  Node: (node: OwnNode) => [<strong>{node.name}</strong>, <small>{node.os}</small>],
+  'DNS name': (node: OwnNode) => <Copyable text={node.dnsName} />,
+  Address: (node: OwnNode) => node.addresses[0] && <Copyable text={node.addresses[0]} />,
+  'Last seen': (node: OwnNode) =>
+    node.online && !hasPassed(node.expiry ?? null) ? (
+      <Status tone="good">Connected</Status>
+    ) : (
+      <Time at={node.lastSeen} />
+    ),
+  'Key expiry': (node: OwnNode) => (node.expiry ? <Time at={node.expiry} /> : 'Never'),
 };
 
 const DESTINATION_COLUMNS = {
-  Name: (it: Destination) => <strong>{it.name}</strong>,
-  'DNS name': (it: Destination) => <Copyable text={it.dnsName} />,
+  Name: (destination: Destination) => <strong>{destination.name}</strong>,
+  'DNS name': (destination: Destination) => <Copyable text={destination.dnsName} />,
   State: ({ online, ports }: Destination) =>
     online == null ? (
       `Service ${ports.join(', ')}`
@@ -56,7 +60,7 @@ export function OwnNodes() {
   const show = ({ nodes }: ListOwnNodesResponse) => (
     <>
       {nodes.map(problems)}
-      <Table rows={nodes} columns={NODE_COLUMNS} id={(it) => it.id} actions={actions} empty={empty} />
+      <Table rows={nodes} columns={NODE_COLUMNS} id={(node) => node.id} actions={actions} empty={empty} />
     </>
   );
   return (
@@ -104,9 +108,9 @@ function Reachable() {
   const show = ({ destinations, more }: ListReachableResponse) => (
     <>
       <Table
-        rows={destinations.filter((it) => it.name.includes(name.toLowerCase()))}
+        rows={destinations.filter((destination) => destination.name.includes(name.toLowerCase()))}
         columns={DESTINATION_COLUMNS}
-        id={(it) => it.name}
+        id={(group) => group.name}
         empty={name ? 'Nothing that you can reach has such a name.' : 'Your nodes can reach no other node.'}
       />
       {more > 0 && <p class="quiet">Search to find {grouped(more)} more.</p>}

@@ -29,21 +29,24 @@ export const Routes = () => (
 
 function Lists({ machines }: { machines: Machine[] }) {
   const offers = useMemo(() => machines.flatMap(offersOf), [machines]);
-  const waiting = offers.filter((it) => it.role === 'Needs approval');
-  const approved = offers.filter((it) => it.role !== 'Needs approval');
+  const waiting = offers.filter((offer) => offer.role === 'Needs approval');
+  const approved = offers.filter((offer) => offer.role !== 'Needs approval');
   return (
     <>
       {waiting.length > 0 && <Waiting offers={waiting} />}
-      <Subnets offers={approved.filter((it) => !isExitRoute(it.route))} />
-      <ExitNodes offers={approved.filter((it) => isExitRoute(it.route))} />
+      <Subnets offers={approved.filter((offer) => !isExitRoute(offer.route))} />
+      <ExitNodes offers={approved.filter((offer) => isExitRoute(offer.route))} />
     </>
   );
 }
 
 const MACHINE_COLUMNS = {
-  Node: { cell: (it: Offer) => <MachineLink machine={it.machine} />, key: (it: Offer) => it.machine.givenName },
-  Owner: (it: Offer) => <Owner machine={it.machine} />,
-  'Last seen': (it: Offer) => <LastSeen machine={it.machine} />,
+  Node: {
+    cell: (offer: Offer) => <MachineLink machine={offer.machine} />,
+    key: (offer: Offer) => offer.machine.givenName,
+  },
+  Owner: (offer: Offer) => <Owner machine={offer.machine} />,
+  'Last seen': (offer: Offer) => <LastSeen machine={offer.machine} />,
 };
 
 const idOf = ({ machine, route }: Offer) => `${machine.id} ${route}`;
@@ -52,7 +55,7 @@ const describe = ({ machine, route }: Offer) =>
 
 function Waiting({ offers }: { offers: Offer[] }) {
   const columns = {
-    Route: { cell: (it: Offer) => <strong>{routeName(it.route)}</strong>, key: (it: Offer) => it.route },
+    Route: { cell: (offer: Offer) => <strong>{routeName(offer.route)}</strong>, key: (offer: Offer) => offer.route },
     ...MACHINE_COLUMNS,
   };
   const approve = (offer: Offer) => {
@@ -84,8 +87,8 @@ function Subnets({ offers }: { offers: Offer[] }) {
     (...roles: Offer['role'][]) =>
     ([, all]: Subnet) =>
       all
-        .filter((it) => roles.includes(it.role))
-        .map((it, index) => [index > 0 && ', ', <MachineLink machine={it.machine} />]);
+        .filter((offer) => roles.includes(offer.role))
+        .map((offer, index) => [index > 0 && ', ', <MachineLink machine={offer.machine} />]);
   const columns = {
     Subnet: { cell: ([route]: Subnet) => <strong>{route}</strong>, key: ([route]: Subnet) => route },
     State: ([, all]: Subnet) => <SubnetState offers={all} />,
@@ -99,7 +102,7 @@ function Subnets({ offers }: { offers: Offer[] }) {
     </Empty>
   );
   const actions = ([route, all]: Subnet) => <Menu label={`Actions for ${route}`} items={all.map(withdrawItem)} />;
-  const rows = [...Map.groupBy(offers, (it) => it.route)];
+  const rows = [...Map.groupBy(offers, (offer) => offer.route)];
   return (
     <Section title="Subnets" summary="The primary router carries the traffic. If it fails, a standby takes over.">
       <Table
@@ -115,7 +118,7 @@ function Subnets({ offers }: { offers: Offer[] }) {
 }
 
 function SubnetState({ offers }: { offers: Offer[] }) {
-  const has = (role: Offer['role']) => offers.some((it) => it.role === role);
+  const has = (role: Offer['role']) => offers.some((offer) => offer.role === role);
   if (!has('Primary')) return <Status tone="bad">No router available</Status>;
   return <Status tone="good">{has('Standby') ? 'Served, with standby' : 'Served, no standby'}</Status>;
 }
@@ -127,7 +130,9 @@ function ExitNodes({ offers }: { offers: Offer[] }) {
       To offer one, run <code>tailscale set --advertise-exit-node</code> on a node.
     </Empty>
   );
-  const actions = (it: Offer) => <Menu label={`Actions for ${it.machine.givenName}`} items={[withdrawItem(it)]} />;
+  const actions = (offer: Offer) => (
+    <Menu label={`Actions for ${offer.machine.givenName}`} items={[withdrawItem(offer)]} />
+  );
   return (
     <Section title="Exit nodes" summary="A node can send all its traffic to the internet through one of these.">
       <Table rows={offers} columns={columns} id={idOf} empty={empty} actions={actions} />

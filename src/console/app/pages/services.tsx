@@ -60,22 +60,22 @@ function List() {
 
 function Found({ services }: { services: Service[] }) {
   const query = parameter('q');
-  const rows = services.filter((it) =>
-    [it.name, it.comment, it.addrs, it.tags].join(' ').toLowerCase().includes(query.toLowerCase()),
+  const rows = services.filter((service) =>
+    [service.name, service.comment, service.addrs, service.tags].join(' ').toLowerCase().includes(query.toLowerCase()),
   );
   const columns = {
     Service: {
-      key: (it: Service) => it.name,
-      cell: (it: Service) => (
+      key: (service: Service) => service.name,
+      cell: (service: Service) => (
         <>
-          <a href={`#/services/${it.name}`}>{it.name}</a> <span class="quiet">{it.comment}</span>
+          <a href={`#/services/${service.name}`}>{service.name}</a> <span class="quiet">{service.comment}</span>
         </>
       ),
     },
-    Address: (it: Service) => it.addrs[0] && <Copyable text={it.addrs[0]} />,
-    Ports: (it: Service) => it.ports.join(', '),
-    Tags: (it: Service) => chips(it.tags),
-    ...(rows.length <= ROWS_WITH_HOSTS_MAX && { Hosts: (it: Service) => <Availability service={it} /> }),
+    Address: (service: Service) => service.addrs[0] && <Copyable text={service.addrs[0]} />,
+    Ports: (service: Service) => service.ports.join(', '),
+    Tags: (service: Service) => chips(service.tags),
+    ...(rows.length <= ROWS_WITH_HOSTS_MAX && { Hosts: (service: Service) => <Availability service={service} /> }),
   };
   return (
     <>
@@ -90,9 +90,9 @@ function Found({ services }: { services: Service[] }) {
       <Table
         rows={rows}
         columns={columns}
-        id={(it) => it.name}
+        id={(group) => group.name}
         order={{ column: 'Service' }}
-        actions={(it) => <Menu label={`Actions for ${it.name}`} items={serviceActions(it)} />}
+        actions={(service) => <Menu label={`Actions for ${service.name}`} items={serviceActions(service)} />}
         empty="No service matches the search."
       />
     </>

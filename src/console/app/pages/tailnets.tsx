@@ -24,7 +24,7 @@ export function Switcher() {
   const { tailnet, seesTailnets } = live.session!;
   if (!seesTailnets) return tailnet ? <strong class="switcher">{tailnet}</strong> : null;
   const current = tailnet ?? FIRST;
-  const names = readTailnets().data?.tailnets.map((it) => it.name) ?? [current];
+  const names = readTailnets().data?.tailnets.map((listed) => listed.name) ?? [current];
   const onChange = (event: Event) => location.assign(consoleOf((event.target as HTMLSelectElement).value));
   return (
     <select class="switcher" aria-label="Tailnet" value={current} onChange={onChange}>
@@ -49,40 +49,44 @@ export function Tailnets() {
 }
 
 const usage = (name: string) => ({
-  key: (it: Tailnet) => it.usage[name],
-  cell: (it: Tailnet) => (
+  key: (tailnet: Tailnet) => tailnet.usage[name],
+  cell: (tailnet: Tailnet) => (
     <>
-      {grouped(it.usage[name])} {it.quotas[name] && <span class="quiet">of {grouped(it.quotas[name])}</span>}
+      {grouped(tailnet.usage[name])}{' '}
+      {tailnet.quotas[name] && <span class="quiet">of {grouped(tailnet.quotas[name])}</span>}
     </>
   ),
 });
 
 function Found({ tailnets }: { tailnets: Tailnet[] }) {
   const query = parameter('q');
-  const rows = tailnets.filter((it) =>
-    [it.name, it.displayName, it.baseDomain].join(' ').toLowerCase().includes(query.toLowerCase()),
+  const rows = tailnets.filter((tailnet) =>
+    [tailnet.name, tailnet.displayName, tailnet.baseDomain].join(' ').toLowerCase().includes(query.toLowerCase()),
   );
   const columns = {
     Tailnet: {
-      key: (it: Tailnet) => it.name,
-      cell: (it: Tailnet) => (
+      key: (tailnet: Tailnet) => tailnet.name,
+      cell: (tailnet: Tailnet) => (
         <>
-          <a href={consoleOf(it.name)}>{it.name}</a> <span class="quiet">{it.displayName}</span>
+          <a href={consoleOf(tailnet.name)}>{tailnet.name}</a> <span class="quiet">{tailnet.displayName}</span>
         </>
       ),
     },
-    'Base domain': (it: Tailnet) => it.baseDomain,
-    State: (it: Tailnet) => (
-      <Status tone={it.state !== 'active' ? 'bad' : it.warnings.length > 0 ? 'warn' : 'good'}>
-        {[it.state, ...it.warnings].join('; ')}
-        {it.removedAt && (
+    'Base domain': (tailnet: Tailnet) => tailnet.baseDomain,
+    State: (tailnet: Tailnet) => (
+      <Status tone={tailnet.state !== 'active' ? 'bad' : tailnet.warnings.length > 0 ? 'warn' : 'good'}>
+        {[tailnet.state, ...tailnet.warnings].join('; ')}
+        {tailnet.removedAt && (
           <>
-            , removed <Time at={it.removedAt} />
+            , removed <Time at={tailnet.removedAt} />
           </>
         )}
       </Status>
     ),
-    Online: { key: (it: Tailnet) => it.onlineNodes, cell: (it: Tailnet) => grouped(it.onlineNodes) },
+    Online: {
+      key: (tailnet: Tailnet) => tailnet.onlineNodes,
+      cell: (tailnet: Tailnet) => grouped(tailnet.onlineNodes),
+    },
     Nodes: usage('nodes'),
     Users: usage('users'),
     Keys: usage('keys'),
@@ -95,23 +99,23 @@ function Found({ tailnets }: { tailnets: Tailnet[] }) {
       <Table
         rows={rows}
         columns={columns}
-        id={(it) => it.id}
+        id={(credential) => credential.id}
         order={{ column: 'Tailnet' }}
-        actions={(it) => <Menu label={`Actions for ${it.name}`} items={actions(it)} />}
+        actions={(tailnet) => <Menu label={`Actions for ${tailnet.name}`} items={actions(tailnet)} />}
         empty="No tailnet matches the search."
       />
     </>
   );
 }
 
-function actions(it: Tailnet) {
-  if (it.name === FIRST || !can('tailnets')) return [];
+function actions(tailnet: Tailnet) {
+  if (tailnet.name === FIRST || !can('tailnets')) return [];
   return [
-    dialogItem('Edit quotas', () => editQuotas(it), { icon: Gauge }),
-    it.state === 'active'
-      ? dialogItem('Suspend', () => suspend(it), { icon: Pause, isDestructive: true })
-      : dialogItem('Restore', () => restore(it), { icon: Play }),
-    dialogItem('Delete', () => remove(it), { icon: Trash2, isDestructive: true }),
+    dialogItem('Edit quotas', () => editQuotas(tailnet), { icon: Gauge }),
+    tailnet.state === 'active'
+      ? dialogItem('Suspend', () => suspend(tailnet), { icon: Pause, isDestructive: true })
+      : dialogItem('Restore', () => restore(tailnet), { icon: Play }),
+    dialogItem('Delete', () => remove(tailnet), { icon: Trash2, isDestructive: true }),
   ];
 }
 
@@ -132,10 +136,10 @@ const createTailnet = () => ({
   action: (values: Values) => change('POST /v1/tailnet', values),
 });
 
-const editQuotas = (it: Tailnet) => ({
-  title: `Quotas of ${it.name}`,
+const editQuotas = (tailnet: Tailnet) => ({
+  title: `Quotas of ${tailnet.name}`,
   submit: 'Save',
-  fields: Object.entries(it.quotas).map(([name, max]) => ({
+  fields: Object.entries(tailnet.quotas).map(([name, max]) => ({
     name,
     label: name,
     type: 'number' as const,
@@ -143,33 +147,36 @@ const editQuotas = (it: Tailnet) => ({
   })),
   action(values: Values) {
     const numbers = Object.entries(values).map(([name, text]) => [name, Number(text)] as const);
-    return update(it, { quotas: Object.fromEntries(numbers.filter(([name, max]) => max !== it.quotas[name])) });
+    return update(tailnet, {
+      quotas: Object.fromEntries(numbers.filter(([name, max]) => max !== tailnet.quotas[name])),
+    });
   },
 });
 
-const suspend = (it: Tailnet) => ({
-  title: `Suspend ${it.name}`,
+const suspend = (tailnet: Tailnet) => ({
+  title: `Suspend ${tailnet.name}`,
   content: <p>All its nodes and credentials lose their access until you restore it.</p>,
   submit: 'Suspend',
   isDestructive: true,
-  action: () => update(it, { suspended: true }),
+  action: () => update(tailnet, { suspended: true }),
 });
 
-const restore = (it: Tailnet) => ({
-  title: `Restore ${it.name}`,
+const restore = (tailnet: Tailnet) => ({
+  title: `Restore ${tailnet.name}`,
   content: <p>Its nodes and credentials get their access back.</p>,
   submit: 'Restore',
-  action: () => update(it, { suspended: false, undelete: true }),
+  action: () => update(tailnet, { suspended: false, undelete: true }),
 });
 
-const remove = (it: Tailnet) => ({
-  title: `Delete ${it.name}`,
+const remove = (tailnet: Tailnet) => ({
+  title: `Delete ${tailnet.name}`,
   content: <p>All its nodes and credentials lose their access. You can restore it for seven days.</p>,
   fields: [{ name: 'name', label: 'Name of the tailnet' }],
   submit: 'Delete',
   isDestructive: true,
   async action({ name }: Values) {
-    if (name.trim() !== it.name) throw new ApiError(`type ${it.name} to delete this tailnet`, 400, 'body.name');
-    await change(path`DELETE /v1/tailnet/${it.id}`);
+    if (name.trim() !== tailnet.name)
+      throw new ApiError(`type ${tailnet.name} to delete this tailnet`, 400, 'body.name');
+    await change(path`DELETE /v1/tailnet/${tailnet.id}`);
   },
 });

@@ -18,7 +18,7 @@ import { UserTable, roleOf, sourceOf, stateOf } from '../users/table';
 export function Users() {
   const [{ id }, people] = [route(), readPeople()];
   if (!id) return <List />;
-  const user = people.data?.find((it) => it.id === id);
+  const user = people.data?.find((person) => person.id === id);
   if (user) return <UserPage user={user} />;
   return (
     <Page title="User" back={['Users', '#/users']}>
@@ -42,15 +42,16 @@ function matches(user: Person, query: string) {
 
 function List() {
   const [people, query] = [readPeople(), parameter('q')];
-  const found = people.data?.filter((it) => matches(it, query)) ?? [];
+  const found = people.data?.filter((person) => matches(person, query)) ?? [];
   const [selected, setSelected] = useState<string[]>([]);
   // An action never applies to a user whom the search hides.
-  const chosen = found.filter((it) => selected.includes(it.id));
+  const chosen = found.filter((person) => selected.includes(person.id));
   const checkbox = ({ id, name }: Person) => {
-    const toggle = () => setSelected(selected.includes(id) ? selected.filter((it) => it !== id) : [...selected, id]);
+    const toggle = () =>
+      setSelected(selected.includes(id) ? selected.filter((other) => other !== id) : [...selected, id]);
     return <input type="checkbox" aria-label={`Select ${name}`} checked={selected.includes(id)} onChange={toggle} />;
   };
-  const suspended = found.filter((it) => it.suspendedBy).length;
+  const suspended = found.filter((person) => person.suspendedBy).length;
   const summary =
     people.data &&
     `${query && `${found.length} of `}${count(people.data.length, 'user')}${suspended ? `, ${suspended} suspended` : ''}`;
@@ -79,7 +80,7 @@ function List() {
             onChange={(q) => setParameters({ q })}
           />
           <SelectionButtons users={chosen} />
-          <Button onClick={() => setSelected(chosen.length > 0 ? [] : found.map((it) => it.id))}>
+          <Button onClick={() => setSelected(chosen.length > 0 ? [] : found.map((person) => person.id))}>
             {chosen.length > 0 ? `Deselect ${chosen.length}` : 'Select all'}
           </Button>
           <ExportUsers users={chosen.length > 0 ? chosen : found} />

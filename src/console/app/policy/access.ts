@@ -6,7 +6,9 @@ import type { AccessEntry, AccessList, Machine } from '../types';
 /** Returns the machines with a name, an address, a user or a tag. */
 export function machinesNamed(name: string, machines: Machine[]) {
   const lower = name.toLowerCase();
-  return machines.filter((it) => it.givenName === lower || it.ipAddresses.includes(lower) || isManagedBy(it, lower));
+  return machines.filter(
+    (machine) => machine.givenName === lower || machine.ipAddresses.includes(lower) || isManagedBy(machine, lower),
+  );
 }
 
 /** Returns the entries from or to a machine, user, tag or selector of the policy; all for an empty name. */
@@ -15,7 +17,10 @@ export function entriesOf(list: AccessList, name: string, machines: Machine[]): 
   const named = machinesNamed(name, machines);
   const ends = list.entries.flatMap((entry) => [entry.src, entry.dst]).filter((end) => end.selector === name);
   const numbers = new Set(named.length > 0 ? [] : ends.map((end) => end.hosts));
-  const ids = new Set([...named.map((it) => it.id), ...[...numbers].flatMap((number) => list.hosts[number].nodes)]);
+  const ids = new Set([
+    ...named.map((machine) => machine.id),
+    ...[...numbers].flatMap((number) => list.hosts[number].nodes),
+  ]);
   const has = list.hosts.map((hosts, number) => numbers.has(number) || hosts.nodes.some((id) => ids.has(id)));
   return list.entries.filter((entry) => has[entry.src.hosts] || has[entry.dst.hosts]);
 }
@@ -43,7 +48,11 @@ export function ownersNote(list: AccessList, { owners, src, dst }: AccessEntry, 
   const [sources, destinations] = [src, dst].map(({ selector, hosts }) => {
     const ids = new Set(selector.startsWith('tag:') ? [] : list.hosts[hosts].nodes);
     if (machines.length === 0) return new Set(ids.size > 0 ? ['unknown'] : []);
-    return new Set(machines.filter((it) => ids.has(it.id) && it.tags.length === 0).map((it) => it.user?.name));
+    return new Set(
+      machines
+        .filter((machine) => ids.has(machine.id) && machine.tags.length === 0)
+        .map((machine) => machine.user?.name),
+    );
   });
   return [...sources].some((user) => destinations.has(user)) ? 'except nodes of the same user' : '';
 }

@@ -51,7 +51,7 @@ export function useCheck(text: string) {
 /** Throws the server's first error within one entry of a text. `fieldAt` names the form's field for a path in it. */
 export async function checkEntry(text: string, entry: Path, fieldAt: (path: Path) => string = () => '') {
   const fold = (path: Path) => path.join('\n').toLowerCase();
-  for (const finding of (await check(text)).found.filter((it) => it.isError && it.line > 0)) {
+  for (const finding of (await check(text)).found.filter((problem) => problem.isError && problem.line > 0)) {
     const { path } = getLocation(text, offsetOf(text, finding) + 1);
     if (fold(path.slice(0, entry.length)) === fold(entry))
       throw new ApiError(finding.message, 422, fieldAt(path.slice(entry.length)));

@@ -28,6 +28,6 @@ export function rangeAt(column: number, line: { text: string; from: number }) {
 
 export function offsetOf(text: string, { line, column }: Place) {
   const lines = text.split('\n');
-  const from = lines.slice(0, line - 1).reduce((sum, it) => sum + it.length + 1, 0);
+  const from = lines.slice(0, line - 1).reduce((sum, previous) => sum + previous.length + 1, 0);
   return rangeAt(column, { text: lines[line - 1] ?? '', from }).from;
 }

@@ -34,14 +34,17 @@ const otherFields = (grant: Rule) =>
   members(grant.node).flatMap(([key]) => (LISTS.some(({ name }) => name === key.toLowerCase()) ? [] : [key]));
 
 const COLUMNS = {
-  Sources: { cell: (it: Rule) => <Names names={it.src} />, key: (it: Rule) => it.src.join() },
-  Destinations: { cell: (it: Rule) => <Names names={list(it, 'dst')} />, key: (it: Rule) => list(it, 'dst').join() },
-  Ports: (it: Rule) => [
-    <code>{list(it, 'ip').map(serviceName).join(', ')} </code>,
-    otherFields(it).map((key) => <Badge>{key}</Badge>),
+  Sources: { cell: (rule: Rule) => <Names names={rule.src} />, key: (rule: Rule) => rule.src.join() },
+  Destinations: {
+    cell: (rule: Rule) => <Names names={list(rule, 'dst')} />,
+    key: (rule: Rule) => list(rule, 'dst').join(),
+  },
+  Ports: (rule: Rule) => [
+    <code>{list(rule, 'ip').map(serviceName).join(', ')} </code>,
+    otherFields(rule).map((key) => <Badge>{key}</Badge>),
   ],
-  Comment: (it: Rule) => it.comment && <span class="quiet">{it.comment}</span>,
-  Line: { cell: (it: Rule) => it.line, key: (it: Rule) => it.line },
+  Comment: (rule: Rule) => rule.comment && <span class="quiet">{rule.comment}</span>,
+  Line: { cell: (rule: Rule) => rule.line, key: (rule: Rule) => rule.line },
 };
 
 export function GrantForms(props: FormsProps) {
@@ -49,14 +52,14 @@ export function GrantForms(props: FormsProps) {
   const [query, setQuery] = useState('');
   const grants = outline.rules.filter((rule) => rule.section === 'grants');
   const others = outline.rules.length - grants.length;
-  const rows = grants.filter((it) => (it.text + it.comment).toLowerCase().includes(query.toLowerCase()));
-  const actions = (it: Rule) => {
+  const rows = grants.filter((grant) => (grant.text + grant.comment).toLowerCase().includes(query.toLowerCase()));
+  const actions = (rule: Rule) => {
     const items = [
-      edit && dialogItem('Edit', () => grantDialog(props, it)),
-      { label: 'Show in the text', onSelect: () => showLine(it.line) },
-      removeItem(props, `Remove the grant in line ${it.line}`, ['grants', it.index], it.text),
+      edit && dialogItem('Edit', () => grantDialog(props, rule)),
+      { label: 'Show in the text', onSelect: () => showLine(rule.line) },
+      removeItem(props, `Remove the grant in line ${rule.line}`, ['grants', rule.index], rule.text),
     ];
-    return <Menu label={`Actions for the grant in line ${it.line}`} items={items} />;
+    return <Menu label={`Actions for the grant in line ${rule.line}`} items={items} />;
   };
   const empty = (
     <Empty icon={Waypoints} title={query ? 'No grant matches' : 'The policy has no grants'}>
@@ -76,7 +79,7 @@ export function GrantForms(props: FormsProps) {
         )}
       </div>
       <div class="grants">
-        <Table rows={rows} columns={COLUMNS} actions={actions} id={(it) => it.index} empty={empty} />
+        <Table rows={rows} columns={COLUMNS} actions={actions} id={(rule) => rule.index} empty={empty} />
       </div>
       {others > 0 && (
         <p class="quiet">

@@ -19,30 +19,31 @@ const MEMBERS_MAX = 5;
 export function GroupForms(props: FormsProps) {
   const { outline, edit, showLine } = props;
   const [query, setQuery] = useState('');
-  const rows = outline.groups.filter((it) =>
-    [it.name, ...it.members].join().toLowerCase().includes(query.toLowerCase()),
+  const rows = outline.groups.filter((group) =>
+    [group.name, ...group.members].join().toLowerCase().includes(query.toLowerCase()),
   );
   const uses = ({ name }: Group) =>
-    outline.rules.filter((rule) => rule.src.includes(name) || rule.targets.some((it) => it.dst === name)).length;
+    outline.rules.filter((rule) => rule.src.includes(name) || rule.targets.some((target) => target.dst === name))
+      .length;
   const columns = {
     Group: {
-      cell: (it: Group) => [<strong>{it.name}</strong>, <small>{it.comment}</small>],
-      key: (it: Group) => it.name,
+      cell: (group: Group) => [<strong>{group.name}</strong>, <small>{group.comment}</small>],
+      key: (group: Group) => group.name,
     },
     Members: {
-      cell: (it: Group) => (it.members.length > 0 ? <Names names={it.members} max={MEMBERS_MAX} /> : 'None'),
-      key: (it: Group) => it.members.length,
+      cell: (group: Group) => (group.members.length > 0 ? <Names names={group.members} max={MEMBERS_MAX} /> : 'None'),
+      key: (group: Group) => group.members.length,
     },
-    'Used by': { cell: (it: Group) => count(uses(it), 'rule'), key: uses },
+    'Used by': { cell: (group: Group) => count(uses(group), 'rule'), key: uses },
   };
-  const actions = (it: Group) => {
-    const warning = uses(it) > 0 && `The group is used by ${count(uses(it), 'rule')}, which you must change too.`;
+  const actions = (group: Group) => {
+    const warning = uses(group) > 0 && `The group is used by ${count(uses(group), 'rule')}, which you must change too.`;
     const items = [
-      edit && dialogItem('Edit members', () => groupDialog(props, it)),
-      { label: 'Show in the text', onSelect: () => showLine(it.line) },
-      removeItem(props, `Remove ${it.name}`, ['groups', it.name], warning),
+      edit && dialogItem('Edit members', () => groupDialog(props, group)),
+      { label: 'Show in the text', onSelect: () => showLine(group.line) },
+      removeItem(props, `Remove ${group.name}`, ['groups', group.name], warning),
     ];
-    return <Menu label={`Actions for ${it.name}`} items={items} />;
+    return <Menu label={`Actions for ${group.name}`} items={items} />;
   };
   const empty = (
     <Empty icon={UsersRound} title={query ? 'No group matches' : 'The policy defines no groups'}>
@@ -59,7 +60,7 @@ export function GroupForms(props: FormsProps) {
           </DialogButton>
         )}
       </div>
-      <Table rows={rows} columns={columns} actions={actions} id={(it) => it.name} empty={empty} />
+      <Table rows={rows} columns={columns} actions={actions} id={(group) => group.name} empty={empty} />
     </>
   );
 }
@@ -73,7 +74,7 @@ function groupDialog({ text, outline, directory, edit }: FormsProps, group?: Gro
   );
   async function action(values: Values) {
     const key = group?.name ?? `group:${values.name.trim().replace(/^group:/, '')}`;
-    if (!group && outline.groups.some((it) => it.name === key))
+    if (!group && outline.groups.some((other) => other.name === key))
       throw new ApiError(`${key} already exists`, 409, 'name');
     const value = picked(values.members);
     const next = group ? setStrings(text, ['groups', key], value) : addEntry(text, 'groups', { key, value });

@@ -14,23 +14,23 @@ import { failure, openReview } from './review';
 export function History({ current }: { current: Stored }) {
   const show = ({ versions }: ListPolicyVersionsResponse) => {
     const columns = {
-      Version: (it: Version) => [
-        <strong>Version {it.version} </strong>,
-        it === versions[0] && <Badge tone="good">In force</Badge>,
+      Version: (version: Version) => [
+        <strong>Version {version.version} </strong>,
+        version === versions[0] && <Badge tone="good">In force</Badge>,
       ],
-      Comment: (it: Version) => it.comment,
-      Author: (it: Version) => it.author,
-      Saved: (it: Version) => <Time at={it.updatedAt} />,
+      Comment: (version: Version) => version.comment,
+      Author: (version: Version) => version.author,
+      Saved: (version: Version) => <Time at={version.updatedAt} />,
     };
-    const actions = (it: Version) => (
+    const actions = (version: Version) => (
       <>
-        {it !== versions[0] && (
-          <Button label={`Compare version ${it.version}`} onClick={() => compare(it.version, current)}>
+        {version !== versions[0] && (
+          <Button label={`Compare version ${version.version}`} onClick={() => compare(version.version, current)}>
             Compare
           </Button>
         )}{' '}
-        {(it !== versions.at(-1) || it.version === 1) && (
-          <Button label={`Changes of version ${it.version}`} onClick={() => showChanges(it, versions)}>
+        {(version !== versions.at(-1) || version.version === 1) && (
+          <Button label={`Changes of version ${version.version}`} onClick={() => showChanges(version, versions)}>
             Changes
           </Button>
         )}
@@ -41,7 +41,7 @@ export function History({ current }: { current: Stored }) {
         rows={versions}
         columns={columns}
         actions={actions}
-        id={(it) => it.version}
+        id={(version) => version.version}
         empty="No policy was saved yet."
       />
     );

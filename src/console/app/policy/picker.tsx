@@ -20,9 +20,9 @@ function Picker(props: { id: string; name: string; first: string[]; names: Name[
   const [chosen, setChosen] = useState(first);
   const [typed, setTyped] = useState('');
   const including = (text: string) =>
-    [...new Set([...chosen, ...text.split(',').map((it) => it.trim())])].filter(Boolean);
+    [...new Set([...chosen, ...text.split(',').map((part) => part.trim())])].filter(Boolean);
   const add = (text: string) => (setChosen(including(text)), setTyped(''), (input.current!.value = ''));
-  const drop = (value: string) => (setChosen(chosen.filter((it) => it !== value)), input.current!.focus());
+  const drop = (value: string) => (setChosen(chosen.filter((other) => other !== value)), input.current!.focus());
 
   function onInput({ inputType }: InputEvent) {
     const text = input.current!.value;

@@ -74,10 +74,10 @@ export const Incomplete = () => (
 function AccessTable({ list, empty }: { list: AccessList; empty: string }) {
   const end = (end: AccessEnd) => [<code>{end.selector}</code>, <small>{hostNames(list, end)}</small>];
   const columns = {
-    From: (it: AccessEntry) => end(it.src),
-    To: (it: AccessEntry) => [end(it.dst), <small>{conditionsOf(list, it, readMachines().data ?? [])}</small>],
-    Ports: (it: AccessEntry) => it.services.map(serviceName).join(', '),
-    Rule: (it: AccessEntry) => (it.line ? `line ${it.line}` : 'default'),
+    From: (entry: AccessEntry) => end(entry.src),
+    To: (entry: AccessEntry) => [end(entry.dst), <small>{conditionsOf(list, entry, readMachines().data ?? [])}</small>],
+    Ports: (entry: AccessEntry) => entry.services.map(serviceName).join(', '),
+    Rule: (entry: AccessEntry) => (entry.line ? `line ${entry.line}` : 'default'),
   };
   return (
     <>

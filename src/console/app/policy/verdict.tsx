@@ -25,19 +25,19 @@ export function Findings({ check, goTo, ...forms }: FormsProps & { check?: Check
   const { text, directory, edit } = forms;
   const found = check?.found ?? [];
   const corrections = useMemo(
-    () => found.slice(0, CORRECTIONS_MAX).map((it) => correction(check!.text, it, directory)),
+    () => found.slice(0, CORRECTIONS_MAX).map((finding) => correction(check!.text, finding, directory)),
     [check, directory.users.length],
   );
   return (
     <ul class="findings" aria-live="polite">
-      {found.map((it, index) => {
+      {found.map((finding, index) => {
         const fix = edit && check?.text === text && corrections[index];
         return (
-          <li class={it.isError ? 'bad' : 'warn'}>
+          <li class={finding.isError ? 'bad' : 'warn'}>
             <span>
-              {it.isError ? 'Error' : 'Warning'}: <Message text={it.message} />
+              {finding.isError ? 'Error' : 'Warning'}: <Message text={finding.message} />
             </span>
-            {it.line > 0 && <Button onClick={() => goTo(it)}>Line {it.line}</Button>}
+            {finding.line > 0 && <Button onClick={() => goTo(finding)}>Line {finding.line}</Button>}
             {fix && <Button onClick={() => edit(fix.text)}>Use {fix.name}</Button>}
           </li>
         );

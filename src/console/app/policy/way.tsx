@@ -44,9 +44,9 @@ function Way({ answer }: { answer: Answer }) {
           {obstacle.problem.command && <Code text={obstacle.problem.command} />}
         </>
       )}
-      {answer.rules.map((it) => cite('Allowed by', it))}
-      {answer.close.slice(0, 1).map((it) => cite('Closest rule', it))}
-      {answer.logins.map((it) => cite('SSH rule', it))}
+      {answer.rules.map((rule) => cite('Allowed by', rule))}
+      {answer.close.slice(0, 1).map((rule) => cite('Closest rule', rule))}
+      {answer.logins.map((login) => cite('SSH rule', login))}
       {answer.notes.map((note) => (
         <p class="quiet">
           <Message text={note} />

@@ -26,7 +26,7 @@ export function Availability({ service }: { service: Service }) {
   const hosts = readHosts(service).data?.hosts;
   if (!hosts) return null;
   if (hosts.length === 0) return <Status tone="plain">No host</Status>;
-  const healthy = hosts.filter((it) => !it.problem).length;
+  const healthy = hosts.filter((host) => !host.problem).length;
   return (
     <Status tone={healthy === hosts.length ? 'good' : healthy > 0 ? 'warn' : 'bad'}>
       {healthy} of {count(hosts.length, 'host')} healthy
@@ -38,12 +38,12 @@ export function ServicePage({ service }: { service: Service }) {
   const { name, comment, addrs, ports, tags } = service;
   const domain = readDomain();
   const uses = (readEntries().data ?? []).filter((entry) =>
-    [name, ...tags, ...addrs].some((it) => usesOf([entry], it).length),
+    [name, ...tags, ...addrs].some((selector) => usesOf([entry], selector).length),
   );
   const facts = {
     State: <Availability service={service} />,
     'DNS name': domain && <Copyable text={`${name.replace('svc:', '')}.${domain}`} />,
-    Addresses: addrs.map((it, index) => [index > 0 && <br />, <Copyable text={it} />]),
+    Addresses: addrs.map((address, index) => [index > 0 && <br />, <Copyable text={address} />]),
     Ports: ports.join(', '),
     Tags: tags.length > 0 && chips(tags),
     'Named in the policy':
@@ -72,15 +72,15 @@ export function ServicePage({ service }: { service: Service }) {
 }
 
 function serveCommand({ name, ports }: Service) {
-  const numbers = ports.map((it) => /^(?:tcp:)?(\d+)$/.exec(it)?.[1]);
+  const numbers = ports.map((port) => /^(?:tcp:)?(\d+)$/.exec(port)?.[1]);
   const serve = `tailscale serve --service=${name}`;
   if (numbers.length === 0 || numbers.includes(undefined)) return `${serve} --tun`;
   return numbers.map((port) => `${serve} --${{ 80: 'http', 443: 'https' }[port!] ?? 'tcp'}=${port} 8000`).join('\n');
 }
 
 const HOST_COLUMNS = {
-  Host: (it: Host) => <a href={`#/nodes/${it.nodeId}`}>{it.name}</a>,
-  Approval: (it: Host) => APPROVALS[it.approvalLevel],
+  Host: (host: Host) => <a href={`#/nodes/${host.nodeId}`}>{host.name}</a>,
+  Approval: (host: Host) => APPROVALS[host.approvalLevel],
   State: ({ problem }: Host) => (
     <>
       <Status tone={problem ? 'warn' : 'good'}>{problem ? 'Gets no connections' : 'Healthy'}</Status>
@@ -118,8 +118,8 @@ function Hosts({ service, hosts }: { service: Service; hosts: Host[] }) {
     <Table
       rows={hosts}
       columns={HOST_COLUMNS}
-      id={(it) => it.nodeId}
-      actions={(it) => can('services') && <Menu label={`Actions for ${it.name}`} items={items(it)} />}
+      id={(host) => host.nodeId}
+      actions={(host) => can('services') && <Menu label={`Actions for ${host.name}`} items={items(host)} />}
       empty={<Empty icon={Server} title="No node advertises this service" />}
     />
   );

@@ -14,8 +14,8 @@ import { readEntries } from '../users/list';
 const targetsOf = (entries: Entry[], attribute: string) => [
   ...new Set(
     inSection(entries, 'nodeAttrs')
-      .filter((it) => propertyOf(it, 'attr').includes(attribute))
-      .flatMap((it) => propertyOf(it, 'target')),
+      .filter((entry) => propertyOf(entry, 'attr').includes(attribute))
+      .flatMap((entry) => propertyOf(entry, 'target')),
   ),
 ];
 
@@ -23,7 +23,7 @@ export function Funnel() {
   function show(entries: Entry[]) {
     const [allowed, tags] = [targetsOf(entries, 'funnel'), targetsOf(entries, 'funnel-ingress')];
     const machines = tags.length > 0 ? (readMachines().data ?? []) : [];
-    const ingresses = machines.filter((machine) => machine.tags.some((it) => tags.includes(it)));
+    const ingresses = machines.filter((machine) => machine.tags.some((tag) => tags.includes(tag)));
     const none = <span class="quiet">None</span>;
     return (
       <div class="card">
@@ -71,7 +71,7 @@ const link = (id: string) => (
 
 function Published() {
   function show({ nodeIds, problems }: GetFunnelResponse) {
-    const working = nodeIds.filter((id) => !problems.some((it) => it.nodeId === id));
+    const working = nodeIds.filter((id) => !problems.some((problem) => problem.nodeId === id));
     return working.length === 0 ? <span class="quiet">None</span> : working.map(link);
   }
   return (
@@ -84,9 +84,9 @@ function Published() {
 /** Reasons why machines with Funnel on are not reachable: those of one machine, or of all. */
 export function FunnelProblems({ of }: { of?: string }) {
   if (isLimited() || !can('devices:core:read')) return null;
-  const problems = (readFunnel().data?.problems ?? []).filter((it) => !of || it.nodeId === of);
+  const problems = (readFunnel().data?.problems ?? []).filter((problem) => !of || problem.nodeId === of);
   const notice = (message: string) => {
-    const ids = problems.filter((it) => it.message === message).map((it) => it.nodeId);
+    const ids = problems.filter((problem) => problem.message === message).map((problem) => problem.nodeId);
     return (
       <Notice key={message} tone="warn">
         <strong>Funnel does not work{!of && [' for ', ids.map((id, index) => [index > 0 && ', ', link(id)])]}.</strong>
@@ -95,5 +95,5 @@ export function FunnelProblems({ of }: { of?: string }) {
       </Notice>
     );
   };
-  return <>{[...new Set(problems.map((it) => it.message))].map(notice)}</>;
+  return <>{[...new Set(problems.map((problem) => problem.message))].map(notice)}</>;
 }

@@ -10,10 +10,10 @@ import { Loaded, Section, Time } from '../ui';
 const SUMMARY = 'A name or address that carries rights is kept for its former holder, until you release it.';
 
 const COLUMNS = {
-  Name: (it: Reservation) => <code>{it.name}</code>,
-  'Former holder': (it: Reservation) => [it.formerHolder, ' ', chips(it.tags)],
-  'Used by': (it: Reservation) => it.usedBy.join(', '),
-  Since: (it: Reservation) => <Time at={it.since} />,
+  Name: (reservation: Reservation) => <code>{reservation.name}</code>,
+  'Former holder': (reservation: Reservation) => [reservation.formerHolder, ' ', chips(reservation.tags)],
+  'Used by': (reservation: Reservation) => reservation.usedBy.join(', '),
+  Since: (reservation: Reservation) => <Time at={reservation.since} />,
 };
 
 function release({ name }: Reservation) {
@@ -35,7 +35,7 @@ export function Reservations() {
     <Table
       rows={reservations}
       columns={COLUMNS}
-      id={(it) => it.name}
+      id={(group) => group.name}
       actions={can('policy_file') ? release : undefined}
       empty="Nothing is reserved."
     />

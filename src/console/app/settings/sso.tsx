@@ -42,8 +42,8 @@ export function SingleSignOn() {
           {server.hasSso && can('users') && <DialogButton dialog={test}>Test login</DialogButton>}
           {!server.hasSso && !live.session?.tailnet && <DialogButton dialog={setUp}>Set up</DialogButton>}
         </Setting>
-        {status?.providers.map((it) => (
-          <Provider key={it.name} provider={it} redirectUrl={status.redirectUrl} />
+        {status?.providers.map((provider) => (
+          <Provider key={provider.name} provider={provider} redirectUrl={status.redirectUrl} />
         ))}
         {inGrace.length > 0 && <Grace users={inGrace} />}
       </div>
@@ -138,7 +138,7 @@ const setUp = () => ({
 
 function Grace({ users }: GetGracePeriodResponse) {
   const names = some(
-    users.map((it) => it.name),
+    users.map((user) => user.name),
     5,
   );
   const lift = () => ({
@@ -164,7 +164,7 @@ function Grace({ users }: GetGracePeriodResponse) {
     >
       {can('users') && [
         <DialogButton dialog={lift}>Restore access</DialogButton>,
-        users.some((it) => it.mustLogInBy) && (
+        users.some((user) => user.mustLogInBy) && (
           <DialogButton kind="destructive" dialog={end}>
             Suspend now
           </DialogButton>

@@ -35,7 +35,7 @@ const EVENTS = {
 function eventName(event: string) {
   const text = event
     .replace(/^category/, 'all')
-    .replace(/IP|[A-Z][a-z]+/g, (it) => ` ${it === 'IP' ? it : it.toLowerCase()}`);
+    .replace(/IP|[A-Z][a-z]+/g, (word) => ` ${word === 'IP' ? word : word.toLowerCase()}`);
   return text[0].toUpperCase() + text.slice(1);
 }
 
@@ -46,11 +46,17 @@ const eventsThat = (areAllowed: boolean) =>
 const hostOf = ({ endpointUrl }: Webhook) => /\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(endpointUrl)?.[1] ?? '';
 
 const COLUMNS = {
-  Endpoint: (it: Webhook) => [hostOf(it), <small>{new Map(FORMATS).get(it.providerType) ?? it.providerType}</small>],
-  Events: (it: Webhook) => some(it.subscriptions.map(eventName), 3),
+  Endpoint: (webhook: Webhook) => [
+    hostOf(webhook),
+    <small>{new Map(FORMATS).get(webhook.providerType) ?? webhook.providerType}</small>,
+  ],
+  Events: (webhook: Webhook) => some(webhook.subscriptions.map(eventName), 3),
   Queue: ({ queuedEvents }: Webhook) =>
     queuedEvents ? <Status tone="warn">{count(queuedEvents, 'event')}</Status> : <Status tone="good">Empty</Status>,
-  Created: (it: Webhook) => [<Time at={it.created} />, it.creatorLoginName && <small>by {it.creatorLoginName}</small>],
+  Created: (webhook: Webhook) => [
+    <Time at={webhook.created} />,
+    webhook.creatorLoginName && <small>by {webhook.creatorLoginName}</small>,
+  ],
 };
 
 export function Webhooks() {
@@ -58,7 +64,7 @@ export function Webhooks() {
     <Table
       rows={webhooks}
       columns={COLUMNS}
-      id={(it) => it.endpointId}
+      id={(webhook) => webhook.endpointId}
       actions={actions}
       empty="There is no webhook."
     />
@@ -75,7 +81,7 @@ export function Webhooks() {
 }
 
 function actions(webhook: Webhook) {
-  if (!can('webhooks') || eventsThat(false).some((it) => webhook.subscriptions.includes(it))) return null;
+  if (!can('webhooks') || eventsThat(false).some((event) => webhook.subscriptions.includes(event))) return null;
   const [host, route] = [hostOf(webhook), path`/v2/webhooks/${webhook.endpointId}`];
   const test = () => ({
     title: `Test ${host}`,
@@ -116,8 +122,8 @@ function actions(webhook: Webhook) {
 /** Applies an edit to a list that another administrator may have changed. */
 const withDifference = (current: string[], before: string[], after: string[]) => [
   ...new Set([
-    ...current.filter((it) => after.includes(it) || !before.includes(it)),
-    ...after.filter((it) => !before.includes(it)),
+    ...current.filter((event) => after.includes(event) || !before.includes(event)),
+    ...after.filter((event) => !before.includes(event)),
   ]),
 ];
 
@@ -134,7 +140,7 @@ const create = () => ({
   fields: [
     { name: 'endpointUrl', label: 'URL', hint: 'Such as https://example.com/events.' },
     { name: 'providerType', label: 'Format', options: FORMATS },
-    eventsField(eventsThat(true).filter((it) => it.startsWith('category'))),
+    eventsField(eventsThat(true).filter((event) => event.startsWith('category'))),
   ],
   async action({ endpointUrl, providerType, subscriptions }: Values) {
     const body = { endpointUrl: endpointUrl.trim(), providerType, subscriptions: words(subscriptions) };

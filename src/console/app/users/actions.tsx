@@ -118,9 +118,9 @@ function remove({ id, name, activity }: Person) {
     ),
     async action() {
       const { nodes = [] } = number > 0 ? await call<{ nodes: Machine[] }>('GET /v1/node') : {};
-      const own = nodes.filter((it) => it.user?.id === id);
+      const own = nodes.filter((node) => node.user?.id === id);
       if (own.length > number) throw new ApiError('the user has got another node; open this dialog again');
-      await forEach(own, (it) => [path`DELETE /v1/node/${it.id}`])({});
+      await forEach(own, (node) => [path`DELETE /v1/node/${node.id}`])({});
       await changeUser(path`DELETE /v1/user/${id}`);
       if (route().page === 'users' && route().id) location.hash = '#/users';
     },

@@ -74,18 +74,18 @@ function Profile({ user }: { user: Person }) {
 
 function Machines({ user }: { user: Person }) {
   const columns = {
-    Node: (it: Machine) => [<MachineLink machine={it} />, ' ', <Labels machine={it} />],
-    Address: (it: Machine) => it.ipAddresses[0] && <Copyable text={it.ipAddresses[0]} />,
-    System: (it: Machine) => <System machine={it} />,
-    'Key expiry': (it: Machine) => (it.expiry ? <Time at={it.expiry} /> : 'never'),
-    'Last seen': (it: Machine) => <LastSeen machine={it} />,
+    Node: (machine: Machine) => [<MachineLink machine={machine} />, ' ', <Labels machine={machine} />],
+    Address: (machine: Machine) => machine.ipAddresses[0] && <Copyable text={machine.ipAddresses[0]} />,
+    System: (machine: Machine) => <System machine={machine} />,
+    'Key expiry': (machine: Machine) => (machine.expiry ? <Time at={machine.expiry} /> : 'never'),
+    'Last seen': (machine: Machine) => <LastSeen machine={machine} />,
   };
   const show = (machines: Machine[]) => (
     <Table
-      rows={machines.filter((it) => it.user?.id === user.id)}
+      rows={machines.filter((machine) => machine.user?.id === user.id)}
       columns={columns}
-      id={(it) => it.id}
-      actions={(it) => <Menu label={`Actions for ${it.givenName}`} items={actionItems([it])} />}
+      id={(credential) => credential.id}
+      actions={(machine) => <Menu label={`Actions for ${machine.givenName}`} items={actionItems([machine])} />}
       empty="This user has no node."
     />
   );
@@ -103,10 +103,10 @@ function Machines({ user }: { user: Person }) {
 
 function AuthKeys({ user }: { user: Person }) {
   const created = createdBy(user);
-  const ids = new Set(created?.map((it) => it.id));
+  const ids = new Set(created?.map((entity) => entity.id));
   const show = (keys: AuthKey[]) => (
     <AuthKeyTable
-      keys={keys.filter((it) => it.user?.id === user.id || ids.has(`auth-key:${it.id}`))}
+      keys={keys.filter((key) => key.user?.id === user.id || ids.has(`auth-key:${key.id}`))}
       empty={
         created
           ? 'This user has no pre-auth key.'
@@ -131,7 +131,7 @@ function Created({ user }: { user: Person }) {
 }
 
 function ApiKeys({ user }: { user: Person }) {
-  const keys = readApiKeys().data?.filter((it) => it.userId === user.id && it.isValid);
+  const keys = readApiKeys().data?.filter((key) => key.userId === user.id && key.isValid);
   return keys?.length ? (
     <Section title="API keys and sessions">
       <ApiKeyTable keys={keys} empty="" />

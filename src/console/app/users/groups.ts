@@ -38,7 +38,7 @@ export function entriesOf(policy: string): Entry[] {
 
 /** The names of sections can have any case. */
 export const inSection = (entries: Entry[], section: string) =>
-  entries.filter((it) => it.section.toLowerCase() === section.toLowerCase());
+  entries.filter((entry) => entry.section.toLowerCase() === section.toLowerCase());
 
 /** Returns all texts in a value, at any depth. */
 export const textsOf = (value: unknown): string[] =>
@@ -67,10 +67,11 @@ export function groupsOf(entries: Entry[], users: User[]): Group[] {
     unknown: textsOf(value).filter((text) => find(text).length === 0),
   }));
   // A group of a provider that the policy uses exists even without members.
-  for (const text of entries.flatMap((it) => textsOf(it.value)))
+  for (const text of entries.flatMap((entry) => textsOf(entry.value)))
     if (/^group:.+@/.test(text) && !provided.has(text)) provided.set(text, []);
   for (const { name } of defined) provided.delete(name);
   return [...defined, ...[...provided].map(([name, members]) => ({ name, members, unknown: [] }))];
 }
 
-export const usesOf = (entries: Entry[], name: string) => entries.filter((it) => textsOf(it.value).includes(name));
+export const usesOf = (entries: Entry[], name: string) =>
+  entries.filter((entry) => textsOf(entry.value).includes(name));

@@ -20,7 +20,8 @@ const NO_USERS = { users: [] };
 function remembered<A extends unknown[], R>(compute: (...values: A) => R) {
   let last: { values: A; result: R } | undefined;
   return (...values: A) => {
-    if (!last || values.some((it, index) => it !== last!.values[index])) last = { values, result: compute(...values) };
+    if (!last || values.some((current, index) => current !== last!.values[index]))
+      last = { values, result: compute(...values) };
     return last.result;
   };
 }
@@ -28,7 +29,7 @@ function remembered<A extends unknown[], R>(compute: (...values: A) => R) {
 const parsed = remembered(entriesOf);
 const grouped = remembered(groupsOf);
 const joined = remembered((users: User[], activities: Activity[] | undefined, groups: Group[]) => {
-  const byId = new Map(activities?.map((it) => [it.id, it]));
+  const byId = new Map(activities?.map((activity) => [activity.id, activity]));
   const names = new Map(users.map((user) => [user.id, [] as string[]]));
   for (const group of groups) for (const { id } of group.members) names.get(id)!.push(group.name);
   return users.map((user): Person => ({ ...user, activity: byId.get(user.id), allGroups: names.get(user.id)! }));
@@ -54,7 +55,7 @@ export function readTags(): Resource<string[]> {
     data:
       data &&
       inSection(data, 'tagOwners')
-        .map((it) => it.name)
+        .map((entry) => entry.name)
         .sort(),
     error,
   };
@@ -62,7 +63,7 @@ export function readTags(): Resource<string[]> {
 
 /** Returns the ids and names of the users that a session knows without the right to list them. */
 export function ownUsers(): [string, string][] {
-  if (isLimited()) return limitedTo('user:').map((it) => [it.replace('user:', ''), it]);
+  if (isLimited()) return limitedTo('user:').map((limit) => [limit.replace('user:', ''), limit]);
   const user = live.session?.user;
   return user ? [[user.id, user.name]] : [];
 }
@@ -70,7 +71,7 @@ export function ownUsers(): [string, string][] {
 /** Returns false if the session's key is limited to users, and so can assign no tag. */
 export const canTag = () => !isLimited() || limitedTo('tag:').length > 0;
 
-const limitedTo = (kind: string) => live.session?.limitedTo?.filter((it) => it.startsWith(kind)) ?? [];
+const limitedTo = (kind: string) => live.session?.limitedTo?.filter((limit) => limit.startsWith(kind)) ?? [];
 
 export function readGroups(): Resource<Group[]> {
   const [users, entries] = [readUsers(), readEntries()];

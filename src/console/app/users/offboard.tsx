@@ -22,7 +22,7 @@ const readLeftovers = ({ id }: User) => read<ListLeftoversResponse>(path`/v1/use
 /** Returns what the user has created or taken over, and what does not act as the user; nothing if it is not known. */
 export function createdBy(user: User) {
   const leftovers = canSeeCreators() ? readLeftovers(user).data?.leftovers : undefined;
-  return leftovers?.filter((it) => !it.personal).map((it) => it.entity);
+  return leftovers?.filter((leftover) => !leftover.personal).map((leftover) => leftover.entity);
 }
 
 export const offboard = (user: User) => ({
@@ -49,14 +49,16 @@ export const offboard = (user: User) => ({
 function Preview({ user }: { user: User }) {
   useRedraw();
   const { leftovers = [], mentions = [] } = readLeftovers(user).data ?? {};
-  const personal = leftovers.filter((it) => it.personal).map((it) => it.entity);
+  const personal = leftovers.filter((leftover) => leftover.personal).map((leftover) => leftover.entity);
   return (
     <>
       <p>
         This suspends the user, and ends the user's own nodes and keys. Restoring the user does not bring back what has
         ended.{user.id === live.session?.user?.id && ' You are this user, so your session ends.'}
       </p>
-      <Warnings texts={mentions.map((it) => `The policy names this user at ${it}. Remove the name afterwards.`)} />
+      <Warnings
+        texts={mentions.map((place) => `The policy names this user at ${place}. Remove the name afterwards.`)}
+      />
       <Entities title="Ends in any case" entities={personal} />
     </>
   );
@@ -65,12 +67,14 @@ function Preview({ user }: { user: User }) {
 function readFields(user: User): Resource<Field[]> {
   const [{ data, error }, users] = [readLeftovers(user), readUsers()];
   if (!data || !users.data) return { error: error ?? users.error };
-  const choices = data.leftovers.filter((it) => !it.personal).map((it) => choiceField(it, data.leftovers));
+  const choices = data.leftovers
+    .filter((leftover) => !leftover.personal)
+    .map((leftover) => choiceField(leftover, data.leftovers));
   return { data: choices.length > 0 ? [...choices, successorField(user, users.data.users)] : [], error };
 }
 
 function choiceField({ entity, through }: Leftover, all: Leftover[]): Field {
-  const client = through && (all.find((it) => it.entity.id === through)?.entity.name ?? through);
+  const client = through && (all.find((leftover) => leftover.entity.id === through)?.entity.name ?? through);
   return {
     name: entity.id,
     label: entity.name,
@@ -83,11 +87,14 @@ function choiceField({ entity, through }: Leftover, all: Leftover[]): Field {
 
 function successorField(leaver: User, users: User[]): Field {
   const own = live.session?.user?.id === leaver.id ? undefined : live.session?.user;
-  const others = users.filter((it) => !it.suspendedBy && it.id !== leaver.id && it.id !== own?.id);
+  const others = users.filter((user) => !user.suspendedBy && user.id !== leaver.id && user.id !== own?.id);
   return {
     name: 'successor',
     label: 'Successor',
-    options: [['', own ? `${own.name} (you)` : 'Nobody'], ...others.map((it): [string, string] => [it.id, it.name])],
+    options: [
+      ['', own ? `${own.name} (you)` : 'Nobody'],
+      ...others.map((user): [string, string] => [user.id, user.name]),
+    ],
     hint: 'Becomes responsible for what you hand over.',
     isOptional: true,
   };

@@ -13,16 +13,16 @@ import type { Person } from './list';
 import { roleOf, sourceOf, stateOf } from './table';
 
 const COLUMNS = {
-  ID: (it: Person) => it.id,
-  Name: (it: Person) => it.name,
-  'Display name': (it: Person) => it.displayName,
-  Email: (it: Person) => it.email,
+  ID: (user: Person) => user.id,
+  Name: (user: Person) => user.name,
+  'Display name': (user: Person) => user.displayName,
+  Email: (user: Person) => user.email,
   Role: roleOf,
-  Groups: (it: Person) => it.allGroups.join(' '),
-  Nodes: (it: Person) => it.activity?.deviceCount,
+  Groups: (user: Person) => user.allGroups.join(' '),
+  Nodes: (user: Person) => user.activity?.deviceCount,
   Source: sourceOf,
   State: stateOf,
-  Created: (it: Person) => it.createdAt,
+  Created: (user: Person) => user.createdAt,
 };
 
 export const ExportUsers = ({ users }: { users: Person[] }) => (
@@ -35,11 +35,11 @@ export const ExportUsers = ({ users }: { users: Person[] }) => (
 );
 
 export function SelectionButtons({ users }: { users: Person[] }) {
-  if (!users.every((it) => live.session?.grantableRoles.includes(roleOf(it)))) return null;
-  const named = users.map((it) => ({ ...it, givenName: it.name }));
+  if (!users.every((user) => live.session?.grantableRoles.includes(roleOf(user)))) return null;
+  const named = users.map((user) => ({ ...user, givenName: user.name }));
   function button(label: 'Suspend' | 'Restore', effect: string) {
-    const chosen = named.filter((it) => !!it.suspendedBy?.includes('admin') === (label === 'Restore'));
-    const includesCaller = label === 'Suspend' && chosen.some((it) => it.id === live.session?.user?.id);
+    const chosen = named.filter((user) => !!user.suspendedBy?.includes('admin') === (label === 'Restore'));
+    const includesCaller = label === 'Suspend' && chosen.some((user) => user.id === live.session?.user?.id);
     const dialog = () => ({
       title: `${label} ${count(chosen.length, 'user')}`,
       content: (

@@ -35,25 +35,25 @@ export const groupChips = (names: string[]) =>
 
 const COLUMNS = {
   User: {
-    key: (it: Person) => it.name,
-    cell: (it: Person) => (
+    key: (user: Person) => user.name,
+    cell: (user: Person) => (
       <>
-        <a href={userLink(it)}>{it.name}</a> <span class="quiet">{it.displayName || it.email}</span>
+        <a href={userLink(user)}>{user.name}</a> <span class="quiet">{user.displayName || user.email}</span>
       </>
     ),
   },
   Role: { key: roleOf, cell: roleOf },
   Groups: {
-    key: (it: Person) => it.allGroups.join(),
+    key: (user: Person) => user.allGroups.join(),
     cell: ({ allGroups }: Person) => [
       groupChips(allGroups.slice(0, GROUPS_MAX)),
       allGroups.length > GROUPS_MAX && <span class="quiet">+{allGroups.length - GROUPS_MAX}</span>,
     ],
   },
-  Nodes: { key: (it: Person) => it.activity?.deviceCount ?? 0, cell: (it: Person) => it.activity?.deviceCount },
+  Nodes: { key: (user: Person) => user.activity?.deviceCount ?? 0, cell: (user: Person) => user.activity?.deviceCount },
   'Last seen': { key: seenAt, cell: lastSeen },
   Source: { key: sourceOf, cell: sourceOf },
-  State: { key: stateOf, cell: (it: Person) => <UserState user={it} /> },
+  State: { key: stateOf, cell: (user: Person) => <UserState user={user} /> },
 };
 
 interface TableProps {
@@ -67,10 +67,10 @@ export const UserTable = ({ users, empty, checkbox }: TableProps) => (
   <div class="compact">
     <Table
       rows={users}
-      columns={{ ...COLUMNS, User: { ...COLUMNS.User, cell: (it) => [checkbox?.(it), COLUMNS.User.cell(it)] } }}
-      id={(it) => it.id}
+      columns={{ ...COLUMNS, User: { ...COLUMNS.User, cell: (user) => [checkbox?.(user), COLUMNS.User.cell(user)] } }}
+      id={(credential) => credential.id}
       order={{ column: 'User' }}
-      actions={(it) => <Menu label={`Actions for ${it.name}`} items={userActions(it)} />}
+      actions={(user) => <Menu label={`Actions for ${user.name}`} items={userActions(user)} />}
       empty={empty}
     />
   </div>

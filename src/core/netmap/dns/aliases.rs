@@ -17,7 +17,7 @@ const PEER_AAAA: &str = "magicdns-aaaa";
 /// Returns the stored form of a target that is written as a label, a MagicDNS name or `svc:LABEL`.
 pub fn alias_value(text: &str, base_domain: &str) -> String {
     let text = normal_domain(text);
-    let label = text.strip_suffix(base_domain).and_then(|it| it.strip_suffix('.'));
+    let label = text.strip_suffix(base_domain).and_then(|rest| rest.strip_suffix('.'));
     label.unwrap_or(&text).to_owned()
 }
 
@@ -55,7 +55,9 @@ impl Aliases {
             };
             let target = match found {
                 AliasTarget::Node(node) => aliases.nodes.entry(node.id).or_default(),
-                AliasTarget::Service(it) => aliases.services.entry(it.name.clone()).or_default(),
+                AliasTarget::Service(service) => {
+                    aliases.services.entry(service.name.clone()).or_default()
+                }
             };
             target.addresses = alias_addresses(found);
             target.names.insert(alias.name.clone());
@@ -68,7 +70,8 @@ impl Aliases {
         let mut nodes = change.nodes.values();
         let may_differ = change.extra_records
             || change.services
-            || nodes.any(|it| it.added || it.removed || it.full);
+            || nodes
+                .any(|node_change| node_change.added || node_change.removed || node_change.full);
         let next = may_differ.then(|| Self::of(state));
         let next = next.filter(|next| *next != **self);
         next.map_or_else(|| Arc::clone(self), Arc::new)
@@ -87,7 +90,7 @@ impl Aliases {
             && (change.policy
                 || change.services
                 || !change.users.is_empty()
-                || nodes.any(|(id, it)| it.routes || self.nodes.contains_key(id)))
+                || nodes.any(|(id, node_change)| node_change.routes || self.nodes.contains_key(id)))
     }
 
     /// Returns the records of a viewer with these attributes.
@@ -112,7 +115,7 @@ impl Aliases {
         }
         if !self.services.is_empty() {
             let known = engine.services_known_to(viewer.id);
-            let targets = known.filter_map(|it| self.services.get(&it.name));
+            let targets = known.filter_map(|service| self.services.get(&service.name));
             records.extend(targets.flat_map(|target| target.records(true, true)));
         }
         records
@@ -124,7 +127,7 @@ impl Target {
     fn records(&self, ipv4: bool, ipv6: bool) -> impl Iterator<Item = DnsRecord> {
         self.names.iter().flat_map(move |name| {
             let addresses = self.addresses.iter().rev();
-            let used = addresses.filter(move |it| if it.is_ipv4() { ipv4 } else { ipv6 });
+            let used = addresses.filter(move |address| if address.is_ipv4() { ipv4 } else { ipv6 });
             used.map(move |address| DnsRecord {
                 name: name.clone(),
                 r#type: String::new(),

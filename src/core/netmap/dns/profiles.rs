@@ -10,7 +10,7 @@ use hydrascale_types::UserId;
 /// Returns the profiles of a node, the one that takes precedence first.
 pub fn profiles_of<'a>(state: &'a State, engine: &Engine, node: &Node) -> Vec<&'a DnsProfile> {
     let profiles = state.dns_profiles().iter();
-    profiles.filter(|it| engine.is_member(node, &it.target)).collect()
+    profiles.filter(|profile| engine.is_member(node, &profile.target)).collect()
 }
 
 /// Returns the users who may have other profiles under the same policy.

@@ -31,11 +31,11 @@ impl DnsSettings {
             domain: domain.clone(),
             servers: servers(addresses),
         });
-        let global = set.global.map(|it| it.servers);
-        let search = set.search.map(|it| it.domains);
+        let global = set.global.map(|global| global.servers);
+        let search = set.search.map(|search| search.domains);
         Self {
             global: global.unwrap_or_else(|| servers(&config.global)),
-            split: set.split.map_or_else(|| split.collect(), |it| it.domains),
+            split: set.split.map_or_else(|| split.collect(), |stored| stored.domains),
             search_domains: search.unwrap_or_else(|| config.search_domains.clone()),
             magic_dns: set.magic_dns.unwrap_or(config.magic_dns),
             override_local_dns: set.override_local_dns.unwrap_or(config.override_local_dns),
@@ -56,7 +56,7 @@ impl DnsSettings {
             self.search_domains.splice(..0, search);
         }
         let mut seen = BTreeSet::new();
-        self.search_domains.retain(|it| seen.insert(normal_domain(it)));
+        self.search_domains.retain(|domain| seen.insert(normal_domain(domain)));
         self
     }
 }

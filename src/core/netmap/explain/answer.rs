@@ -145,22 +145,24 @@ fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
         (only(IpAddr::is_ipv4), "only over IPv4"),
         (only(IpAddr::is_ipv6), "only over IPv6"),
         (
-            route.is_some_and(|it| !it.is_exit())
-                && sender.is_some_and(|it| !ACCEPT_ROUTES.contains(&it.hostinfo.os.as_str())),
+            route.is_some_and(|route| !route.is_exit())
+                && sender
+                    .is_some_and(|sender| !ACCEPT_ROUTES.contains(&sender.hostinfo.os.as_str())),
             "the source uses subnet routes only after `tailscale set --accept-routes`; clients do \
              not report that setting",
         ),
         (
-            route.is_some_and(|it| it.is_exit())
-                && sender.is_some_and(|it| reported_exit_node(it).is_none()),
+            route.is_some_and(|route| route.is_exit())
+                && sender.is_some_and(|sender| reported_exit_node(sender).is_none()),
             "the source must select the exit node; its client is too old to report that",
         ),
         (
-            route.is_some_and(|it| state.webhooks().is_ip_forwarding_off(it.node.id)),
+            route.is_some_and(|route| state.webhooks().is_ip_forwarding_off(route.node.id)),
             "the router reports that IP forwarding is off on its system, for IPv4 or for IPv6",
         ),
         (
-            receiver.is_some_and(|it| state.availability(it.id) == Availability::Failing),
+            receiver
+                .is_some_and(|receiver| state.availability(receiver.id) == Availability::Failing),
             "the receiving node did not answer its last probe",
         ),
         (

@@ -106,7 +106,7 @@ impl<'a> NodeContext<'a> {
     /// Returns true if the destination of a packet is the node, or its client passes the packet on.
     fn handles(self, node: &Node, packet: Packet) -> bool {
         let mut services = self.basis.engine.services_hosted_by(node.id);
-        if let Some(service) = services.find(|it| it.addresses.contains(&packet.dst)) {
+        if let Some(service) = services.find(|service| service.addresses.contains(&packet.dst)) {
             let missing = self.unserved_port(node, &service.name, packet.connection);
             return missing.is_none();
         }
@@ -125,8 +125,9 @@ impl<'a> NodeContext<'a> {
         let served = &self.basis.state.services().advertised(host.id, service)?.ports;
         let port = connection.port?;
         let protocols = connection.protocol_name();
-        let protocols = protocols.as_deref().map_or_else(|| vec!["tcp", "udp"], |it| vec![it]);
-        let ports = Vec::from_iter(protocols.iter().map(|it| format!("{it}:{port}")));
+        let protocols =
+            protocols.as_deref().map_or_else(|| vec!["tcp", "udp"], |protocol| vec![protocol]);
+        let ports = Vec::from_iter(protocols.iter().map(|protocol| format!("{protocol}:{port}")));
         let is_open = ports.iter().any(|port| is_served(port, served));
         ports.into_iter().next().filter(|_| !is_open)
     }
@@ -145,14 +146,15 @@ pub(super) fn reported_exit_node(node: &Node) -> Option<Option<NodeId>> {
 
 /// Returns true if a client that advertises a route forwards packets to an address because of it.
 pub(super) fn forwards(route: IpNet, address: IpAddr) -> bool {
-    let is_local = || NOT_BEHIND_EXIT_NODES.iter().any(|it| covers(it, address));
+    let is_local = || NOT_BEHIND_EXIT_NODES.iter().any(|range| covers(range, address));
     route.contains(&address) && (route.prefix_len() > 0 || !is_local())
 }
 
 fn accepts(rule: &FilterRule, packet: Packet) -> bool {
     let is_open = |open: &NetPortRange| {
         let is_within = |protocol| packet.connection.is_within(protocol, &[open.ports]);
-        let mut protocols = rule.ip_proto.iter().filter_map(|it| u8::try_from(*it).ok());
+        let mut protocols =
+            rule.ip_proto.iter().filter_map(|protocol| u8::try_from(*protocol).ok());
         let has_port = match rule.ip_proto.is_empty() {
             true => is_within(None),
             false => protocols.any(|protocol| is_within(Some(protocol))),
@@ -166,7 +168,7 @@ fn accepts(rule: &FilterRule, packet: Packet) -> bool {
 /// Returns true if an entry of a filter includes an address: `*`, an address, a prefix or `a-b`.
 fn covers(entry: &str, address: IpAddr) -> bool {
     if entry.contains('/') {
-        return entry.parse().is_ok_and(|it: IpNet| it.contains(&address));
+        return entry.parse().is_ok_and(|prefix: IpNet| prefix.contains(&address));
     }
     let (first, last) = entry.split_once('-').unwrap_or((entry, entry));
     let is_from = |first: IpAddr| first <= address;

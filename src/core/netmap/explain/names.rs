@@ -33,7 +33,7 @@ fn search(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     let longer = domains.map(|domain| format!("{name}.{}", normal_domain(domain)));
     let names = std::iter::once(name.to_owned()).chain(longer);
     let mut found = names.map(|name| targets(context, &name));
-    found.find(|it| !it.is_empty()).unwrap_or_default()
+    found.find(|matches| !matches.is_empty()).unwrap_or_default()
 }
 
 /// Returns the ids of the nodes, the names of the services, and the addresses of the records that have

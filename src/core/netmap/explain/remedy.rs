@@ -147,7 +147,7 @@ impl Remedy {
         Some(match self {
             Self::RestoreUser => {
                 let user = state.user(node?.user_id?);
-                let user = user.filter(|it| it.suspended_by.contains(&SuspendedBy::Admin))?;
+                let user = user.filter(|user| user.suspended_by.contains(&SuspendedBy::Admin))?;
                 format!("hydrascale users restore -i {}", user.id)
             }
             Self::ApproveNode => format!("hydrascale nodes approve -i {}", node?.id),
@@ -161,8 +161,8 @@ impl Remedy {
                 "tailscale set --advertise-exit-node".to_owned()
             }
             Self::AdvertiseRoute { route } => {
-                let known = node.into_iter().flat_map(|it| &it.hostinfo.routable_ips);
-                let routes = known.filter(|it| it.prefix_len() > 0).chain([route]);
+                let known = node.into_iter().flat_map(|router| &router.hostinfo.routable_ips);
+                let routes = known.filter(|prefix| prefix.prefix_len() > 0).chain([route]);
                 format!("tailscale set --advertise-routes={}", list(routes))
             }
             Self::ApproveRoute { route } => {

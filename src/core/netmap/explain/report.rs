@@ -40,8 +40,8 @@ pub struct Explanation {
 impl Explanation {
     /// Removes the values of posture attributes, for a reader who may not see them.
     pub fn hide_posture_values(&mut self) {
-        for step in self.answers.iter_mut().flat_map(|it| &mut it.steps) {
-            let remedy = step.problem.as_mut().map(|it| &mut it.remedy);
+        for step in self.answers.iter_mut().flat_map(|answer| &mut answer.steps) {
+            let remedy = step.problem.as_mut().map(|problem| &mut problem.remedy);
             if let Some(Remedy::MeetPosture { posture, conditions }) = remedy {
                 conditions.clear();
                 step.text = format!(

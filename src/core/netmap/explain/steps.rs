@@ -133,7 +133,7 @@ impl Walk<'_> {
     /// Adds a step if the ends have no address family in which they could connect.
     fn families(&mut self, ends: [(Carrier<'_>, Subject<'_>); 2]) {
         let (src, dst) = (&self.way.src.addresses, &self.way.dst.addresses);
-        let is_common = |ip: &&IpAddr| src.iter().any(|it| it.is_ipv4() == ip.is_ipv4());
+        let is_common = |ip: &&IpAddr| src.iter().any(|source| source.is_ipv4() == ip.is_ipv4());
         let usable: Vec<&IpAddr> = match self.finding.allowing.as_slice() {
             [] => dst.iter().filter(is_common).collect(),
             rules => rules.iter().flat_map(|rule| &rule.addresses).collect(),

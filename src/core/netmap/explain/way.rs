@@ -87,11 +87,11 @@ impl<'a> Way<'a> {
             Carrier::Own(node) => node.id == sender.id,
             Carrier::Host(service, _) => self.context.basis.services.serves(sender.id, service),
             Carrier::Router(..) => {
-                let longest = self.offers.iter().map(|it| it.route.prefix_len()).max();
-                let is_alone = self.offers.iter().all(|it| it.node.id == sender.id);
-                self.offers.iter().any(|it| {
-                    let is_nearest = it.is_approved && Some(it.route.prefix_len()) == longest;
-                    it.node.id == sender.id && it.is_advertised && (is_nearest || is_alone)
+                let longest = self.offers.iter().map(|offer| offer.route.prefix_len()).max();
+                let is_alone = self.offers.iter().all(|offer| offer.node.id == sender.id);
+                self.offers.iter().any(|offer| {
+                    let is_nearest = offer.is_approved && Some(offer.route.prefix_len()) == longest;
+                    offer.node.id == sender.id && offer.is_advertised && (is_nearest || is_alone)
                 })
             }
         }
@@ -102,19 +102,19 @@ impl<'a> Way<'a> {
         let (basis, sender) = (self.context.basis, self.sender.node());
         let exit_node = sender.and_then(reported_exit_node).flatten();
         let mut offers = std::mem::take(&mut self.offers);
-        offers.retain(|it| sender.is_none_or(|sender| sender.id != it.node.id));
-        offers.sort_by_cached_key(|it| {
+        offers.retain(|offer| sender.is_none_or(|sender| sender.id != offer.node.id));
+        offers.sort_by_cached_key(|offer| {
             let flaws = [
-                !it.is_advertised,
-                !it.fits_via(finding),
-                it.is_exit(),
-                it.is_exit() && exit_node != Some(it.node.id),
-                !it.is_approved,
-                !self.gets_route(it),
-                !basis.primary(it.node.id).contains(&it.route),
+                !offer.is_advertised,
+                !offer.fits_via(finding),
+                offer.is_exit(),
+                offer.is_exit() && exit_node != Some(offer.node.id),
+                !offer.is_approved,
+                !self.gets_route(offer),
+                !basis.primary(offer.node.id).contains(&offer.route),
             ];
-            let availability = basis.state.availability(it.node.id);
-            (flaws, availability, Reverse(it.route.prefix_len()))
+            let availability = basis.state.availability(offer.node.id);
+            (flaws, availability, Reverse(offer.route.prefix_len()))
         });
         self.offers = offers;
     }
@@ -125,16 +125,16 @@ impl<'a> Way<'a> {
         self.sender.node().is_some_and(|sender| {
             let routes = basis.routes(sender.id, router);
             let mut carried = basis.state.carried_by(offer.route).into_iter();
-            basis.engine.sees(sender.id, router) && carried.any(|it| routes.contains(&it))
+            basis.engine.sees(sender.id, router) && carried.any(|route| routes.contains(&route))
         })
     }
 
     /// Sends a packet of each address family. Returns the peer that gets them.
     fn send(&mut self) -> Option<Hop<'a>> {
         let sender = self.sender.node()?;
-        let best_exit_node = || self.offers.iter().find(|it| it.is_exit());
+        let best_exit_node = || self.offers.iter().find(|offer| offer.is_exit());
         let exit_node = reported_exit_node(sender);
-        let exit_node = exit_node.unwrap_or_else(|| best_exit_node().map(|it| it.node.id));
+        let exit_node = exit_node.unwrap_or_else(|| best_exit_node().map(|offer| offer.node.id));
         let (sources, connection, mut used) = (&self.src.addresses, self.connection, None);
         for &dst in &self.dst.addresses {
             let Some(hop) = self.context.next_hop(sender, dst, exit_node) else {
@@ -142,7 +142,7 @@ impl<'a> Way<'a> {
             };
             let src = sources.iter().find(|src| src.is_ipv4() == dst.is_ipv4());
             let packet = src.map(|&src| Packet { src, dst, connection });
-            let arrives = packet.is_some_and(|it| self.context.delivers(sender, hop, it));
+            let arrives = packet.is_some_and(|packet| self.context.delivers(sender, hop, packet));
             self.reached.extend(arrives.then_some(dst));
             // An exit node gets all packets without a route, also those that are not meant for it.
             if arrives || hop.route.prefix_len() > 0 {
@@ -157,12 +157,12 @@ impl<'a> Way<'a> {
         self.receiver = match self.receiver {
             Carrier::Own(node) => Carrier::Own(node),
             Carrier::Host(service, _) => {
-                let host = hop.map(|it| it.node).or_else(|| self.best_host(service));
+                let host = hop.map(|hop| hop.node).or_else(|| self.best_host(service));
                 Carrier::Host(service, host)
             }
             Carrier::Router(address, _) => {
                 if let Some(hop) = hop {
-                    self.offers.retain(|it| it.node.id != hop.node.id);
+                    self.offers.retain(|offer| offer.node.id != hop.node.id);
                     self.offers.insert(0, Offer::of(hop));
                 }
                 Carrier::Router(address, self.offers.first().copied())
@@ -183,7 +183,7 @@ impl<'a> Way<'a> {
                 !basis.services.serves(node.id, service),
                 node.tags.is_empty(),
                 !basis.engine.host_approval(service, node).is_approved(),
-                !advertised.is_some_and(|it| it.active),
+                !advertised.is_some_and(|advertised| advertised.active),
             ];
             (flaws, basis.state.availability(node.id))
         })
@@ -245,7 +245,7 @@ fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
             is_approved: approved.contains(route),
         }));
     }
-    offers.retain(|it| !engine.is_ingress(it.node.id));
+    offers.retain(|offer| !engine.is_ingress(offer.node.id));
     offers
 }
 
@@ -253,9 +253,9 @@ fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
 /// candidate.
 fn primary_offer(context: NodeContext<'_>, address: IpAddr) -> Option<Offer<'_>> {
     let subnets = offers(context, address).into_iter();
-    subnets.filter(|it| !it.is_exit()).min_by_key(|it| {
-        let is_primary = context.basis.state.primary_router(it.route) == Some(it.node.id);
-        let flaws = [!is_primary, !it.is_advertised, !it.is_approved];
-        (flaws, Reverse(it.route.prefix_len()))
+    subnets.filter(|offer| !offer.is_exit()).min_by_key(|offer| {
+        let is_primary = context.basis.state.primary_router(offer.route) == Some(offer.node.id);
+        let flaws = [!is_primary, !offer.is_advertised, !offer.is_approved];
+        (flaws, Reverse(offer.route.prefix_len()))
     })
 }

@@ -182,7 +182,7 @@ impl Case {
             Remedy::EnableIpv4 => device.no_ipv4 = false,
             Remedy::UseOneFamily => self.dst = End::Address(ADDRESSES[1]),
             Remedy::MeetPosture { conditions, .. } => {
-                let has = |name| conditions.iter().any(|it| it.attribute == name);
+                let has = |name| conditions.iter().any(|condition| condition.attribute == name);
                 device.managed |= has("custom:managed");
                 device.is_phone &= !has("node:os");
             }

@@ -29,7 +29,7 @@ fn addresses(net: &mut Netmaps, viewer: NodeId) -> Vec<String> {
     net.take_delta();
     let map = full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw);
     let records = map.dns_config.unwrap().extra_records.into_iter();
-    records.filter(|it| it.name == NAME).map(|it| it.value).collect()
+    records.filter(|record| record.name == NAME).map(|record| record.value).collect()
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn an_alias_has_the_address_families_that_the_name_of_its_node_has() {
         let mut net = tailnet(attribute);
         net.add_alias(NAME, "app");
         let found = addresses(&mut net, PEER);
-        let are_ipv6 = Vec::from_iter(found.iter().map(|it| it.contains(':')));
+        let are_ipv6 = Vec::from_iter(found.iter().map(|address| address.contains(':')));
         assert_eq!(are_ipv6, expected, "{attribute}");
     }
 }

@@ -292,7 +292,7 @@ impl Viewers {
         self.assert_sharing_is_exact(&delta);
         let audience = delta.audience();
         for (id, client) in &mut self.streams {
-            let [old, new] = [delta.before(), delta.basis()].map(|it| it.funnel_problem(*id));
+            let [old, new] = [delta.before(), delta.basis()].map(|side| side.funnel_problem(*id));
             assert!(old == new || audience.contains(*id), "Funnel of node {id}");
             if !audience.contains(*id) {
                 continue;
@@ -345,7 +345,7 @@ fn change_service(net: &mut Netmaps, id: NodeId, variant: u8) {
 const DNS_VARIANTS: u8 = 10;
 
 fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
-    let label = net.state.node(id).map_or("name0", |it| &it.given_name).to_owned();
+    let label = net.state.node(id).map_or("name0", |node| &node.given_name).to_owned();
     let name = "git.example.org".to_owned();
     match variant {
         0 => net.add_alias(&name, &label),
@@ -353,7 +353,8 @@ fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
         2 => net.configure_alias("ci.example.org", &label),
         3 => drop(net.apply(pb::DeleteDnsRecords { name, value: None })),
         4 => {
-            let first = net.state.reservations().next().map(|it| it.0.to_string());
+            let first =
+                net.state.reservations().next().map(|reservation| reservation.0.to_string());
             let name = first.unwrap_or_default();
             net.apply(pb::ReleaseName { name });
         }

@@ -35,7 +35,8 @@ fn tailnet() -> Netmaps {
     let mut net = Netmaps::new();
     net.config.dns.global = vec!["9.9.9.9".to_owned()];
     net.config.dns.search_domains = vec!["file.test".to_owned()];
-    let split = ["corp.test", "file.test"].map(|it| (it.to_owned(), vec!["9.9.9.9".to_owned()]));
+    let split =
+        ["corp.test", "file.test"].map(|domain| (domain.to_owned(), vec!["9.9.9.9".to_owned()]));
     net.config.dns.split = split.into();
     net.join(1, 11, "alice").unwrap();
     net.join(2, 12, "bob").unwrap();
@@ -54,7 +55,7 @@ fn sent(net: &mut Netmaps) -> [Option<DnsConfig>; 2] {
 }
 
 fn addresses(resolvers: &[Resolver]) -> String {
-    Vec::from_iter(resolvers.iter().map(|it| it.addr.as_str())).join(" ")
+    Vec::from_iter(resolvers.iter().map(|resolver| resolver.addr.as_str())).join(" ")
 }
 
 #[test]
@@ -69,7 +70,7 @@ fn the_first_profile_decides_each_setting_and_the_others_add_domains() {
     let routes = alice.routes.unwrap();
     let domains = ["corp.test", "p1.test", "p2.test", "file.test"];
     assert_eq!(
-        domains.map(|it| addresses(&routes[it])),
+        domains.map(|domain| addresses(&routes[domain])),
         ["192.0.2.1", "192.0.2.1", "192.0.2.2", "9.9.9.9"]
     );
 }
@@ -97,7 +98,7 @@ fn a_group_of_an_identity_provider_has_a_profile_without_a_policy_that_names_it(
     let sync = |groups: &[&str]| pb::SyncUser {
         provider_id: "https://id.example/carol".to_owned(),
         name: "carol".to_owned(),
-        groups: groups.iter().map(|it| (*it).to_owned()).collect(),
+        groups: groups.iter().map(|group| (*group).to_owned()).collect(),
         ..Default::default()
     };
     net.ok(sync(&[]));

@@ -93,8 +93,8 @@ fn the_rules_of_a_node_without_access_are_still_found() {
     case.devices[1].waits = true;
     for src in ["laptop", "1", "100.64.0.1", "alice@"] {
         let answer = answer(&case.build(), src, "desk");
-        let problems = answer.steps.iter().filter_map(|it| it.problem.as_ref());
-        let commands = Vec::from_iter(problems.filter_map(|it| it.command.as_deref()));
+        let problems = answer.steps.iter().filter_map(|step| step.problem.as_ref());
+        let commands = Vec::from_iter(problems.filter_map(|problem| problem.command.as_deref()));
         let expected = ["hydrascale users restore -i 1", "hydrascale nodes approve -i 2"];
         assert_eq!((answer.verdict, commands), (Verdict::Blocked, expected.into()));
     }
@@ -125,7 +125,8 @@ fn all_routers_are_listed_with_what_the_server_cannot_decide() {
     net.take_delta();
     let answer = answer(&net, "laptop", ADDRESSES[0]);
     let routers = answer.routers.iter();
-    let routers = Vec::from_iter(routers.map(|it| (&*it.name, &*it.status, it.used)));
+    let routers =
+        Vec::from_iter(routers.map(|router| (&*router.name, &*router.status, router.used)));
     let expected = [
         ("one", "ready", true),
         ("two", "not primary", false),
@@ -218,7 +219,7 @@ fn obstacle(answer: &Answer) -> &str {
 /// Formats the steps, each with its advice.
 fn lines(answer: &Answer) -> Vec<String> {
     let lines = answer.steps.iter().map(|step| {
-        let advice = step.problem.as_ref().map(|it| format!(" => {}", it.advice));
+        let advice = step.problem.as_ref().map(|problem| format!(" => {}", problem.advice));
         format!("{:?}: {}{}", step.stage, step.text, advice.unwrap_or_default())
     });
     lines.collect()

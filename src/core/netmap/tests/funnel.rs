@@ -78,13 +78,13 @@ fn a_funnel_node_gives_the_ingress_its_capability_and_nothing_else() {
     let net = tailnet(POLICY);
     let map = map(&net, PUBLISHED);
     let own = map.node.unwrap().cap_map;
-    assert!(["funnel", "https", PORTS].iter().all(|it| own.contains_key(*it)));
+    assert!(["funnel", "https", PORTS].iter().all(|name| own.contains_key(*name)));
 
     let ingress = map.peers.last().unwrap();
     assert!(ingress.is_jailed && ingress.hostinfo.as_ref().unwrap().sharee_node);
     assert_eq!(ingress.allowed_ips.as_ref(), Some(&ingress.addresses));
     assert_ne!(ingress.user, hydrascale_types::TailnetId::FIRST.tagged_devices());
-    assert!(map.user_profiles.iter().any(|it| it.id == ingress.user));
+    assert!(map.user_profiles.iter().any(|profile| profile.id == ingress.user));
 
     let filter = map.packet_filters["base"].as_ref().unwrap();
     let (last, others) = filter.split_last().unwrap();
@@ -98,7 +98,7 @@ fn a_funnel_node_gives_the_ingress_its_capability_and_nothing_else() {
     assert_eq!(json!(last), grant);
     assert_eq!(others.len(), 2);
     for rule in others {
-        let has = |entry: &str| rule.src_ips.iter().any(|it| it == entry);
+        let has = |entry: &str| rule.src_ips.iter().any(|source| source == entry);
         assert!(has("100.64.0.0/30") && has("100.64.0.5-100.115.91.255"), "{rule:?}");
         assert!(has("fd7a:115c:a1e0::/126") && !has("fd7a:115c:a1e0::/48"), "{rule:?}");
     }

@@ -76,7 +76,8 @@ fn a_rule_that_is_gone_hides_peers_and_closes_ports() {
 fn a_node_that_loses_its_whole_class_is_not_told_to_remove_itself() {
     for count in [3, 40] {
         let mut net = Netmaps::new();
-        let ids = Vec::from_iter((1..=count).map(|it| net.join(it, it, "alice").unwrap()));
+        let ids =
+            Vec::from_iter((1..=count).map(|number| net.join(number, number, "alice").unwrap()));
         net.take_delta();
         net.set_policy(r#"{"grants": []}"#);
         let delta = net.take_delta();
@@ -173,7 +174,7 @@ fn a_storm_of_joins_sends_only_the_new_nodes() {
     }
     let delta = net.take_delta();
     let told = messages(frames_for(&net, &delta, BOB));
-    let peers: Vec<_> = told.iter().map(|it| it.peers_changed.len()).collect();
+    let peers: Vec<_> = told.iter().map(|message| message.peers_changed.len()).collect();
     assert_eq!(peers, [100]);
 }
 

@@ -27,7 +27,8 @@ fn decode(mut frames: &[u8], viewer: NodeId) -> Result<(), String> {
     while let Some((len, rest)) = frames.split_first_chunk() {
         let (json, rest) = rest.split_at(u32::from_le_bytes(*len) as usize);
         let message = serde_json::from_slice::<ts_control_serde::MapResponse<'_>>(json);
-        let message = message.map_err(|it| format!("{it}: {}", String::from_utf8_lossy(json)))?;
+        let message =
+            message.map_err(|error| format!("{error}: {}", String::from_utf8_lossy(json)))?;
         let removed = message.peers_removed.unwrap_or_default();
         assert!(!removed.contains(&viewer.0.cast_signed()), "{removed:?}");
         frames = rest;
@@ -38,7 +39,8 @@ fn decode(mut frames: &[u8], viewer: NodeId) -> Result<(), String> {
 /// Sends the changes to every node, and checks its delta and all its other messages.
 fn check(net: &mut Netmaps, stopped: &mut Vec<NodeId>) {
     let (delta, basis) = (net.take_delta(), net.basis());
-    let refused = Vec::from_iter(basis.refused_netmaps(&net.config.dns).map(|it| it.0.id));
+    let refused =
+        Vec::from_iter(basis.refused_netmaps(&net.config.dns).map(|refusal| refusal.0.id));
     for node in basis.state.nodes() {
         let id = node.id;
         let full = full_map_frame(&basis, &net.config, id, net.now, Encoding::Raw);
@@ -50,7 +52,7 @@ fn check(net: &mut Netmaps, stopped: &mut Vec<NodeId>) {
         let builder = FullMapBuilder::new(net.basis(), net.now);
         let expired = builder.expired_message(&net.config, node);
         let logout = logout_message(&net.config, &basis.state, node, net.now);
-        let mut frames = [expired, logout].map(|it| encode(&it, Encoding::Raw)).to_vec();
+        let mut frames = [expired, logout].map(|message| encode(&message, Encoding::Raw)).to_vec();
         if delta.before().state.node(id).is_some() && !stopped.contains(&id) {
             match frames_for(net, &delta, id, Encoding::Raw) {
                 DeltaFrames::Empty => {}
@@ -207,7 +209,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => resolver().prop_map(Event::Profile),
         1 => select(vec!["host1", "svc:web"]).prop_map(Event::Alias),
         1 => Just(Event::Lock),
-        10 => (1..=u64::from(NODES), of_node).prop_map(|(id, it)| Event::Node(NodeId(id), it)),
+        10 => (1..=u64::from(NODES), of_node).prop_map(|(id, event)| Event::Node(NodeId(id), event)),
     ]
 }
 

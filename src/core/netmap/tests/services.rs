@@ -55,7 +55,7 @@ fn host_of(net: &mut Netmaps, viewer: NodeId) -> Option<NodeId> {
 /// Returns the numbers of viewers of the two hosts.
 fn loads(net: &mut Netmaps) -> [usize; 2] {
     let hosts = Vec::from_iter((4..=11).map(|id| host_of(net, NodeId(id))));
-    HOSTS.map(|host| hosts.iter().filter(|it| **it == Some(host)).count())
+    HOSTS.map(|host| hosts.iter().filter(|chosen| **chosen == Some(host)).count())
 }
 
 fn set_home(net: &mut Netmaps, node: NodeId, region: u32) {
@@ -183,8 +183,8 @@ fn the_operator_finds_the_domain_of_services_in_the_login_name_of_its_proxy() {
     let mut login_name = |viewer, node| {
         let map = map(&mut net, viewer);
         let mut nodes = map.node.iter().chain(&map.peers);
-        let user = nodes.find(|it| it.id == node).unwrap().user;
-        let profile = map.user_profiles.into_iter().find(|it| it.id == user);
+        let user = nodes.find(|candidate| candidate.id == node).unwrap().user;
+        let profile = map.user_profiles.into_iter().find(|profile| profile.id == user);
         profile.unwrap().login_name
     };
     assert_eq!(login_name(HOSTS[0], HOSTS[0]), "host1.net.example.com");

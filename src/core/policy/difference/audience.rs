@@ -80,7 +80,7 @@ impl EngineComparison<'_> {
 
     /// Returns true if other routes lead to a term of both plans.
     fn changes_routes(&self, term: TermNo) -> bool {
-        let later = self.later(term).and_then(|it| self.after.terms.resolved(it));
+        let later = self.later(term).and_then(|number| self.after.terms.resolved(number));
         let both = self.before.terms.resolved(term).zip(later);
         both.is_none_or(|(old, new)| {
             old.routes != new.routes || old.scope.is_internet != new.scope.is_internet
@@ -91,8 +91,8 @@ impl EngineComparison<'_> {
     pub(super) fn relinked_nodes(&self) -> NodeSet {
         let mut nodes = NodeSet::default();
         if !self.has_same_plan() {
-            nodes.add(&unlinked(self.before, self.after, |it| self.later(it)));
-            nodes.add(&unlinked(self.after, self.before, |it| self.earlier(it)));
+            nodes.add(&unlinked(self.before, self.after, |number| self.later(number)));
+            nodes.add(&unlinked(self.after, self.before, |number| self.earlier(number)));
         }
         nodes
     }

@@ -285,7 +285,7 @@ impl<'a> EngineComparison<'a> {
         if !plan.services.is_empty() {
             affected.add(&self.relinked_nodes());
         }
-        let sources = plan.services.iter().filter_map(|it| plan.links.get(it.term));
+        let sources = plan.services.iter().filter_map(|service| plan.links.get(service.term));
         let sources = NodeSet::of(sources.flatten().copied());
         affected.add(&self.changed_matches(&Vec::from_iter(sources.iter())));
         AffectedNodes::Indexes(affected)

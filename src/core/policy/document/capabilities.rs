@@ -103,7 +103,7 @@ impl Decoder<'_> {
     fn check_applications(&mut self, applications: &Value) {
         let fields = applications.items().iter().flat_map(Value::members);
         for Member { at, key, value } in fields {
-            if !APPLICATION.iter().any(|it| it.eq_ignore_ascii_case(key)) {
+            if !APPLICATION.iter().any(|known| known.eq_ignore_ascii_case(key)) {
                 self.warn(*at, unknown_field(key, &APPLICATION));
             } else if key.eq_ignore_ascii_case("presetAppID") {
                 let message = "presetAppID has no effect: list the domains of the application";

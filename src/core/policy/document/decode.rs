@@ -121,7 +121,7 @@ impl<'a> Decoder<'a> {
         }
         document.derp_map = fields.get("derpMap").map(|value| self.derp_map(value));
         document.invalid_relays = std::mem::take(&mut self.invalid_relays);
-        document.derp_map_at = fields.get("derpMap").map(|it| it.at).unwrap_or_default();
+        document.derp_map_at = fields.get("derpMap").map(|field| field.at).unwrap_or_default();
         document.randomize_client_port = self.flag(&fields, "randomizeClientPort");
         document.disable_ipv4 = self.flag(&fields, "disableIPv4");
         if let Some(value) = fields.get("disableIPv4").filter(|_| document.disable_ipv4) {
@@ -147,7 +147,7 @@ impl<'a> Decoder<'a> {
     /// Warns that a policy without rules allows everything, at a section that is null if it has one.
     fn warn_about_missing_rules(&mut self, document: &Value) {
         let is_rules = |key: &str| matches!(&*key.to_ascii_lowercase(), "acls" | "grants");
-        let (at, cause) = match document.members().iter().find(|it| is_rules(&it.key)) {
+        let (at, cause) = match document.members().iter().find(|member| is_rules(&member.key)) {
             Some(Member { at, key, .. }) => (*at, format!("{key:?} has no value")),
             None => (document.at, r#"there is neither "grants" nor "acls""#.to_owned()),
         };

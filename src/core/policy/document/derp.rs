@@ -55,7 +55,7 @@ impl Decoder<'_> {
             };
             let region = (member.value.kind != Kind::Null)
                 .then(|| self.region(id, &member.value, &mut names));
-            if region.as_ref().is_none_or(|it| !it.nodes.is_empty()) {
+            if region.as_ref().is_none_or(|region| !region.nodes.is_empty()) {
                 map.regions.insert(id, region);
             }
         }
@@ -65,11 +65,11 @@ impl Decoder<'_> {
     fn region(&mut self, id: RegionId, value: &Value, names: &mut BTreeSet<String>) -> DerpRegion {
         let fields = self.fields(value, &REGION);
         self.same_region(id, &fields);
-        let written = fields.get("Nodes").map_or(&[][..], |it| self.items(it));
+        let written = fields.get("Nodes").map_or(&[][..], |field| self.items(field));
         if written.is_empty() {
             self.invalid(value.at, &format!("region {id} has no nodes"));
         }
-        let nodes = written.iter().filter_map(|it| self.relay(id, it, names));
+        let nodes = written.iter().filter_map(|node| self.relay(id, node, names));
         let nodes = nodes.collect();
         DerpRegion {
             region_id: id,
@@ -297,7 +297,7 @@ mod tests {
         let warnings = crate::check::warnings(&stored, &users);
         assert!(warnings.to_string().starts_with(expected), "{warnings}");
         let regions = stored.derp_map.unwrap().regions.into_values().flatten();
-        assert_eq!(Vec::from_iter(regions.map(|it| it.region_name)), ["Six"]);
+        assert_eq!(Vec::from_iter(regions.map(|region| region.region_name)), ["Six"]);
     }
 
     #[test]

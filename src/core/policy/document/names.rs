@@ -211,7 +211,8 @@ impl Decoder<'_> {
             adds_internet |= !removes && self.names.internet_ipsets.contains(target);
             edits.push(Edit::of(removes, addresses));
         }
-        adds_internet |= covers_internet(&AddressSet::union_of(edits.iter().map(|it| &it.adds)));
+        adds_internet |=
+            covers_internet(&AddressSet::union_of(edits.iter().map(|edit| &edit.adds)));
         let set = Edit::all(edits);
         if adds_internet && internet().ranges().any(|range| set.overlaps_range(range)) {
             self.names.internet_ipsets.insert(member.key.clone());

@@ -125,7 +125,8 @@ impl Decoder<'_> {
         if has_app && dst.iter().any(|located| located.selector == internet) {
             self.error(value.at, "cannot use app grants with autogroup:internet");
         }
-        let is_service = |it: &&LocatedSelector| matches!(it.selector, Selector::Service(_));
+        let is_service =
+            |located: &&LocatedSelector| matches!(located.selector, Selector::Service(_));
         if let Some(service) = dst.iter().find(is_service).filter(|_| !via.is_empty()) {
             let message = "a grant with via opens no service: write a grant without via";
             self.warn(service.at, message);

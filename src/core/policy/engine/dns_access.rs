@@ -32,7 +32,7 @@ impl Engine {
     pub fn has_same_members(&self, other: &Self, name: &str) -> bool {
         let [one, other] = [self, other].map(|engine| {
             let members = engine.document.names.groups.get(name);
-            members.map(|all| Vec::from_iter(all.iter().map(|it| &it.text)))
+            members.map(|all| Vec::from_iter(all.iter().map(|member| &member.text)))
         });
         one == other
     }

@@ -21,7 +21,7 @@ impl Engine {
         };
         let is_source = |number: &usize| {
             let source = self.plan.sources.get(*number);
-            source.is_some_and(|it| self.terms.any_match(&it.terms, index))
+            source.is_some_and(|source| self.terms.any_match(&source.terms, index))
         };
         let (peers, mut found) = (self.peers_at(index), NodeSet::default());
         for rule in &self.plan.rules {
@@ -52,7 +52,7 @@ impl Engine {
 
     /// Returns the postures because of which rules for the owner of a node do not apply to it.
     pub fn failed_postures(&self, id: NodeId) -> Vec<FailedPosture> {
-        let node = self.table.index(id).and_then(|it| self.table.node(it));
+        let node = self.table.index(id).and_then(|index| self.table.node(index));
         let (names, users) = (&self.document.names, &self.table.users);
         let failed = self.plan.terms.iter().filter_map(|term| {
             let (Term::Named(selector, postures), Some(node)) = (term, node) else {
@@ -61,9 +61,9 @@ impl Engine {
             let owner = Owner::User(users.user(node.owner?)?);
             let is_meant = *selector == Selector::Any || owner.matches_now(selector, names, users);
             let nearest = FailedPosture::nearest(postures, names, node);
-            nearest.filter(|it| is_meant && !it.conditions.is_empty())
+            nearest.filter(|posture| is_meant && !posture.conditions.is_empty())
         });
-        let by_name = BTreeMap::from_iter(failed.map(|it| (it.name.clone(), it)));
+        let by_name = BTreeMap::from_iter(failed.map(|posture| (posture.name.clone(), posture)));
         by_name.into_values().collect()
     }
 }

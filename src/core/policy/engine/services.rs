@@ -31,40 +31,42 @@ impl Engine {
 
     /// Returns the services that a node hosts.
     pub fn services_hosted_by(&self, node: NodeId) -> impl Iterator<Item = &Service> {
-        let hosted = self.services().filter(move |it| it.has_host(node));
-        hosted.map(|it| &*it.service)
+        let hosted = self.services().filter(move |hosted| hosted.has_host(node));
+        hosted.map(|hosted| &*hosted.service)
     }
 
     /// Returns the services that a node may use or hosts.
     pub fn services_known_to(&self, node: NodeId) -> impl Iterator<Item = &Service> {
         let known = self.plan.services.iter();
-        let known = known.filter(move |it| self.may_use(node, it) || it.hosted.has_host(node));
-        known.map(|it| &*it.hosted.service)
+        let known = known
+            .filter(move |planned| self.may_use(node, planned) || planned.hosted.has_host(node));
+        known.map(|planned| &*planned.hosted.service)
     }
 
     /// Returns true if a viewer may use a service. The result is equal for all viewers of a class.
     pub fn may_use_service(&self, viewer: NodeId, name: &str) -> bool {
         let planned = self.plan.service(name);
-        planned.is_some_and(|it| self.may_use(viewer, it))
+        planned.is_some_and(|planned| self.may_use(viewer, planned))
     }
 
     /// Returns true if [`Self::may_use_service`] certainly has the same results in both engines.
     pub fn has_same_services(&self, other: &Self, viewer: NodeId) -> bool {
-        let [one, two] = [self, other].map(|it| it.classes.class(it.table.index(viewer)?));
+        let [one, two] =
+            [self, other].map(|engine| engine.classes.class(engine.table.index(viewer)?));
         Arc::ptr_eq(&self.plan, &other.plan)
             && one.zip(two).is_some_and(|(one, two)| one.has_same_terms(two))
     }
 
     fn may_use(&self, viewer: NodeId, service: &PlannedService) -> bool {
-        let class = self.table.index(viewer).and_then(|it| self.classes.class(it));
+        let class = self.table.index(viewer).and_then(|index| self.classes.class(index));
         class.is_some_and(|class| class.is_linked_with(service.term))
     }
 
     /// Returns the rules in the packet filter of a node that open the services which it hosts.
     pub(super) fn service_filter(&self, node: NodeId) -> impl Iterator<Item = FilterRule> {
         let planned = self.plan.services.iter();
-        let hosted = planned.filter(move |it| it.hosted.has_host(node));
-        hosted.flat_map(|it| &it.rules).flat_map(|rule| self.filter_rules(rule))
+        let hosted = planned.filter(move |planned| planned.hosted.has_host(node));
+        hosted.flat_map(|candidate| &candidate.rules).flat_map(|rule| self.filter_rules(rule))
     }
 
     /// Removes the addresses of services from the sources of a filter. A client accepts packets from

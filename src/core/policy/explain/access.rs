@@ -58,7 +58,7 @@ fn subtract(entries: &Entries, other: &Entries) -> Entries {
     let holes: BTreeSet<&Region> = other.list.iter().map(|entry| &entry.region).collect();
     let mut left = Entries::default();
     left.is_cut = entries.is_cut || other.is_cut;
-    for entry in entries.list.iter().filter(|it| !holes.contains(&it.region)) {
+    for entry in entries.list.iter().filter(|entry| !holes.contains(&entry.region)) {
         left.push_outside(entry, &holes);
     }
     left

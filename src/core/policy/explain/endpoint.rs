@@ -182,12 +182,12 @@ impl EndpointResolver<'_> {
         self.check_subject(name, node)?;
         let index = node.and_then(|node| self.table.index(node.id));
         let node = index.map(|index| Endpoint::of_node(self.table, index));
-        let is_own = |host: &IpNet| node.iter().any(|it| it.addresses.contains(&host.addr()));
+        let is_own = |host: &IpNet| node.iter().any(|known| known.addresses.contains(&host.addr()));
         let host = self.document.names.hosts.get(name).copied();
         let host = host.filter(|host| !is_own(host));
         let is_user = !self.table.users.named(name).is_empty();
         let remedies = [
-            node.as_ref().and_then(|it| it.node).map(|id| format!("{id} (the node)")),
+            node.as_ref().and_then(|node| node.node).map(|id| format!("{id} (the node)")),
             host.map(|_| format!("host:{name}")),
             is_user.then(|| format!("{name}@ (the user)")),
         ];

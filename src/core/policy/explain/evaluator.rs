@@ -67,7 +67,7 @@ impl Outcome {
     /// Returns the nearer result, with the allowed families of both.
     fn or(self, other: Self) -> Self {
         let families = self.families | other.families;
-        let nearer = std::cmp::min_by_key(self, other, |it| it.rank());
+        let nearer = std::cmp::min_by_key(self, other, |candidate| candidate.rank());
         Self { families, ..nearer }
     }
 }
@@ -210,7 +210,7 @@ impl Destination<'_> {
     fn distance(&self, connection: Connection) -> u16 {
         let ranges = self.open_ports.iter().flat_map(|open| open.ports);
         let from = |port: u16| {
-            let far = |it: &PortRange| port.abs_diff(it.first).max(port.abs_diff(it.last));
+            let far = |range: &PortRange| port.abs_diff(range.first).max(port.abs_diff(range.last));
             ranges.map(far).min()
         };
         connection.port.and_then(from).unwrap_or(0)

@@ -70,7 +70,7 @@ impl<'a> Rulebook<'a> {
     pub fn find(&self, src: &Endpoint, dst: &Endpoint, connection: Connection) -> Finding<'a> {
         let table = self.engine.table();
         let evaluator = RuleEvaluator::new(table, src, dst, connection);
-        let outcomes = self.rules.iter().map(|it| (it, evaluator.outcome(it)));
+        let outcomes = self.rules.iter().map(|rule| (rule, evaluator.outcome(rule)));
         let (allows, mut others): (Vec<_>, Vec<_>) =
             outcomes.partition(|(_, outcome)| outcome.result == RuleMatch::Allows);
         // If the connection is allowed, rules for other destinations are irrelevant.
@@ -105,11 +105,13 @@ impl<'a> Rulebook<'a> {
         let state = self.endpoints.state;
         let user = state.user(state.node(src.node?)?.user_id?)?;
         let policy = (&**self.engine.document(), &self.engine.table().users);
-        let rules = rules.iter().filter(|(_, it)| it.result == RuleMatch::OtherSource);
-        let mut sources = rules.flat_map(|(rule, _)| &rule.src).map(|it| it.text);
+        let rules = rules.iter().filter(|(_, outcome)| outcome.result == RuleMatch::OtherSource);
+        let mut sources = rules.flat_map(|(rule, _)| &rule.src).map(|source| source.text);
         sources.find(|name| {
             let group = state.requestable_group(name);
-            group.is_some_and(|it| is_listed(&it.requesters, &matched_parties(policy, it, user)))
+            group.is_some_and(|group| {
+                is_listed(&group.requesters, &matched_parties(policy, group, user))
+            })
         })
     }
 

@@ -36,14 +36,15 @@ impl FailedPosture {
     pub(crate) fn nearest(postures: &[String], names: &Names, node: &PolicyNode) -> Option<Self> {
         let failed = postures.iter().filter_map(|name| {
             let conditions = names.postures.get(name)?.conditions.iter();
-            let failed = conditions.filter(|it| !it.holds(node.attribute(&it.attribute)));
+            let failed = conditions
+                .filter(|condition| !condition.holds(node.attribute(&condition.attribute)));
             Some((name, failed.collect::<Vec<_>>()))
         });
         let (name, failed) = failed.min_by_key(|(_, failed)| failed.len())?;
         let failed = failed.into_iter().take(CONDITIONS_MAX);
         Some(Self {
             name: name.clone(),
-            conditions: failed.map(|it| FailedCondition::of(it, node)).collect(),
+            conditions: failed.map(|condition| FailedCondition::of(condition, node)).collect(),
         })
     }
 }

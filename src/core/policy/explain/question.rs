@@ -45,7 +45,7 @@ impl Connection {
     pub fn is_within(self, protocol: Option<u8>, ports: &[PortRange]) -> bool {
         let has_ports = |protocol: u8| [TCP, UDP, SCTP].contains(&protocol);
         let has_port = match (self.port, self.protocol.or(protocol)) {
-            (Some(port), _) => ports.iter().any(|it| (it.first..=it.last).contains(&port)),
+            (Some(port), _) => ports.iter().any(|range| (range.first..=range.last).contains(&port)),
             (None, Some(protocol)) if !has_ports(protocol) => ports.contains(&PortRange::ANY),
             (None, _) => !ports.is_empty(),
         };

@@ -64,7 +64,8 @@ proptest! {
                 let (old, new) = (results(&before, id), results(&engine, id));
                 prop_assert_eq!(&new, &results(&anew, id));
                 prop_assert!(old.1 == new.1 || difference.may_change_filter(&engine, id));
-                prop_assert!(old == new || difference.audience().is_none_or(|it| it.contains(&id)));
+                let is_notified = difference.audience().is_none_or(|nodes| nodes.contains(&id));
+                prop_assert!(old == new || is_notified);
             }
         }
     }

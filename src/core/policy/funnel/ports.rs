@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn lists_are_joined_and_a_malformed_one_allows_nothing() {
         let ports = |queries: &[&str]| {
-            let names: Vec<_> = queries.iter().map(|it| format!("{ATTRIBUTE}{it}")).collect();
+            let names: Vec<_> = queries.iter().map(|query| format!("{ATTRIBUTE}{query}")).collect();
             FunnelPorts::of(&names).map(|ports| ports.attribute().replace(ATTRIBUTE, ""))
         };
         assert_eq!(ports(&[]), None);

@@ -37,7 +37,7 @@ impl Definition {
             addresses: addresses.unwrap_or_default(),
             is_internet: is_internet(term, names),
             postures: (!named.is_empty()).then(|| postures.map(without_positions).collect()),
-            members: members.map(|all| all.iter().map(|it| it.text.clone()).collect()),
+            members: members.map(|all| all.iter().map(|member| member.text.clone()).collect()),
         }
     }
 }

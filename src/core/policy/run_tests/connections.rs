@@ -32,7 +32,7 @@ impl Protocols {
     /// Returns true if a client lets a packet of this protocol pass by a rule. Every rule allows
     /// ICMP between its addresses.
     fn pass(self, rule: &Connections, port: u16) -> bool {
-        let has_port = || rule.ports.iter().any(|it| (it.first..=it.last).contains(&port));
+        let has_port = || rule.ports.iter().any(|range| (range.first..=range.last).contains(&port));
         match (self.0, rule.protocol) {
             (Some(ICMP | ICMP_V6), _) => true,
             (None, None | Some(TCP | UDP)) | (Some(TCP | UDP), None) => has_port(),
@@ -82,10 +82,10 @@ impl TestRunner<'_> {
         let targets = self.prefixes(&dst.resolved)?;
         let [has_v4, has_v6] = [false, true].map(|is_v6| {
             let mut named = targets.iter();
-            let is_service = dst.service.as_ref().is_some_and(|it| it.address.is_none());
+            let is_service = dst.service.as_ref().is_some_and(|service| service.address.is_none());
             is_service
                 || !dst.resolved.scope.nodes.is_empty()
-                || named.any(|it| it.addr().is_ipv6() == is_v6)
+                || named.any(|prefix| prefix.addr().is_ipv6() == is_v6)
         });
         let is_usable = |ip: &&IpAddr| if ip.is_ipv6() { has_v6 } else { has_v4 };
         let nodes = self.table.nodes_at(&unnamed).map(|node| {
@@ -164,7 +164,7 @@ impl TestRunner<'_> {
         self.effort.spend(terms.len(), 1)?;
         let terms: Vec<_> = NodeSet::of(terms).iter().collect();
         let resolved = self.terms.each(&terms);
-        let ranges = resolved.map(|it| 1 + it.scope.addresses.ranges().len());
+        let ranges = resolved.map(|term| 1 + term.scope.addresses.ranges().len());
         self.effort.spend(ranges.sum(), RANGE_STEPS)?;
         Some(terms)
     }

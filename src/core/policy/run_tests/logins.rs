@@ -111,7 +111,8 @@ impl TestRunner<'_> {
     /// Returns all nodes of the owners of the nodes that a term matches.
     pub(super) fn owned_with(&self, term: &ResolvedTerm) -> NodeSet {
         let matched = matched_nodes(term);
-        let owners: BTreeSet<_> = self.table.nodes_at(&matched).filter_map(|it| it.owner).collect();
+        let owners: BTreeSet<_> =
+            self.table.nodes_at(&matched).filter_map(|node| node.owner).collect();
         let owned = owners.into_iter().flat_map(|owner| self.table.owned(owner));
         NodeSet::of(owned.copied())
     }

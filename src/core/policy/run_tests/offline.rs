@@ -26,7 +26,7 @@ pub(crate) fn run_offline(document: &Document, term_entries: usize, table: &Node
     let most = run_plan(&widened, &plan, term_entries, table, true);
     let failed = |outcome: Outcome| -> BTreeSet<_> {
         let failures = outcome.failures.into_iter();
-        failures.map(|it| (it.at, it.message)).collect()
+        failures.map(|failure| (failure.at, failure.message)).collect()
     };
     let warnings = least.warnings.clone();
     let (least, most) = (failed(least), failed(most));
@@ -44,10 +44,13 @@ fn widen(term: &mut Term, number: usize, names: &mut Names) {
     let Term::Named(selector, _) = term else {
         return;
     };
-    let is_provided = matches!(selector, Selector::Group(it) if names.provider_group(it).is_some());
+    let is_provided =
+        matches!(selector, Selector::Group(group) if names.provider_group(group).is_some());
     if is_provided || matches!(selector, Selector::Auto(Autogroup::Role(_))) {
         *selector = Selector::Auto(Autogroup::Member);
-    } else if let Some(addresses) = addresses.filter(|it| !it.covers(tailnet_addresses())) {
+    } else if let Some(addresses) =
+        addresses.filter(|addresses| !addresses.covers(tailnet_addresses()))
+    {
         // The ipsets of a policy have a prefix, so this name is free.
         let all = addresses.union(tailnet_addresses());
         names.ipsets.insert(number.to_string(), all);

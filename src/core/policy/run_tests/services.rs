@@ -26,7 +26,8 @@ pub(super) fn services(document: &Document, table: &NodeTable) -> Vec<HostedServ
         return Vec::new();
     }
     let existing = table.services.iter();
-    let mut all: BTreeMap<_, _> = existing.map(|it| (&it.name, Arc::clone(it))).collect();
+    let mut all: BTreeMap<_, _> =
+        existing.map(|service| (&service.name, Arc::clone(service))).collect();
     for selector in document.selectors() {
         if let Selector::Service(name) = selector
             && all.len() < 2 * SERVICES_MAX
@@ -47,8 +48,8 @@ impl TestRunner<'_> {
         }
         let host = self.names.hosts.get(text.trim_start_matches("host:"));
         let address = host.map(|host| host.addr()).or_else(|| text.parse().ok())?;
-        let mut services = self.plan.services.iter().map(|it| &it.hosted.service);
-        let service = services.find(|it| it.addresses.contains(&address))?;
+        let mut services = self.plan.services.iter().map(|planned| &planned.hosted.service);
+        let service = services.find(|service| service.addresses.contains(&address))?;
         Some(ServiceDestination { name: service.name.clone(), address: Some(address) })
     }
 
@@ -59,6 +60,6 @@ impl TestRunner<'_> {
     ) -> impl Iterator<Item = &ServiceRule> {
         let rules = self.plan.service(&dst.name).into_iter();
         let rules = rules.flat_map(|service| &service.rules);
-        rules.filter(|rule| dst.address.is_none_or(|it| rule.addresses.contains(&it)))
+        rules.filter(|rule| dst.address.is_none_or(|address| rule.addresses.contains(&address)))
     }
 }

@@ -9,7 +9,7 @@ const HIDDEN_RULES: &str = "{// none\r\"grants\": []\n}";
 
 fn refusal(text: &str) -> String {
     let checked = check(text, &State::default());
-    checked.err().map(|it| it.to_string()).unwrap_or_default()
+    checked.err().map(|error| error.to_string()).unwrap_or_default()
 }
 
 fn assert_refused(text: &str, place: &str, c: char) {

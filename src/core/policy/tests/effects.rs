@@ -37,7 +37,8 @@ text. A test writes this page with `UPDATE_GOLDENS=1`.
 type Messages = BTreeMap<String, Option<String>>;
 
 fn read(path: &str) -> String {
-    fs::read_to_string(format!("{PACKAGE}/{path}")).unwrap_or_else(|it| panic!("{path}: {it}"))
+    fs::read_to_string(format!("{PACKAGE}/{path}"))
+        .unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// Returns the errors of a policy, or else its warnings.
@@ -56,8 +57,8 @@ fn accepted_keys(policy: &Value, pointer: &str) -> Option<Vec<String>> {
     let mut probe = policy.clone();
     add_unknown_key(&mut probe, pointer);
     let found = findings(&probe).unwrap_or_else(|errors| errors);
-    found.iter().find_map(|it| {
-        let list = it.message.strip_prefix("unknown field: \"probe\"; use one of: ")?;
+    found.iter().find_map(|error| {
+        let list = error.message.strip_prefix("unknown field: \"probe\"; use one of: ")?;
         Some(list.split(", ").map(str::to_owned).collect())
     })
 }
@@ -90,8 +91,8 @@ fn keys() -> Messages {
     let keys = keys.into_iter().map(|(path, is_used)| {
         assert!(is_used, "add {path} to every_key.hujson");
         let start = format!("{} has no effect", path.rsplit('.').next().unwrap());
-        let warning = warnings.iter().find(|it| it.message.starts_with(&start));
-        (path, warning.map(|it| placed("warning", it)))
+        let warning = warnings.iter().find(|warning| warning.message.starts_with(&start));
+        (path, warning.map(|warning| placed("warning", warning)))
     });
     keys.collect()
 }
@@ -122,8 +123,8 @@ fn capabilities() -> Messages {
 
 fn message(policy: &Value) -> Option<String> {
     match findings(policy) {
-        Ok(warnings) => warnings.first().map(|it| placed("warning", it)),
-        Err(errors) => errors.first().map(|it| placed("refused", it)),
+        Ok(warnings) => warnings.first().map(|warning| placed("warning", warning)),
+        Err(errors) => errors.first().map(|error| placed("refused", error)),
     }
 }
 
@@ -135,7 +136,7 @@ fn placed(kind: &str, finding: &PolicyError) -> String {
 /// Returns the heading and the effect of each name.
 fn rows(text: &str) -> BTreeMap<&str, (&str, &str)> {
     let (mut rows, mut heading) = (BTreeMap::new(), "");
-    for line in text.lines().filter(|it| !it.is_empty() && !it.starts_with('#')) {
+    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(rest) = line.strip_prefix('[') {
             heading = rest;
         } else {
@@ -149,8 +150,8 @@ fn rows(text: &str) -> BTreeMap<&str, (&str, &str)> {
 /// Checks the evidence that a heading gives for a name, and returns its text.
 fn evidence(name: &str, heading: &str, message: Option<&str>) -> String {
     let (kind, rest) = heading.split_once(']').unwrap();
-    let says_no_effect =
-        message.is_some_and(|it| it.contains("no effect") || it.starts_with("refused"));
+    let says_no_effect = message
+        .is_some_and(|message| message.contains("no effect") || message.starts_with("refused"));
     assert_eq!(says_no_effect, kind == "warning", "{name}: {message:?}");
     let rest = rest.trim();
     let (file, test) = rest.split_once(": ").unwrap_or(("", rest));
@@ -193,8 +194,8 @@ fn each_key_and_attribute_has_a_scenario_or_a_warning() {
         for (name, message) in names {
             let (heading, effect) = rows[name.as_str()];
             let evidence = evidence(name, heading, message.as_deref());
-            let caution = message.as_ref().filter(|it| **it != evidence);
-            let caution = caution.map(|it| format!("; {it}")).unwrap_or_default();
+            let caution = message.as_ref().filter(|message| **message != evidence);
+            let caution = caution.map(|caution| format!("; {caution}")).unwrap_or_default();
             writeln!(page, "| `{name}` | {effect} | {evidence}{caution} |").unwrap();
         }
     }

@@ -11,7 +11,8 @@ fn engine(ipset: &[&str], grants: &Value) -> Engine {
     let mut tailnet = TestNodes::of(&["u1"]);
     tailnet.node(1, "u1");
     for (id, tag) in [(2, "tag:exit"), (3, "tag:exit"), (4, "tag:other")] {
-        tailnet.node(id, "").exits = ["0.0.0.0/0", "::/0"].map(|it| it.parse().unwrap()).into();
+        tailnet.node(id, "").exits =
+            ["0.0.0.0/0", "::/0"].map(|route| route.parse().unwrap()).into();
         tailnet.tag(id, &[tag]);
     }
     let policy = json!({

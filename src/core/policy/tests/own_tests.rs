@@ -78,7 +78,7 @@ fn a_test_of_a_group_includes_the_members_without_nodes() {
     let deny = json!({"src": "group:all", "deny": ["tag:db:22"]});
     assert_judged(&allow(&members), &json!({"src": "group:all"}), "tag:db:22", true);
     for member in members {
-        let others: Vec<_> = members.into_iter().filter(|it| *it != member).collect();
+        let others: Vec<_> = members.into_iter().filter(|other| *other != member).collect();
         let failed = failure(&allow(&others), &accept);
         assert!(failed.contains("expected ALLOWED"), "{member}: {failed}");
         let (tailnet, policy) = tailnet_and_policy(&allow(&[member]), &deny);

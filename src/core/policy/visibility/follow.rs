@@ -57,7 +57,10 @@ impl<'a> Step<'a> {
             }
             if let Some(later) = *kept {
                 added.remove(later);
-                step.rerouted.set(later, old.map(|it| &it.routes) != new.map(|it| &it.routes));
+                step.rerouted.set(
+                    later,
+                    old.map(|resolved| &resolved.routes) != new.map(|resolved| &resolved.routes),
+                );
             }
         }
         step.moved.add(&input.terms.concerned_nodes(&Vec::from_iter(added.iter())));
@@ -88,9 +91,10 @@ impl Classes {
         if step.moved.len() > MOVED_MIN.max(input.table.size() / NODES_PER_MOVED) {
             return None;
         }
-        let moved = Vec::from_iter(step.moved.iter().map(|it| (it, next.signature(it, input))));
+        let moved =
+            Vec::from_iter(step.moved.iter().map(|index| (index, next.signature(index, input))));
         let classes = self.classes.iter();
-        next.classes = classes.map(|it| next.updated(it.as_ref()?, &step, &moved)).collect();
+        next.classes = classes.map(|class| next.updated(class.as_ref()?, &step, &moved)).collect();
         next.class_of.resize(input.table.size(), NONE);
         for (index, signature) in moved {
             let class = match input.table.node(index) {
@@ -104,8 +108,9 @@ impl Classes {
 
     /// Returns the signature of the node at an index.
     fn signature(&self, index: usize, input: ClassInput<'_>) -> NodeSet {
-        let is_in =
-            |term: &TermNo| input.terms.resolved(*term).is_some_and(|it| it.concerns(index));
+        let is_in = |term: &TermNo| {
+            input.terms.resolved(*term).is_some_and(|resolved| resolved.concerns(index))
+        };
         let routed = self.routers.iter().zip(input.plan.terms.len()..);
         let routed =
             routed.filter_map(|(routers, number)| routers.contains(index).then_some(number));
@@ -149,8 +154,9 @@ impl Classes {
 
     /// Returns the class with this signature; adds it if there is none.
     fn class_with(&mut self, signature: NodeSet, input: ClassInput<'_>) -> ClassNo {
-        let has_it =
-            |class: &Option<Arc<Class>>| class.as_ref().is_some_and(|it| it.signature == signature);
+        let has_it = |class: &Option<Arc<Class>>| {
+            class.as_ref().is_some_and(|class| class.signature == signature)
+        };
         if let Some(found) = self.classes.iter().position(has_it) {
             return ClassNo::try_from(found).unwrap_or(NONE);
         }

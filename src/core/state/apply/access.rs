@@ -26,10 +26,11 @@ impl Txn<'_> {
         let user = self.existing_user(person.ok_or_else(|| forbidden(reason::person_needed()))?)?;
         let matched = self.current(op.matched.as_ref())?;
         let group = self.state.requestable_group(&op.group);
-        let group = group.filter(|it| is_listed(&it.requesters, &matched.of_caller));
+        let group = group.filter(|group| is_listed(&group.requesters, &matched.of_caller));
         let group = group.cloned().ok_or_else(|| not_requestable(&op.group))?;
-        let is_same =
-            |it: &AccessRequest| it.group == op.group && it.state() == AccessState::Waiting;
+        let is_same = |request: &AccessRequest| {
+            request.group == op.group && request.state() == AccessState::Waiting
+        };
         if user.access.iter().any(is_same) {
             let reason = reason::access_request_waits(&op.group);
             return Err(refuse(RefusalCode::AlreadyExists, reason));
@@ -44,7 +45,7 @@ impl Txn<'_> {
         let group = self.state.requestable_group(&op.group).cloned();
         let group = group.ok_or_else(|| not_requestable(&op.group))?;
         // A user who has used up their requests does not stop an administrator.
-        let oldest = user.access.iter().position(|it| !is_open(it));
+        let oldest = user.access.iter().position(|request| !is_open(request));
         if let Some(oldest) = oldest.filter(|_| user.access.len() >= REQUESTS_MAX) {
             user.access.remove(oldest);
         }
@@ -70,7 +71,7 @@ impl Txn<'_> {
                 return Err(refuse(RefusalCode::Precondition, reason));
             }
         }
-        for request in user.access.iter_mut().filter(|it| it.id == op.id) {
+        for request in user.access.iter_mut().filter(|other| other.id == op.id) {
             close(request, op.state(), self.now());
             request.decided_by = self.decider();
         }
@@ -107,7 +108,7 @@ impl Txn<'_> {
         matched: Option<&'a MatchedSelectors>,
     ) -> Result<&'a MatchedSelectors, Refusal> {
         let version = self.state.current_policy_version();
-        let matched = matched.filter(|it| it.policy_version == version);
+        let matched = matched.filter(|matched| matched.policy_version == version);
         matched.ok_or_else(|| refuse(RefusalCode::Precondition, reason::policy_changed()))
     }
 
@@ -147,14 +148,17 @@ impl Txn<'_> {
     /// Starts the access of a request, in place of the user's earlier access to the group. This is
     /// the only way to access, so nobody gets it from themselves or from a credential of theirs.
     fn activate(&mut self, mut user: User, id: u64, group: &RequestableGroup) -> OpResult {
-        let is_own = (self.caller.as_ref()).is_some_and(|it| it.comes_from(user.id, &self.state));
+        let is_own =
+            (self.caller.as_ref()).is_some_and(|caller| caller.comes_from(user.id, &self.state));
         if is_own && !is_planted(Bug::OwnRequestApproved) {
             return Err(forbidden(reason::caller_approves_itself()));
         }
         self.check_not_suspended(Some(user.id))?;
         let now = self.now();
-        user.end_access(now, |it| it.group == group.name && it.state() == AccessState::Active);
-        for request in user.access.iter_mut().filter(|it| it.id == id) {
+        user.end_access(now, |request| {
+            request.group == group.name && request.state() == AccessState::Active
+        });
+        for request in user.access.iter_mut().filter(|request| request.id == id) {
             // The longest time may have been lowered while the request waited.
             request.duration_ms = request.duration_ms.min(group.max_duration_ms);
             let duration = Duration::from_millis(request.duration_ms);
@@ -168,8 +172,8 @@ impl Txn<'_> {
 
     fn decider(&self) -> String {
         let person = self.authority().person().and_then(|id| self.state.user(id));
-        let actor = || self.caller.as_ref().map(|it| it.actor.clone());
-        storable_text(&person.map(|it| it.login_name()).or_else(actor).unwrap_or_default())
+        let actor = || self.caller.as_ref().map(|caller| caller.actor.clone());
+        storable_text(&person.map(|person| person.login_name()).or_else(actor).unwrap_or_default())
     }
 
     /// Ends and deletes the requests of a user whose time has passed.
@@ -178,8 +182,8 @@ impl Txn<'_> {
             return;
         };
         let now = self.now();
-        let open = user.access.iter().filter(|it| is_open(it));
-        for request in open.filter(|it| it.until_ms <= now.unix_ms()) {
+        let open = user.access.iter().filter(|request| is_open(request));
+        for request in open.filter(|request| request.until_ms <= now.unix_ms()) {
             let note = format!("request {} for {}", request.id, request.group);
             self.record_about(&user, ("time limit", "access.expire"), &note);
         }

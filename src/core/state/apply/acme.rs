@@ -119,7 +119,7 @@ mod tests {
             net.ok(configure(replica, hostname));
             assert!(net.ok(configure(replica, hostname)).writes.is_empty());
             let settings = net.state.acme_settings();
-            assert_eq!(settings.map(|it| it.hostname.as_str()), in_force);
+            assert_eq!(settings.map(|settings| settings.hostname.as_str()), in_force);
         }
     }
 

@@ -69,8 +69,8 @@ impl Txn<'_> {
         pools: &[Ipv4Net],
     ) -> Option<Ipv4Addr> {
         let gap = |ip: IpAddr| {
-            let inside = pools.iter().filter(|it| range.contains(*it) && **it != range);
-            let pool = inside.map(|it| IpNet::V4(*it)).find(|it| it.contains(&ip));
+            let inside = pools.iter().filter(|pool| range.contains(*pool) && **pool != range);
+            let pool = inside.map(|pool| IpNet::V4(*pool)).find(|pool| pool.contains(&ip));
             // With a pool of one address, the policy gives that very address to the node's owner.
             let is_kept = match range.prefix_len() {
                 32 => self.state.services.with_address(ip).is_some(),

@@ -109,7 +109,7 @@ impl Txn<'_> {
                 // The repeat of a login only replaces the node key.
                 if let Some(node) = node
                     .as_ref()
-                    .filter(|_| credential.key.is_some_and(|it| it.used && !it.reusable))
+                    .filter(|_| credential.key.is_some_and(|key| key.used && !key.reusable))
                 {
                     tags.clone_from(&node.tags);
                 }
@@ -147,7 +147,7 @@ impl Txn<'_> {
         if current.is_some_and(|node| self.is_restart(node, credential, wanted)) {
             return Ok((NodeState::Restarting, current.cloned()));
         }
-        let tagged = current.into_iter().chain(nodes()).find(|it| it.is_tagged());
+        let tagged = current.into_iter().chain(nodes()).find(|node| node.is_tagged());
         let of_user = nodes().find(|node| !node.is_tagged());
         let is_own = |node: &&Arc<Node>| !node.is_tagged() && node.user_id == credential.user;
         let node = if credential.tags().is_empty() {
@@ -179,7 +179,7 @@ impl Txn<'_> {
         let previous = previous.filter(|_| node.register_method == RegisterMethod::AuthKey);
         let is_successor = previous.is_some_and(|old| {
             let has_same_user = key.is_tagged() || old.user_id == key.user_id;
-            old.tags == key.tags && has_same_user && wanted.iter().all(|it| key.tags.contains(it))
+            old.tags == key.tags && has_same_user && wanted.iter().all(|tag| key.tags.contains(tag))
         });
         node.pre_auth_key_id == Some(key.id) || (has_owner || is_successor) && !gains_approval
     }

@@ -52,7 +52,8 @@ impl Txn<'_> {
     /// Records the key, the caller or the user that has admitted a node.
     fn record_admission(&mut self, id: NodeId, credential: &Credential<'_>) {
         let key = credential.key.map(|key| Entity::AuthKey(key.id));
-        let user = credential.user.filter(|_| credential.key.is_none_or(|it| !it.is_tagged()));
+        let user =
+            credential.user.filter(|_| credential.key.is_none_or(|auth_key| !auth_key.is_tagged()));
         let person = user.or_else(|| self.state.person_of(key.as_ref()?));
         let signed_in = user.filter(|_| self.caller.is_none()).map(Entity::User);
         let creator = key.or_else(|| self.caller_entity().cloned()).or(signed_in);
@@ -81,7 +82,7 @@ impl Txn<'_> {
         let has_key = |node: &Node| node.pre_auth_key_id == key.map(|key| key.id);
         if key.is_some()
             && !node.is_some_and(has_key)
-            && is_full(max, &|| self.state.nodes().filter(|it| has_key(it)).count())
+            && is_full(max, &|| self.state.nodes().filter(|other| has_key(other)).count())
         {
             return full(reason::auth_key_node_limit(max));
         }

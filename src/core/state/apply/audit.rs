@@ -17,13 +17,15 @@ const TRIMMED_MAX: usize = 2000;
 impl Txn<'_> {
     pub(super) fn record_audit(&mut self, op: &RecordAudit) -> OpResult {
         for entry in &op.entries {
-            let is_same = |it: &AuditEntry| it.action == entry.action && it.target == entry.target;
+            let is_same = |recorded: &AuditEntry| {
+                recorded.action == entry.action && recorded.target == entry.target
+            };
             if entry.action == AUDIT_REPAIR_ACTION
                 && self
                     .state
                     .audit
                     .before(u64::MAX)
-                    .any(|it| it.entry.as_ref().is_some_and(is_same))
+                    .any(|record| record.entry.as_ref().is_some_and(is_same))
             {
                 continue;
             }
@@ -136,7 +138,7 @@ impl Txn<'_> {
         }
         let replica = self.state.replica(ReplicaId(entry.replica_id));
         let mut replica_name =
-            replica.map_or_else(|| entry.replica_id.to_string(), |it| it.name.clone());
+            replica.map_or_else(|| entry.replica_id.to_string(), |known| known.name.clone());
         // The administrators of a further tailnet learn nothing about replicas.
         if !self.state.is_first() {
             (entry.replica_id, replica_name) = (0, String::new());

@@ -50,7 +50,7 @@ impl Txn<'_> {
         let result = self.dispatch(op);
         let caller = std::mem::replace(&mut self.caller, outer);
         let done = result?;
-        if let Some(caller) = caller.filter(|it| it.entity.is_some()) {
+        if let Some(caller) = caller.filter(|caller| caller.entity.is_some()) {
             let states = (&before, &*self.state);
             let lack = |entity| caller.lack(entity, op, states);
             if let Some(reason) = caller.touched.iter().find_map(lack) {
@@ -67,10 +67,10 @@ impl Txn<'_> {
         if credential.is_some() && self.state.is_closed() {
             return Err(forbidden(reason::tailnet_closed()));
         }
-        let entity = credential.map(|it| self.entity_of(it).ok_or_else(ended));
+        let entity = credential.map(|credential| self.entity_of(credential).ok_or_else(ended));
         let authority = Authority::of_caller(&self.state, credential).ok_or_else(ended)?;
         let version = self.state.current_policy_version();
-        if caller.tags.iter().any(|it| it.policy_version != version) {
+        if caller.tags.iter().any(|owned| owned.policy_version != version) {
             return Err(refuse(RefusalCode::Precondition, reason::policy_changed()));
         }
         Ok(Caller {
@@ -89,7 +89,7 @@ impl Txn<'_> {
             Credential::ApiKeyId(id) => Entity::ApiKey(*id),
             Credential::OauthToken(prefix) => {
                 let token = self.state.oauth_token(prefix);
-                let token = token.filter(|it| it.expires_at_ms > self.now().unix_ms())?;
+                let token = token.filter(|token| token.expires_at_ms > self.now().unix_ms())?;
                 Entity::Client(token.client_id.clone())
             }
         };
@@ -106,7 +106,7 @@ impl Txn<'_> {
     /// Returns the authority of the caller. A command without one comes from the cluster itself.
     pub(super) fn authority(&self) -> &Authority {
         static UNLIMITED: Authority = Authority::UNLIMITED;
-        self.caller.as_ref().map_or(&UNLIMITED, |it| &it.authority)
+        self.caller.as_ref().map_or(&UNLIMITED, |caller| &caller.authority)
     }
 
     /// Returns the credential or the person that the command comes from.
@@ -151,7 +151,7 @@ impl Caller {
                 Some(reason::caller_from_leaver(id))
             }
             Entity::User(id) => {
-                let mut versions = [before, after].into_iter().filter_map(|it| it.user(*id));
+                let mut versions = [before, after].into_iter().filter_map(|state| state.user(*id));
                 versions.find_map(|user| self.authority.lack_of_role(user.role))
             }
             Entity::Client(_) => self.lack_for_credential(entity, states),
@@ -169,7 +169,7 @@ impl Caller {
     /// Returns true if a user is the caller, is responsible for it or one of its creators, or knows
     /// its secret.
     pub(super) fn comes_from(&self, user: UserId, state: &State) -> bool {
-        let mut rows = self.entity.iter().flat_map(|it| state.lineage(it));
+        let mut rows = self.entity.iter().flat_map(|entity| state.lineage(entity));
         self.authority.user() == Some(user)
             || rows.any(|row| [row.seen_by_id, row.person_id].contains(&Some(user.0)))
     }
@@ -185,7 +185,7 @@ impl Caller {
         let area = entity.area(if is_new { after } else { before });
         lack_of_rights(&self.authority, Rights::write(area)).or_else(|| {
             let mut versions = old.iter().filter(|_| !has_all).chain(&new);
-            versions.find_map(|it| self.authority.lack(it, after))
+            versions.find_map(|user| self.authority.lack(user, after))
         })
     }
 
@@ -194,10 +194,10 @@ impl Caller {
         let (old, new) = (states.0.node(id), states.1.node(id));
         let owner = old.and_then(|node| node.user_id).map(Entity::User);
         let only_follows_user = old.zip(new).is_some_and(|(old, new)| new.has_owner_of(old));
-        if only_follows_user && owner.is_some_and(|it| self.touched.contains(&it)) {
+        if only_follows_user && owner.is_some_and(|owner| self.touched.contains(&owner)) {
             return None;
         }
-        if let Some(old) = old.filter(|it| !self.authority.includes(it.user_id, &it.tags)) {
+        if let Some(old) = old.filter(|old| !self.authority.includes(old.user_id, &old.tags)) {
             let (node, limit) = (format!("node {}", old.id), self.authority.limit_text());
             return Some(reason::limit_excludes(node, limit));
         }
@@ -205,9 +205,10 @@ impl Caller {
             None => lack_of_rights(&self.authority, Rights::write(Area::Devices)),
             Some(new) => {
                 let kept = old.filter(|old| old.node_key == new.node_key);
-                let user = new.user_id.filter(|_| kept.is_none_or(|it| it.user_id != new.user_id));
+                let user =
+                    new.user_id.filter(|_| kept.is_none_or(|kept| kept.user_id != new.user_id));
                 let tags =
-                    new.tags.iter().filter(|tag| kept.is_none_or(|it| !it.tags.contains(tag)));
+                    new.tags.iter().filter(|tag| kept.is_none_or(|kept| !kept.tags.contains(tag)));
                 self.authority.lack(&Authority::of_owner(user, tags.cloned()), states.1)
             }
         };

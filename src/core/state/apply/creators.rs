@@ -53,7 +53,8 @@ impl Txn<'_> {
     /// Records that the caller has replaced the secret or the rules of a credential, and so controls
     /// it. A credential does not become the creator of itself or of an ancestor.
     pub(super) fn record_replacement(&mut self, entity: &Entity) {
-        match (self.caller_entity()).is_some_and(|it| self.state.descends_from(it, entity)) {
+        match (self.caller_entity()).is_some_and(|caller| self.state.descends_from(caller, entity))
+        {
             true => self.record_contribution(entity),
             false => self.record_creation(entity, None),
         }
@@ -76,7 +77,7 @@ impl Txn<'_> {
         self.put_parents(CreatorRow {
             creator: creator.map(ToString::to_string).unwrap_or_default(),
             contributors: former.into_iter().flat_map(parents).cloned().collect(),
-            actor: caller.map(|it| it.actor.clone()).unwrap_or_default(),
+            actor: caller.map(|caller| caller.actor.clone()).unwrap_or_default(),
             person_id: person.map(|id| id.0),
             seen_by_id: self.first_to_see(entity, creator, person),
             ..self.new_creation(entity)
@@ -94,7 +95,7 @@ impl Txn<'_> {
     fn put_parents(&mut self, mut row: CreatorRow) {
         let mut seen = BTreeSet::from([row.creator.clone()]);
         row.contributors.reverse();
-        row.contributors.retain(|it| seen.insert(it.clone()));
+        row.contributors.retain(|contributor| seen.insert(contributor.clone()));
         if row.contributors.len() > CONTRIBUTORS_MAX {
             let first = row.contributors.len() - 1;
             row.contributors.drain(CONTRIBUTORS_MAX - 1..first);
@@ -102,7 +103,7 @@ impl Txn<'_> {
         row.contributors.reverse();
         let former = self.state.creators.rows.get(&row.entity).cloned();
         self.put_creation(row);
-        for parent in former.iter().flat_map(|it| parents(it)) {
+        for parent in former.iter().flat_map(|creation| parents(creation)) {
             if let Ok(parent) = parent.parse() {
                 self.forget(parent);
             }
@@ -151,14 +152,14 @@ impl Txn<'_> {
                 && !self.exists(&entity)
                 && !self.state.creators.has_children(&row.entity)
             {
-                due.extend(parents(&row).filter_map(|it| it.parse::<Entity>().ok()));
+                due.extend(parents(&row).filter_map(|parent| parent.parse::<Entity>().ok()));
                 self.delete::<CreatorRow>(row.entity);
             }
         }
     }
 
     fn exists(&self, entity: &Entity) -> bool {
-        let expires_at_ms = self.state.creation(entity).and_then(|it| it.expires_at_ms);
+        let expires_at_ms = self.state.creation(entity).and_then(|creation| creation.expires_at_ms);
         self.state.name_of(entity).is_some()
             && expires_at_ms.is_none_or(|at| at > self.now().unix_ms())
     }
@@ -168,7 +169,7 @@ impl Txn<'_> {
         let parsed = Entity::JoinToken(op.id.clone()).to_string().parse();
         let token: Entity = parsed.map_err(|_| invalid(reason::entity_invalid()))?;
         crate::names::check_text(&op.id)?;
-        let tokens = self.state.creations().filter(|it| it.expires_at_ms.is_some());
+        let tokens = self.state.creations().filter(|creation| creation.expires_at_ms.is_some());
         for token in Vec::from_iter(tokens.filter_map(|row| row.entity.parse().ok())) {
             self.forget(token);
         }
@@ -194,8 +195,8 @@ impl Txn<'_> {
         }
         let (creator, person) = self.stated_creator(entity).unwrap_or_default();
         let person = person.filter(|id| self.state.user(*id).is_some());
-        let creator = creator.filter(|it| self.state.name_of(it).is_some());
-        let creator = creator.filter(|it| !self.state.descends_from(it, entity));
+        let creator = creator.filter(|creator| self.state.name_of(creator).is_some());
+        let creator = creator.filter(|creator| !self.state.descends_from(creator, entity));
         self.record_creator(entity, creator.or_else(|| person.map(Entity::User)).as_ref(), person);
     }
 
@@ -213,10 +214,10 @@ impl Txn<'_> {
             }
             Entity::Client(id) => {
                 let start = format!("{}, scopes [", state.name_of(entity)?);
-                let mut entries = state.audit.after(0).filter_map(|it| it.entry.as_ref());
-                let entry =
-                    entries.find(|it| it.refusal.is_none() && it.target.starts_with(&start));
-                let creator = entry.and_then(|it| parse_caller(state, &it.actor).0);
+                let mut entries = state.audit.after(0).filter_map(|record| record.entry.as_ref());
+                let entry = entries
+                    .find(|entry| entry.refusal.is_none() && entry.target.starts_with(&start));
+                let creator = entry.and_then(|entry| parse_caller(state, &entry.actor).0);
                 (creator, state.oauth_client(id)?.creator_id.map(UserId))
             }
             Entity::Node(id) => {
@@ -238,7 +239,7 @@ impl Txn<'_> {
 fn parse_caller(state: &State, name: &str) -> (Option<Entity>, Option<UserId>) {
     match Vec::from_iter(name.split(' ')).as_slice() {
         ["API", "key", prefix, rest @ ..] => (
-            state.api_key_by_prefix(prefix).map(|it| Entity::ApiKey(it.id)),
+            state.api_key_by_prefix(prefix).map(|key| Entity::ApiKey(key.id)),
             rest.get(2).and_then(|id| id.parse().ok()).map(UserId),
         ),
         ["OAuth", "client", id] | ["federated", "identity", id] => {
@@ -255,12 +256,12 @@ impl State {
         let mut txn = Txn::new(self.clone(), &ctx);
         // Creators come before what they can have created.
         let mut clients = Vec::from_iter(self.oauth_clients());
-        clients.sort_by_key(|it| it.created_at_ms);
-        let entities = (self.api_keys().map(|it| Entity::ApiKey(it.id)))
-            .chain(clients.iter().map(|it| Entity::Client(it.id.clone())))
-            .chain(self.pre_auth_keys().map(|it| Entity::AuthKey(it.id)))
+        clients.sort_by_key(|client| client.created_at_ms);
+        let entities = (self.api_keys().map(|key| Entity::ApiKey(key.id)))
+            .chain(clients.iter().map(|client| Entity::Client(client.id.clone())))
+            .chain(self.pre_auth_keys().map(|key| Entity::AuthKey(key.id)))
             .chain(self.webhooks.rows.keys().copied().map(Entity::Webhook))
-            .chain(self.nodes().map(|it| Entity::Node(it.id)));
+            .chain(self.nodes().map(|node| Entity::Node(node.id)));
         for entity in entities {
             txn.adopt(&entity);
         }

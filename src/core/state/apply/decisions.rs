@@ -43,7 +43,7 @@ fn approved_again(old: &Node, new: &Node) -> Option<IpNet> {
     let is_new = |route: &&IpNet| old.approved_routes.binary_search(route).is_err();
     let gained = Vec::from_iter(new.approved_routes.iter().filter(is_new).copied());
     let mut withdrawn = old.withdrawn_routes.iter().copied();
-    let found = withdrawn.find(|route| gained.iter().any(|it| overlaps(*it, *route)));
+    let found = withdrawn.find(|route| gained.iter().any(|approved| overlaps(*approved, *route)));
     found.filter(|_| !is_planted(Bug::WithdrawalUndone))
 }
 
@@ -60,18 +60,20 @@ pub(super) fn check_services(
     names.extend(named.map(str::to_owned));
     for name in &names {
         let (old, new) = (before.get(name), after.get(name));
-        let is_outside = old.into_iter().chain(new).any(|it| !caller.includes(None, &it.tags));
+        let is_outside =
+            old.into_iter().chain(new).any(|service| !caller.includes(None, &service.tags));
         if is_outside && named == Some(name.as_str()) {
             return Err(reason::limit_excludes_service(name, caller.limit_text()));
         }
-        let tags = new.iter().flat_map(|it| &it.tags);
+        let tags = new.iter().flat_map(|service| &service.tags);
         let gained = tags.filter(|tag| old.is_none_or(|old| !old.tags.contains(tag)));
         if let Some(reason) = caller.lack(&Authority::of_owner(None, gained.cloned()), states.1) {
             return Err(reason);
         }
-        let refused = old.iter().flat_map(|it| &it.decisions).filter(|it| !*it.1);
-        let mut undone =
-            refused.filter(|(id, _)| new.and_then(|it| it.decisions.get(id)) != Some(&false));
+        let refused =
+            old.iter().flat_map(|service| &service.decisions).filter(|decision| !*decision.1);
+        let mut undone = refused
+            .filter(|(id, _)| new.and_then(|service| service.decisions.get(id)) != Some(&false));
         if let Some((id, _)) = undone.next().filter(|_| caller.is_limited())
             && !is_planted(Bug::RefusalUndone)
         {

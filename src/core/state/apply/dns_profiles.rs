@@ -15,7 +15,7 @@ const PROFILES_MAX: usize = 256;
 
 impl Txn<'_> {
     pub(super) fn put_dns_profile(&mut self, op: &PutDnsProfile) -> OpResult {
-        let profile = op.profile.as_ref().filter(|it| !it.target.is_empty());
+        let profile = op.profile.as_ref().filter(|profile| !profile.target.is_empty());
         let profile = profile.ok_or_else(|| invalid(reason::dns_profile_without_target()))?;
         let mut profiles = self.dns_profiles_without(&profile.target);
         profiles.push(profile.clone());
@@ -42,7 +42,7 @@ impl Txn<'_> {
 
     fn dns_profiles_without(&self, target: &str) -> Vec<DnsProfile> {
         let profiles = self.state.dns_profiles().iter();
-        profiles.filter(|it| it.target != target).cloned().collect()
+        profiles.filter(|profile| profile.target != target).cloned().collect()
     }
 
     fn store_dns_profiles(&mut self, dns_profiles: Vec<DnsProfile>) {
@@ -84,7 +84,7 @@ mod tests {
         }
         net.ok(OverrideDns { set: None });
         net.ok(OverrideSettings { reset: true, ..Default::default() });
-        let targets = net.state.dns_profiles().iter().map(|it| &it.target);
+        let targets = net.state.dns_profiles().iter().map(|profile| &profile.target);
         assert!(targets.eq(["tag:c", "tag:a", "tag:b"]));
     }
 

@@ -29,8 +29,10 @@ impl Txn<'_> {
             let expires_after = |since| event.expires_at_ms.is_none_or(|at| at >= since);
             let webhooks = self.state.webhooks.iter();
             let ids: Vec<u64> = webhooks
-                .filter(|it| is_subscribed(it, event.kind()) && expires_after(it.created_at_ms))
-                .map(|it| it.id)
+                .filter(|webhook| {
+                    is_subscribed(webhook, event.kind()) && expires_after(webhook.created_at_ms)
+                })
+                .map(|webhook| webhook.id)
                 .collect();
             self.enqueue(&event, &ids);
         }
@@ -75,7 +77,7 @@ impl Txn<'_> {
     /// Lets webhooks get the expiries and warnings that lie ahead again after the time was set back.
     pub(super) fn move_webhooks_back(&mut self, to: Timestamp) {
         let webhooks = self.state.webhooks.clone();
-        for webhook in webhooks.iter().filter(|it| it.created_at_ms > to.unix_ms()) {
+        for webhook in webhooks.iter().filter(|webhook| webhook.created_at_ms > to.unix_ms()) {
             self.put(WebhookRow { created_at_ms: to.unix_ms(), ..webhook.clone() });
         }
         let last_warned_ms = to.saturating_add(EXPIRY_WARNING).unix_ms();
@@ -125,8 +127,8 @@ impl NodeFacts {
             warned_expiry_ms: marks.warned_expiry_ms,
             // By the stored time of announced expiries, which passes each expiry once.
             is_expired: node.is_expired(state.effective_now(Timestamp::default())),
-            subnet_fails: marks.ip_forwarding_off && routes().any(|it| it.prefix_len() > 0),
-            exit_fails: marks.ip_forwarding_off && routes().any(|it| it.prefix_len() == 0),
+            subnet_fails: marks.ip_forwarding_off && routes().any(|route| route.prefix_len() > 0),
+            exit_fails: marks.ip_forwarding_off && routes().any(|route| route.prefix_len() == 0),
         }
     }
 }
@@ -198,7 +200,7 @@ fn webhook_events(before: &State, after: &State) -> Vec<EventRow> {
 }
 
 fn occurred<const N: usize>(kinds: [(EventKind, bool); N]) -> impl Iterator<Item = EventKind> {
-    kinds.into_iter().filter_map(|it| it.1.then_some(it.0))
+    kinds.into_iter().filter_map(|kind| kind.1.then_some(kind.0))
 }
 
 fn event(kind: EventKind, object_id: u64) -> EventRow {

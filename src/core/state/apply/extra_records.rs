@@ -46,7 +46,8 @@ impl Txn<'_> {
     pub(super) fn delete_dns_records(&mut self, op: &DeleteDnsRecords) -> OpResult {
         let mut row = self.extra_records_row();
         row.added.retain(|record| {
-            record.name != op.name || op.value.as_ref().is_some_and(|it| *it != record.value)
+            record.name != op.name
+                || op.value.as_ref().is_some_and(|wanted| *wanted != record.value)
         });
         if row.added.len() == self.state.added_dns_records().len() {
             return Err(refuse(RefusalCode::NotFound, reason::dns_record_not_found()));

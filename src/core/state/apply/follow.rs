@@ -45,7 +45,7 @@ impl Txn<'_> {
             }
         }
         if let Some((old, new)) = before.entry().zip(self.state.entry())
-            && old.providers.iter().any(|it| !new.providers.contains(it))
+            && old.providers.iter().any(|provider| !new.providers.contains(provider))
         {
             // The new rules decide who can sign in again, and with which role.
             self.delete_api_keys(|key| key.is_session && key.user_id.is_some());

@@ -24,7 +24,9 @@ impl Txn<'_> {
         let addresses: Option<BTreeSet<IpAddr>> =
             op.addresses.iter().map(|text| text.parse().ok()).collect();
         let has_name = (1..=NAME_BYTES_MAX).contains(&name.len());
-        let Some(addresses) = addresses.filter(|it| has_name && it.len() <= ADDRESSES_MAX) else {
+        let Some(addresses) =
+            addresses.filter(|address| has_name && address.len() <= ADDRESSES_MAX)
+        else {
             return Err(invalid(reason::funnel_records_invalid(name, ADDRESSES_MAX)));
         };
         let stored = self.state.funnel_records(name);

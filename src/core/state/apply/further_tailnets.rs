@@ -32,9 +32,9 @@ pub fn tailnet_not_found(id: TailnetId) -> Refusal {
 
 impl Txn<'_> {
     pub(super) fn create_tailnet(&mut self, op: &CreateTailnet) -> OpResult {
-        let id = self.with_tailnet(|it| {
-            it.last_tailnet_id = it.last_tailnet_id.max(TailnetId::FIRST.0) + 1;
-            it.last_tailnet_id
+        let id = self.with_tailnet(|tailnet| {
+            tailnet.last_tailnet_id = tailnet.last_tailnet_id.max(TailnetId::FIRST.0) + 1;
+            tailnet.last_tailnet_id
         })?;
         if self.state.further_tailnets.rows.len() >= TAILNETS_MAX || id > TailnetId::MAX.0 {
             return Err(refuse(RefusalCode::Precondition, reason::tailnets_too_many()));
@@ -67,13 +67,15 @@ impl Txn<'_> {
         entry.deleted_at_ms = entry.deleted_at_ms.filter(|_| !op.undelete);
         set_quotas(&mut entry, &op.quotas)?;
         if let Some(name) = &op.delete_provider {
-            entry.providers.retain(|it| it.name != *name);
+            entry.providers.retain(|provider| provider.name != *name);
         }
         if let Some(provider) = &op.put_provider {
             put_provider(&mut entry, provider)?;
         }
         if let Some(funnel) = &op.funnel {
-            if let Some(text) = funnel.addresses.iter().find(|it| it.parse::<IpAddr>().is_err()) {
+            if let Some(text) =
+                funnel.addresses.iter().find(|address| address.parse::<IpAddr>().is_err())
+            {
                 return Err(invalid(reason::funnel_address_invalid(format_args!("{text:.64}"))));
             }
             entry.funnel_addresses.clone_from(&funnel.addresses);
@@ -103,17 +105,17 @@ impl Txn<'_> {
 
     fn existing_entry(&self, id: u64) -> Result<TailnetEntry, Refusal> {
         let entry = self.state.further_tailnets.get(TailnetId(id));
-        entry.map(|it| (**it).clone()).ok_or_else(|| tailnet_not_found(TailnetId(id)))
+        entry.map(|entry| (**entry).clone()).ok_or_else(|| tailnet_not_found(TailnetId(id)))
     }
 
     /// A name starts with a letter, so that it differs from every ID.
     fn free_name(&self, text: &str, own_id: u64) -> Result<String, Refusal> {
         let name = names::chosen_label(text).ok();
-        let name = name.filter(|it| it.starts_with(|c: char| c.is_ascii_alphabetic()));
+        let name = name.filter(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()));
         let name =
             name.ok_or_else(|| invalid(reason::tailnet_name_invalid(format_args!("{text:.64}"))))?;
         let holder = self.state.further_tailnets.find(&name);
-        if name == FIRST_TAILNET_NAME || holder.is_some_and(|it| it.id != own_id) {
+        if name == FIRST_TAILNET_NAME || holder.is_some_and(|holder| holder.id != own_id) {
             return Err(refuse(RefusalCode::AlreadyExists, reason::tailnet_name_taken(name)));
         }
         Ok(name)
@@ -131,9 +133,9 @@ impl Txn<'_> {
             )));
         }
         let first = Some(self.state.base_domain())
-            .filter(|it| is_in_domain(it, &domain) || is_in_domain(&domain, it));
+            .filter(|existing| is_in_domain(existing, &domain) || is_in_domain(&domain, existing));
         let further = self.state.further_tailnets.overlapping(&domain);
-        match first.or_else(|| further.map(|it| it.base_domain.as_str())) {
+        match first.or_else(|| further.map(|entry| entry.base_domain.as_str())) {
             Some(other) => Err(refuse(
                 RefusalCode::AlreadyExists,
                 reason::tailnet_domain_overlaps(&domain, other),
@@ -145,7 +147,7 @@ impl Txn<'_> {
 
 fn rename(entry: &mut TailnetEntry, name: String) -> Result<(), Refusal> {
     entry.former_names.push(std::mem::replace(&mut entry.name, name));
-    entry.former_names.retain(|it| *it != entry.name);
+    entry.former_names.retain(|former| *former != entry.name);
     if entry.former_names.len() > FORMER_NAMES_MAX {
         return Err(refuse(
             RefusalCode::Precondition,
@@ -162,10 +164,10 @@ fn set_quotas(entry: &mut TailnetEntry, values: &[QuotaValue]) -> Result<(), Ref
         if value.max < min {
             return Err(invalid(reason::quota_too_low(quota_name(quota), min)));
         }
-        entry.quotas.retain(|it| it.quota() != quota);
+        entry.quotas.retain(|limit| limit.quota() != quota);
         entry.quotas.push(QuotaValue { quota: quota.into(), max: value.max });
     }
-    entry.quotas.sort_by_key(|it| it.quota);
+    entry.quotas.sort_by_key(|limit| limit.quota);
     Ok(())
 }
 
@@ -178,7 +180,7 @@ fn put_provider(entry: &mut TailnetEntry, provider: &TailnetProvider) -> Result<
     let groups = provider.roles.iter().flat_map(|role| &role.groups);
     let mut texts = lists.into_iter().flatten().chain(groups).chain([&provider.name]);
     texts.try_for_each(|text| names::check_text(text))?;
-    entry.providers.retain(|it| it.name != provider.name);
+    entry.providers.retain(|other| other.name != provider.name);
     entry.providers.push(provider.clone());
     entry.providers.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(())

@@ -96,7 +96,7 @@ impl Txn<'_> {
             return Err(taken(reason::import_identity_taken(rival.id)));
         }
         match self.state.user(user.id) {
-            None => self.claim_id(user.id.0, |it| &mut it.last_user_id)?,
+            None => self.claim_id(user.id.0, |tailnet| &mut tailnet.last_user_id)?,
             Some(old) if old.suspended_by == user.suspended_by => {}
             Some(_) => return Err(invalid(reason::import_changes_suspension())),
         }
@@ -112,17 +112,18 @@ impl Txn<'_> {
             }
             node.last_seen = node.last_seen.max(old.last_seen);
         } else {
-            self.claim_id(node.id.0, |it| &mut it.last_node_id)?;
+            self.claim_id(node.id.0, |tailnet| &mut tailnet.last_node_id)?;
             // Gaps may be addresses of deleted nodes, which the policy still names.
-            self.with_tailnet(|it| {
-                let (v4, v6) = (it.settings.ipv4_prefix, it.settings.ipv6_prefix);
+            self.with_tailnet(|tailnet| {
+                let (v4, v6) = (tailnet.settings.ipv4_prefix, tailnet.settings.ipv6_prefix);
                 let ipv4 = node.ipv4.filter(|ip| v4.is_some_and(|net| net.contains(ip)));
                 let ipv6 = node.ipv6.filter(|ip| v6.is_some_and(|net| net.contains(ip)));
-                (it.last_ipv4, it.last_ipv6) = (it.last_ipv4.max(ipv4), it.last_ipv6.max(ipv6));
+                (tailnet.last_ipv4, tailnet.last_ipv6) =
+                    (tailnet.last_ipv4.max(ipv4), tailnet.last_ipv6.max(ipv6));
             })?;
         }
         // The node may be connected to headscale, whatever its last contact says.
-        self.with_tailnet(|it| it.observed.clear())?;
+        self.with_tailnet(|tailnet| tailnet.observed.clear())?;
         let id = node.id;
         self.put_node(node);
         self.adopt(&Entity::Node(id));
@@ -146,7 +147,8 @@ impl Txn<'_> {
         names::check_text(&node.hostname)?;
         check_tags(&node.tags)?;
         hostinfo::parse(&node.hostinfo_json)?;
-        let rival = |holder: Option<&Arc<Node>>| holder.map(|it| it.id).filter(|id| *id != node.id);
+        let rival =
+            |holder: Option<&Arc<Node>>| holder.map(|holder| holder.id).filter(|id| *id != node.id);
         if let Some(id) = rival(self.state.node_by_node_key(&node.node_key)) {
             return Err(taken(reason::import_node_key_taken(id)));
         }
@@ -168,7 +170,7 @@ impl Txn<'_> {
             return Err(invalid(reason::import_key_without_owner()));
         }
         match self.state.pre_auth_key_by_prefix(&key.prefix) {
-            None => self.claim_id(key.id, |it| &mut it.last_pre_auth_key_id)?,
+            None => self.claim_id(key.id, |tailnet| &mut tailnet.last_pre_auth_key_id)?,
             // An import can end a key, but not undo its end.
             Some(old) if old.id == key.id => {
                 key.reusable &= old.reusable;
@@ -187,7 +189,7 @@ impl Txn<'_> {
     fn import_api_key(&mut self, mut key: ApiKey) -> OpResult {
         check_texts([&key.prefix, &key.imported_hash, &key.description, &key.creator])?;
         match self.state.api_key_by_prefix(&key.prefix) {
-            None => self.claim_id(key.id, |it| &mut it.last_api_key_id)?,
+            None => self.claim_id(key.id, |tailnet| &mut tailnet.last_api_key_id)?,
             Some(old) if old.id == key.id => key.expired_on_request |= old.expired_on_request,
             Some(_) => return Err(prefix_taken(&key.prefix)),
         }
@@ -251,7 +253,7 @@ fn decoded<T: Codec>(row: Bytes) -> Result<T, Refusal> {
 }
 
 fn check_texts<const N: usize>(texts: [&String; N]) -> Result<(), Refusal> {
-    Ok(texts.into_iter().try_for_each(|it| names::check_text(it))?)
+    Ok(texts.into_iter().try_for_each(|text| names::check_text(text))?)
 }
 
 /// Unlike other commands, accepts upper case: clients could request such tags from headscale.

@@ -14,8 +14,8 @@ impl Txn<'_> {
     /// ID outside the tailnet's range, or has raised a usage above its quota.
     pub(super) fn dispatch_in_bounds(&mut self, op: &Op, position: u32) -> OpResult {
         self.position = position;
-        let is_alone =
-            self.state.is_first() && self.state.tailnet().is_none_or(|it| it.last_tailnet_id == 0);
+        let is_alone = self.state.is_first()
+            && self.state.tailnet().is_none_or(|tailnet| tailnet.last_tailnet_id == 0);
         if is_alone && !matches!(inner(op), Op::CreateTailnet(_)) {
             return self.dispatch(op);
         }
@@ -50,7 +50,7 @@ fn inner(op: &Op) -> &Op {
     let Op::Audited(audited) = op else {
         return op;
     };
-    audited.command.as_ref().and_then(|it| it.op.as_ref()).map_or(op, inner)
+    audited.command.as_ref().and_then(|command| command.op.as_ref()).map_or(op, inner)
 }
 
 /// Refuses the operations that a further tailnet cannot have: those of the cluster, and logins while

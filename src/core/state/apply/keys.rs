@@ -49,9 +49,10 @@ impl Txn<'_> {
         if let Some(at) = expires_at {
             self.check_lifetime(SecretKind::PreAuthKey, Some(at.saturating_sub(tolerance)))?;
         }
-        let person = self.authority().user().filter(|it| Some(*it) != user_id);
+        let person = self.authority().user().filter(|user| Some(*user) != user_id);
         let person = person.and_then(|id| self.state.user(id));
-        let requests_no_tags = tags.is_empty() && person.is_some_and(|it| !it.owns_all_tags());
+        let requests_no_tags =
+            tags.is_empty() && person.is_some_and(|person| !person.owns_all_tags());
         if is_planted(Bug::IdReused) {
             let greatest = self.state.pre_auth_keys().last().map_or(0, |key| key.id);
             self.with_tailnet(|tailnet| tailnet.last_pre_auth_key_id = greatest)?;
@@ -134,10 +135,10 @@ impl Txn<'_> {
         expires_at: Option<Timestamp>,
     ) -> Result<(), Refusal> {
         let max = self.settings()?.max_lifetimes();
-        let interface = self.caller.as_ref().map(|it| it.interface);
+        let interface = self.caller.as_ref().map(|caller| caller.interface);
         let session = self.caller_key().filter(|key| key.is_session);
         let interfaces = interface.into_iter().chain(session.map(|_| Interface::Console));
-        let limits = interfaces.filter_map(|it| max.of_interface(it)).chain(max.of_kind(kind));
+        let limits = interfaces.filter_map(|used| max.of_interface(used)).chain(max.of_kind(kind));
         limits.min().map_or(Ok(()), |limit| self.check_limit(limit, expires_at))
     }
 

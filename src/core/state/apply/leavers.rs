@@ -24,7 +24,7 @@ impl State {
     /// Returns the kind by which an off-boarding decides about an entity.
     pub fn kind_of_leftover(&self, entity: &Entity) -> &'static str {
         let has_user = matches!(entity, Entity::Node(id) | Entity::Approval(id, Approval::Identity)
-            if self.node(*id).is_some_and(|it| !it.is_tagged()));
+            if self.node(*id).is_some_and(|node| !node.is_tagged()));
         if has_user { USER_NODE } else { entity.kind() }
     }
 }
@@ -43,11 +43,11 @@ impl Txn<'_> {
 
     pub(super) fn confirm_secret(&mut self, op: &ConfirmSecret) -> OpResult {
         let entity = self.known_credential(&op.credential)?;
-        if !self.state.exposed_secrets(self.now()).any(|it| it.0 == entity) {
+        if !self.state.exposed_secrets(self.now()).any(|secret| secret.0 == entity) {
             let reason = reason::secret_not_exposed(&entity);
             return Err(refuse(RefusalCode::Precondition, reason));
         }
-        if (self.caller_entity()).is_some_and(|it| self.state.descends_from(it, &entity)) {
+        if (self.caller_entity()).is_some_and(|caller| self.state.descends_from(caller, &entity)) {
             return Err(forbidden(reason::secret_confirms_itself(&entity)));
         }
         self.touch(|| entity.clone());
@@ -105,7 +105,7 @@ impl Txn<'_> {
         {
             return Err(invalid(reason::successor_invalid(id)));
         }
-        let personal = |it: &Leftover| (it.entity.to_string(), it.is_personal);
+        let personal = |leftover: &Leftover| (leftover.entity.to_string(), leftover.is_personal);
         let known: std::collections::BTreeMap<_, _> = leftovers.iter().map(personal).collect();
         let ended: BTreeSet<&String> = op.end.iter().collect();
         for text in op.end.iter().chain(&op.hand_over) {
@@ -128,7 +128,7 @@ impl Txn<'_> {
         self.edit_creation(entity, |row| (row.person_id, row.handed_over) = (successor, true));
         // The user of a tagged key is its creator, with whom it would stop.
         if let Entity::AuthKey(id) = entity
-            && let Some(key) = self.state.pre_auth_key(*id).filter(|it| it.is_tagged())
+            && let Some(key) = self.state.pre_auth_key(*id).filter(|key| key.is_tagged())
         {
             let key = PreAuthKey::clone(key);
             self.put(PreAuthKey { user_id: None, ..key });
@@ -193,7 +193,7 @@ impl Txn<'_> {
 /// approvals are handed over by their kind, it needs a decision of its own.
 fn is_kept(op: &OffboardUser, entity: &Entity, kind: &str) -> Option<bool> {
     let mut texts = vec![entity.to_string(), kind.to_owned()];
-    let needs_own = kind == USER_NODE && op.hand_over.iter().any(|it| it == entity.kind());
+    let needs_own = kind == USER_NODE && op.hand_over.iter().any(|listed| listed == entity.kind());
     if !needs_own || is_planted(Bug::UserNodeKept) {
         texts.extend([entity.kind().to_owned(), ALL.to_owned()]);
     }

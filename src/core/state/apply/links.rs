@@ -24,7 +24,7 @@ impl State {
         }
         let has = |other: &User, text: &str| {
             let mut names = [&other.name, &other.email].into_iter();
-            !text.is_empty() && names.any(|it| it.eq_ignore_ascii_case(text))
+            !text.is_empty() && names.any(|name| name.eq_ignore_ascii_case(text))
         };
         let found = self.users().find(|other| {
             has(other, &user.claimed_email)
@@ -36,9 +36,9 @@ impl State {
     /// Returns the only user who waits for the issuer of an account, and has its e-mail address.
     pub(super) fn user_awaiting(&self, provider_id: &str, email: &str) -> Option<&User> {
         let (issuer, _) = provider_id.rsplit_once('/').filter(|_| !email.is_empty())?;
-        let waiting = self.users().filter(|it| !it.awaited_issuer.is_empty());
+        let waiting = self.users().filter(|user| !user.awaited_issuer.is_empty());
         let mut found = waiting
-            .filter(|it| it.awaited_issuer == issuer && it.email.eq_ignore_ascii_case(email));
+            .filter(|user| user.awaited_issuer == issuer && user.email.eq_ignore_ascii_case(email));
         let first = found.next().filter(|_| found.next().is_none());
         first.map(AsRef::as_ref)
     }
@@ -58,15 +58,15 @@ impl State {
         }
         check_account(self, &link.provider_id)?;
         let holder = self.user_by_provider_id(&link.provider_id);
-        let Some(holder) = holder.filter(|it| it.id != user.id) else {
+        let Some(holder) = holder.filter(|holder| holder.id != user.id) else {
             return Ok(());
         };
         if !holder.is_confirmed() {
             return unable(reason::link_target_suspended(holder.id));
         }
         // Off-boarding would no longer find these.
-        match self.leftovers(holder.id).iter().find(|it| !it.is_personal) {
-            Some(it) => unable(reason::link_target_has_created(holder.id, &it.entity)),
+        match self.leftovers(holder.id).iter().find(|leftover| !leftover.is_personal) {
+            Some(leftover) => unable(reason::link_target_has_created(holder.id, &leftover.entity)),
             None => Ok(()),
         }
     }
@@ -77,7 +77,7 @@ impl Txn<'_> {
         if op.links.len() > LINKS_MAX {
             return Err(invalid(reason::too_many_links(LINKS_MAX)));
         }
-        op.links.iter().try_for_each(|it| self.link_user(it))?;
+        op.links.iter().try_for_each(|link| self.link_user(link))?;
         Ok(done(op.links.len() as u64))
     }
 
@@ -132,7 +132,7 @@ impl Txn<'_> {
         for node in Vec::from_iter(self.state.nodes_by_user(holder.id).cloned()) {
             // The client now uses the keys of the later login.
             let former = self.state.node_by_machine_and_user(node.machine_key, Some(user.id));
-            if let Some(node_id) = former.map(|it| it.id.0) {
+            if let Some(node_id) = former.map(|former| former.id.0) {
                 self.delete_node(&DeleteNode { node_id })?;
             }
             let (node_id, user_id) = (node.id.0, user.id.0);

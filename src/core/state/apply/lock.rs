@@ -29,7 +29,7 @@ impl Txn<'_> {
         }
         let chain = Authority::new(Update::decode(&op.genesis)?)?;
         let earlier = &self.state.lock.disabled;
-        if earlier.values().any(|it| chain.is_disabled_by(&it.value)) {
+        if earlier.values().any(|secret| chain.is_disabled_by(&secret.value)) {
             return Err(invalid(reason::lock_secret_public()));
         }
         self.delete_chain_and_signatures();

@@ -107,7 +107,7 @@ impl Txn<'_> {
         let mut tags = op.tags.clone();
         if let Some(keep) = &op.keep {
             let removed = names::checked_tags(&keep.except)?;
-            tags.extend(node.tags.iter().filter(|it| !removed.contains(it)).cloned());
+            tags.extend(node.tags.iter().filter(|tag| !removed.contains(tag)).cloned());
             tags.sort();
             tags.dedup();
         }

@@ -155,9 +155,9 @@ impl Txn<'_> {
     fn check_id_token(&self, op: &CreateOauthToken) -> Result<(), Refusal> {
         let client = self.existing_oauth_client(&op.client_id)?;
         let proof = op.id_token.as_ref();
-        let reason = if client.trust.as_ref() != proof.and_then(|it| it.trust.as_ref()) {
+        let reason = if client.trust.as_ref() != proof.and_then(|proof| proof.trust.as_ref()) {
             reason::federated_identity_changed(&client.id)
-        } else if proof.is_some_and(|it| it.valid_until_ms <= self.now().unix_ms()) {
+        } else if proof.is_some_and(|proof| proof.valid_until_ms <= self.now().unix_ms()) {
             reason::federated_token_expired()
         } else {
             return Ok(());

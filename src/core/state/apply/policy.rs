@@ -55,8 +55,9 @@ impl Txn<'_> {
     }
 
     fn delete_old_policies(&mut self) {
-        let quota = self.state.quota(Quota::PolicyBytes).and_then(|it| usize::try_from(it).ok());
-        let bytes_max = quota.map_or(usize::MAX, |it| it.saturating_mul(FULL_VERSIONS_KEPT));
+        let quota =
+            self.state.quota(Quota::PolicyBytes).and_then(|bytes| usize::try_from(bytes).ok());
+        let bytes_max = quota.map_or(usize::MAX, |bytes| bytes.saturating_mul(FULL_VERSIONS_KEPT));
         let mut bytes = 0_usize;
         let mut kept = 0_usize;
         let mut old = Vec::new();

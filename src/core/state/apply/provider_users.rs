@@ -92,7 +92,7 @@ impl Txn<'_> {
         let is_open =
             self.state.reservation(&name).is_none() || self.state.is_open_to(&name, || user.into());
         if wanted == current
-            || is_valid && is_open && !taken.any(|it| it.eq_ignore_ascii_case(wanted))
+            || is_valid && is_open && !taken.any(|other| other.eq_ignore_ascii_case(wanted))
         {
             wanted.to_owned()
         } else {

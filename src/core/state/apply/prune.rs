@@ -38,11 +38,12 @@ impl Txn<'_> {
         let Some(rule) = rule else {
             return Ok(done(0));
         };
-        let actor = self.caller.as_ref().map_or(AUTOMATIC_ACTOR, |it| &it.actor);
+        let actor = self.caller.as_ref().map_or(AUTOMATIC_ACTOR, |caller| &caller.actor);
         let (actor, mut count) = (actor.to_owned(), 0);
         for id in op.node_ids.iter().copied().map(NodeId) {
             let node = self.state.node(id).cloned();
-            let Some(node) = node.filter(|it| self.state.is_prunable(it, &rule, self.now())) else {
+            let Some(node) = node.filter(|node| self.state.is_prunable(node, &rule, self.now()))
+            else {
                 continue;
             };
             match rule.caller {
@@ -73,9 +74,9 @@ impl Txn<'_> {
         let (now, now_ms) = (self.now(), self.now().unix_ms());
         self.with_tailnet(|tailnet| {
             let periods = &mut tailnet.observed;
-            let newest = periods.pop_if(|it| continues(it, now));
+            let newest = periods.pop_if(|period| continues(period, now));
             periods.push(ObservedPeriod {
-                from_ms: newest.map_or(now_ms, |it| it.from_ms),
+                from_ms: newest.map_or(now_ms, |period| period.from_ms),
                 until_ms: now_ms,
             });
             periods.drain(..periods.len().saturating_sub(PERIODS_MAX));

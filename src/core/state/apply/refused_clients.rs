@@ -18,10 +18,12 @@ impl Txn<'_> {
         };
         let now = self.now();
         let mut clients = self.state.refused_clients.clients.clone();
-        clients.retain(|it| it.machine_key != client.machine_key && age(it, now) < LISTED_FOR);
+        clients.retain(|listed| {
+            listed.machine_key != client.machine_key && age(listed, now) < LISTED_FOR
+        });
         clients.push(RefusedClient { refused_at_ms: now.unix_ms(), ..client.clone() });
         if clients.len() > CLIENTS_MAX {
-            let unknown = clients.iter().position(|it| !it.has_credential);
+            let unknown = clients.iter().position(|listed| !listed.has_credential);
             clients.remove(unknown.unwrap_or(0));
         }
         self.put(RefusedClientsRow { clients });
@@ -62,7 +64,7 @@ mod tests {
 
     fn listed(net: &Tailnet) -> Vec<&str> {
         let clients = net.state.refused_clients(net.now);
-        clients.map(|it| it.name.as_str()).collect()
+        clients.map(|client| client.name.as_str()).collect()
     }
 
     #[test]
@@ -74,7 +76,7 @@ mod tests {
         }
         assert_eq!(listed(&net).len(), CLIENTS_MAX);
         assert_eq!(listed(&net)[..2], ["host1", "host69"]);
-        let lacks = |it| net.state.lacks_refused_client(&it, net.now);
+        let lacks = |refused| net.state.lacks_refused_client(&refused, net.now);
         assert!(!lacks(client(100, false)) && lacks(client(100, true)));
         for device in 100..131 {
             net.ok(record(client(device, true)));

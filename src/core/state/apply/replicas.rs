@@ -74,7 +74,7 @@ impl Txn<'_> {
         // The map streams of further tailnets are not known here.
         let grace = self.state.settings().filter(|_| !self.state.further_tailnets.is_empty());
         let is_recent = |at: Timestamp| {
-            grace.is_some_and(|it| self.now().saturating_since(at) <= it.replica_grace)
+            grace.is_some_and(|settings| self.now().saturating_since(at) <= settings.replica_grace)
         };
         ended.retain(|(incarnation, at)| {
             let mut left = map_streams().filter_map(|node| self.state.map_stream(*node));

@@ -28,7 +28,7 @@ impl Txn<'_> {
         if groups.len() > GROUPS_MAX {
             return Err(invalid(reason::too_many_requestable_groups(GROUPS_MAX)));
         }
-        let is_requestable = |name: &&String| groups.iter().any(|it| it.name == **name);
+        let is_requestable = |name: &&String| groups.iter().any(|other| other.name == **name);
         if let Some(name) = groups.iter().flat_map(selectors).find(is_requestable) {
             return Err(invalid(reason::requestable_group_as_selector(name)));
         }
@@ -44,7 +44,7 @@ impl Txn<'_> {
         self.store_requestable_groups(self.requestable_groups_without(&op.name));
         for (_, old) in self.state.users.clone().requesters() {
             let mut user = User::clone(old);
-            user.end_access(self.now(), |it| it.group == op.name);
+            user.end_access(self.now(), |request| request.group == op.name);
             if user != **old {
                 self.put_user_row(user);
             }
@@ -54,7 +54,7 @@ impl Txn<'_> {
 
     fn requestable_groups_without(&self, name: &str) -> Vec<RequestableGroup> {
         let groups = self.state.requestable_groups().iter();
-        groups.filter(|it| it.name != name).cloned().collect()
+        groups.filter(|group| group.name != name).cloned().collect()
     }
 
     fn store_requestable_groups(&mut self, requestable_groups: Vec<RequestableGroup>) {

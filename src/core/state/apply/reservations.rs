@@ -33,7 +33,8 @@ impl Txn<'_> {
         }
         let (by, row) = (self.state.references_to(name), self.state.reservation(name));
         let missing = by.rights().without(self.authority().rights);
-        if let Some(former) = row.and_then(|it| it.holder.as_ref()).filter(|_| !may_change_policy) {
+        if let Some(former) = row.and_then(|row| row.holder.as_ref()).filter(|_| !may_change_policy)
+        {
             return Err(forbidden(reason::name_reserved(name, &former.description)));
         } else if missing != Rights::NONE {
             return Err(forbidden(
@@ -62,8 +63,9 @@ impl Txn<'_> {
             return Ok(());
         }
         let (range, subnet) = (self.state.range_between(old, new), self.state.subnet_around(new));
-        let of_range = range.map(|it| reason::address_changes_range(new, it));
-        let reason = of_range.or_else(|| subnet.map(|it| reason::address_in_subnet(new, it)));
+        let of_range = range.map(|range| reason::address_changes_range(new, range));
+        let reason =
+            of_range.or_else(|| subnet.map(|subnet| reason::address_in_subnet(new, subnet)));
         reason.map_or(Ok(()), |reason| Err(forbidden(reason)))
     }
 
@@ -96,7 +98,8 @@ impl Txn<'_> {
     /// label from the moment at which it publishes it with Funnel.
     pub(super) fn reserve_names_of_node(&mut self, old: Option<&Node>, new: Option<&Node>) {
         if let Some(old) = old {
-            let is_lost = |ip: &IpAddr| new.is_none_or(|new| addresses(new).all(|it| it != *ip));
+            let is_lost =
+                |ip: &IpAddr| new.is_none_or(|new| addresses(new).all(|address| address != *ip));
             for name in addresses(old).filter(is_lost).map(Name::Address) {
                 if self.state.references_to(&name).any() {
                     self.reserve(&name, self.state.holder_of(old));
@@ -154,8 +157,8 @@ impl Txn<'_> {
     /// The account of a user whom an administrator has suspended stays out, too.
     pub(super) fn reserve_names_of_user(&mut self, old: Option<&User>, new: Option<&User>) {
         let names = |user: Option<&User>| -> BTreeSet<Name> {
-            let texts = user.into_iter().flat_map(|it| [&it.name, &it.email]);
-            texts.filter(|it| !it.is_empty()).map(|it| Name::user(it)).collect()
+            let texts = user.into_iter().flat_map(|account| [&account.name, &account.email]);
+            texts.filter(|text| !text.is_empty()).map(|text| Name::user(text)).collect()
         };
         let (had, has) = (names(old), names(new));
         for name in has.difference(&had) {
@@ -239,7 +242,7 @@ impl Txn<'_> {
     pub(super) fn put_policy_references(&mut self, references: &PolicyReferences) {
         let old = Arc::clone(&self.state.registry.policy);
         let defined: BTreeSet<&String> = references.tags.iter().collect();
-        let former = old.references.iter().flat_map(|it| &it.tags);
+        let former = old.references.iter().flat_map(|policy| &policy.tags);
         let retired = old.retired_tags.iter().chain(former);
         let retired = retired.filter(|tag| !references.defines_all_tags && !defined.contains(tag));
         let mut retired_tags = Vec::from_iter(retired.cloned());

@@ -68,18 +68,32 @@ impl State {
             expires_at,
             is_expired,
         };
-        let nodes = self.nodes.values().map(move |it| {
-            let name = &it.given_name;
-            key(KeyKind::Node, it.id.0, name, it.expires_at, it.is_expired(now))
+        let nodes = self.nodes.values().map(move |node| {
+            let name = &node.given_name;
+            key(KeyKind::Node, node.id.0, name, node.expires_at, node.is_expired(now))
         });
         let pre_auth = self.pre_auth_keys.values();
-        let pre_auth = pre_auth.filter(|it| !it.revoked && (it.reusable || !it.used));
-        let pre_auth = pre_auth.map(move |it| {
-            key(KeyKind::PreAuth, it.id, &it.prefix, it.expires_at, it.is_expired(now))
+        let pre_auth =
+            pre_auth.filter(|auth_key| !auth_key.revoked && (auth_key.reusable || !auth_key.used));
+        let pre_auth = pre_auth.map(move |auth_key| {
+            key(
+                KeyKind::PreAuth,
+                auth_key.id,
+                &auth_key.prefix,
+                auth_key.expires_at,
+                auth_key.is_expired(now),
+            )
         });
         let api = self.api_keys.values();
-        let api = api
-            .map(move |it| key(KeyKind::Api, it.id, &it.prefix, it.expires_at, it.is_expired(now)));
+        let api = api.map(move |api_key| {
+            key(
+                KeyKind::Api,
+                api_key.id,
+                &api_key.prefix,
+                api_key.expires_at,
+                api_key.is_expired(now),
+            )
+        });
         nodes.chain(pre_auth).chain(api)
     }
 }
@@ -131,7 +145,9 @@ impl Txn<'_> {
         self.set_time = Some(to);
         if to < from {
             let step = StepBack { from, to };
-            self.with_tailnet(|it| it.announced_until = step.past(it.announced_until))?;
+            self.with_tailnet(|tailnet| {
+                tailnet.announced_until = step.past(tailnet.announced_until)
+            })?;
             self.move_nodes_back(step);
             self.move_keys_back(step);
             self.move_presence_back(step);
@@ -232,7 +248,7 @@ impl Txn<'_> {
                 self.delete::<PendingLogin>(login.auth_id.clone());
             }
         }
-        for check in state.ssh_checks().filter(|it| it.created_at > step.to) {
+        for check in state.ssh_checks().filter(|check| check.created_at > step.to) {
             self.delete::<SshCheck>(check.auth_id.clone());
         }
         for approval in state.ssh_approvals.values() {

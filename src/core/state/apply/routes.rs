@@ -26,10 +26,11 @@ impl Txn<'_> {
         let mut routes = with_both_exits(parse_routes(&op.routes)?);
         if let Some(keep) = &op.keep {
             let removed = with_both_exits(parse_routes(&keep.except)?);
-            routes.extend(node.approved_routes.iter().filter(|it| !removed.contains(it)));
+            routes.extend(node.approved_routes.iter().filter(|route| !removed.contains(route)));
         }
         let approved_routes = normalize(routes)?;
-        let gained = || approved_routes.iter().filter(|it| !node.approved_routes.contains(it));
+        let gained =
+            || approved_routes.iter().filter(|route| !node.approved_routes.contains(route));
         if let Some(route) = gained().find(|route| self.state.is_tailnet_route(**route))
             && !self.authority().rights.covers(Rights::write(Area::Policy))
         {
@@ -110,14 +111,16 @@ fn withdrawn(node: &Node, approved: &[IpNet]) -> Vec<IpNet> {
     let gained = Vec::from_iter(approved.iter().filter(is_new));
     let mut routes = BTreeSet::from_iter(node.withdrawn_routes.iter().copied());
     routes.extend(&node.approved_routes);
-    routes.retain(|it| !approved.contains(it) && !gained.iter().any(|new| includes(**new, *it)));
+    routes.retain(|route| {
+        !approved.contains(route) && !gained.iter().any(|new| includes(**new, *route))
+    });
     // Shorter prefixes stand for routes beyond the limit, so that no withdrawal is forgotten.
     let mut length = 128_u8;
     while routes.len() > MAX_ROUTES {
         length -= 1;
-        let shorten = |it: IpNet| IpNet::new(it.addr(), length.min(it.prefix_len()));
+        let shorten = |route: IpNet| IpNet::new(route.addr(), length.min(route.prefix_len()));
         let shortened = routes.into_iter().flat_map(shorten);
-        routes = shortened.map(|it| it.trunc()).collect();
+        routes = shortened.map(|route| route.trunc()).collect();
     }
     Vec::from_iter(routes)
 }
@@ -132,7 +135,7 @@ fn includes(outer: IpNet, inner: IpNet) -> bool {
 /// addresses.
 pub(super) fn overlaps(one: IpNet, other: IpNet) -> bool {
     let is_private = |route: IpNet| {
-        let mut ranges = PRIVATE_RANGES.iter().flat_map(|it| it.parse::<IpNet>());
+        let mut ranges = PRIVATE_RANGES.iter().flat_map(|range| range.parse::<IpNet>());
         ranges.any(|range| range.contains(&route))
     };
     let carries = |outer: IpNet, inner| {
@@ -225,7 +228,7 @@ mod tests {
         let first = set(&mut net, id, &["10.1.0.7/16", "10.0.0.0/8", "10.1.0.0/16"]);
         assert!(first.change.nodes[&id].routes);
         let again = set(&mut net, id, &["10.1.0.0/16", "10.0.0.0/8"]);
-        assert!(again.change.nodes.get(&id).is_none_or(|it| !it.routes));
+        assert!(again.change.nodes.get(&id).is_none_or(|node_change| !node_change.routes));
         set(&mut net, id, &["::/0", "10.0.0.0/8"]);
         let (code, message) = refusal(&set(&mut net, id, &["10.0.0.0/33"]));
         assert_eq!(code, RefusalCode::Invalid);

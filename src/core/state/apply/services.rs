@@ -75,12 +75,12 @@ impl Txn<'_> {
         entropy: u64,
     ) -> Result<Vec<IpAddr>, Refusal> {
         let wanted = &service.addresses;
-        for address in wanted.iter().filter(|it| !kept.contains(it)) {
+        for address in wanted.iter().filter(|ip| !kept.contains(ip)) {
             self.check_service_address(*address)?;
-            let old = kept.iter().find(|it| it.is_ipv4() == address.is_ipv4());
+            let old = kept.iter().find(|ip| ip.is_ipv4() == address.is_ipv4());
             self.give_address(old.copied(), *address, &self.service_holder(service))?;
         }
-        let known = |is_v4| wanted.iter().chain(kept).find(|it| it.is_ipv4() == is_v4);
+        let known = |is_v4| wanted.iter().chain(kept).find(|ip| ip.is_ipv4() == is_v4);
         // A caller could otherwise create and delete services until it reaches a range of the policy.
         let order = if self.authority().is_limited() { Order::Random } else { Order::Configured };
         let v4 = match known(true) {
@@ -163,13 +163,14 @@ impl Txn<'_> {
         }
         // One entry that only a newer client knows must not hide the others.
         let mut report = op.clone();
-        report.services.retain(|it| is_service_name(&it.name));
+        report.services.retain(|service| is_service_name(&service.name));
         report.services.sort_by(|a, b| a.name.cmp(&b.name));
         report.services.dedup_by(|a, b| a.name == b.name);
         for service in &mut report.services {
             service.ports.retain(|port| is_advertised_port(port));
         }
-        let report = Some(report).filter(|it| !(it.hash.is_empty() && it.services.is_empty()));
+        let report =
+            Some(report).filter(|stored| !(stored.hash.is_empty() && stored.services.is_empty()));
         if self.store_report(id, report) {
             self.announce_routes(id);
         }
@@ -185,7 +186,7 @@ impl Txn<'_> {
         if old.tags != new.tags {
             self.delete_decisions(new.id, |approved| approved);
         }
-        if let Some(first) = old.home_derp.filter(|it| Some(*it) != new.home_derp)
+        if let Some(first) = old.home_derp.filter(|region| Some(*region) != new.home_derp)
             && self.state.is_online(new.id)
             && !self.state.services.regions.contains_key(&new.id)
         {
@@ -208,16 +209,17 @@ impl Txn<'_> {
     }
 
     fn delete_decisions(&mut self, id: NodeId, is_due: fn(bool) -> bool) {
-        let is_decided = |it: &&Arc<Service>| it.decisions.get(&id).copied().is_some_and(is_due);
+        let is_decided =
+            |service: &&Arc<Service>| service.decisions.get(&id).copied().is_some_and(is_due);
         let decided = self.state.services.iter().filter(is_decided);
-        for mut service in Vec::from_iter(decided.map(|it| Service::clone(it))) {
+        for mut service in Vec::from_iter(decided.map(|service| Service::clone(service))) {
             service.decisions.remove(&id);
             self.store_service(service);
         }
     }
 
     fn existing_service(&self, name: &str) -> Result<Service, Refusal> {
-        let service = self.state.services.get(name).map(|it| Service::clone(it));
+        let service = self.state.services.get(name).map(|service| Service::clone(service));
         service.ok_or_else(|| {
             let reason = reason::service_not_found(format_args!("{name:.80}"));
             refuse(RefusalCode::NotFound, reason)
@@ -274,7 +276,7 @@ fn checked(definition: &ServiceDefinition) -> Result<Service, Refusal> {
     let mut service =
         Service::from_definition(definition).map_err(|text| invalid(bad_address(text)))?;
     service.addresses.sort();
-    if let Some([_, second]) = service.addresses.windows(2).find(|it| is_one_family(it)) {
+    if let Some([_, second]) = service.addresses.windows(2).find(|pair| is_one_family(pair)) {
         return Err(invalid(bad_address(&second.to_string())));
     }
     names::check_text(&service.display_name)?;

@@ -163,7 +163,7 @@ impl Txn<'_> {
         let (provider, at_ms) = (op.provider.clone(), self.now().unix_ms());
         self.with_tailnet(|tailnet| {
             let rounds = &mut tailnet.refresh_rounds;
-            rounds.retain(|it| it.provider != provider);
+            rounds.retain(|round| round.provider != provider);
             rounds.push(RefreshRound { provider, at_ms });
             rounds.drain(..rounds.len().saturating_sub(REFRESH_ROUNDS_MAX));
         })?;

@@ -154,7 +154,8 @@ impl<'a> Txn<'a> {
             user.end_access(self.now(), |_| true);
         }
         let rights = |user: &User| Rights::of_role(user.role);
-        let (id, is_promoted) = (user.id, old.is_some_and(|it| !rights(&it).covers(rights(&user))));
+        let (id, is_promoted) =
+            (user.id, old.is_some_and(|old| !rights(&old).covers(rights(&user))));
         self.put_user_row(user);
         if is_promoted {
             self.revoke_keys_beyond_creators(id);

@@ -69,7 +69,7 @@ impl Txn<'_> {
 
     pub(super) fn dequeue_events(&mut self, op: &DequeueEvents) -> OpResult {
         let queue = self.state.webhooks.queue(op.webhook_id);
-        let count = queue.take_while(|it| it.number <= op.last_number).count();
+        let count = queue.take_while(|event| event.number <= op.last_number).count();
         if op.dropped && count > 0 {
             self.drop_events(op.webhook_id, count);
         } else {

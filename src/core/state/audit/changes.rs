@@ -38,13 +38,18 @@ pub(crate) fn describe_changes(
     let mut all = compare("tailnet", &tailnet(before), &tailnet(after))
         .into_iter()
         .chain(rows("user", users, (&before.users.rows, &after.users.rows), user))
-        .chain(table("API key", states, |it| &it.api_keys, api_key))
-        .chain(table("pre-auth key", states, |it| &it.pre_auth_keys, pre_auth_key))
-        .chain(table("OAuth client", states, |it| &it.oauth_clients, oauth_client))
-        .chain(table("federated identity", states, |it| &it.oauth_clients, federated_identity))
-        .chain(table("webhook", states, |it| &it.webhooks.rows, webhook))
-        .chain(table("service", states, |it| &it.services.rows, service))
-        .chain(table("replica", states, |it| &it.replicas, replica))
+        .chain(table("API key", states, |state| &state.api_keys, api_key))
+        .chain(table("pre-auth key", states, |state| &state.pre_auth_keys, pre_auth_key))
+        .chain(table("OAuth client", states, |state| &state.oauth_clients, oauth_client))
+        .chain(table(
+            "federated identity",
+            states,
+            |state| &state.oauth_clients,
+            federated_identity,
+        ))
+        .chain(table("webhook", states, |state| &state.webhooks.rows, webhook))
+        .chain(table("service", states, |state| &state.services.rows, service))
+        .chain(table("replica", states, |state| &state.replicas, replica))
         .chain(rows(
             "tailnet",
             change.tailnets.iter().copied(),
@@ -96,7 +101,7 @@ fn rows<'a, K: Clone + Display + Ord, V>(
 fn compare(object: &str, old: &Fields, new: &Fields) -> Vec<AuditChange> {
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let change = |name: &String| {
-        let [before, after] = [old, new].map(|it| it.get(name).map_or("", String::as_str));
+        let [before, after] = [old, new].map(|fields| fields.get(name).map_or("", String::as_str));
         (before != after).then(|| AuditChange {
             object: line(object),
             field: line(name),
@@ -215,7 +220,10 @@ fn node(node: &Node) -> Fields {
         ("authorized", node.is_authorized().to_string()),
     ]));
     let attributes = node.attributes.0.iter();
-    all.extend(attributes.map(|it| (format!("attribute {}", it.name), it.json.clone())));
+    all.extend(
+        attributes
+            .map(|attribute| (format!("attribute {}", attribute.name), attribute.json.clone())),
+    );
     all
 }
 

@@ -26,7 +26,8 @@ impl State {
     /// Returns the replicas whose relays stand in for each other: those with an address that no other
     /// relay has, if there are at least two. Relays with equal addresses are behind a load balancer.
     pub fn replicas_with_own_relay(&self) -> Vec<&Replica> {
-        let relays = || self.replicas().filter_map(|it| Some((&**it, it.relay.as_ref()?)));
+        let relays =
+            || self.replicas().filter_map(|replica| Some((&**replica, replica.relay.as_ref()?)));
         let is_own =
             |relay| relays().filter(|(_, other)| has_same_address(relay, other)).count() == 1;
         let own = relays().filter(|(_, relay)| is_own(relay));
@@ -46,15 +47,15 @@ fn has_same_address(one: &Relay, other: &Relay) -> bool {
 /// A silent relay moves to the end, where clients still find it if it is the last one that runs. The
 /// planned stop of a relay changes no region whose own relay works.
 pub(super) fn dial_order<'a>(owner: &'a Replica, ring: &[&'a Replica]) -> Vec<&'a Replica> {
-    let Some(position) = ring.iter().position(|it| it.id == owner.id) else {
+    let Some(position) = ring.iter().position(|replica| replica.id == owner.id) else {
         return vec![owner];
     };
-    let has_failed = |it: &Replica| it.relay_silent || it.down_since.is_some();
+    let has_failed = |replica: &Replica| replica.relay_silent || replica.down_since.is_some();
     let mut order = ring.to_vec();
     order.rotate_left(position);
     match has_failed(owner) {
-        true => order.sort_by_key(|it| (has_failed(it), is_avoided(it))),
-        false => order.sort_by_key(|it| it.relay_silent),
+        true => order.sort_by_key(|replica| (has_failed(replica), is_avoided(replica))),
+        false => order.sort_by_key(|replica| replica.relay_silent),
     }
     order.truncate(RELAYS_MAX);
     order
@@ -138,8 +139,11 @@ mod tests {
     fn other_relays_have_their_own_pins_and_do_not_answer_for_the_latency_of_a_region() {
         let regions = cluster(3).state.derp_map().regions.unwrap();
         let nodes = regions[&RegionId(901)].nodes.iter();
-        let text = |it: &DerpNode| {
-            format!("{} {} {} {} {}", it.name, it.ipv4, it.stun_port, it.stun_only, it.cert_name)
+        let text = |node: &DerpNode| {
+            format!(
+                "{} {} {} {} {}",
+                node.name, node.ipv4, node.stun_port, node.stun_only, node.cert_name
+            )
         };
         let expected = [
             "901a 192.0.2.2 3478 false sha256-raw:2",

@@ -133,7 +133,7 @@ impl Authority {
     }
 
     fn position(&self, hash: UpdateHash) -> Option<usize> {
-        self.links.iter().rposition(|it| it.update.hash() == hash)
+        self.links.iter().rposition(|link| link.update.hash() == hash)
     }
 
     fn last(&self) -> &Link {

@@ -79,7 +79,8 @@ impl KeySignature {
     /// Returns the key, the signed hash and the signature of each layer that a rotation key signed.
     pub fn rotations(&self) -> impl Iterator<Item = (LockKey, [u8; 32], [u8; 64])> {
         let pairs = self.outer.layers().zip(self.outer.layers().skip(1));
-        pairs.filter_map(|(it, inner)| Some((inner.next_key()?, it.digest(), it.signature)))
+        pairs
+            .filter_map(|(outer, inner)| Some((inner.next_key()?, outer.digest(), outer.signature)))
     }
 
     /// Returns the encoded form.

@@ -40,11 +40,11 @@ fn no_damaged_message_is_accepted() {
     let (update, signature) = (genesis(&[1, 2], VALUE), by_auth_key(1, node_key(1)));
     assert_eq!((update.verify(), signature.verify()), (Ok(()), Ok(())));
     for bytes in damaged(update.bytes()) {
-        assert!(Update::decode(&bytes).and_then(|it| it.verify()).is_err());
+        assert!(Update::decode(&bytes).and_then(|decoded| decoded.verify()).is_err());
     }
     for bytes in damaged(signature.bytes()) {
         let decoded = KeySignature::decode(&bytes);
-        assert!(decoded.and_then(|it| it.verify()).is_err());
+        assert!(decoded.and_then(|decoded| decoded.verify()).is_err());
     }
 }
 

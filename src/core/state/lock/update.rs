@@ -199,7 +199,7 @@ impl Checkpoint {
     }
 
     fn write(&self) -> Value {
-        let values = self.disablement_values.iter().map(|it| cbor::bytes(it));
+        let values = self.disablement_values.iter().map(|secret| cbor::bytes(secret));
         let keys = self.keys.iter().map(Key::write);
         let [first, second] = self.lock_id.map(|id| (id != 0).then(|| Value::from(id)));
         cbor::record([

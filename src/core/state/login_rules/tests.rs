@@ -82,7 +82,9 @@ fn observe(net: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
     let before = net.state.node(NodeId(1)).cloned();
     let id = match net.apply(login).outcome.result.unwrap() {
         outcome::Result::Done(done) => NodeId(done.id),
-        outcome::Result::Refusal(it) if it.message.contains("tagOwners") => return RefuseTags,
+        outcome::Result::Refusal(refusal) if refusal.message.contains("tagOwners") => {
+            return RefuseTags;
+        }
         _ if net.state.is_suspended(Some(ANN)) => return RefuseCredential,
         outcome::Result::Refusal(_) | outcome::Result::Batch(_) => return RefuseSuspended,
     };
@@ -105,7 +107,8 @@ fn observe(net: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
 fn check_cell(node: NodeState, credential: CredentialKind, tags: RequestedTags) {
     let expected: Vec<Outcome> = matching(node, credential, tags).collect();
     let entitled = [(tags == Permitted, "tag:granted"), (credential == TaggedKey, "tag:key")];
-    let entitled: Vec<&str> = entitled.iter().filter(|it| it.0).map(|it| it.1).collect();
+    let entitled: Vec<&str> =
+        entitled.iter().filter(|candidate| candidate.0).map(|candidate| candidate.1).collect();
     let mut methods = vec![v1::RegisterMethod::AuthKey];
     if node != Restarting && credential != TaggedKey {
         methods.extend([v1::RegisterMethod::Cli, v1::RegisterMethod::Oidc]);

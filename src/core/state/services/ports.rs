@@ -21,7 +21,7 @@ fn parse(text: &str) -> Option<Ports<'_>> {
         Some(_) => return None,
         None => (None, text),
     };
-    let number = |text: &str| text.parse().ok().filter(|it: &u16| it.to_string() == text);
+    let number = |text: &str| text.parse().ok().filter(|port: &u16| port.to_string() == text);
     let (first, last) = match range.split_once('-') {
         None if range == "*" => (0, u16::MAX),
         None => (number(range)?, number(range)?),
@@ -40,7 +40,7 @@ pub(crate) fn check_ports(ports: &[String]) -> Result<(), FieldError> {
     if ports.len() > PORTS_MAX {
         return Err(FieldError(reason::too_many_service_ports(PORTS_MAX)));
     }
-    let is_valid = |text: &str| parse(text).is_some_and(|it| it.protocol.is_some());
+    let is_valid = |text: &str| parse(text).is_some_and(|range| range.protocol.is_some());
     match ports.iter().find(|text| !is_valid(text)) {
         Some(text) if ports != [ANY_PORTS] => {
             Err(FieldError(reason::service_port_invalid(format_args!("{text:.32}"))))
@@ -54,10 +54,10 @@ pub fn is_served(required: &str, advertised: &[String]) -> bool {
     let Some(required) = parse(required) else {
         return false;
     };
-    advertised.iter().filter_map(|it| parse(it)).any(|it| {
-        (it.protocol.is_none() || it.protocol == required.protocol)
-            && it.first <= required.first
-            && required.last <= it.last
+    advertised.iter().filter_map(|text| parse(text)).any(|range| {
+        (range.protocol.is_none() || range.protocol == required.protocol)
+            && range.first <= required.first
+            && required.last <= range.last
     })
 }
 

@@ -51,7 +51,7 @@ impl Builder {
     pub fn nodes(mut self, count: u8) -> Self {
         let user = self.users.last().expect("nodes need a user");
         let devices = (1..=count).map(|number| self.devices + number);
-        self.ops.extend(devices.map(|it| op::register(it, user)));
+        self.ops.extend(devices.map(|device| op::register(device, user)));
         self.devices += count;
         self
     }

@@ -25,7 +25,7 @@ proptest! {
                 Some(label) => op::rename_node(node, &label),
                 None => op::delete_node(node),
             });
-            let labels: BTreeSet<_> = net.state.nodes().map(|it| &it.given_name).collect();
+            let labels: BTreeSet<_> = net.state.nodes().map(|other| &other.given_name).collect();
             for base in ["web", "web-1"] {
                 let free = (1..).find(|number| !labels.contains(&format!("{base}-{number}")));
                 prop_assert_eq!(Some(net.state.index.label_numbers.lowest_free(base)), free, "{}", base);

@@ -37,9 +37,9 @@ impl<'de> Deserialize<'de> for PreciseTime {
         let text = String::deserialize(deserializer)?;
         let time = text.parse().map_err(serde::de::Error::custom)?;
         let (_, fraction) = text.split_once('.').unwrap_or_default();
-        let digits = fraction.chars().map_while(|it| it.to_digit(10));
+        let digits = fraction.chars().map_while(|character| character.to_digit(10));
         let digits = digits.chain(std::iter::repeat(0)).take(9);
-        Ok(Self::new(time, digits.fold(0, |sum, it| sum * 10 + it)))
+        Ok(Self::new(time, digits.fold(0, |sum, digit| sum * 10 + digit)))
     }
 }
 

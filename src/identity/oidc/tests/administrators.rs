@@ -65,7 +65,8 @@ async fn a_device_code_is_decided_once_and_expires() {
         ("show", 400, "authorization_pending"),
     ] {
         let started: Value = device_code(&mut portal).await.expect(200, "").parse().unwrap();
-        let [user, device] = ["user_code", "device_code"].map(|it| started[it].as_str().unwrap());
+        let [user, device] =
+            ["user_code", "device_code"].map(|field| started[field].as_str().unwrap());
         let poll =
             format!("grant_type=urn:ietf:params:oauth:grant-type:device_code&device_code={device}");
         let form = format!("{session}&code={}", user.to_lowercase());

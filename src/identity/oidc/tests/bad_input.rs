@@ -26,7 +26,7 @@ async fn expect_refusal(mut portal: Portal, url: &str, status: u16, reason: &str
                 .state()
                 .audit_log()
                 .before(u64::MAX)
-                .find_map(|it| it.entry.clone()?.refusal)
+                .find_map(|record| record.entry.clone()?.refusal)
             {
                 return refusal;
             }
@@ -44,13 +44,13 @@ async fn expect_refusal(mut portal: Portal, url: &str, status: u16, reason: &str
 async fn a_bad_answer_of_the_provider_is_recorded_and_changes_nothing() {
     type Fault = fn(&mut Answers);
     let faults: [(Fault, u16, &str); 7] = [
-        (|it| it.token_error = Some((503, "")), 503, "answers 503"),
-        (|it| it.token_error = Some((400, "invalid_grant")), 403, "invalid_grant"),
-        (|it| it.id_token["iat"] = json!(NOW + 3600), 403, "clocks"),
-        (|it| it.signing_key = new_key(), 403, "Signature"),
-        (|it| it.id_token["aud"] = json!("them"), 403, "audience"),
-        (|it| it.id_token["nonce"] = json!("other"), 403, "nonce"),
-        (|it| it.user_info.1["groups"] = json!([]), 403, "groups"),
+        (|provider| provider.token_error = Some((503, "")), 503, "answers 503"),
+        (|provider| provider.token_error = Some((400, "invalid_grant")), 403, "invalid_grant"),
+        (|provider| provider.id_token["iat"] = json!(NOW + 3600), 403, "clocks"),
+        (|provider| provider.signing_key = new_key(), 403, "Signature"),
+        (|provider| provider.id_token["aud"] = json!("them"), 403, "audience"),
+        (|provider| provider.id_token["nonce"] = json!("other"), 403, "nonce"),
+        (|provider| provider.user_info.1["groups"] = json!([]), 403, "groups"),
     ];
     for (fault, status, reason) in faults {
         let (portal, callback) = start().await;

@@ -134,7 +134,8 @@ async fn an_account_must_pass_every_list() {
 #[tokio::test]
 async fn a_configured_group_counts_among_too_many() {
     let mut portal = Portal::new("roles: {admin: ['999']}").await;
-    portal.provider.lock().user_info.1["groups"] = (0..1000).map(|it| it.to_string()).collect();
+    portal.provider.lock().user_info.1["groups"] =
+        (0..1000).map(|number| number.to_string()).collect();
     portal.join().await;
     assert_eq!(
         (portal.user().role, portal.user().groups.len()),

@@ -184,7 +184,7 @@ impl Portal {
         let control = Router::new().route("/{kind}/{id}", get("Ask an administrator"));
         let request = request.body(Body::from(body)).unwrap();
         let (head, body) = self.sso.extend(control).oneshot(request).await.unwrap().into_parts();
-        let text = |name| head.headers.get(name).map(|it| it.to_str().unwrap().to_owned());
+        let text = |name| head.headers.get(name).map(|header| header.to_str().unwrap().to_owned());
         if let Some(cookie) = text(header::SET_COOKIE) {
             self.cookie = cookie;
         }

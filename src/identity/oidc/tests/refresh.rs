@@ -97,7 +97,7 @@ async fn a_user_whose_refresh_alone_fails_does_not_keep_access() {
         }
         assert!(refresh(&portal).await);
         let state = portal.sso.cluster.state();
-        assert!(state.users().map(|it| it.is_suspended()).eq([true, false]));
+        assert!(state.users().map(|user| user.is_suspended()).eq([true, false]));
     }
 }
 

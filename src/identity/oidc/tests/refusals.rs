@@ -27,7 +27,7 @@ async fn start(keys: &str) -> Portal {
 }
 
 async fn refuse(portal: &Portal, tokens: &[&str], description: &'static str) {
-    let refused = tokens.iter().map(|it| ((*it).to_owned(), description));
+    let refused = tokens.iter().map(|token| ((*token).to_owned(), description));
     portal.provider.lock().refused.extend(refused);
     portal.refresh().await;
 }
@@ -62,8 +62,8 @@ fn clients(portal: &Portal) -> Vec<&'static str> {
 
 fn has_record(portal: &Portal, action: &str, name: &str) -> bool {
     let state = portal.sso.cluster.state();
-    let mut entries = state.audit_log().before(u64::MAX).filter_map(|it| it.entry.clone());
-    entries.any(|it| it.action == action && it.target.contains(name))
+    let mut entries = state.audit_log().before(u64::MAX).filter_map(|record| record.entry.clone());
+    entries.any(|entry| entry.action == action && entry.target.contains(name))
 }
 
 #[tokio::test]
@@ -72,7 +72,7 @@ async fn signing_out_all_sessions_starts_one_grace_period_that_is_never_extended
     refuse(&portal, &TOKENS, "Stale token").await;
     assert_eq!(clients(&portal), ["runs"; 3]);
     assert!(portal.alarms().await.starts_with("3 users must log in again before"));
-    assert!(users(&portal).iter().all(|it| Rights::of_user(it) == Rights::NONE));
+    assert!(users(&portal).iter().all(|user| Rights::of_user(user) == Rights::NONE));
 
     pass(&portal, 59 * MINUTE).await;
     for token in ["ann:2", "bob:2"] {
@@ -100,7 +100,7 @@ async fn a_sign_out_of_all_late_in_a_round_is_not_taken_for_that_of_one_person()
     let portal = start("").await;
     portal.provider.lock().refreshes_left = 2;
     portal.refresh().await;
-    assert!(users(&portal).iter().all(|it| it.must_log_in_by().is_some()));
+    assert!(users(&portal).iter().all(|user| user.must_log_in_by().is_some()));
 }
 
 #[tokio::test]

@@ -166,7 +166,7 @@ async fn imported_users_of_the_same_issuer_are_suspended() {
         let user = json!({"externalId": id, "userName": name, "active": false});
         api.create("Users", user).await;
     }
-    let suspended = Vec::from_iter(api.cluster.state().users().map(|it| it.is_suspended()));
+    let suspended = Vec::from_iter(api.cluster.state().users().map(|user| user.is_suspended()));
     assert_eq!(suspended, [true, true, false]);
 }
 

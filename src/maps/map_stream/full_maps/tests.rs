@@ -103,7 +103,7 @@ fn viewers_on_one_page_share_all_but_a_small_part_of_it() {
         let (message, peers) = shared.builder.message(&net.config, viewer);
         let frame = shared.frame(viewer, &message, &peers, Encoding::Raw);
         let sent: MapResponse = hydrascale_types::tailcfg::decode(&frame[4..]).unwrap();
-        assert!(sent.peers.iter().map(|it| it.id).eq(peers.iter().map(|it| it.id)));
+        assert!(sent.peers.iter().map(|peer| peer.id).eq(peers.iter().map(|peer| peer.id)));
     }
     assert_eq!(metrics.pages_encoded(), 8 + 63);
 }

@@ -64,7 +64,7 @@ async fn the_wider_filter_after_several_joins_is_stored_by_one_later_rebuild() {
     }
     for expected in [0, 1, 0] {
         let messages = settled(&mut viewer).await;
-        let rebuilds = messages.iter().filter(|it| it.collect_services.is_some());
+        let rebuilds = messages.iter().filter(|message| message.collect_services.is_some());
         assert_eq!(rebuilds.count(), expected);
         sleep(STORE_FILTER_AFTER).await;
     }

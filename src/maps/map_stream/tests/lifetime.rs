@@ -326,8 +326,9 @@ async fn a_suspension_shows_its_reason_on_old_and_new_clients_until_it_ends() {
         }
         for stream in &mut streams {
             let told = settled(stream).await;
-            let last =
-                told.iter().rfind(|it| it.health.is_some() || !it.display_messages.is_empty());
+            let last = told
+                .iter()
+                .rfind(|message| message.health.is_some() || !message.display_messages.is_empty());
             let text = serde_json::to_string(last.unwrap()).unwrap();
             assert_eq!(text.contains("an administrator has suspended"), suspended);
         }

@@ -175,12 +175,12 @@ async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_take
     lagging.update_node(pb::UpdateNode { node_id: 2, home_derp: Some(901), ..Default::default() });
     sleep(Duration::from_secs(2)).await;
     let sent = settled(&mut frames).await;
-    let mut patches = sent.iter().flat_map(|it| &it.peers_changed_patch);
-    assert!(patches.any(|it| it.derp_region.0 == 901), "{sent:?}");
+    let mut patches = sent.iter().flat_map(|message| &message.peers_changed_patch);
+    assert!(patches.any(|patch| patch.derp_region.0 == 901), "{sent:?}");
 
     replica.control.set_available(true);
     sleep(Duration::from_secs(5)).await;
     let sent = settled(&mut frames).await;
-    let mut peers = sent.iter().flat_map(|it| &it.peers);
-    assert!(peers.any(|it| it.home_derp.0 == 0), "{sent:?}");
+    let mut peers = sent.iter().flat_map(|message| &message.peers);
+    assert!(peers.any(|peer| peer.home_derp.0 == 0), "{sent:?}");
 }

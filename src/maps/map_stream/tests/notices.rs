@@ -24,7 +24,7 @@ async fn titles(frames: &mut mpsc::Receiver<Bytes>) -> Vec<String> {
     let messages = settled(frames).await.into_iter();
     let patches = messages.flat_map(|message| message.display_messages);
     let own = patches.filter(|(id, _)| !id.ends_with("degraded"));
-    own.map(|(id, it)| it.map_or_else(|| format!("-{id}"), |it| it.title)).collect()
+    own.map(|(id, update)| update.map_or_else(|| format!("-{id}"), |notice| notice.title)).collect()
 }
 
 #[tokio::test(start_paused = true)]

@@ -143,7 +143,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         let kind = packet.kind();
         self.metrics().received.add(kind, 1, packet.packet().len());
         let len = packet.packet().len();
-        if self.client.share.as_ref().is_some_and(|it| !it.try_take(len, read_at)) {
+        if self.client.share.as_ref().is_some_and(|share| !share.try_take(len, read_at)) {
             return self.metrics().drop_packet(DropReason::Quota, kind, len);
         }
         let dst = *packet.dst();

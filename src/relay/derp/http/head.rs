@@ -68,7 +68,7 @@ impl RequestHead {
             keep_alive: request.version == Some(1),
             ..Self::default()
         };
-        head.take_headers(request.headers.iter().map(|it| (it.name, it.value)));
+        head.take_headers(request.headers.iter().map(|header| (header.name, header.value)));
         Ok(Some((head, len)))
     }
 

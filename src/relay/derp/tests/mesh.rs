@@ -86,7 +86,9 @@ impl Admission for ByTens {
 
 #[tokio::test]
 async fn a_packet_reaches_only_clients_of_its_own_tailnet() {
-    let start = || TestRelay::start_with(|_| Verdict::Allow, |it| it.admission = Arc::new(ByTens));
+    let start = || {
+        TestRelay::start_with(|_| Verdict::Allow, |options| options.admission = Arc::new(ByTens))
+    };
     let (one, two) = (start(), start());
     let _links = join((&one, ONE), (&two, TWO));
     let (mut senders, mut receivers) = (Vec::new(), Vec::new());

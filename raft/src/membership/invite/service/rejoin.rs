@@ -110,12 +110,14 @@ impl JoinService {
         let mut records = ClusterRecords::clone(&self.core.records.load());
         let (_, outcome) = records.apply(u64::MAX, self.core.time.now_ms(), admin);
         match outcome.result {
-            Some(admin_outcome::Result::Refused(it))
-                if it.reason == refusals::repair_running(0).name =>
+            Some(admin_outcome::Result::Refused(refusal))
+                if refusal.reason == refusals::repair_running(0).name =>
             {
-                Err(Denied::Unavailable(refusal_text(&it)))
+                Err(Denied::Unavailable(refusal_text(&refusal)))
             }
-            Some(admin_outcome::Result::Refused(it)) => Err(Denied::Refused(refusal_text(&it))),
+            Some(admin_outcome::Result::Refused(refusal)) => {
+                Err(Denied::Refused(refusal_text(&refusal)))
+            }
             Some(admin_outcome::Result::Done(_)) | None => Ok(()),
         }
     }
@@ -149,8 +151,8 @@ impl JoinService {
         }
         let (stored, records) = (core.effective_membership(), core.records.load_full());
         let members = stored.membership().nodes();
-        let same = members.filter(|(id, it)| {
-            it.name == join.name && it.addr == addr && !records.is_removed(**id)
+        let same = members.filter(|(id, member)| {
+            member.name == join.name && member.addr == addr && !records.is_removed(**id)
         });
         // A member and its pending replacement may both match; the latter has the greater id.
         let Some(id) = same.map(|(id, _)| *id).max() else {

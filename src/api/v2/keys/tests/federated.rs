@@ -65,7 +65,7 @@ impl Federation {
         let state = self.oauth.tailnet.cluster.state();
         let records = state.audit_log().before(u64::MAX);
         let entries = records.filter_map(|record| record.entry.clone());
-        entries.filter(|it| it.action == "workload.sign_in").collect()
+        entries.filter(|entry| entry.action == "workload.sign_in").collect()
     }
 }
 
@@ -78,14 +78,14 @@ fn identity(scopes: &[&str], tag: &str) -> Value {
 
 #[tokio::test]
 async fn an_id_token_gives_the_scopes_and_tags_of_its_identity_until_the_rules_change() {
-    let mut it = Federation::new().await;
-    assert_eq!(it.identity["key"], Value::Null);
-    assert_eq!(it.identity["audience"], format!("hydrascale/{}", it.id()));
-    it.sign_in().await;
-    let record = &it.records()[0];
-    assert_eq!(record.actor, format!("federated identity {}", it.id()));
+    let mut federation = Federation::new().await;
+    assert_eq!(federation.identity["key"], Value::Null);
+    assert_eq!(federation.identity["audience"], format!("hydrascale/{}", federation.id()));
+    federation.sign_in().await;
+    let record = &federation.records()[0];
+    assert_eq!(record.actor, format!("federated identity {}", federation.id()));
     assert_eq!(record.target, "job:1");
-    let (oauth, path) = (&it.oauth, path_of(&it.identity));
+    let (oauth, path) = (&federation.oauth, path_of(&federation.identity));
     for (status, tag) in [(200, "tag:own"), (403, "tag:other")] {
         oauth.expect(status, "POST", KEYS, auth_key(&[tag])).await;
     }
@@ -95,17 +95,17 @@ async fn an_id_token_gives_the_scopes_and_tags_of_its_identity_until_the_rules_c
     for (status, subject) in [(200, "job:*"), (401, "job:2")] {
         body["subject"] = json!(subject);
         let changed = oauth.tailnet.ok("PUT", &path, body.clone()).await;
-        assert_eq!(changed["audience"], it.identity["audience"]);
+        assert_eq!(changed["audience"], federation.identity["audience"]);
         oauth.expect(status, "GET", KEYS, json!({})).await;
-        assert_eq!(it.exchange(it.id(), &it.id_token(&[])).await.0, status);
+        assert_eq!(federation.exchange(federation.id(), &federation.id_token(&[])).await.0, status);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn all_refusals_look_the_same_and_the_audit_log_has_their_causes() {
-    let it = Federation::new().await;
-    let client_id = it.oauth.path.rsplit('/').next().unwrap();
-    let unknown = it.exchange(client_id, &it.id_token(&[])).await;
+    let federation = Federation::new().await;
+    let client_id = federation.oauth.path.rsplit('/').next().unwrap();
+    let unknown = federation.exchange(client_id, &federation.id_token(&[])).await;
     assert_eq!(unknown.0, 401);
     let cases = [
         ("iss", json!("https://other.example"), "wrong issuer"),
@@ -115,26 +115,26 @@ async fn all_refusals_look_the_same_and_the_audit_log_has_their_causes() {
         ("exp", json!(1), "wrong time"),
     ];
     for (name, value, _) in cases.iter().chain(&cases) {
-        let token = it.id_token(&[(name, value.clone())]);
-        assert_eq!(it.exchange(it.id(), &token).await, unknown);
+        let token = federation.id_token(&[(name, value.clone())]);
+        assert_eq!(federation.exchange(federation.id(), &token).await, unknown);
     }
     tokio::time::sleep(Duration::from_secs(61)).await;
     for (_, _, cause) in cases {
-        let mut records = it.records();
-        records.retain(|it| it.refusal().starts_with(cause));
-        assert_eq!(records.iter().map(|it| it.count).sum::<u64>(), 2, "{cause}");
-        assert!(records[0].actor.is_empty() && records[0].target.ends_with(it.id()));
+        let mut records = federation.records();
+        records.retain(|record| record.refusal().starts_with(cause));
+        assert_eq!(records.iter().map(|record| record.count).sum::<u64>(), 2, "{cause}");
+        assert!(records[0].actor.is_empty() && records[0].target.ends_with(federation.id()));
     }
-    let state = it.oauth.tailnet.cluster.state();
-    assert!(state.oauth_tokens().all(|token| token.client_id != it.id()));
+    let state = federation.oauth.tailnet.cluster.state();
+    assert!(state.oauth_tokens().all(|token| token.client_id != federation.id()));
 }
 
 #[tokio::test]
 async fn a_flood_of_invalid_tokens_is_limited_and_locks_out_no_workload() {
-    let mut it = Federation::new().await;
-    let forged = it.id_token(&[]) + "A";
-    while it.exchange(it.id(), &forged).await.0 != 429 {}
-    it.sign_in().await;
+    let mut federation = Federation::new().await;
+    let forged = federation.id_token(&[]) + "A";
+    while federation.exchange(federation.id(), &forged).await.0 != 429 {}
+    federation.sign_in().await;
 }
 
 #[tokio::test]

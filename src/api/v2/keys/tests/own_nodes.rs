@@ -24,10 +24,11 @@ async fn no_route_changes_a_foreign_node() {
         "authorized": true, "name": "taken", "tags": ["tag:own"], "keyExpiryDisabled": false,
         "ipv4": "100.64.0.99", "routes": ["10.0.0.0/8"], "value": true,
     });
-    let routes =
-        SERVED.iter().filter(|it| it.path.starts_with("/device/") && it.permission.has_effect());
+    let routes = SERVED
+        .iter()
+        .filter(|route| route.path.starts_with("/device/") && route.permission.has_effect());
     let mut routes: Vec<_> = routes.collect();
-    routes.sort_by_key(|it| (it.action == "node.delete", it.path.ends_with("expire")));
+    routes.sort_by_key(|route| (route.action == "node.delete", route.path.ends_with("expire")));
     for Route { method, path, .. } in routes {
         for (id, status) in [("1", 403), ("2", 403), ("3", 200)] {
             let path = path.replace("{id}", id).replace("{attribute}", "custom:a");
@@ -58,8 +59,10 @@ async fn an_own_node_does_not_get_a_free_address_that_the_policy_or_a_dns_record
 #[tokio::test]
 async fn a_client_does_not_undo_an_expiry_or_a_revoked_approval() {
     let oauth = world().await;
-    let (path, [yes, no]) =
-        ("/api/v2/device/3/authorized", [true, false].map(|it| json!({"authorized": it})));
+    let (path, [yes, no]) = (
+        "/api/v2/device/3/authorized",
+        [true, false].map(|authorized| json!({"authorized": authorized})),
+    );
     oauth.expect(200, "POST", path, no.clone()).await;
     oauth.expect(200, "POST", path, yes.clone()).await;
     oauth.tailnet.ok("POST", path, no.clone()).await;

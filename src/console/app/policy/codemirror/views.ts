@@ -48,7 +48,7 @@ export function createEditor(root: ShadowRoot, { text, isReadOnly, directory, on
     EditorState.readOnly.of(isReadOnly),
     EditorView.contentAttributes.of({ 'aria-label': 'Policy text', tabindex: '0' }),
     EditorView.updateListener.of(({ transactions, state }) => {
-      if (transactions.some((it) => it.docChanged && !it.annotation(Transaction.remote)))
+      if (transactions.some((transaction) => transaction.docChanged && !transaction.annotation(Transaction.remote)))
         onChange(state.doc.toString());
     }),
   ];
@@ -59,12 +59,12 @@ export function createEditor(root: ShadowRoot, { text, isReadOnly, directory, on
     destroy: () => view.destroy(),
     setText: (text: string) => setText(view, text),
     showFindings(found: Finding[]) {
-      const diagnostic = (it: Finding): Diagnostic => ({
-        ...range(it),
-        message: it.message,
-        severity: it.isError ? 'error' : 'warning',
+      const diagnostic = (finding: Finding): Diagnostic => ({
+        ...range(finding),
+        message: finding.message,
+        severity: finding.isError ? 'error' : 'warning',
       });
-      view.dispatch(setDiagnostics(view.state, found.filter((it) => it.line > 0).map(diagnostic)));
+      view.dispatch(setDiagnostics(view.state, found.filter((finding) => finding.line > 0).map(diagnostic)));
     },
     goTo(place: Place) {
       const { from, to } = range(place);

@@ -41,7 +41,7 @@ impl Walk<'_> {
             true => format!("the exit node {name}"),
             false => format!("the route {route} of {name}"),
         };
-        let via = self.finding.allowing.first().map_or(&[][..], |it| it.via);
+        let via = self.finding.allowing.first().map_or(&[][..], |rule| rule.via);
         let sender = self.way.sender.node();
         // Without a rule or without access, no node gets a route.
         let is_due = !self.finding.allowing.is_empty()
@@ -77,7 +77,7 @@ impl Walk<'_> {
     fn no_route(&self, address: IpAddr) -> String {
         let state = &self.way.context.basis.state;
         let text = format!("no node has the address {address}, and none advertises a route to it");
-        if let Some(other) = state.subnets().into_iter().find_map(|it| via6(it, address)) {
+        if let Some(other) = state.subnets().into_iter().find_map(|subnet| via6(subnet, address)) {
             return format!("{text}; a 4via6 route has it as {other}");
         }
         let mut routes = state.nodes().flat_map(|node| node.active_routes());
@@ -107,7 +107,7 @@ impl Walk<'_> {
         let service = definition.name.clone();
         let what = format!("the host {} of {service}", node.given_name);
         let advertised = context.basis.state.services().advertised(node.id, &service);
-        let required = advertised.and_then(|it| definition.missing_port(it));
+        let required = advertised.and_then(|advertised| definition.missing_port(advertised));
         let asked = || context.unserved_port(node, &service, self.way.connection);
         let port = required.map(str::to_owned).or_else(asked);
         let approve = |service| Remedy::ApproveHost { service };
@@ -120,7 +120,7 @@ impl Walk<'_> {
             (HostApproval::Refused | HostApproval::Ingress, _) => {
                 (format!("{what} is refused"), approve(service))
             }
-            _ if advertised.is_none_or(|it| !it.active) => {
+            _ if advertised.is_none_or(|advertised| !advertised.active) => {
                 let text = format!("{what} is drained");
                 (text, Remedy::AdvertiseService { service })
             }

@@ -73,10 +73,12 @@ fn each_remedy_removes_its_obstacle_until_the_connection_works() {
         }
         for ((case, before), (_, after)) in all.iter().zip(all.iter().skip(1)) {
             let mended = obstacle(before).unwrap();
-            let remedy = |step: &Step| step.problem.clone().map(|it| it.remedy);
+            let remedy = |step: &Step| step.problem.clone().map(|problem| problem.remedy);
             let key = |step: &Step| (step.stage, step.nodes.clone(), remedy(step));
             // A route can be missing at both ends, where no node tells the two steps apart.
-            let count = |it: &Answer| it.steps.iter().filter(|it| key(it) == key(mended)).count();
+            let count = |answer: &Answer| {
+                answer.steps.iter().filter(|step| key(step) == key(mended)).count()
+            };
             assert!(
                 count(after) < count(before),
                 "seed {seed}: {mended:?} stays in {case:?}: {after:#?}"

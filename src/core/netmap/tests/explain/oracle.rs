@@ -31,11 +31,11 @@ impl Clients {
     /// Returns true if a packet arrives, and its answer too.
     pub(super) fn connect(&self, src: IpAddr, dst: IpAddr, protocol: &str, port: u16) -> bool {
         let arrives = || {
-            let sender = self.0.iter().filter_map(|it| Some((it.sends_from(src)?, it)));
+            let sender = self.0.iter().filter_map(|client| Some((client.sends_from(src)?, client)));
             let (_, sender) = sender.max_by_key(|(length, _)| *length)?;
             let peer = sender.peer_for(dst, sender.settings.exit_node)?;
-            let receiver = self.0.iter().find(|it| it.own().id == peer)?;
-            let passes = [sender, receiver].iter().all(|it| it.runs())
+            let receiver = self.0.iter().find(|client| client.own().id == peer)?;
+            let passes = [sender, receiver].iter().all(|client| client.runs())
                 && receiver.peer_for(src, None)? == sender.own().id
                 && receiver.accepts(src, dst, protocol, port);
             Some(passes)
@@ -86,7 +86,9 @@ impl Client {
             true => {
                 protocol == "icmp" || self.settings.served.contains(&format!("{protocol}:{port}"))
             }
-            false => routes.any(|it| it.contains(&dst) && (it.prefix_len() > 0 || is_public)),
+            false => {
+                routes.any(|route| route.contains(&dst) && (route.prefix_len() > 0 || is_public))
+            }
         };
         let mut filter = self.map.packet_filters.values().flatten().flatten();
         is_local

@@ -125,8 +125,8 @@ impl Entries {
 
     /// Adds the rules of `ssh`. One with a check overrides those without.
     fn add_logins(&mut self, logins: &[ResolvedSshRule<'_>], table: &NodeTable) {
-        let checks = logins.iter().filter(|it| it.rule.check_period.is_some());
-        let checked: Vec<_> = checks.flat_map(|it| login_entries(it, "", table)).collect();
+        let checks = logins.iter().filter(|login| login.rule.check_period.is_some());
+        let checked: Vec<_> = checks.flat_map(|check| login_entries(check, "", table)).collect();
         let holes = checked.iter().map(|entry| &entry.region).collect();
         for login in logins.iter().filter(|login| !login.is_refusal) {
             let suffix = login.rule.check_period.map_or("", |_| " (check)");
@@ -141,7 +141,7 @@ impl Entries {
 fn login_entries(login: &ResolvedSshRule<'_>, suffix: &str, table: &NodeTable) -> Vec<Entry> {
     let rule = login.rule;
     let text = |selectors: &[LocatedSelector]| -> Arc<str> {
-        let texts: Vec<&str> = selectors.iter().map(|it| it.text.as_str()).collect();
+        let texts: Vec<&str> = selectors.iter().map(|selector| selector.text.as_str()).collect();
         texts.join(", ").into()
     };
     let origin = Origin {
@@ -151,7 +151,7 @@ fn login_entries(login: &ResolvedSshRule<'_>, suffix: &str, table: &NodeTable) -
         dst: text(&rule.dst),
         postures: Arc::clone(&rule.src_posture),
     };
-    let names = rule.users.iter().map(|it| short_name("ssh:", it) + suffix);
+    let names = rule.users.iter().map(|user| short_name("ssh:", user) + suffix);
     let services = Arc::new(Services::new(&[], names.collect()));
     let entry = |(dst, owners)| Entry {
         origin: origin.clone(),
@@ -180,7 +180,7 @@ struct HostResolver<'a> {
 impl<'a> HostResolver<'a> {
     fn new(engine: &'a Engine) -> Self {
         let table = engine.table();
-        let services = engine.services().flat_map(|it| &it.service.addresses);
+        let services = engine.services().flat_map(|hosted| &hosted.service.addresses);
         let services = AddressSet::of(services.copied().map(Into::into));
         let subnets = AddressSet::of(table.approved_routes.subnet_routes().copied());
         Self {

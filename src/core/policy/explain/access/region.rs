@@ -71,7 +71,7 @@ impl Hosts {
         let has_partner = |index: &usize| {
             let itself = usize::from(others.nodes.contains(*index));
             let owner = table.node(*index).and_then(|node| node.owner);
-            let related = owner.and_then(|it| owned.get(&it)).map_or(itself, |it| *it);
+            let related = owner.and_then(|owner| owned.get(&owner)).map_or(itself, |nodes| *nodes);
             (owners != Owners::Other && related > itself)
                 || (owners != Owners::Same && total > related)
         };
@@ -125,9 +125,9 @@ impl Region {
             return vec![self.clone()];
         }
         let (mut parts, mut inside) = (Vec::new(), self.clone());
-        inside.split(|it| &mut it.src, &*hole.src, &mut parts);
-        inside.split(|it| &mut it.dst, &*hole.dst, &mut parts);
-        inside.split(|it| &mut it.services, &*hole.services, &mut parts);
+        inside.split(|region| &mut region.src, &*hole.src, &mut parts);
+        inside.split(|region| &mut region.dst, &*hole.dst, &mut parts);
+        inside.split(|region| &mut region.services, &*hole.services, &mut parts);
         let owners = match (self.owners, hole.owners) {
             (Owners::Any, Owners::Same) => Some(Owners::Other),
             (Owners::Any, Owners::Other) => Some(Owners::Same),

@@ -28,7 +28,8 @@ impl Services {
     pub(super) fn new(open: &[OpenPorts<'_>], names: BTreeSet<String>) -> Self {
         let mut ports: BTreeMap<u8, Ports> = BTreeMap::new();
         for open in open.iter().filter(|open| !open.ports.is_empty()) {
-            for protocol in open.protocol.map_or_else(|| vec![TCP, UDP], |it| vec![it]) {
+            for protocol in open.protocol.map_or_else(|| vec![TCP, UDP], |protocol| vec![protocol])
+            {
                 let ranges = open.ports.iter().map(|range| (range.first, range.last));
                 ports.entry(protocol).or_default().extend(ranges);
             }
@@ -50,7 +51,7 @@ impl Services {
             let is_listed = [TCP, UDP].contains(protocol);
             let own = minus(ports, if is_listed { &both } else { &[] });
             let name = protocol_name(*protocol);
-            texts.extend(own.iter().map(|it| format!("{name}:{}", range_text(it))));
+            texts.extend(own.iter().map(|range| format!("{name}:{}", range_text(range))));
         }
         texts.extend(self.names.iter().cloned());
         texts
@@ -80,7 +81,7 @@ pub(super) fn capability_names(caps: &Caps) -> BTreeSet<String> {
     for (name, values) in caps {
         let name = short_name("app:", name);
         let prefix = format!("{name} ");
-        names.extend(values.iter().map(|it| short_name(&prefix, &it.to_string())));
+        names.extend(values.iter().map(|capability| short_name(&prefix, &capability.to_string())));
         names.extend(values.is_empty().then_some(name));
     }
     names
@@ -112,10 +113,10 @@ fn minus(ports: &[(u16, u16)], holes: &[(u16, u16)]) -> Ports {
         let passed = holes.partition_point(|hole| hole.1 < first);
         let mut rest = Some(first);
         for hole in holes.iter().skip(passed).take_while(|hole| hole.0 <= last) {
-            left.extend(rest.filter(|it| *it < hole.0).map(|it| (it, hole.0 - 1)));
+            left.extend(rest.filter(|start| *start < hole.0).map(|start| (start, hole.0 - 1)));
             rest = hole.1.checked_add(1);
         }
-        left.extend(rest.filter(|it| *it <= last).map(|it| (it, last)));
+        left.extend(rest.filter(|start| *start <= last).map(|start| (start, last)));
     }
     left
 }

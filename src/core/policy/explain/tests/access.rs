@@ -55,7 +55,7 @@ fn access_under_a_posture_names_it() {
             {"src": ["alice@"], "dst": ["bob@"], "ip": ["5432"], "srcPosture": ["posture:linux"]}]}"#,
     );
     let entries = access(&net.state).entries;
-    let postures = Vec::from_iter(entries.iter().map(|it| it.postures.join(" ")));
+    let postures = Vec::from_iter(entries.iter().map(|entry| entry.postures.join(" ")));
     assert_eq!(postures, ["", "posture:linux"]);
 }
 
@@ -104,8 +104,8 @@ proptest! {
         for (src, dst) in (0..7).flat_map(|src| (0..7).map(move |dst| (src, dst))) {
             for how in [(6, 22), (17, 53), (6, 1500)].into_iter().filter(|_| src != dst) {
                 let [was, is] =
-                    [&old, &new].map(|it| gets_through(&net, it, NODES[src], NODES[dst], how));
-                let listed = [&changes.gained, &changes.lost].map(|it| has(it, [src, dst], how));
+                    [&old, &new].map(|policy| gets_through(&net, policy, NODES[src], NODES[dst], how));
+                let listed = [&changes.gained, &changes.lost].map(|entries| has(entries, [src, dst], how));
                 prop_assert_eq!(listed, [is && !was, was && !is], "{} {} {:?}", src, dst, how);
             }
         }
@@ -125,9 +125,9 @@ fn lines(list: &AccessList) -> Vec<String> {
         let hosts = &list.hosts[end.hosts];
         [&hosts.nodes[..], &hosts.networks].concat().join(" ")
     };
-    let line = |it: &AccessEntry| {
-        let (src, dst, services) = (hosts(&it.src), hosts(&it.dst), it.services.join(" "));
-        format!("{}: {src} -> {dst}: {services} {:?}", it.line, it.owners)
+    let line = |entry: &AccessEntry| {
+        let (src, dst, services) = (hosts(&entry.src), hosts(&entry.dst), entry.services.join(" "));
+        format!("{}: {src} -> {dst}: {services} {:?}", entry.line, entry.owners)
     };
     list.entries.iter().map(line).collect()
 }

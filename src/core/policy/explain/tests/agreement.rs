@@ -196,7 +196,7 @@ proptest! {
                     let passes: Result<_, PolicyErrors> = crate::check(&tested, &net.state);
                     // A test requires all addresses of a source, but only one address of the
                     // destination.
-                    let rules = Vec::from_iter(found.iter().flat_map(|it| &it.allowing));
+                    let rules = Vec::from_iter(found.iter().flat_map(|finding| &finding.allowing));
                     let all = !rules.is_empty();
                     if !found.is_empty() && rules.iter().all(|rule| rule.addresses.len() == 2) {
                         prop_assert_eq!(all, passes.is_ok(), "{} {}: {}", src, asked, tested);

@@ -13,12 +13,16 @@ pub(super) fn access_events(before: &State, after: &State, id: UserId) -> Vec<Ev
     let Some(user) = after.user(id).or_else(|| before.user(id)) else {
         return Vec::new();
     };
-    let [old, new] = [before, after].map(|it| it.user(id).map_or(&[][..], |user| &user.access));
-    let state_in = |all: &[AccessRequest], id| all.iter().find(|it| it.id == id).map(|it| it.state);
-    let changed = new.iter().filter(|it| state_in(old, it.id) != Some(it.state));
-    let deleted = old.iter().filter(|it| is_open(it) && state_in(new, it.id).is_none());
-    let changed = changed.map(|it| (it, kind(it.state())));
-    let events = changed.chain(deleted.map(|it| (it, EventKind::AccessEnded)));
+    let [old, new] =
+        [before, after].map(|state| state.user(id).map_or(&[][..], |user| &user.access));
+    let state_in = |all: &[AccessRequest], id| {
+        all.iter().find(|request| request.id == id).map(|request| request.state)
+    };
+    let changed = new.iter().filter(|request| state_in(old, request.id) != Some(request.state));
+    let deleted =
+        old.iter().filter(|request| is_open(request) && state_in(new, request.id).is_none());
+    let changed = changed.map(|request| (request, kind(request.state())));
+    let events = changed.chain(deleted.map(|request| (request, EventKind::AccessEnded)));
     let events = events.map(|(request, kind)| EventRow {
         name: user.login_name(),
         access: Some(Box::new(request.clone())),

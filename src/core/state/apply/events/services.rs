@@ -17,7 +17,7 @@ pub(super) fn service_events(before: &State, after: &State) -> Vec<EventRow> {
         let node = host.and_then(|id| after.node(id));
         events.push(EventRow {
             service: service.to_owned(),
-            name: node.map(|it| it.given_name.clone()).unwrap_or_default(),
+            name: node.map(|node| node.given_name.clone()).unwrap_or_default(),
             ..event(kind, host.map_or(0, |id| id.0))
         });
     };

@@ -103,7 +103,7 @@ fn refusals_keep_their_texts() {
         net.add_webhook(EVERYTHING);
     }
     assert_eq!(
-        [unknown, missing, net.apply(webhook(EVERYTHING))].map(|it| refusal(&it).1),
+        [unknown, missing, net.apply(webhook(EVERYTHING))].map(|outcome| refusal(&outcome).1),
         [
             "unknown subscription test",
             "webhook 1 not found",

@@ -70,8 +70,9 @@ fn a_join_and_a_new_host_name_are_recorded_apart_from_the_changes_of_administrat
         let entry = row.entry.clone().unwrap();
         (AuditChain::of(row).name(), entry.actor, entry.action, entry.target)
     };
-    let lines =
-        Vec::from_iter(net.state.audit_log().after(0).map(line).map(|it| format!("{it:?}")));
+    let lines = Vec::from_iter(
+        net.state.audit_log().after(0).map(line).map(|fields| format!("{fields:?}")),
+    );
     assert!(lines.len() < 6 && lines[0].starts_with(r#"("changes", "caller""#), "{lines:?}");
     assert_eq!(
         lines[lines.len() - 3..lines.len() - 1],
@@ -136,8 +137,8 @@ fn a_thief_does_not_escape_by_deleting_the_keys_between() {
     net.ok(oauth::token(1, 1));
     net.ok(op::with_key(3, tagged_key("thief")));
     net.ok(op::with_key(1, tagged_key("other")));
-    let [thief, other] =
-        [(1, "thief"), (2, "other")].map(|(it, key)| NodeId(done_id(&net.ok(join(it, key)))));
+    let [thief, other] = [(1, "thief"), (2, "other")]
+        .map(|(device, key)| NodeId(done_id(&net.ok(join(device, key)))));
     net.ok(op::with_key(3, op::set_routes(other.0, &["10.0.0.0/8"])));
     net.ok(op::with_key(3, v1::DeleteApiKey { key_id: 2 }));
 
@@ -180,11 +181,11 @@ fn offboarding_needs_a_decision_for_all_that_is_not_personal() {
         assert!(message.contains(text), "{message}");
     }
     net.ok(offboard(&["node"], &["all", "node:2"]));
-    assert_eq!(Vec::from_iter(net.state.nodes().map(|it| it.id.0)), [2]);
+    assert_eq!(Vec::from_iter(net.state.nodes().map(|node| node.id.0)), [2]);
     assert!(net.state.api_key(1).unwrap().is_expired(net.now));
     let active = |user| {
-        let all = net.state.leftovers(UserId(user)).into_iter().map(|it| it.entity);
-        all.filter(|it| net.state.is_active(it, net.now)).count()
+        let all = net.state.leftovers(UserId(user)).into_iter().map(|leftover| leftover.entity);
+        all.filter(|entity| net.state.is_active(entity, net.now)).count()
     };
     assert_eq!((active(1), active(2)), (0, 3));
     net.ok(v1::DestroyUser { user_id: 1 });
@@ -239,7 +240,7 @@ fn a_client_of_an_older_backup_gets_its_creator_from_the_audit_log() {
     let older = State::load(net.state.rows().filter(is_older)).unwrap();
     net.write(&older.adopt_older_rows());
     let restored = State::load(net.rows()).unwrap();
-    let [first, second] = [1, 2].map(|it| format!("client:{}", oauth::prefix(it)));
+    let [first, second] = [1, 2].map(|number| format!("client:{}", oauth::prefix(number)));
     assert_eq!(lineage(&restored, &first), [first.as_str(), "api-key:1", "user:1"]);
     assert_eq!(lineage(&restored, &second), [second.as_str()]);
 }
@@ -303,7 +304,7 @@ fn a_node_that_is_logged_in_as_another_user_is_not_kept_with_the_tagged_ones() {
     let (_, text) = refusal(&net.apply(offboard(&["all"], &["node"])));
     assert!(text.contains("node:1") && text.contains("user-node"), "{text}");
     net.ok(offboard(&["all", "user-node"], &["node"]));
-    assert_eq!(Vec::from_iter(net.state.nodes().map(|it| it.id.0)), [2]);
+    assert_eq!(Vec::from_iter(net.state.nodes().map(|node| node.id.0)), [2]);
 }
 
 fn widen(client: usize, scopes: &[&str]) -> v1::UpdateOauthClient {
@@ -418,6 +419,6 @@ fn a_node_that_the_leaver_has_moved_to_another_user_is_not_kept_with_her_approva
     let (_, text) = refusal(&net.apply(offboard(&["all"], &["node", "approval"])));
     assert!(text.contains("approval:1:identity"), "{text}");
     net.ok(offboard(&["all", "user-node"], &["node", "approval"]));
-    let authorized = Vec::from_iter(net.state.nodes().map(|it| it.is_authorized()));
+    let authorized = Vec::from_iter(net.state.nodes().map(|node| node.is_authorized()));
     assert_eq!(authorized, [false, true]);
 }

@@ -61,7 +61,8 @@ fn a_pod_that_joins_before_the_old_one_is_gone_gets_the_name_afterwards() {
     assert_eq!(holder_after(&mut net, 1), Some(NEW));
     let records = net.state.audit_log().before(u64::MAX).take(2);
     let changes = records.flat_map(|record| &record.changes);
-    let changes = changes.map(|it| format!("{} {} {}", it.object, it.before, it.after));
+    let changes =
+        changes.map(|change| format!("{} {} {}", change.object, change.before, change.after));
     let expected = ["node 3 pod-1 pod", "node 2 pod pod-2"];
     assert_eq!(Vec::from_iter(changes), expected);
     net.connect(OLD, 1);
@@ -93,7 +94,9 @@ fn the_name_of_a_pod_that_logs_out_goes_only_to_a_pod_of_its_owner() {
 #[test]
 fn the_aliases_of_a_replaced_pod_go_to_its_successor() {
     let changes: [fn(&mut Tailnet); 2] = [|net| net.disconnect(OLD), |net| net.delete(OLD)];
-    for (end, is_configured) in changes.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+    for (end, is_configured) in
+        changes.into_iter().flat_map(|change| [(change, true), (change, false)])
+    {
         let mut net = tailnet();
         match is_configured {
             true => net.configure_alias("app.example", "pod"),
@@ -102,7 +105,7 @@ fn the_aliases_of_a_replaced_pod_go_to_its_successor() {
         join(&mut net, pod(3, "ann"));
         end(&mut net);
         assert_eq!(holder_after(&mut net, 100), Some(NEW));
-        assert!(net.state.dns_aliases().map(|it| &it.value).eq(["pod"]));
+        assert!(net.state.dns_aliases().map(|alias| &alias.value).eq(["pod"]));
     }
 }
 

@@ -48,9 +48,9 @@ fn absent_nodes_are_pruned_with_a_record_each_and_a_long_connected_node_stays() 
     run(&mut net, 1);
     assert_eq!(done_id(&net.ok(after_a_day())), 2);
     assert_eq!(prune(&mut net, after_a_day()), [1]);
-    let entries = net.state.audit_log().after(0).flat_map(|it| &it.entry);
-    let deletions = entries.filter(|it| it.action == "node.delete");
-    let targets = Vec::from_iter(deletions.map(|it| it.target.as_str()));
+    let entries = net.state.audit_log().after(0).flat_map(|record| &record.entry);
+    let deletions = entries.filter(|entry| entry.action == "node.delete");
+    let targets = Vec::from_iter(deletions.map(|entry| entry.target.as_str()));
     assert_eq!(targets, ["node 2 (host2)", "node 3 (host3)"]);
 }
 

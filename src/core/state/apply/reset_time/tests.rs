@@ -47,8 +47,8 @@ fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
 
     let listed = net.state.expiry_changes(net.now, real);
     let listed =
-        listed.iter().filter(|it| it.kind != KeyKind::PreAuth || pre_auth.contains(&it.id));
-    let listed: Vec<_> = listed.map(|it| (it.kind, it.id, it.is_expired)).collect();
+        listed.iter().filter(|key| key.kind != KeyKind::PreAuth || pre_auth.contains(&key.id));
+    let listed: Vec<_> = listed.map(|key| (key.kind, key.id, key.is_expired)).collect();
     let revived = [
         (KeyKind::Node, nodes[0].0, false),
         (KeyKind::PreAuth, pre_auth[0], false),

@@ -36,8 +36,8 @@ impl Txn<'_> {
     /// deactivation.
     pub(in crate::apply) fn delete_unlinked_login(&mut self, provider_id: &str) {
         let directories = self.state.scim.iter();
-        let logins = directories.filter_map(|(_, it)| it.login(provider_id));
-        for login in Vec::from_iter(logins.filter(|it| it.user_id == 0).cloned()) {
+        let logins = directories.filter_map(|(_, directory)| directory.login(provider_id));
+        for login in Vec::from_iter(logins.filter(|login| login.user_id == 0).cloned()) {
             self.delete_scim_login(&login);
         }
     }
@@ -45,7 +45,7 @@ impl Txn<'_> {
     /// Deletes the logins of an account that a user gives up, so that the next account can be linked.
     pub(in crate::apply) fn delete_logins(&mut self, provider_id: &str) {
         let directories = self.state.scim.iter();
-        let logins = directories.filter_map(|(_, it)| it.login(provider_id));
+        let logins = directories.filter_map(|(_, directory)| directory.login(provider_id));
         for login in Vec::from_iter(logins.cloned()) {
             self.delete_scim_login(&login);
         }
@@ -66,7 +66,7 @@ impl Txn<'_> {
             }
         }
         let candidates = self.state.scim.of(&provider.name).candidates(user);
-        let owner = |id: &String| self.state.user_by_provider_id(id).map(|it| it.id);
+        let owner = |id: &String| self.state.user_by_provider_id(id).map(|account| account.id);
         let by_age: BTreeSet<_> = candidates.map(|id| (owner(id), id.clone())).collect();
         // Of several users with the same name, the newest is the one who has it now.
         for (_, id) in by_age.into_iter().rev() {
@@ -105,7 +105,7 @@ impl Txn<'_> {
             let mut names = old.iter().chain(new);
             names.any(|name| login.claimed_groups.binary_search(name).is_ok())
         });
-        for mut login in Vec::from_iter(concerned.map(|it| (**it).clone())) {
+        for mut login in Vec::from_iter(concerned.map(|login| (**login).clone())) {
             let stays = |name: &String| new.contains(name) || !old.contains(name);
             login.claimed_groups.retain(stays);
             self.put_scim_login(&login);

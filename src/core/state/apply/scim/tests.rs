@@ -161,5 +161,5 @@ fn access(net: &Tailnet, subject: &str) -> String {
         return "suspended".to_owned();
     }
     let role = format!("{:?}", user.role);
-    user.groups.iter().fold(role, |text, it| text + " " + it)
+    user.groups.iter().fold(role, |text, group| text + " " + group)
 }

@@ -9,7 +9,7 @@ fn put(name: &str, addresses: &[&str]) -> PutService {
     PutService {
         definition: Some(ServiceDefinition {
             name: name.to_owned(),
-            addresses: addresses.iter().map(|it| (*it).to_owned()).collect(),
+            addresses: addresses.iter().map(|address| (*address).to_owned()).collect(),
             ..Default::default()
         }),
         ..Default::default()
@@ -143,7 +143,7 @@ fn an_online_node_keeps_its_region_when_its_home_relay_changes() {
 #[test]
 fn a_host_that_serves_nothing_is_ready_only_if_ports_are_not_validated() {
     let missing = |ports: &[&str]| {
-        let ports = ports.iter().map(|it| (*it).to_owned()).collect();
+        let ports = ports.iter().map(|port| (*port).to_owned()).collect();
         let service = Service { ports, ..Service::default() };
         service.missing_port(&AdvertisedService::default()).map(str::to_owned)
     };

@@ -81,7 +81,7 @@ fn register(net: &mut Tailnet) {
 
 fn fork(net: &mut Tailnet, first: &Update) {
     let update = |updates: &[&Update], may_fork| v1::UpdateLock {
-        updates: updates.iter().map(|it| it.bytes().clone()).collect(),
+        updates: updates.iter().map(|update| update.bytes().clone()).collect(),
         may_fork,
     };
     let (added, removed) = (add(first, 3, &[1]), remove(first, 2, &[1]));

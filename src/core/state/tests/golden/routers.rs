@@ -121,7 +121,9 @@ proptest! {
             let routers = || net.state.routers_of(SUBNET.parse().unwrap());
             let availability = |id| net.state.router_rank(id).availability;
             let best = routers().map(availability).min();
-            let is_best = |id| routers().any(|it| Some(it.0) == id && Some(availability(it)) == best);
+            let is_best = |id| {
+                routers().any(|router| Some(router.0) == id && Some(availability(router)) == best)
+            };
             prop_assert_eq!(is_best(primary(&net)), best.is_some());
             prop_assert!(!is_best(before) || primary(&net) == before);
         }

@@ -82,7 +82,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         1 => (1..4u64).prop_map(Step::Logout),
         1 => (1..3u64, any::<bool>()).prop_map(|(user, is)| Step::Suspend(user, is)),
         1 => any::<bool>().prop_map(Step::DeviceApproval),
-        8 => (limit, 1..4u64, change).prop_map(|(limit, id, it)| Step::Change(limit, id, it)),
+        8 => (limit, 1..4u64, change).prop_map(|(limit, id, edit)| Step::Change(limit, id, edit)),
     ]
 }
 
@@ -205,7 +205,7 @@ impl Model {
             tags => (&[][..], strings(tags)),
         };
         entitled.extend(strings(granted));
-        let command = self.command(login, current.map_or(fresh, |it| it.node_key), granted);
+        let command = self.command(login, current.map_or(fresh, |node| node.node_key), granted);
         let Some(outcome::Result::Done(done)) = self.net.apply(command).outcome.result else {
             return;
         };
@@ -213,7 +213,7 @@ impl Model {
         let mut others = before.nodes().filter(|node| node.id != id);
         assert!(others.all(|node| state.node(node.id) == Some(node)));
         let (old, new) = (before.node(id), state.node(id).unwrap());
-        let is_entitled = |node: &Node| owners(node).iter().all(|it| entitled.contains(it));
+        let is_entitled = |node: &Node| owners(node).iter().all(|owner| entitled.contains(owner));
         let continues = |old: &Node| old.node_key == new.node_key && !old.is_expired(now);
         let is_unchanged = old.is_some_and(|old| continues(old) && owners(old) == owners(new));
         assert!(is_unchanged || is_entitled(new), "an owner without a right");
@@ -252,7 +252,7 @@ impl Model {
             };
             return;
         };
-        let is_own = |node: &Node| owners(node).iter().all(|it| limit.contains(&it.as_str()));
+        let is_own = |node: &Node| owners(node).iter().all(|owner| limit.contains(&owner.as_str()));
         let old = before.node(id).unwrap();
         assert!(is_own(old), "a foreign node was changed");
         if let Some(new) = self.net.state.node(id) {
