@@ -35,7 +35,8 @@ fn extend_commands<'a>(
     fields: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> Result<(), Box<dyn Error>> {
     let capitalized = |word: &str| word[..1].to_uppercase() + &word[1..];
-    let (mut arms, mut conversions) = (String::new(), String::new());
+    let mut arms = String::new();
+    let mut conversions = String::new();
     for (field, path) in fields {
         let name: String = field.split('_').map(capitalized).collect();
         let message = path.rsplit('.').next().unwrap_or(path);

@@ -51,7 +51,8 @@ pub(crate) fn profile(folder: &Path, index: usize) -> Result<String> {
 
 /// Returns the number of instructions that the Rust functions of a profile have executed.
 pub(crate) fn instructions(profile: &str) -> Result<u64> {
-    let (mut total, mut is_rust) = (0, false);
+    let mut total = 0;
+    let mut is_rust = false;
     let mut lines = profile.lines();
     while let Some(line) = lines.next() {
         if let Some(function) = line.strip_prefix("fn=") {

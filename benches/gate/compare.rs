@@ -27,7 +27,8 @@ fn tolerance(metric: Metric, expected: u64) -> u64 {
 pub(crate) fn with_expected(expected: &Figures, measured: &Figures) -> Verdict {
     let is_comparable =
         |metric| metric != Metric::Instructions || expected.platform == measured.platform;
-    let (expected, measured) = (expected.values(), measured.values());
+    let expected = expected.values();
+    let measured = measured.values();
     let new = measured.keys().filter(|key| !expected.contains_key(key));
     let mut verdict = Verdict::default();
     for key in expected.keys().chain(new) {
@@ -85,7 +86,8 @@ mod tests {
     }
 
     fn verdict(metric: Metric, expected: u64, measured: u64) -> Verdict {
-        let (expected, measured) = ([(100, expected)], [(100, measured)]);
+        let expected = [(100, expected)];
+        let measured = [(100, measured)];
         with_expected(&figures(metric, &expected), &figures(metric, &measured))
     }
 

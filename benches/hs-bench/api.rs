@@ -61,12 +61,14 @@ async fn measure(bench: &Bench, n: usize) -> Result<[Vec<Figure>; 2]> {
     let rest = Rest::new(&cluster).await?;
     let _streams = fill(&rest, n).await?;
     let api = rest.servers[(cluster.leader().await? + 1) % cluster.size()];
-    let (mut reader, mut body) = (Reader::open(api, &rest).await?, Vec::new());
+    let mut reader = Reader::open(api, &rest).await?;
+    let mut body = Vec::new();
     let first = Figure::millis("first request", reader.get(|_| {}).await?);
     reader.get(|bytes| body.extend_from_slice(bytes)).await?;
     let mut of_list = vec![first];
     of_list.extend(describe(&body, n)?);
-    let (copy, mut of_copy) = (serve_copies(api.ip(), &body)?, Vec::new());
+    let copy = serve_copies(api.ip(), &body)?;
+    let mut of_copy = Vec::new();
     for (metric, changes, pause) in [
         ("unchanged", 0, SHORT_PAUSE),
         ("in a new second", 0, LONG_PAUSE),
@@ -109,7 +111,8 @@ async fn connect(rest: &Rest, auth_key: String) -> Result<Fleet> {
         size: CONNECTED_PER_USER,
         limit: LIMIT,
     };
-    let (mut fleet, begin) = (Fleet::new(plan).await?, Instant::now());
+    let mut fleet = Fleet::new(plan).await?;
+    let begin = Instant::now();
     fleet.connect(Start::default()).await;
     fleet.full_maps(begin).await?;
     Ok(fleet)
@@ -127,7 +130,8 @@ fn describe(body: &[u8], n: usize) -> Result<[Figure; 2]> {
 }
 
 async fn rename_a_node(rest: &Rest, n: usize) -> Result<()> {
-    let (id, name) = (rand::random_range(1..=n), rand::random::<u64>());
+    let id = rand::random_range(1..=n);
+    let name = rand::random::<u64>();
     rest.ok("POST", &format!("/node/{id}/rename/n{name:x}"), json!({})).await.map(drop)
 }
 

@@ -41,7 +41,8 @@ async fn measure(bench: &Bench, side: Side, n: usize, probed: bool) -> Result<Ve
         true => Some(Probes::add(bench.context(), cluster.pids()).await?),
         false => None,
     };
-    let (leader, term) = (cluster.leader().await?, cluster.term().await?);
+    let leader = cluster.leader().await?;
+    let term = cluster.term().await?;
     let mut tailnet = SmallTailnet::start(&cluster, n, COUNT).await?;
     let mut count = async |event| match &probes {
         Some(probes) => probes.count(tailnet.run(event, COUNT)).await,

@@ -23,7 +23,8 @@ impl CiNode {
             fleet::servers(&cluster.certificate(), &cluster.client_addresses()).await?;
         let mut nodes = Vec::new();
         for number in 0..count {
-            let (user, key) = (format!("{prefix}{number}"), json!({"ephemeral": true}));
+            let user = format!("{prefix}{number}");
+            let key = json!({"ephemeral": true});
             servers.rotate_left(1);
             let plan = Plan {
                 servers: servers.clone(),

@@ -105,7 +105,8 @@ async fn cost(
     [cpu, rebuilds]: [&'static str; 2],
     events: impl Future<Output = Result<()>>,
 ) -> Result<[Figure; 2]> {
-    let (pid, before) = ([observer.process().pid()], observer.rebuilds().await?);
+    let pid = [observer.process().pid()];
+    let before = observer.rebuilds().await?;
     // A burst, such as a garbage collection, is not the rate of the idle work.
     let mut idle = Vec::new();
     for _ in 0..3 {

@@ -125,7 +125,8 @@ async fn kill_leaders_of_etcd(mut etcd: Etcd, faults: usize) -> Result<Vec<Figur
 }
 
 async fn freeze_leaders(mut cluster: Cluster, faults: usize) -> Result<Vec<Figure>> {
-    let (mut gaps, mut failed) = (Vec::new(), 0);
+    let mut gaps = Vec::new();
+    let mut failed = 0;
     for fault in 0..faults {
         let leader = cluster.leader().await?;
         let load = Writer::start(local(&cluster, leader + 1)?, USER, fault * NUMBERS, EVERY);
@@ -154,7 +155,8 @@ async fn transfer_leadership(cluster: Cluster, faults: usize) -> Result<Vec<Figu
         let leader = cluster.leader().await?;
         let (asked, to) = ((leader + 1) % cluster.size(), (leader + 2) % cluster.size());
         let id = cluster.id_of(to).await?;
-        let (load, asked) = (local(&cluster, asked)?, cluster.replica(asked)?);
+        let load = local(&cluster, asked)?;
+        let asked = cluster.replica(asked)?;
         let words = ["cluster", "transfer-leader", &id];
         let transfer = async { asked.command(&words).await.map(drop) };
         windows.measure(&load, transfer).await?;
@@ -166,7 +168,8 @@ async fn kill_followers(mut cluster: Cluster, faults: usize) -> Result<Vec<Figur
     let mut windows = Windows::default();
     for _ in 0..faults {
         let leader = cluster.leader().await?;
-        let (load, follower) = (local(&cluster, leader + 1)?, (leader + 2) % cluster.size());
+        let load = local(&cluster, leader + 1)?;
+        let follower = (leader + 2) % cluster.size();
         windows.measure(&load, cluster.kill(follower)).await?;
         cluster.up(follower).await?;
         // The replica must have caught up before the next window starts.

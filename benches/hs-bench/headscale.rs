@@ -134,7 +134,8 @@ async fn start(bench: &Bench, side: Side) -> Result<Control> {
 }
 
 async fn start_headscale(bench: &Bench) -> Result<Control> {
-    let (executable, context) = (bench.executable(Side::Headscale)?, bench.context_alone().await?);
+    let executable = bench.executable(Side::Headscale)?;
+    let context = bench.context_alone().await?;
     let folder = context.scratch();
     fs::write(folder.join("config.yaml"), CONFIG)?;
     let command = |line: &str| {

@@ -81,7 +81,8 @@ fn pairs(row: &str, n: usize) -> usize {
 
 /// Returns the share of a core that the processes use while the clients only read their streams.
 async fn idle_share(fleet: &mut Fleet, pids: &[u32], duration: Duration) -> Result<f64> {
-    let (before, begin) = (cpu_time(pids)?, Instant::now());
+    let before = cpu_time(pids)?;
+    let begin = Instant::now();
     fleet.hold(duration).await?;
     Ok((cpu_time(pids)? - before).div_duration_f64(begin.elapsed()))
 }
@@ -149,7 +150,8 @@ impl Pair<'_> {
     /// Opens all streams, and returns the cost until all netmaps are complete.
     async fn connect(&self, fleet: &mut Fleet, pids: &[u32]) -> Result<[Figure; 2]> {
         let work = async {
-            let (before, begin) = (cpu_time(pids)?, Instant::now());
+            let before = cpu_time(pids)?;
+            let begin = Instant::now();
             // An overloaded replica may end streams while the fleet is built.
             let start = Start { reconnects: true, ..Start::default() };
             fleet.connect(start).await;
@@ -188,7 +190,8 @@ impl Pair<'_> {
     async fn fan_out(&self, fleet: &mut Fleet, pids: &[u32]) -> Result<Vec<Figure>> {
         let idle_share = idle_share(fleet, pids, SETTLE).await?;
         let work = async {
-            let (before, begin) = (cpu_time(pids)?, Instant::now());
+            let before = cpu_time(pids)?;
+            let begin = Instant::now();
             let mut figures = fleet.fan_out(CHANGES).await?.figures().to_vec();
             let cpu = cpu_time(pids)? - before;
             let above_idle = cpu.saturating_sub(begin.elapsed().mul_f64(idle_share));
@@ -215,7 +218,8 @@ impl Pair<'_> {
     ) -> Result<T> {
         let begin = Instant::now();
         let result = work.await?;
-        let (n, took) = (self.n, begin.elapsed());
+        let n = self.n;
+        let took = begin.elapsed();
         self.bench.context().step(&format!("{side}, n = {n}: {done} in {took:.1?}"));
         Ok(result)
     }

@@ -113,7 +113,8 @@ async fn repeat_all(devices: &Devices, users: Vec<User>) -> Result<Vec<Figure>> 
 
 /// Waits for all logins. Returns their results and the time that this took.
 async fn join_all<T: 'static>(logins: JoinSet<Result<T>>) -> (Result<Vec<T>>, Figure) {
-    let (begin, count) = (Instant::now(), logins.len());
+    let begin = Instant::now();
+    let count = logins.len();
     let results = logins.join_all().await;
     let lost = results.iter().filter(|result| result.is_err()).count();
     let results: Result<Vec<T>> = results.into_iter().collect();
@@ -176,7 +177,8 @@ impl Devices {
         metrics: &[(&'static str, f64)],
     ) -> Result<(T, Vec<Figure>)> {
         let mut load = pin!(load);
-        let (mut ticks, mut logins) = (interval(KEY_LOGIN_EVERY), JoinSet::new());
+        let mut ticks = interval(KEY_LOGIN_EVERY);
+        let mut logins = JoinSet::new();
         let output = loop {
             tokio::select! {
                 output = &mut load => break output,

@@ -54,10 +54,12 @@ fn metrics(side: Side) -> Vec<(&'static str, &'static str)> {
 
 /// Returns the mean time of each operation.
 fn times(side: Side, n: usize, duration: Duration) -> Result<Vec<Figure>> {
-    let (team, mut figures) = (Team::new(n)?, Vec::new());
+    let team = Team::new(n)?;
+    let mut figures = Vec::new();
     for (metric, operation) in metrics(side) {
         let mut work = prepare(operation, team.clone())?;
-        let (begin, mut calls) = (Instant::now(), 0);
+        let begin = Instant::now();
+        let mut calls = 0;
         while calls == 0 || begin.elapsed() < duration {
             black_box(work());
             calls += 1;
@@ -120,9 +122,11 @@ fn counted(work: &mut Work) -> Box<dyn Any> {
 
 /// Prints the bytes and the classes of one engine as a JSON array.
 pub(crate) fn print_memory(n: usize) -> Result<()> {
-    let (team, document) = (Team::new(n)?, document(n)?);
+    let team = Team::new(n)?;
+    let document = document(n)?;
     let engine = || Engine::new(Arc::clone(&document), &team.state);
-    let (first, own) = (engine(), [std::process::id()]);
+    let first = engine();
+    let own = [std::process::id()];
     let before = resident_bytes(&own)?;
     let held: Vec<Engine> = (0..HELD).map(|_| engine()).collect();
     let bytes = resident_bytes(&own)?.saturating_sub(before) / HELD;

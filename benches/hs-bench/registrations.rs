@@ -83,7 +83,8 @@ async fn measure(
 ) -> Result<Measured> {
     let own = [std::process::id()];
     let work = async {
-        let (server_before, generator_before) = (cpu_time(pids)?, cpu_time(&own)?);
+        let server_before = cpu_time(pids)?;
+        let generator_before = cpu_time(&own)?;
         Ok(Measured {
             rate: writes.await?,
             server_cpu: cpu_time(pids)? - server_before,

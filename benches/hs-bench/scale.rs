@@ -52,7 +52,8 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
     }
     let pids = cluster.pids();
     let plan = fleet::prepare(&cluster, Policy::Isolated, n).await?;
-    let (begin, cpu_before) = (Instant::now(), cpu_time(&pids)?);
+    let begin = Instant::now();
+    let cpu_before = cpu_time(&pids)?;
     let mut parts = Parts::start(&cluster, &plan).await?;
     let joined = parts.converge().await?;
     let took = begin.elapsed();
@@ -79,7 +80,8 @@ async fn measure(bench: &Bench, side: Side, n: usize) -> Result<Vec<Figure>> {
     ensure!(lost == 0, "streams were lost after the join: {lost} retries");
     let cpu = busy.iter().zip(&idle).map(|(busy, idle)| busy.cpu_above(idle));
     let micros = cpu.sum::<Duration>().as_secs_f64() * 1e6;
-    let (bytes, deltas) = (after.bytes - before.bytes, after.deltas - before.deltas);
+    let bytes = after.bytes - before.bytes;
+    let deltas = after.deltas - before.deltas;
     let each = |metric, sum, unit| Figure::new(metric, sum / (CHANGES * (n - 1)) as f64, unit);
     figures.extend([
         each("cpu per change and receiver", micros, "us"),

@@ -30,7 +30,8 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
 async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result<Vec<Figure>> {
     let cluster = bench.cluster(side, replicas, OPTIONS).await?;
     let mut tailnet = SmallTailnet::start(&cluster, n, 0).await?;
-    let (pids, seconds) = (cluster.pids(), bench.seconds(SECONDS).as_secs());
+    let pids = cluster.pids();
+    let seconds = bench.seconds(SECONDS).as_secs();
     let work = Activity::during(&pids, tailnet.run(Event::IdleSecond, seconds.try_into()?));
     let written = || -> Result<Vec<u64>> { pids.iter().copied().map(written_bytes).collect() };
     let before = written()?;

@@ -62,7 +62,8 @@ async fn fill(cluster: &Cluster, n: usize) -> Result<Vec<Figure>> {
 
 /// Returns the range of the times in which the replicas built their last snapshot under that load.
 async fn build(cluster: &Cluster) -> Result<[Figure; 2]> {
-    let (mut fastest, mut slowest) = (f64::INFINITY, 0.0);
+    let mut fastest = f64::INFINITY;
+    let mut slowest = 0.0;
     for replica in cluster.replicas() {
         let is_built = |line: &str| line.contains(BUILT);
         let log = replica.log()?;
@@ -95,7 +96,8 @@ async fn backup(bench: &Bench, replica: &Replica) -> Result<[Figure; 3]> {
 async fn install(cluster: &mut Cluster) -> Result<[Figure; 4]> {
     let begin = Instant::now();
     let index = cluster.grow().await?;
-    let (took, new) = (begin.elapsed(), cluster.replica(index)?);
+    let took = begin.elapsed();
+    let new = cluster.replica(index)?;
     Ok([
         Figure::new("size", logged(new, "snapshot received", "bytes")?, "B"),
         Figure::new("transfer", logged(new, "snapshot received", "took_ms")?, "ms"),

@@ -178,7 +178,8 @@ impl Store {
     /// Like [`Cluster::wait_ready`], with a finer resolution.
     async fn wait_ready(&self) -> Result<()> {
         let replica = self.cluster.replica(0)?;
-        let (socket, begin) = (replica.socket(), Instant::now());
+        let socket = replica.socket();
+        let begin = Instant::now();
         loop {
             let answer = http::get_local(&socket, "/health/ready", READY_LIMIT).await;
             if answer.is_ok_and(|answer| answer.status == 200) {
@@ -196,7 +197,8 @@ impl Store {
     /// Returns the duration of `backup verify`, which builds the same state with its indexes, but
     /// has no database, consensus or listeners.
     async fn verify(&self) -> Result<Duration> {
-        let (replica, file) = (self.cluster.replica(0)?, self.backup.to_string_lossy());
+        let replica = self.cluster.replica(0)?;
+        let file = self.backup.to_string_lossy();
         let begin = Instant::now();
         replica.command(&["backup", "verify", &file]).await?;
         Ok(begin.elapsed())

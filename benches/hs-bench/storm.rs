@@ -43,10 +43,12 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
 async fn join(bench: &Bench, side: Side, n: usize) -> Result<(Vec<Figure>, Traffic)> {
     let cluster = bench.cluster(side, 3, OPTIONS).await?;
     let mut fleet = Fleet::new(fleet::prepare(&cluster, Policy::AllowAll, n).await?).await?;
-    let (pids, own) = (cluster.pids(), [std::process::id()]);
+    let pids = cluster.pids();
+    let own = [std::process::id()];
     let start = Start { server: None, at_once: true, reconnects: true };
     let work = async {
-        let (server_before, generator_before) = (cpu_time(&pids)?, cpu_time(&own)?);
+        let server_before = cpu_time(&pids)?;
+        let generator_before = cpu_time(&own)?;
         let begin = Instant::now();
         fleet.connect(start).await;
         anyhow::Ok(vec![

@@ -145,7 +145,8 @@ async fn register(target: Target, clients: &[NonZeroUsize], count: NonZeroUsize)
             seed: rand::random(),
         };
         let rate = load.connect().await?.register().await?;
-        let (median, p99) = (millis(rate.median), millis(rate.p99));
+        let median = millis(rate.median);
+        let p99 = millis(rate.p99);
         rows.push(format!("| {clients} | {:.0} | {median} | {p99} |", rate.per_second));
     }
     println!("| clients | registrations/s | median | p99 |\n|---|---|---|---|");

@@ -48,7 +48,8 @@ fn policy(input: &[u8]) {
 }
 
 fn configuration(input: &[u8]) {
-    let (text, path) = (String::from_utf8_lossy(input), "/nonexistent/config.yaml");
+    let text = String::from_utf8_lossy(input);
+    let path = "/nonexistent/config.yaml";
     match Config::from_text(&Environment::default(), path.as_ref(), &text) {
         Ok(config) => drop((config.summary(), config.dump())),
         Err(errors) => assert!(!errors.to_string().is_empty()),

@@ -81,7 +81,8 @@ impl Absences {
 
 /// Returns true if a node has kept its label, or has changed it as a predecessor or a successor.
 fn may_have_label(operation: &Operation<'_>, new: &Node) -> bool {
-    let (state, label) = (&operation.before, &new.given_name);
+    let state = &operation.before;
+    let label = &new.given_name;
     let Some(old) = state.node(new.id).filter(|old| old.given_name != *label) else {
         return true;
     };

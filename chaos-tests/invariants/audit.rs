@@ -128,9 +128,11 @@ fn check_upkeep_records(operation: &Operation<'_>, found: &mut Vec<Violation>) -
 /// Checks that only old records and those beyond the size of their chain were deleted, and returns
 /// their number.
 fn check_trim(operation: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Violation>) -> usize {
-    let (mut sizes, mut deleted) = (BTreeMap::<_, u64>::new(), 0);
+    let mut sizes = BTreeMap::<_, u64>::new();
+    let mut deleted = 0;
     for record in operation.before.audit_log().before(u64::MAX) {
-        let (id, chain) = (record.id, AuditChain::of(record));
+        let id = record.id;
+        let chain = AuditChain::of(record);
         let size = sizes.entry(chain).or_default();
         *size += record.encoded_len() as u64;
         if operation.after.audit_log().before(id + 1).next().is_some_and(|kept| kept.id == id) {
@@ -202,7 +204,8 @@ mod tests {
 
     #[test]
     fn a_missing_and_a_second_record_are_reported() {
-        let (tick, once) = (op::tick(), audited(op::tick()));
+        let tick = op::tick();
+        let once = audited(op::tick());
         assert_eq!(Monitored::new().pretend(once.clone(), tick), [Audit]);
         assert_eq!(Monitored::new().pretend(once.clone(), audited(once)), [Audit]);
     }

@@ -41,7 +41,8 @@ pub(crate) fn check(step: &Step<'_>, found: &mut Vec<Violation>) {
 
 /// Compares all but the numbers of map streams, which contain the position in the log.
 fn equals_single_commands(step: &Step<'_>, commands: &[Command], outcomes: &[&Outcome]) -> bool {
-    let (mut state, mut ctx) = (step.before.clone(), *step.ctx);
+    let mut state = step.before.clone();
+    let mut ctx = *step.ctx;
     for (command, expected) in commands.iter().zip(outcomes) {
         let Ok(applied) = state.apply(&ctx, command) else {
             return false;

@@ -170,7 +170,8 @@ mod tests {
 
     #[test]
     fn a_table_above_its_limit_is_reported() {
-        let (mut net, mut rows) = (Monitored::new(), BTreeMap::new());
+        let mut net = Monitored::new();
+        let mut rows = BTreeMap::new();
         for version in 0..=100 {
             net.apply(op::set_policy(&version.to_string()));
             rows.extend(net.state.rows().map(|row| (row.key.clone(), row)));

@@ -22,7 +22,8 @@ pub(crate) fn check(
     let change = &step.applied.change;
     let is_in_time = !has_backlog(before, earlier) && !has_backlog(after, now);
     for old in before.nodes() {
-        let (id, new) = (old.id, after.node(old.id));
+        let id = old.id;
+        let new = after.node(old.id);
         let listed = change.nodes.get(&id).copied().unwrap_or_default();
         let keeps_key = new.is_some_and(|new| new.node_key == old.node_key);
         require!(
@@ -111,7 +112,8 @@ fn unlisted_status(
     new: &Node,
     listed: NodeChange,
 ) -> Option<&'static str> {
-    let (Step { before, after, .. }, id) = (*step, old.id);
+    let Step { before, after, .. } = *step;
+    let id = old.id;
     let change = &step.applied.change;
     let is_primary = |state: &State, route| state.primary_router(route) == Some(id);
     let mut routes = new.approved_routes.iter();

@@ -18,7 +18,8 @@ fn parents(row: &CreatorRow) -> impl Iterator<Item = &String> {
 
 /// Returns the parents of an entity, their parents, and so on.
 fn ancestors(state: &State, entity: &str) -> BTreeSet<String> {
-    let (mut due, mut found) = (vec![entity.to_owned()], BTreeSet::new());
+    let mut due = vec![entity.to_owned()];
+    let mut found = BTreeSet::new();
     while let Some(text) = due.pop() {
         let row = text.parse().ok().and_then(|parsed| state.creation(&parsed));
         let all = row.into_iter().flat_map(parents).cloned();

@@ -130,7 +130,8 @@ impl Credentials {
 
 /// Returns the stored credentials that work by at least one clock, and those that work by none.
 fn credentials(state: &State) -> (BTreeSet<Credential>, Vec<Credential>) {
-    let (mut working, mut ended) = (Vec::new(), Vec::new());
+    let mut working = Vec::new();
+    let mut ended = Vec::new();
     let mut add = |credential, works| match works {
         true => working.push(credential),
         false => ended.push(credential),

@@ -231,7 +231,8 @@ mod tests {
             *after = edited(after, "events", |row: &mut EventRow| row.object_id = 9);
         });
         assert_eq!(found, [Events]);
-        let (tick, test) = (op::tick(), Op::TestWebhook(TestWebhook { id: 1 }));
+        let tick = op::tick();
+        let test = Op::TestWebhook(TestWebhook { id: 1 });
         assert_eq!(tailnet().pretend(test.clone(), tick.clone()), [Events]);
         assert_eq!(tailnet().pretend(tick, test), [Events]);
     }

@@ -11,7 +11,8 @@ use crate::violation::require;
 /// Checks an accepted operation.
 pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
     for new in operation.after.nodes() {
-        let (id, old) = (new.id, operation.before.node(new.id));
+        let id = new.id;
+        let old = operation.before.node(new.id);
         let keeps_label = old.is_some_and(|old| old.given_name == new.given_name);
         require!(
             found,

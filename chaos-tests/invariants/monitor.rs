@@ -49,7 +49,8 @@ impl Monitor {
             return found;
         };
         if let Some(outcome::Result::Refusal(refusal)) = &step.applied.outcome.result {
-            let (reason, applied) = (&refusal.reason, step.applied);
+            let reason = &refusal.reason;
+            let applied = step.applied;
             let is_same = (&applied.writes, &applied.change, applied.set_time)
                 == (&deadlines.writes, &deadlines.change, None);
             require!(found, Atomic, is_same, "the refusal {reason} has writes or a change");

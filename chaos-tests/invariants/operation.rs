@@ -51,7 +51,8 @@ impl Step<'_> {
             }
             _ => (std::slice::from_ref(self.command), std::slice::from_ref(&self.applied.outcome)),
         };
-        let (mut state, mut now) = (ticked.clone(), self.ctx.now);
+        let mut state = ticked.clone();
+        let mut now = self.ctx.now;
         let mut all = vec![Operation {
             op: DEADLINES,
             entries: Vec::new(),

@@ -15,7 +15,8 @@ const NODE_TABLES: [&str; 4] = ["map_streams", "routers", "node_locks", "node_ma
 /// and deadlines. Also checks the chains of the audit log and the limits of the tables.
 pub fn check_rows(state: &State, rows: impl IntoIterator<Item = Row>) -> Vec<Violation> {
     let mut found = Vec::new();
-    let (stored, own): (Vec<Row>, Vec<Row>) = (rows.into_iter().collect(), state.rows().collect());
+    let stored: Vec<Row> = rows.into_iter().collect();
+    let own: Vec<Row> = state.rows().collect();
     let mut places = 0..stored.len().max(own.len());
     if let Some(place) = places.find(|place| stored.get(*place) != own.get(*place)) {
         let [stored, own] = [&stored, &own].map(|rows| rows.get(place).map(describe));
@@ -78,8 +79,8 @@ mod tests {
 
     #[test]
     fn rows_of_another_state_and_damaged_rows_are_reported() {
-        let (one, other) =
-            (Monitored::new().state, Monitored::new().with(op::create_user("bob")).state);
+        let one = Monitored::new().state;
+        let other = Monitored::new().with(op::create_user("bob")).state;
         assert_eq!(check_stored(one.rows().collect()), []);
         assert_eq!(invariants(check_rows(&one, other.rows())), [Reload]);
         let without_users = one.rows().filter(|row| table_name(&row.key) != Some("users"));

@@ -26,7 +26,8 @@ pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
         return;
     }
     for setting in Setting::all() {
-        let (key, value) = (setting.key(), new.get(setting));
+        let key = setting.key();
+        let value = new.get(setting);
         let keeps_limit = before.setting_limit(setting) == after.setting_limit(setting);
         require!(
             found,

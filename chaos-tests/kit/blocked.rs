@@ -30,7 +30,8 @@ impl Blocked {
 
     /// Makes connections and datagrams to `address` fail at once.
     pub fn refuse(&mut self, address: SocketAddr) -> Result<()> {
-        let (host, port) = (address.ip(), address.port());
+        let host = address.ip();
+        let port = address.port();
         self.add(&format!("to {host} dport {port} unreachable"))
     }
 

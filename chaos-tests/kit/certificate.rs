@@ -37,7 +37,8 @@ pub(crate) fn relay_folder(scratch: &Path) -> PathBuf {
 
 fn write(folder: &Path, names: Vec<String>) -> Result<()> {
     let made = rcgen::generate_simple_self_signed(names)?;
-    let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+    let certificate = made.cert.pem();
+    let key = made.signing_key.serialize_pem();
     let files = [(CERTIFICATE, &certificate), (KEY, &key), (BOTH, &format!("{certificate}{key}"))];
     for (file, text) in files {
         let path = folder.join(file);

@@ -237,7 +237,8 @@ impl Cluster {
     pub async fn note_term(&mut self, asked_for: bool) -> Result<()> {
         let term = self.term().await?;
         if term != self.term && !asked_for {
-            let (before, elections) = (self.term, term.saturating_sub(self.term));
+            let before = self.term;
+            let elections = term.saturating_sub(self.term);
             self.context.measured(
                 "elections that the test did not cause",
                 format!("{elections} (term {before} to {term})"),

@@ -136,7 +136,8 @@ impl Fleet {
     /// Like [`Fleet::new`], for some nodes of the plan. Use [`Fleet::converge_with`] to check them.
     pub async fn part(plan: Plan, numbers: Range<usize>) -> Result<Self> {
         let first = plan.servers.first().context("no server address given")?;
-        let (needed, given) = (plan.policy.auth_keys(plan.size), plan.auth_keys.len());
+        let needed = plan.policy.auth_keys(plan.size);
+        let given = plan.auth_keys.len();
         ensure!(!numbers.is_empty(), "a fleet needs at least one node");
         ensure!(given >= needed, "{needed} pre-auth keys are needed, {given} are given");
         ensure!(!plan.auth_keys.iter().any(String::is_empty), "a pre-auth key is empty");
@@ -177,7 +178,8 @@ impl Fleet {
             client.disconnect();
             let index = start.server.unwrap_or(number) % self.plan.servers.len();
             let server = self.plan.servers[index].clone();
-            let (client, turns) = (Arc::clone(client), Arc::clone(&turns));
+            let client = Arc::clone(client);
+            let turns = Arc::clone(&turns);
             self.tasks.spawn(async move {
                 let turn = turns.acquire_owned().await.ok();
                 let ended = client.run(&server, start.reconnects, turn).await;
@@ -220,7 +222,8 @@ impl Fleet {
     pub async fn converge_with(&mut self, parts: &[Nodes]) -> Result<Instant> {
         let nodes: Vec<_> = parts.iter().flat_map(|part| &part.0).cloned().collect();
         ensure!(nodes.len() >= self.numbers.end, "the nodes of a part are missing");
-        let (model, first) = (Model::new(self.plan.policy, &nodes)?, self.numbers.start);
+        let model = Model::new(self.plan.policy, &nodes)?;
+        let first = self.numbers.start;
         self.until_all(|index, status| model.check(first + index, &status.netmap)).await?;
         self.latest(|status| status.changed_at)
     }
@@ -262,7 +265,9 @@ impl Fleet {
         mut check: impl FnMut(usize, &Status) -> Result<()>,
     ) -> Result<()> {
         let size = self.clients.len();
-        let (mut first, mut furthest, mut advanced_at) = (0, 0, Instant::now());
+        let mut first = 0;
+        let mut furthest = 0;
+        let mut advanced_at = Instant::now();
         loop {
             let failed = (first..size).chain(0..first).find_map(|number| {
                 let checked = check(number, &self.clients[number].status());
@@ -282,7 +287,8 @@ impl Fleet {
     }
 
     fn explain(&self, index: usize, error: &Error) -> Error {
-        let (number, limit) = (self.numbers.start + index, self.plan.limit);
+        let number = self.numbers.start + index;
+        let limit = self.plan.limit;
         let text = format!("node {number} has a wrong netmap after {limit:?}: {error}");
         Error::msg(match &self.clients[index].status().failure {
             Some(failure) => format!("{text}; its last failure: {failure}"),

@@ -78,7 +78,8 @@ impl RequestLoop {
 
     fn launch(route: Route, every: Duration, is_lasting: bool) -> Self {
         let requester = Requester { route, is_lasting, idle: Arc::default(), made: Arc::default() };
-        let (stop, made) = (Arc::<AtomicBool>::default(), Arc::clone(&requester.made));
+        let stop = Arc::<AtomicBool>::default();
+        let made = Arc::clone(&requester.made);
         let mut task = JoinSet::new();
         task.spawn(requester.send_every(every, Arc::clone(&stop)));
         Self { stop, made, task }

@@ -62,7 +62,8 @@ fn nginx(folder: &str, configuration: &str) -> Result<Command> {
 }
 
 fn caddy(folder: &str) -> Result<Command> {
-    let (url, tls) = (Tls::Balancer.url(), format!("{folder}/tls"));
+    let url = Tls::Balancer.url();
+    let tls = format!("{folder}/tls");
     let site = format!("{url} {{\nbind {BALANCER_IP}\ntls {tls}.crt {tls}.key");
     let site =
         adapt(include_str!("../../deploy/Caddyfile"), folder).replace("hs.example.com {", &site);

@@ -113,7 +113,8 @@ fn inside(groups: &[Group]) -> Result<()> {
         let done = tokio::time::timeout(scenario.limit, (scenario.run)(context)).await;
         done.map_err(|_| anyhow!("did not finish within {:?}", scenario.limit))?
     });
-    let (wall, cpu) = (begin.elapsed().as_secs_f64(), cpu_seconds());
+    let wall = begin.elapsed().as_secs_f64();
+    let cpu = cpu_seconds();
     suite::record("times.tsv", &format!("{wall:.1}\t{cpu:.1}\t{name}"))?;
     // The error is printed in any case, so a full disk must not replace it.
     done.inspect_err(|error| drop(fs::write(error_file, format!("{error:#}"))))
@@ -250,7 +251,8 @@ mod tests {
     #[test]
     fn a_bound_on_time_applies_only_to_a_scenario_that_runs_alone() {
         let check = |alone, seconds| {
-            let (scratch, took) = (PathBuf::new(), Duration::from_secs(seconds));
+            let scratch = PathBuf::new();
+            let took = Duration::from_secs(seconds);
             let context = Context { scratch, seed: 0, alone };
             context.check_time("a step", took, Duration::from_secs(1))
         };

@@ -109,7 +109,8 @@ async fn play(seed: u64, omitted: &BTreeSet<u64>) -> Run {
     let mut violations = Vec::new();
     for number in (1..=STEPS + LATE_STEPS).filter(|step| !omitted.contains(step)) {
         if let Err(violation) = Box::pin(world.step(number)).await {
-            let (start, last) = (&world.trace[0].1, &world.trace[world.trace.len() - 1].1);
+            let start = &world.trace[0].1;
+            let last = &world.trace[world.trace.len() - 1].1;
             violations.push(format!("{violation}\n    {start}\n    step {number}: {last}"));
             break;
         }

@@ -43,7 +43,9 @@ pub(crate) fn run(seed: u64) -> Report {
     let mut generator = Generator::new(seed);
     let mut rng = StdRng::seed_from_u64(!seed);
     let long_pauses = [0, 2, 10][rng.random_range(0..3)];
-    let (mut run, mut coverage, mut log) = (Run::default(), Coverage::default(), Vec::new());
+    let mut run = Run::default();
+    let mut coverage = Coverage::default();
+    let mut log = Vec::new();
     let mut ctx = ApplyContext { index: 0, now: START, level: FEATURE_LEVELS.max };
     let result = (0..COMMANDS).try_for_each(|_| {
         // Raft has entries of its own between the commands.

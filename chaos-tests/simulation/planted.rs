@@ -28,7 +28,8 @@ fn find(bug: Bug, tier: Tier, seeds_max: u64) -> Option<Report> {
 #[ignore = "run by `make planted`"]
 fn every_planted_bug_is_found() {
     let seeds_max = number("HYDRASCALE_SIM_SEEDS", 500);
-    let (mut rows, mut missed) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut missed = Vec::new();
     for bug in chosen_bug().map_or_else(|| Bug::ALL.to_vec(), |bug| vec![bug]) {
         let is_of_state = Bug::OF_STATE.contains(&bug) || bug == Bug::ApplyPanics;
         let tier = if is_of_state {
@@ -43,7 +44,8 @@ fn every_planted_bug_is_found() {
         let found = find(bug, tier, seeds_max);
         let after = found.as_ref().map_or(seeds_max, |report| report.seed);
         let violation = found.map(|mut report| report.violations.swap_remove(0));
-        let (name, test) = (bug.name(), format!("simulation, {} tier", tier.name()));
+        let name = bug.name();
+        let test = format!("simulation, {} tier", tier.name());
         let what = violation.as_deref().unwrap_or("NOT FOUND");
         println!("| {name} | {test} | {after} seeds | {what:.200} |");
         missed.extend(violation.is_none().then_some(name));

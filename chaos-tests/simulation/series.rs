@@ -198,7 +198,8 @@ impl Series {
 
     fn totals(&self) -> (BTreeMap<&str, u64>, Coverage) {
         let all = ALL.iter().map(|name| ((*name).to_owned(), Default::default()));
-        let (mut counts, mut coverage) = (BTreeMap::new(), Coverage(all.collect()));
+        let mut counts = BTreeMap::new();
+        let mut coverage = Coverage(all.collect());
         for report in self.reports().filter(|one| one.void.is_none()) {
             coverage.add(&report.coverage);
             for (name, count) in &report.counts {
@@ -265,7 +266,8 @@ impl Series {
 
     /// Prints the totals, and panics if a seed has failed or the series is void.
     pub(crate) fn judge(&self) {
-        let (tier, (counts, _)) = (self.tier.name(), self.totals());
+        let tier = self.tier.name();
+        let (counts, _) = self.totals();
         println!("{tier} tier, seeds {:?}: {counts:#?}", self.seeds);
         let failed: Vec<u64> = self.failed().map(|one| one.seed).collect();
         assert!(

@@ -85,7 +85,8 @@ impl Run {
         let state = self.any_tailnet();
         self.now = later(&mut self.rng, 2, &state, self.now);
         let ctx = ApplyContext { index, now: self.now, level: FEATURE_LEVELS.max };
-        let (tailnet, command) = (state.id(), Command { op: Some(self.next_op(&state)) });
+        let tailnet = state.id();
+        let command = Command { op: Some(self.next_op(&state)) };
         let mut after = self.tailnets.clone();
         let applied =
             after.apply(&ctx, tailnet, &command).map_err(|error| format!("halt: {error}"))?;
@@ -119,7 +120,9 @@ impl Run {
     /// Returns any command. A tailnet's owner can cause no other, so this includes an owner who
     /// attacks with the IDs, secrets and keys of another tailnet.
     fn next_op(&mut self, state: &State) -> Op {
-        let (other, id, now) = (self.any_tailnet(), state.id(), self.now);
+        let other = self.any_tailnet();
+        let id = state.id();
+        let now = self.now;
         let is_attack = other.id() != id && self.rng.random_ratio(15, 100);
         let source = if is_attack { &other } else { state };
         self.count("commands for the objects of another tailnet", is_attack.into());
@@ -145,7 +148,8 @@ impl Run {
     /// Applies the log without the commands of the other further tailnets. The outcomes, the states
     /// and the changes of this tailnet must stay the same; its netmaps and audit records follow from them.
     fn compare_alone(&mut self, id: TailnetId) -> Result<(), String> {
-        let (mut alone, mut compared) = (Tailnets::default(), 0);
+        let mut alone = Tailnets::default();
+        let mut compared = 0;
         let change_of = |applied: &Applied| -> Option<Change> {
             match id {
                 TailnetId::FIRST => Some(applied.changes.first.clone()),

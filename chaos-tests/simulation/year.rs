@@ -63,7 +63,8 @@ struct Year {
 
 /// Runs a year with a round of churn after each `pause`, and at most one sample per day.
 fn run(pause: Duration, has_retention: bool) -> Year {
-    let (mut tailnet, mut samples) = (Churn::default(), Vec::new());
+    let mut tailnet = Churn::default();
+    let mut samples = Vec::new();
     let config = config();
     let rounds = (DAY * DAYS).as_secs() / pause.as_secs();
     let rounds_per_sample = (DAY.as_secs() / pause.as_secs()).max(1);
@@ -113,7 +114,8 @@ fn config() -> Config {
 
 /// Runs each job of the leader, and checks that it has nothing left to do.
 fn run_jobs(tailnet: &mut Churn, config: &Config) -> Done<()> {
-    let (leader, now) = (ReplicaId(1), tailnet.now);
+    let leader = ReplicaId(1);
+    let now = tailnet.now;
     for job in JOBS {
         let due = |tailnet: &Churn| {
             (job.due)(&JobInput { state: tailnet.state(), config, leader, now, level: None })
@@ -132,7 +134,8 @@ fn run_jobs(tailnet: &mut Churn, config: &Config) -> Done<()> {
 
 /// Checks that nothing is older than its retention allows.
 fn check_retention(tailnet: &Churn) -> Done<()> {
-    let (state, now) = (tailnet.state(), tailnet.now);
+    let state = tailnet.state();
+    let now = tailnet.now;
     let exceeds = |at: Option<Timestamp>, max| at.is_some_and(|at| now.saturating_since(at) > max);
     let old_key = state.pre_auth_keys().find(|key| {
         exceeds(key.revoked_at, REVOKED_RETENTION) || exceeds(key.expires_at, EXPIRED_RETENTION)

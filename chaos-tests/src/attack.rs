@@ -124,7 +124,8 @@ pub async fn run(
     generator.stop()?;
     sink.stop()?;
 
-    let (term, before) = (cluster.term().await?, Resources::of(leader).await?);
+    let term = cluster.term().await?;
+    let before = Resources::of(leader).await?;
     let generator = Generator::start(attack, victim(leader.ip()).await?);
     let (latencies, growth) =
         tokio::join!(clients.measure(duration), watch(leader, before, duration));
@@ -141,7 +142,8 @@ pub async fn run(
 }
 
 async fn watch(replica: &Replica, before: Resources, duration: Duration) -> Result<Resources> {
-    let (end, mut growth) = (Instant::now() + duration, Resources::default());
+    let end = Instant::now() + duration;
+    let mut growth = Resources::default();
     while Instant::now() < end {
         sleep(SAMPLE_INTERVAL).await;
         growth = growth.or_growth(before, Resources::of(replica).await?);

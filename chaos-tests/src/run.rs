@@ -225,13 +225,14 @@ impl FaultPhase<'_> {
         let what = fault.to_string();
         self.context.step(&format!("{}: {what}, {duration:.1?}", nemesis.name()));
         // Recorded before the injection, because effects may be visible before it is complete.
-        let (ahead_ms, takes_majority) =
-            (fault.clock_ahead_ms(), fault.takes_majority(self.plan.voters));
+        let ahead_ms = fault.clock_ahead_ms();
+        let takes_majority = fault.takes_majority(self.plan.voters);
         self.recorder.fault(nemesis.name(), what.clone(), ahead_ms, takes_majority);
         self.executor.inject(&fault).await?;
         let sustained = self.executor.sustain(&fault, duration).await;
         let healed = self.executor.heal(&fault).await;
-        let (mut notes, mut trouble) = (vec![what], None);
+        let mut notes = vec![what];
+        let mut trouble = None;
         for result in [sustained, healed] {
             match result {
                 Ok(note) => notes.extend(note),

@@ -172,7 +172,8 @@ fn member<'a>(status: &'a Value, id: &str) -> Option<&'a Value> {
 
 /// Drains the leader: it hands over leadership, loses its map streams, and is undrained.
 async fn drain(context: &Context, cluster: &Cluster) -> Result<()> {
-    let (leader, asked) = (0, 1);
+    let leader = 0;
+    let asked = 1;
     let id = cluster.id_of(leader).await?;
     let words = ["cluster", "transfer-leader", &id];
     cluster.retry_command(asked, &words).await?;
@@ -368,7 +369,8 @@ async fn check_place(cluster: &Cluster, id: &str, votes: bool) -> Result<()> {
 /// is in the DERP map of all nodes. Returns that node, which may move to another replica.
 async fn serve(cluster: &Cluster, through: usize, id: &str, auth_key: &str) -> Result<Observer> {
     let replica = cluster.replica(through)?;
-    let (here, elsewhere) = (replica.client_address(), cluster.replica(0)?.client_address());
+    let here = replica.client_address();
+    let elsewhere = cluster.replica(0)?.client_address();
     for path in ["/health", "/health/ready"] {
         let answer = http::get(here, path, PROBE_LIMIT).await?;
         ensure!(answer.status == 200, "{path}: {answer:?}");

@@ -207,7 +207,8 @@ async fn old_file(context: Context) -> Result<()> {
     cluster.replica(0)?.signal(Signal::Hangup).await?;
     wait_warning(&cluster, 0, &odd, true).await?;
 
-    let (name, id) = (cluster.replica(2)?.name(), cluster.id_of(2).await?);
+    let name = cluster.replica(2)?.name();
+    let id = cluster.id_of(2).await?;
     let prefix = format!("hydrascale-{name}-id{id}-");
     wait::until("a backup has the replica's name", SETTLE_LIMIT, async || {
         let mut files = fs::read_dir(&backups).ok()?.flatten();

@@ -94,7 +94,8 @@ async fn alternate(context: &Context, shut: &str) -> Result<()> {
     };
     let is_open = async |waited: Duration| second.get(ASK_AGAIN.max(waited / 4)).await.is_ok();
     let replica = tailnet.cluster.replica(0)?;
-    let (mut closed, mut opened) = (Vec::new(), Vec::new());
+    let mut closed = Vec::new();
+    let mut opened = Vec::new();
     for _ in 0..ROUNDS {
         closed.push(effect(replica, shut, is_shut).await?);
         opened.push(effect(replica, OPEN, is_open).await?);

@@ -49,7 +49,8 @@ async fn last_replica(context: Context) -> Result<()> {
         tailnet.cluster.up(other).await?;
     }
     let survivor = tailnet.cluster.replica(SURVIVOR)?;
-    let (mut tried, begin) = (0, Instant::now());
+    let mut tried = 0;
+    let begin = Instant::now();
     wait::until_ok("a change succeeds again", STEP_LIMIT, async || {
         tried += 1;
         survivor.command(&["users", "create", &format!("user{tried}")]).await

@@ -70,8 +70,8 @@ async fn single(context: Context) -> Result<()> {
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(&context, 1, options).await?;
-    let (backups, data) =
-        (cluster.replica(0)?.folder().join("backups"), cluster.replica(0)?.data());
+    let backups = cluster.replica(0)?.folder().join("backups");
+    let data = cluster.replica(0)?.data();
     let written = "hydrascale_backups_written_total";
     wait_metric(&cluster, 0, written, |count| count == 1.0).await?;
     flip(&file_in(&backups, ".backup")?, 200)?;

@@ -86,7 +86,8 @@ async fn roll(context: &Context, steps: &[Step]) -> Result<()> {
 
     let begin = Instant::now();
     let mut upgraded = begin;
-    let (mut begun, mut paths) = (Vec::new(), Vec::new());
+    let mut begun = Vec::new();
+    let mut paths = Vec::new();
     for step in steps.iter().copied() {
         let step_begin = Instant::now();
         begun.push((step, step_begin));

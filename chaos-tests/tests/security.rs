@@ -101,7 +101,8 @@ async fn audit_under_kills(context: Context) -> Result<()> {
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
-    let (rest, is_done) = (Rest::new(&cluster).await?, Cell::new(false));
+    let rest = Rest::new(&cluster).await?;
+    let is_done = Cell::new(false);
     let killing = async {
         let killed = kill_leaders(&mut cluster, kills).await;
         is_done.set(true);
@@ -113,7 +114,8 @@ async fn audit_under_kills(context: Context) -> Result<()> {
     let acknowledged = acknowledged.concat();
     cluster.wait_equal(WAIT_LIMIT).await?;
 
-    let (records, users) = (all_records(&rest).await?, rest.ok("GET", "/user", json!({})).await?);
+    let records = all_records(&rest).await?;
+    let users = rest.ok("GET", "/user", json!({})).await?;
     let users = users["users"].as_array().context("no users")?.iter();
     let users: BTreeSet<&str> = users.filter_map(|user| user["name"].as_str()).collect();
     let mut recorded: Vec<&str> = records.iter().filter_map(created_user).collect();
@@ -125,7 +127,8 @@ async fn audit_under_kills(context: Context) -> Result<()> {
         replica.command(&["audit", "verify"]).await?;
     }
     wait_for_syslog(&context, &records).await?;
-    let (changes, acknowledged) = (users.len(), acknowledged.len());
+    let changes = users.len();
+    let acknowledged = acknowledged.len();
     context
         .measured("changes", format!("{changes}, {acknowledged} acknowledged, over {kills} kills"));
     Ok(())
@@ -155,7 +158,8 @@ async fn create_users(rest: &Rest, writer: usize, is_done: &Cell<bool>) -> Vec<S
 }
 
 async fn all_records(rest: &Rest) -> Result<Vec<Value>> {
-    let (mut records, mut next) = (Vec::new(), json!("0"));
+    let mut records = Vec::new();
+    let mut next = json!("0");
     while let Some(after) = next.as_str() {
         let path = format!("/audit?limit=1000&after={after}");
         let mut page = rest.ok("GET", &path, json!({})).await?;

@@ -76,7 +76,8 @@ async fn pairs(context: &Context, paths: Paths) -> Result<()> {
         .await?;
     }
     for client in &all {
-        let (name, log) = (client.hostname(), client.log());
+        let name = client.hostname();
+        let log = client.log();
         let is_direct = !log.lines_since(Mark::START, clients::direct_path_found).is_empty();
         ensure!(
             is_direct == (paths == Paths::Direct),
@@ -102,7 +103,8 @@ async fn join_everywhere(tailnet: &Tailnet, paths: Paths) -> Result<[Tailscaled;
     tailnet.balancer.route_to(|replica| replica == 2).await?;
     let embedded = Tailscaled::join_tsnet(&embedded?).await?;
     tailnet.balancer.route_to(|replica| replica == 0).await?;
-    let (oldest, server) = (oldest?, server?);
+    let oldest = oldest?;
+    let server = server?;
     let (oldest, server) = tokio::try_join!(
         Tailscaled::join_with(Program::TailscaleOldest, &oldest, ""),
         Tailscaled::join(&server)

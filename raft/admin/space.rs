@@ -38,7 +38,8 @@ impl FreeSpace {
 
 impl fmt::Display for FreeSpace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (available, total) = (self.available >> 20, self.total >> 20);
+        let available = self.available >> 20;
+        let total = self.total >> 20;
         write!(f, "{available} MiB of {total} MiB free")
     }
 }

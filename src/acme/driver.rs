@@ -103,7 +103,9 @@ impl Driver {
 
     /// Returns either changed progress, or the stored one with the step that is due.
     fn plan(&self, state: &State) -> (AcmeProgress, Option<Step>) {
-        let (mut progress, settings, now) = (stored(state), state.acme_settings(), (self.clock)());
+        let mut progress = stored(state);
+        let settings = state.acme_settings();
+        let now = (self.clock)();
         plan::adopt(&mut progress, settings, state.acme().renewal_requests, now);
         let step = plan::next_step(&progress, settings.is_some(), self.ask_window_at, now);
         let step = step.filter(|_| progress == stored(state));
@@ -159,7 +161,8 @@ impl Driver {
         result: Result<(), Failure>,
         progress: &mut AcmeProgress,
     ) {
-        let (now, demanded) = ((self.clock)(), self.retry_after_delay());
+        let now = (self.clock)();
+        let demanded = self.retry_after_delay();
         self.metrics.failures.inc_by(result.is_err().into());
         if step == Step::AskRenewalWindow {
             self.ask_window_at =

@@ -101,7 +101,8 @@ pub(super) fn next_step(
 
 /// Returns the certificate if it has the name and the authority of the settings.
 pub(super) fn predecessor(progress: &AcmeProgress) -> Option<&AcmeCertificate> {
-    let (settings, certificate) = (progress.settings.as_ref()?, progress.certificate.as_ref());
+    let settings = progress.settings.as_ref()?;
+    let certificate = progress.certificate.as_ref();
     certificate.filter(|certificate| {
         certificate.hostname == settings.hostname
             && certificate.directory_url == settings.directory_url

@@ -88,7 +88,8 @@ async fn plain_http_ends_only_in_the_mode_tls_only() {
 #[tokio::test]
 async fn only_a_complete_and_valid_chain_with_the_ordered_key_and_name_is_used() {
     let (cluster, _control) = Tailnet::builder().at(NOW).start().await;
-    let (keys, key) = (keys(&cluster), KeyPair::generate().unwrap());
+    let keys = keys(&cluster);
+    let key = KeyPair::generate().unwrap();
     let encrypted = keys.encrypt(CERTIFICATE_KEY, key.serialized_der()).unwrap();
     let settings = pb::AcmeSettings { hostname: NAME.into(), ..Default::default() };
     let check = |chain| keys.check(&settings, chain, encrypted.clone(), NOW);

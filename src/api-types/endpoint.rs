@@ -96,7 +96,8 @@ impl BodySchema {
         if [TypeId::of::<NoBody>(), TypeId::of::<File>()].contains(&TypeId::of::<T>()) {
             return None;
         }
-        let (body, mut parts) = (T::schema(), Vec::new());
+        let body = T::schema();
+        let mut parts = Vec::new();
         T::schemas(&mut parts);
         Some(Self { body, parts })
     }

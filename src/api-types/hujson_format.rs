@@ -130,7 +130,8 @@ impl Printer {
 
     fn padded(mut self) -> String {
         self.paddings.sort_unstable();
-        let (mut text, mut copied) = (String::with_capacity(self.out.len()), 0);
+        let mut text = String::with_capacity(self.out.len());
+        let mut copied = 0;
         for (offset, spaces) in self.paddings {
             text += &self.out[copied..offset];
             text.extend(repeat_n(' ', spaces));

@@ -34,7 +34,8 @@ fn build_page(state: &State, params: &Params) -> ApiResult<RecordsResponse> {
         let detail = format!("invalid limit {limit}: must be between 1 and {LIMIT_MAX}");
         return Err(ApiError::bad_request(detail).at("query.limit"));
     }
-    let (log, before) = (state.audit_log(), params.id("before")?.unwrap_or(u64::MAX));
+    let log = state.audit_log();
+    let before = params.id("before")?.unwrap_or(u64::MAX);
     let rows: Box<dyn Iterator<Item = &AuditRow>> = match params.parsed("after", "an id")? {
         Some(after) => Box::new(log.after(after).take_while(|row| row.id < before)),
         None => Box::new(log.before(before)),

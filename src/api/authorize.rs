@@ -116,7 +116,8 @@ fn check_owner(
     parameters: Option<&RawPathParams>,
 ) -> Result<(), ApiError> {
     if caller.is_limited_key() && !route.is_for_limited_keys {
-        let (action, limit) = (route.action, caller.authority.limit().join(", "));
+        let action = route.action;
+        let limit = caller.authority.limit().join(", ");
         let detail = format!("{action} is not possible with an API key that is limited to {limit}");
         return Err(ApiError::new(ErrorKind::Forbidden, detail));
     }

@@ -31,7 +31,8 @@ pub(super) fn routes() -> Routes {
 
 async fn lineage(call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<LineageResponse> {
     let state = call.state();
-    let (entity, now) = (find(&state, &entity)?, call.now());
+    let entity = find(&state, &entity)?;
+    let now = call.now();
     let render = |entity: &Entity| render(&state, entity, now);
     let mut rows = Vec::from_iter(state.lineage(&entity));
     let first_caller = rows.last().map(|row| row.actor.clone()).unwrap_or_default();
@@ -53,7 +54,8 @@ async fn revoke_stolen(
     [entity]: Path<1>,
     RevokeRequest { with_nodes }: RevokeRequest,
 ) -> ApiResult<EndedResponse> {
-    let (before, now) = (call.newest_state(), call.now());
+    let before = call.newest_state();
+    let now = call.now();
     let entity = find(&before, &entity)?;
     call.set_target(render(&before, &entity, now).name);
     let credential = entity.to_string();
@@ -68,7 +70,8 @@ async fn revoke_stolen(
 
 /// Splits entities of an earlier state into those that are still active, and those that have ended.
 fn outcome(call: &Call, before: &State, all: &[Entity]) -> (Vec<EntityJson>, Vec<EntityJson>) {
-    let (after, now) = (call.newest_state(), call.now());
+    let after = call.newest_state();
+    let now = call.now();
     let rendered = all.iter().map(|entity| EntityJson {
         active: after.is_active(entity, now),
         ..render(before, entity, now)
@@ -100,7 +103,8 @@ async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<SecretRespons
 
 async fn leftovers(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<LeftoversResponse> {
     let state = call.state();
-    let (user, now) = (find_user(&state, &id)?, call.now());
+    let user = find_user(&state, &id)?;
+    let now = call.now();
     let leftovers = state.leftovers(user.id).into_iter().map(|leftover| LeftoverJson {
         entity: EntityJson {
             kind: state.kind_of_leftover(&leftover.entity).to_owned(),
@@ -120,7 +124,8 @@ async fn offboard(
     [id]: Path<1>,
     body: OffboardRequest,
 ) -> ApiResult<OffboardResponse> {
-    let (before, now) = (call.newest_state(), call.now());
+    let before = call.newest_state();
+    let now = call.now();
     let user = find_user(&before, &id)?;
     let successor = body.successor.map(|successor| parse_id(successor.as_str(), "body.successor"));
     let own = call.caller().authority.user().filter(|own| *own != user.id);
@@ -130,7 +135,8 @@ async fn offboard(
         hand_over: body.hand_over,
         successor_id: successor.transpose()?.or_else(|| own.map(|id| id.0)),
     };
-    let (end, hand_over) = (op.end.join(" "), op.hand_over.join(" "));
+    let end = op.end.join(" ");
+    let hand_over = op.hand_over.join(" ");
     call.extend_target(&format!("end [{end}], hand over [{hand_over}]"));
     let mentions = permissions(&call, &before).await?.mentions(user);
     call.propose(op).await?;

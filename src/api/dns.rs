@@ -60,7 +60,8 @@ async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<Re
     let base_domain = &config.dns.base_domain;
     let record = parse_record(body, base_domain)?;
     if let Some(node) = node_by_name(&state, &record.name, base_domain) {
-        let (name, id) = (&record.name, node.id);
+        let name = &record.name;
+        let id = node.id;
         let detail = format!("{name} is the name of node {id}: choose another or rename the node");
         return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
     }

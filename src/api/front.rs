@@ -93,7 +93,8 @@ impl Front {
         let of_token =
             token.and_then(|(home, secret)| Some(home.oauth_token(secret.prefix())?.tailnet_id));
         let of_token = of_token.filter(|id| *id != 0).map(|id| id.to_string());
-        let (all, request) = (self.api.cluster.tailnets(), Request::from_parts(parts, body));
+        let all = self.api.cluster.tailnets();
+        let request = Request::from_parts(parts, body);
         let is_named =
             |id| name.is_none_or(|name| all.find(name).is_some_and(|tailnet| tailnet.id() == id));
         let home = home
@@ -190,7 +191,8 @@ impl Front {
         (target, name): (&str, Option<&str>),
         request: Request,
     ) -> Response {
-        let (api, (mut parts, body)) = (&self.api, request.into_parts());
+        let api = &self.api;
+        let (mut parts, body) = request.into_parts();
         let is_v2 = parts.extensions.get::<AcceptsOauth>().is_some();
         let admitted = async {
             let caller = self.admit_operator(&parts, target).await?;

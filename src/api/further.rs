@@ -47,7 +47,8 @@ pub(super) struct Further {
 impl ApiState {
     /// Makes `own` the state of an additional tailnet. It shares the first one's limits of callers.
     pub fn for_tailnet(&self, own: Self) -> Self {
-        let (first, id) = (self.cluster.clone(), own.cluster.state().id());
+        let first = self.cluster.clone();
+        let id = own.cluster.state().id();
         let delete = move |caller: String| -> BoxFuture<'static, _> {
             let event = AuditEvent {
                 actor: format!("{caller} of tailnet {id}"),
@@ -55,7 +56,8 @@ impl ApiState {
                 action: "tailnet.delete".to_owned(),
                 target: format!("tailnet {id}"),
             };
-            let (first, op) = (first.clone(), pb::DeleteTailnet { id: id.0, force: false });
+            let first = first.clone();
+            let op = pb::DeleteTailnet { id: id.0, force: false };
             // The caller's credential has no meaning in the first tailnet.
             Box::pin(
                 async move { first.propose_for(pb::Caller::default(), op.into(), &event).await },

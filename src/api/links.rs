@@ -18,13 +18,15 @@ use super::routes::Path;
 
 pub(super) async fn link(mut call: Call, _: Path<0>, body: LinkRequest) -> ApiResult<LinkResponse> {
     let state = call.state();
-    let (issuer, is_preview) = (issuer(&call.oidc(), &body)?, body.preview);
+    let issuer = issuer(&call.oidc(), &body)?;
+    let is_preview = body.preview;
     call.caller().require(Rights::ALL, "user.link")?;
     let target = match body.cancel {
         true => "no longer wait for an issuer".to_owned(),
         false => format!("to {issuer}"),
     };
-    let (own, now) = (call.caller().authority.user(), call.now());
+    let own = call.caller().authority.user();
+    let now = call.now();
     let authority = call.caller().authority.clone();
     let plan = run_blocking(move || plan(&state, &authority, &body, &issuer, now)).await??;
     let (links, shown): (Vec<_>, Vec<_>) = plan.into_iter().unzip();

@@ -40,7 +40,9 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
-    let (basis, config, now) = (call.basis().await?, call.streams().config(), call.now());
+    let basis = call.basis().await?;
+    let config = call.streams().config();
+    let now = call.now();
     let state = &basis.state;
     let nodes = state.nodes_by_user(call.caller().person()?.id).map(|node| OwnNode {
         id: node.id.to_string(),
@@ -88,7 +90,9 @@ fn posture_problem(posture: &FailedPosture) -> String {
 
 async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
     let params = call.params()?;
-    let (basis, config, now) = (call.basis().await?, call.streams().config(), call.now());
+    let basis = call.basis().await?;
+    let config = call.streams().config();
+    let now = call.now();
     let user = call.caller().person()?.id;
     let part = params.text("name").unwrap_or_default().to_ascii_lowercase();
     let list = run_blocking(move || {
@@ -119,7 +123,8 @@ async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
 
 /// Returns the ID of one of the caller's nodes. Apply checks the owner again.
 fn own_node(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
-    let (id, user) = (parse_id(id, "path.nodeId")?, caller.person()?.id);
+    let id = parse_id(id, "path.nodeId")?;
+    let user = caller.person()?.id;
     match state
         .node(NodeId(id))
         .is_some_and(|node| node.user_id == Some(user) || is_planted(Bug::MemberNotLimited))

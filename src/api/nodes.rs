@@ -62,7 +62,8 @@ async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response>
     if !is_filtered && !call.caller().is_limited_key() {
         return call.node_list().respond(&call).await;
     }
-    let (caller, now) = (call.caller().clone(), call.now());
+    let caller = call.caller().clone();
+    let now = call.now();
     let list = run_blocking(move || {
         let routes = RouteTable::of(&state);
         let nodes = state

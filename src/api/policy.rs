@@ -196,7 +196,8 @@ pub(super) async fn set_policy(
                       to database";
         return Err(ApiError::bad_request(detail));
     }
-    let (condition, current) = (if_match.cloned(), Arc::clone(&state));
+    let condition = if_match.cloned();
+    let current = Arc::clone(&state);
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
     let known = dependent_warnings(call, &state).await;
     let (text, checked) = validate(state, text).await?;
@@ -240,7 +241,8 @@ fn expected_version(if_match: Option<HeaderValue>, state: &State) -> ApiResult<O
     let Some(wanted) = if_match else {
         return Ok(None);
     };
-    let (text, version) = (current_text(state), state.current_policy_version());
+    let text = current_text(state);
+    let version = state.current_policy_version();
     let current = [etag(text), formatted_etag(text)];
     let matches = |tag: &str| match tag.trim().trim_matches('"') {
         // Clients of Tailscale's API send this as a condition that no policy has been set.

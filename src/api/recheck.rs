@@ -28,7 +28,8 @@ pub(super) async fn run<F: Future<Output = Response>>(
     else {
         return handle(request).await;
     };
-    let (api, rights) = (api.clone(), caller.rights());
+    let api = api.clone();
+    let rights = caller.rights();
     let verify = move || {
         let caller = credential.verify(&api.cluster.state(), api.clock.now())?;
         caller.require(rights, "completing this request")

@@ -33,7 +33,8 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReservationsRespon
     };
     let freed = state.reservations().filter(|(name, _)| is_freed(name));
     let reservations = freed.map(|(name, row)| {
-        let (by, holder) = (state.references_to(&name), row.holder.clone().unwrap_or_default());
+        let by = state.references_to(&name);
+        let holder = row.holder.clone().unwrap_or_default();
         let dns = (by.dns || by.alias).then_some("dns");
         let places = [by.policy.then_some("policy"), dns];
         ReservationJson {

@@ -55,7 +55,8 @@ fn show(call: &Call, state: &State) -> SettingList {
     let values = call.streams().config().features.settings(state);
     let defaults = Settings::default();
     let describe = |setting: Setting| {
-        let (value, default) = (values.get(setting), defaults.get(setting));
+        let value = values.get(setting);
+        let default = defaults.get(setting);
         let source = if state.setting_source(setting) == Some(Source::Api) {
             SettingSource::Api
         } else if value != default && state.is_first() {

@@ -106,7 +106,8 @@ async fn update(mut call: Call, [name]: Path<1>, body: TailnetChange) -> ApiResu
 }
 
 async fn delete(mut call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let (id, force) = (find_further(&mut call, &name)?.id, call.params()?.flag("now")?);
+    let id = find_further(&mut call, &name)?.id;
+    let force = call.params()?.flag("now")?;
     call.propose(pb::DeleteTailnet { id, force }).await?;
     Ok(Empty {})
 }
@@ -116,7 +117,8 @@ async fn set_provider(
     [name, provider]: Path<2>,
     rules: ProviderRules,
 ) -> ApiResult<ProviderResponse> {
-    let (entry, oidc) = (find_further(&mut call, &name)?, call.oidc());
+    let entry = find_further(&mut call, &name)?;
+    let oidc = call.oidc();
     let known = Vec::from_iter(oidc.providers.iter().map(|configured| configured.name.as_str()));
     if !known.contains(&provider.as_str()) {
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };

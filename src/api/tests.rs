@@ -312,7 +312,8 @@ async fn an_ssh_login_is_approved_or_rejected_by_its_id_alone() {
             local_user: "root".to_owned(),
         };
         tailnet.propose(op).await;
-        let (path, body) = (format!("/auth/{path}"), json!({"authId": auth_id}));
+        let path = format!("/auth/{path}");
+        let body = json!({"authId": auth_id});
         for _ in 0..2 {
             assert_eq!(tailnet.ok("POST", &path, body.clone()).await, json!({}));
         }

@@ -94,7 +94,8 @@ async fn set_role(call: Call, [id, role]: Path<2>, _: NoBody) -> ApiResult<UserR
 }
 
 pub(super) async fn propose_role(call: &Call, user_id: u64, role: UserRole) -> ApiResult<()> {
-    let (state, oidc) = (call.newest_state(), call.oidc());
+    let state = call.newest_state();
+    let oidc = call.oidc();
     if let Some(user) = state.user(UserId(user_id))
         && let Some(provider) = provider_of_role(&oidc, user)
     {

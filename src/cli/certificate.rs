@@ -35,7 +35,8 @@ pub async fn run(command: CertificateCommand, context: &mut Context<'_, '_>) -> 
             return context.out.result(&describe(&status), &status);
         }
         CertificateCommand::Enable { tls_only } => {
-            let (call, body) = (ENABLE_CERTIFICATE.call([]), EnableRequest { tls_only });
+            let call = ENABLE_CERTIFICATE.call([]);
+            let body = EnableRequest { tls_only };
             (context.api()?.send(call, &body).await?, "ACME enabled")
         }
         CertificateCommand::Disable => {

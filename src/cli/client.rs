@@ -321,7 +321,8 @@ async fn exchange(
 
 fn decode<R: DeserializeOwned>(address: &Address, body: &[u8]) -> Result<R, ClientError> {
     serde_json::from_slice(body).map_err(|error| {
-        let (address, reason) = (address.to_string(), error.to_string());
+        let address = address.to_string();
+        let reason = error.to_string();
         match error.is_data() {
             true => ClientError::UnexpectedResponse { address, reason },
             false => ClientError::InvalidResponse { address, reason },
@@ -400,7 +401,8 @@ mod tests {
     #[tokio::test]
     async fn a_change_passes_over_a_frozen_replica() {
         let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (frozen, working) = (bind().await, bind().await);
+        let frozen = bind().await;
+        let working = bind().await;
         let address = |listener: &tokio::net::TcpListener| {
             Address::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap()
         };

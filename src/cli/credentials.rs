@@ -87,7 +87,8 @@ async fn revoke(
             return Ok(());
         }
     }
-    let (call, body) = (REVOKE_STOLEN.call([&id]), RevokeRequest { with_nodes });
+    let call = REVOKE_STOLEN.call([&id]);
+    let body = RevokeRequest { with_nodes };
     let answer = context.api()?.send(call, &body).await?;
     let mut sections = vec![section("Ended", &answer.ended)];
     if !answer.remaining.is_empty() {

@@ -28,7 +28,8 @@ pub struct LoginArgs {
 
 /// Logs in by single sign-on, and stores the key.
 pub async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let (environment, config) = (context.environment, context.client_config()?);
+    let environment = context.environment;
+    let config = context.client_config()?;
     let last = || Some(StoredLogin::load(environment).ok()??.server);
     let url = args.url.or_else(|| config.addresses.first().cloned()).or_else(last);
     let url = url.context("no server is known: run `hydrascale login https://SERVER`")?;

@@ -90,7 +90,9 @@ mod tests {
 
     fn print(line: &str) -> String {
         let argv = Vec::from_iter(line.split(' ').map(OsString::from));
-        let (mut stdout, mut stderr, mut stdin) = (Vec::new(), Vec::new(), std::io::empty());
+        let mut stdout = Vec::new();
+        let mut stderr = Vec::new();
+        let mut stdin = std::io::empty();
         let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, false);
         run(&argv, &Environment::new([], None), &mut out);
         String::from_utf8([stdout, stderr].concat()).unwrap()

@@ -26,7 +26,9 @@ impl Names {
         environment: &Environment,
         config: Option<PathBuf>,
     ) -> anyhow::Result<Vec<String>> {
-        let (mut out, mut err, mut input) = (std::io::sink(), std::io::sink(), std::io::empty());
+        let mut out = std::io::sink();
+        let mut err = std::io::sink();
+        let mut input = std::io::empty();
         let mut output = Output::new(&mut out, &mut err, &mut input, false);
         let global = GlobalArgs { config, output: None, tailnet: None, force: false };
         let mut context = Context::new(environment, global, &mut output, None);

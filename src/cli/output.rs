@@ -74,7 +74,8 @@ impl<'a> Output<'a> {
         let (mut stdout, mut stderr) = (io::stdout(), io::stderr());
         // Not locked: the `backup` commands read standard input on another thread.
         let mut stdin = io::BufReader::new(io::stdin());
-        let (is_terminal, show_progress) = (stdout.is_terminal(), stderr.is_terminal());
+        let is_terminal = stdout.is_terminal();
+        let show_progress = stderr.is_terminal();
         let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, is_terminal);
         out.show_progress = show_progress;
         run(&mut out)
@@ -277,7 +278,8 @@ mod tests {
     use super::*;
 
     fn printed(format: Format, run: impl FnOnce(&mut Output<'_>)) -> (String, String) {
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let mut input: &[u8] = b"Yes\n";
         let mut output = Output::new(&mut out, &mut err, &mut input, false);
         output.set_format(format);
@@ -318,7 +320,9 @@ mod tests {
     fn a_closed_pipe_is_told_apart_from_a_full_disk() {
         let (reader, mut pipe) = io::pipe().unwrap();
         drop(reader);
-        let (mut full, mut err, mut input): (&mut [u8], _, _) = (&mut [], io::sink(), io::empty());
+        let mut full: &mut [u8] = &mut [];
+        let mut err = io::sink();
+        let mut input = io::empty();
         let streams: [(&mut dyn Write, bool); 2] = [(&mut pipe, true), (&mut full, false)];
         for (stream, is_closed) in streams {
             let mut output = Output::new(stream, &mut err, &mut input, false);
@@ -332,7 +336,9 @@ mod tests {
         let text = "\t// Zoë \u{202e}\u{1b}\r.\r\n";
         for (is_terminal, expected) in [(true, "\t// Zoë \\u202e\\u001b\\u000d.\n"), (false, text)]
         {
-            let (mut out, mut err, mut input) = (Vec::new(), io::sink(), io::empty());
+            let mut out = Vec::new();
+            let mut err = io::sink();
+            let mut input = io::empty();
             let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);
             output.text(text).unwrap();
             assert_eq!(String::from_utf8(out).unwrap(), expected);

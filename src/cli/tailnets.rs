@@ -219,7 +219,8 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
 /// The tailnet is deleted by its ID, so that a concurrent rename cannot make the name mean another.
 async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let tailnet = context.api()?.call(GET_TAILNET.call([&name])).await?;
-    let (name, nodes) = (&tailnet.name, tailnet.usage.get("nodes").copied().unwrap_or_default());
+    let name = &tailnet.name;
+    let nodes = tailnet.usage.get("nodes").copied().unwrap_or_default();
     let effect = match now {
         true => "It cannot be brought back".to_owned(),
         false => format!("`tailnets restore {name}` brings it back within seven days"),

@@ -214,7 +214,8 @@ async fn list(
     spelling: Spelling,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let (all, id) = (LIST_USERS.call([]), filter.identifier.filter(|id| *id != 0));
+    let all = LIST_USERS.call([]);
+    let id = filter.identifier.filter(|id| *id != 0);
     let call = match (id, filter.name) {
         (Some(id), _) => all.query("id", id),
         (None, Some(name)) => all.query("name", name),
@@ -226,7 +227,8 @@ async fn list(
         Spelling::Old => &["ID", "Name", "Created"],
     });
     for user in &users {
-        let (id, created) = (user.id.to_string(), time::shown(user.created_at));
+        let id = user.id.to_string();
+        let created = time::shown(user.created_at);
         let texts: &[&str] = match spelling {
             Spelling::Current => &[&id, &user.display_name, &user.name, &user.email, &created],
             Spelling::Old => &[&id, &user.name, &created],
@@ -283,7 +285,8 @@ pub(super) async fn find(
     name: Option<&str>,
 ) -> anyhow::Result<UserJson> {
     // The API ignores empty filters, and would return all users.
-    let (id, name) = (id.filter(|id| *id != 0), name.filter(|name| !name.is_empty()));
+    let id = id.filter(|id| *id != 0);
+    let name = name.filter(|name| !name.is_empty());
     let all = || LIST_USERS.call([]);
     let (call, what) = match (id, name) {
         (Some(id), _) => (all().query("id", id), format!("id {id}")),

@@ -96,7 +96,8 @@ impl Cluster {
     /// Raises or clears the alarm of this replica whose subject is `prefix` and its id. The leader
     /// also clears the alarms of removed replicas.
     pub async fn set_replica_alarm(&self, prefix: &str, alarm: Option<&Alarm>) {
-        let (state, status) = (self.state(), self.status());
+        let state = self.state();
+        let status = self.status();
         if self.refuses_requests() {
             return;
         }

@@ -98,12 +98,14 @@ async fn keep_announced(
     wanted: Reloadable<Announcement>,
     mut cert_name: watch::Receiver<Option<String>>,
 ) -> Result<(), AnnouncementRefused> {
-    let (mut changes, mut versions) = (cluster.subscribe(), wanted.subscribe());
+    let mut changes = cluster.subscribe();
+    let mut versions = wanted.subscribe();
     let mut before_reload = None;
     loop {
         let mut announcement = Announcement::clone(&versions.borrow());
         announcement.pin(cert_name.borrow_and_update().clone());
-        let (level, file) = (feature_level(cluster), announcement.init.settings.clone());
+        let level = feature_level(cluster);
+        let file = announcement.init.settings.clone();
         if let Some(settings) = &mut announcement.init.settings {
             settings.values.retain(|value| level_of_key(&value.key) <= level);
         }

@@ -54,7 +54,8 @@ impl Cluster {
     /// not the first tailnet's handle. Each handle has queues and limits of its own.
     pub fn open(&self, id: TailnetId) -> Option<Self> {
         let view = self.inner.further.as_ref()?.machine.view(id)?;
-        let (log, replica) = (Arc::new(self.log_of(id)?), Arc::clone(&self.inner.replica));
+        let log = Arc::new(self.log_of(id)?);
+        let replica = Arc::clone(&self.inner.replica);
         Some(Self::of_tailnet((log, view), None, replica, JoinSet::new()))
     }
 
@@ -155,7 +156,8 @@ mod tests {
     #[tokio::test]
     async fn a_handle_reads_and_changes_only_its_own_tailnet() {
         let (first, acme, _control) = with_acme().await;
-        let (mut of_first, mut of_acme) = (first.subscribe(), acme.subscribe());
+        let mut of_first = first.subscribe();
+        let mut of_acme = acme.subscribe();
         acme.ok(op::create_user("bob")).await;
         assert!(of_acme.try_recv().is_ok() && of_first.try_recv().is_err());
         let names =
@@ -171,7 +173,8 @@ mod tests {
     #[tokio::test]
     async fn the_readers_of_a_removed_tailnet_get_an_empty_state() {
         let (first, acme, _control) = with_acme().await;
-        let (id, mut changes) = (acme.state().id().0, acme.subscribe());
+        let id = acme.state().id().0;
+        let mut changes = acme.subscribe();
         first.ok(pb::DeleteTailnet { id, force: true }).await;
         assert!(matches!(changes.try_recv().unwrap().change, AppliedChange::Reset));
         assert!(acme.state().tailnet().is_none());

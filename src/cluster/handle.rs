@@ -128,7 +128,8 @@ impl Cluster {
             leadership: Reloadable::default(),
         });
         tasks.spawn(Arc::clone(&replica).watch_leadership(Arc::clone(&consensus)));
-        let (view, further) = (Arc::clone(&machine.first), Some(Further::new(machine)));
+        let view = Arc::clone(&machine.first);
+        let further = Some(Further::new(machine));
         Self::of_tailnet((consensus, view), further, replica, tasks)
     }
 

@@ -49,7 +49,8 @@ impl Cluster {
         if self.refuses_requests() {
             return Err(unavailable("there is no leader"));
         }
-        let (text, hash) = (secret.clone(), imported.to_owned());
+        let text = secret.clone();
+        let hash = imported.to_owned();
         let is_right = queue.run(move || imported_hash::verify(text.expose_secret(), &hash));
         if !is_right.await.map_err(|_| unavailable("the replica is stopping"))? {
             return Ok(());

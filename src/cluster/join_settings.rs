@@ -22,7 +22,8 @@ impl Cluster {
     /// Returns a notice for each such setting of this replica that differs from the value in use.
     pub(super) fn join_notices(&self) -> Vec<String> {
         let settings = self.inner.replica.join_settings.get().copied().unwrap_or_default();
-        let (id, state) = (self.replica_id(), self.state());
+        let id = self.replica_id();
+        let state = self.state();
         let votes = self.status().member(id).is_some_and(|member| !member.non_voting);
         let regions = state.replicas().filter_map(|replica| Some((replica.id, replica.region_id?)));
         settings.notices(id, votes, &regions.collect::<Vec<_>>())

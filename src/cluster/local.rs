@@ -171,7 +171,8 @@ impl LocalControl {
 
     /// Returns an independent cluster with a copy of the log.
     pub fn fork(&self) -> Self {
-        let (log, machine) = (self.log.lock().clone(), Machine::new());
+        let log = self.log.lock().clone();
+        let machine = Machine::new();
         log.apply_to(&machine);
         Self { log: Arc::new(Mutex::new(log)), machine: Arc::new(machine) }
     }

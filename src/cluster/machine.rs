@@ -170,7 +170,8 @@ impl StateMachine for Machine {
     }
 
     fn publish(&self, applied: u64) {
-        let (mut working, views) = (self.working.lock(), self.further.lock());
+        let mut working = self.working.lock();
+        let views = self.further.lock();
         self.published.store(Arc::new(working.tailnets.clone()));
         self.publish_further(applied, &working, &views);
         let change = std::mem::take(&mut working.changes).first;

@@ -50,7 +50,8 @@ impl PolicyReader {
             return known.clone();
         }
         let task = {
-            let (state, earlier) = (state.clone(), known.clone());
+            let state = state.clone();
+            let earlier = known.clone();
             move || ParsedPolicy::of(&state, earlier.as_ref())
         };
         let reading = match cpu.spawn(task).await {

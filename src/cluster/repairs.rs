@@ -65,8 +65,8 @@ impl Cluster {
 
     /// Returns a warning about this replica's damage while no alarm shows it, as without a quorum.
     pub(super) fn unrecorded_damage(&self, state: &State) -> Option<Finding> {
-        let (alarm, subject) =
-            (self.damage_alarm()?, format!("{DAMAGE_ALARM}{}", self.replica_id()));
+        let alarm = self.damage_alarm()?;
+        let subject = format!("{DAMAGE_ALARM}{}", self.replica_id());
         state.alarms().all(|(raised, _)| raised != subject).then(|| alarm.into_finding(&subject))
     }
 
@@ -194,7 +194,8 @@ mod tests {
         let control = LocalControl::new(START);
         let repair = repair(7, RepairKind::Rejoin);
         for leader in [ReplicaId(1), ReplicaId(2)] {
-            let (cluster, entry) = (control.handle(leader), event(&repair).entry(leader, None));
+            let cluster = control.handle(leader);
+            let entry = event(&repair).entry(leader, None);
             let entries = vec![entry.clone()];
             cluster.propose(Op::RecordAudit(pb::RecordAudit { entries })).await.unwrap();
             assert!(is_recorded(&cluster.state(), &repair, &entry));

@@ -26,7 +26,8 @@ impl Cluster {
     /// Returns [`Self::status`] with the data announced by the replicas and with warnings for
     /// operators.
     pub fn report(&self) -> ClusterReport {
-        let (status, tailnets) = (self.status(), self.tailnets());
+        let status = self.status();
+        let tailnets = self.tailnets();
         let state = tailnets.first();
         let own = self.own_config().get();
         let stored = |member: &MemberStatus| {
@@ -150,7 +151,8 @@ fn users_outside_scim(state: &State) -> Option<Finding> {
     };
     let mut users =
         state.users().filter(|user| !user.is_suspended() && is_outside(&user.provider_id));
-    let (first, count) = (users.next()?.id, users.count() + 1);
+    let first = users.next()?.id;
+    let count = users.count() + 1;
     let problem = format!("SCIM cannot deactivate {count} of the users, such as user {first}");
     Some(Finding::new(FindingCode::ScimUsersUnlinked, "users", problem))
 }
@@ -220,7 +222,8 @@ fn ineffective_attributes(state: &State) -> impl Iterator<Item = Finding> {
     let warnings = state.nodes().flat_map(|node| {
         let attributes = node.attributes.of_kind(AttributeKind::Capability);
         attributes.filter_map(|(name, values)| {
-            let (id, warning) = (node.id, attribute_warning(name, values.get(0).is_some())?);
+            let id = node.id;
+            let warning = attribute_warning(name, values.get(0).is_some())?;
             let problem = format!("node {id}: {warning}");
             let remedy = format!("see `nodes attributes list -i {id}`");
             Some(

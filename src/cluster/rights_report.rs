@@ -84,7 +84,8 @@ fn route_conflicts(state: &State) -> impl Iterator<Item = Finding> {
 
 fn open_identities(state: &State) -> impl Iterator<Item = Finding> {
     let warnings = state.oauth_clients().filter_map(|client| {
-        let (id, advice) = (&client.id, admits_strangers(client.trust.as_ref()?)?);
+        let id = &client.id;
+        let advice = admits_strangers(client.trust.as_ref()?)?;
         let problem = format!("federated identity {id} accepts the tokens of strangers");
         let remedy = format!("{advice} (`federated-identities update -i {id}`)");
         Some(

@@ -160,7 +160,8 @@ impl Cluster {
     }
 
     fn introduction(&self) -> Option<Introduction> {
-        let (status, lineage) = (self.status(), self.lineage());
+        let status = self.status();
+        let lineage = self.lineage();
         let voters = status.members.iter().filter(|member| member.voter);
         Some(Introduction {
             server_url: self.inner.replica.rivals.server_url.get()?.to_string(),

@@ -72,7 +72,8 @@ impl Cluster {
     /// Returns true if, for one of `keys`, more replicas have one other value than have this
     /// replica's. A leader must not apply such a value to the cluster: its file may be outdated.
     pub fn is_outvoted(&self, keys: &[&str]) -> bool {
-        let (state, own) = (self.state(), self.own_config().get());
+        let state = self.state();
+        let own = self.own_config().get();
         let stored = state.replicas();
         let stored = stored.filter_map(|replica| Some((replica.id, replica.config.as_ref()?)));
         let mut configs = Configs(stored.collect());
@@ -146,7 +147,8 @@ mod tests {
         }
 
         async fn restart(&mut self, id: usize, node: &str) {
-            let (file, mut tasks) = (Reloadable::from(announcement(id, node)), JoinSet::new());
+            let file = Reloadable::from(announcement(id, node));
+            let mut tasks = JoinSet::new();
             let cluster = self.control.handle(ReplicaId(id as u64));
             let pin = watch::channel(None).1;
             drop(spawn_announcer(cluster, file.clone(), pin, &mut tasks));

@@ -171,7 +171,8 @@ mod tests {
 
     impl Leader {
         fn new(timing_multiplier: u32) -> Self {
-            let (mut net, rounds) = (Tailnet::new(), Rounds::new(timing_multiplier));
+            let mut net = Tailnet::new();
+            let rounds = Rounds::new(timing_multiplier);
             for id in 1..=3 {
                 net.start_replica(id);
             }

@@ -33,7 +33,8 @@ impl Cluster {
     }
 
     async fn announce_stop_and_wait(&self, me: ReplicaId) {
-        let (mut changes, mut further) = (self.subscribe(), self.subscribe_further());
+        let mut changes = self.subscribe();
+        let mut further = self.subscribe_further();
         let op = Op::ReplicaStopping(pb::ReplicaStopping {
             replica_id: me.0,
             incarnation: self.incarnation(),

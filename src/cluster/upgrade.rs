@@ -97,7 +97,8 @@ fn names<'a>(members: impl Iterator<Item = &'a MemberReport>) -> Vec<String> {
 
 fn next(upgrade: &UpgradeStatus) -> String {
     let level = |level: Option<u32>| level.map_or_else(|| "-".to_owned(), |at| at.to_string());
-    let (active, supported) = (level(upgrade.feature_level), level(upgrade.supported_level));
+    let active = level(upgrade.feature_level);
+    let supported = level(upgrade.supported_level);
     match upgrade.phase {
         UpgradePhase::Finished => {
             format!("all replicas run the same version at feature level {active}: nothing to do")

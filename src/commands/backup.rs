@@ -133,7 +133,8 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     let folder = config.cluster.data_dir.display().to_string();
     let machine = Arc::new(Machine::new());
     let raft = raft_config(&config.cluster)?;
-    let (filled, runtime) = (Arc::clone(&machine), Handle::current());
+    let filled = Arc::clone(&machine);
+    let runtime = Handle::current();
     let fill = move |input: &mut dyn Read| -> anyhow::Result<Restored> {
         let (key, input) = sealing_key(input)?;
         check_sealing_key(key, &raft.keyring.keys(), "restore")?;

@@ -63,7 +63,8 @@ pub(super) fn test(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> 
         out.note(&format!("warning: {warning}"));
     }
     runtime()?.block_on(check(config, out))?;
-    let (mut text, mut ports) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut ports = Vec::new();
     for port in config.open_ports() {
         text.push_str(&format!("\n  {port}"));
         let protocol = if port.is_udp { "udp" } else { "tcp" };

@@ -90,7 +90,8 @@ fn folder_content(folder: &Path) -> FolderContent {
 }
 
 fn execute(command: Command, call: Invocation<'_, '_>, hooks: &Hooks) -> anyhow::Result<()> {
-    let (environment, config) = (call.environment, call.global.config.as_deref());
+    let environment = call.environment;
+    let config = call.global.config.as_deref();
     let load = |NewTailnetArgs { new_tailnet }| {
         let mut config = Config::load(environment, config)?;
         config.new_tailnet = new_tailnet;

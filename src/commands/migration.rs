@@ -158,7 +158,8 @@ async fn send(
     document: &Document,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<Report> {
-    let (client, count) = (client(context)?, Count::default());
+    let client = client(context)?;
+    let count = Count::default();
     let request = pin!(client.send(call, document));
     let progress = context.out.progress();
     Ok(progress.run("waiting for the replica", &count, request).await?)

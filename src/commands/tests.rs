@@ -51,7 +51,8 @@ fn environment(pairs: &[(&str, &str)]) -> Environment {
 /// Runs a command and returns its exit code, output and error output.
 fn call(environment: &Environment, line: &str, input: &str) -> (u8, String, String) {
     let argv: Vec<OsString> = split(line).into_iter().map(OsString::from).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let mut input = input.as_bytes();
     let mut output = Output::new(&mut out, &mut err, &mut input, false);
     let code = run(&argv, environment, &hooks(), &mut output);
@@ -187,7 +188,8 @@ fn foreign_time(text: &str) -> Option<(usize, String)> {
 
 #[test]
 fn the_version_has_no_empty_lines() {
-    let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
+    let os = std::env::consts::OS;
+    let arch = std::env::consts::ARCH;
     let text = format!("hydrascale version 0.1.0\nbuilt for: {os}/{arch}\n");
     assert_eq!(call(&environment(&[]), "hydrascale version", "").1, text);
     let json = call(&environment(&[]), "hydrascale version -o json", "").1;
@@ -209,7 +211,8 @@ fn the_program_answers_to_both_names() {
 fn a_closed_pipe_ends_a_command_without_a_message() {
     let (reader, mut pipe) = std::io::pipe().unwrap();
     drop(reader);
-    let (mut err, mut input) = (Vec::new(), std::io::empty());
+    let mut err = Vec::new();
+    let mut input = std::io::empty();
     let mut output = Output::new(&mut pipe, &mut err, &mut input, false);
     let argv = ["hydrascale", "version"].map(OsString::from);
     let code = run(&argv, &environment(&[]), &hooks(), &mut output);

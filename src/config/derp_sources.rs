@@ -85,7 +85,8 @@ impl DerpSourcesConfig {
     }
 
     fn add(&mut self, base: &str, location: DerpLocation) {
-        let (mut name, mut number) = (base.to_owned(), 1);
+        let mut name = base.to_owned();
+        let mut number = 1;
         while self.sources.iter().any(|source| source.name == name) {
             number += 1;
             name = format!("{base} ({number})");

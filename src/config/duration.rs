@@ -91,7 +91,9 @@ pub fn parse_prometheus_duration(text: &str) -> Result<Duration, DurationError> 
     if text.starts_with('-') {
         return Err(DurationError::Negative);
     }
-    let (mut rest, mut total_ms, mut position) = (text, 0_u64, 0);
+    let mut rest = text;
+    let mut total_ms = 0_u64;
+    let mut position = 0;
     while !rest.is_empty() {
         let (number, after) =
             split_number(rest).ok_or(DurationError::Syntax(PROMETHEUS_EXAMPLE))?;

@@ -88,7 +88,8 @@ impl Editor {
     /// Returns the line and the indentation for a new member of a mapping: `near`, unless that is
     /// outside the mapping or inside another member.
     fn place(&self, mapping: &str, near: usize) -> Result<(usize, usize), NotBlockStyle> {
-        let (mut inside, mut indent) = (0..self.lines.len(), 0);
+        let mut inside = 0..self.lines.len();
+        let mut indent = 0;
         if !mapping.is_empty() {
             let span = self.span(mapping)?;
             (inside, indent) = (span.key_line + 1..span.lines.end, span.indent + INDENT);

@@ -236,7 +236,8 @@ impl Config {
         let client = ClientConfig::read(&mut reader);
         compat::check_ignored(&mut reader);
         reader.report_unknown_keys();
-        let (unsupported, tolerated) = (reader.take_unsupported(), reader.take_tolerated());
+        let unsupported = reader.take_unsupported();
+        let tolerated = reader.take_tolerated();
         let values = Arc::new(reader.values());
         let notices = reader.finish()?;
         Ok(Self {

@@ -150,7 +150,8 @@ impl Config {
 
 /// Returns the digests that [`Config::summary`] has for the values that are present in `file`.
 pub fn settings_digests(file: &FileSettings) -> Vec<KeyDigest> {
-    let (mut settings, mut absent) = (file.fields.clone(), Vec::new());
+    let mut settings = file.fields.clone();
+    let mut absent = Vec::new();
     for setting in Setting::in_file() {
         match file.get(setting) {
             Some(value) => settings.set(setting, value),

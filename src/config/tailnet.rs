@@ -91,7 +91,8 @@ fn read_setting(reader: &mut Reader<'_>, setting: Setting, settings: &mut Settin
 }
 
 fn read_value(reader: &mut Reader<'_>, setting: Setting) -> Option<u64> {
-    let (key, kind) = (setting.key(), setting.definition().kind);
+    let key = setting.key();
+    let kind = setting.definition().kind;
     match kind {
         Kind::Switch => reader.bool(key).map(u64::from),
         Kind::Order | Kind::Count | Kind::Version => reader.parse(key, |text| {

@@ -164,7 +164,8 @@ pub(super) fn first_document(text: &str) -> (&str, Option<usize>) {
         let line = line.trim_start_matches('\u{feff}').trim();
         !line.is_empty() && line != "---" && !line.starts_with(['#', '%'])
     };
-    let (mut end, mut is_started) = (0, false);
+    let mut end = 0;
+    let mut is_started = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         let is_separator = line.starts_with("---") && line.split_whitespace().next() == Some("---");
         if is_separator && is_started {

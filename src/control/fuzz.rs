@@ -36,7 +36,8 @@ pub fn noise(input: &[u8]) {
         let _ = UpgradeRequest::parse(&method, &uri, &headers);
     }
     // A valid record first, so that the input is also read with a later nonce.
-    let ((mut decoder, _), (_, mut encoder)) = (KEYS.server_halves(), KEYS.client_halves());
+    let (mut decoder, _) = KEYS.server_halves();
+    let (_, mut encoder) = KEYS.client_halves();
     let mut wire = BytesMut::new();
     let len = encoder.encode(&mut &*input, &mut wire).expect("the first nonce exists");
     wire.extend_from_slice(input);

@@ -27,7 +27,8 @@ pub async fn serve_grpc(
     transport: Transport,
     router: Router,
 ) {
-    let (shared, router) = (control.clone(), limit_requests(router, &control));
+    let shared = control.clone();
+    let router = limit_requests(router, &control);
     let serve = move |tcp, connection| {
         serve_tcp(shared.clone(), tcp, transport.clone(), connection, router.clone())
     };

@@ -125,7 +125,8 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     work.push(Box::pin(silent.map(|()| Event::Silent)));
     work.push(Box::pin(leave(Arc::clone(session))));
     let wakeups = Wakeups::new();
-    let (mut requests, mut idle_since) = (0, Instant::now());
+    let mut requests = 0;
+    let mut idle_since = Instant::now();
     let mut is_authenticated = false;
     let end = loop {
         // Not before the HTTP/2 preface: an eavesdropper can repeat the client's Noise handshake.

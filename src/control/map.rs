@@ -67,7 +67,8 @@ impl Stream {
             H2Sink::new(stream, self.session.progress.clone(), self.session.pings, pacer);
         let streams = self.session.control.streams();
         let kind = self.request.kind;
-        let (is_further, is_deleted) = (!self.found.is_first(), self.found.is_deleted());
+        let is_further = !self.found.is_first();
+        let is_deleted = self.found.is_deleted();
         let end = tokio::select! {
             biased;
             end = streams.serve(self.request, self.found, &mut sink) => end,

@@ -28,7 +28,8 @@ impl Control {
     /// Shows in the status of the cluster that this replica refuses clients. Never returns.
     pub async fn report_overload(self) {
         let alarm = Alarm::new(FindingCode::ReplicaOverloaded, ALARM_TEXT);
-        let (mut seen, mut alarm_until) = (0, Instant::now());
+        let mut seen = 0;
+        let mut alarm_until = Instant::now();
         loop {
             next_tick(ALARM_INTERVAL).await;
             let refusals = self.metrics().limit_hits(Limit::Overload);

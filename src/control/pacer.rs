@@ -58,7 +58,8 @@ mod tests {
         let hello = |protocols| {
             let config = ClientConfig::builder().with_root_certificates(RootCertStore::empty());
             let config = Arc::new(config.with_no_client_auth());
-            let (name, mut bytes) = ("example.org".try_into().unwrap(), Vec::new());
+            let name = "example.org".try_into().unwrap();
+            let mut bytes = Vec::new();
             let mut client = ClientConnection::new_with_alpn(config, name, protocols).unwrap();
             client.write_tls(&mut bytes).unwrap();
             bytes
@@ -76,7 +77,8 @@ mod tests {
         let started = Arc::new(AtomicUsize::new(0));
         let mut handshakes = JoinSet::new();
         for _ in 0..STORM {
-            let (pacer, started) = (Arc::clone(&pacer), Arc::clone(&started));
+            let pacer = Arc::clone(&pacer);
+            let started = Arc::clone(&started);
             handshakes.spawn(async move {
                 pacer.wait().await;
                 started.fetch_add(1, Ordering::Relaxed);

@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn only_frequent_reads_wait_and_they_start_together() {
-        let (rounds, start) = (ReadRounds::new(), Instant::now());
+        let rounds = ReadRounds::new();
+        let start = Instant::now();
         let starts =
             [0, 1, 2, 20, 30].map(|ms| rounds.delayed_start(start + Duration::from_millis(ms)));
         let end = Some(start + PERIOD);

@@ -136,7 +136,8 @@ impl Session {
     /// otherwise makes it anonymous. Returns true if it is authenticated afterwards.
     pub(super) fn authenticate_connection(&self) -> bool {
         let Peer { machine_key, permit, .. } = &self.peer;
-        let (tailnets, now) = (self.control.cluster().tailnets(), self.control.now());
+        let tailnets = self.control.cluster().tailnets();
+        let now = self.control.now();
         let machine = Locator::Machine(*machine_key);
         let mut nodes =
             tailnets.holders(&machine).flat_map(|state| state.nodes_by_machine(*machine_key));

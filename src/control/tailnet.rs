@@ -24,7 +24,8 @@ impl Session {
         name: Option<&str>,
         request: &RegisterRequest,
     ) -> Result<Result<Arc<Self>, String>, Reply> {
-        let (machine, now) = (self.peer.machine_key, self.control.now());
+        let machine = self.peer.machine_key;
+        let now = self.control.now();
         let name = name.or_else(|| split_tailnet_url(&request.followup).1);
         let found = self.locate(|all| match name {
             Some(name) => all.named(name).map(|tailnet| tailnet.id()),
@@ -72,7 +73,8 @@ impl Session {
     }
 
     fn active_tailnet(&self, name: Option<&str>) -> Option<TailnetId> {
-        let (all, machine) = (self.control.cluster().tailnets(), self.peer.machine_key);
+        let all = self.control.cluster().tailnets();
+        let machine = self.peer.machine_key;
         let newest_stream = |state: &State| {
             let nodes = state.nodes_by_machine(machine);
             nodes.filter_map(|node| Some(state.map_stream(node.id)?.no)).max()

@@ -101,7 +101,8 @@ impl TestServer {
     pub(super) fn with_options(self, edit: impl FnOnce(&mut ControlOptions)) -> Self {
         let mut options = self.control.options().clone();
         edit(&mut options);
-        let (cluster, streams) = (self.cluster.clone(), self.control.streams().clone());
+        let cluster = self.cluster.clone();
+        let streams = self.control.streams().clone();
         let control = Control::new(cluster, streams, options, ControlMetrics::default());
         Self { router: test_router(&control), control, ..self }
     }
@@ -109,7 +110,8 @@ impl TestServer {
     /// Returns this replica with another configuration of netmaps.
     pub(super) fn with_config(self, config: NetmapConfig) -> Self {
         let streams = MapStreams::new(self.cluster.clone(), config.into(), || NOW);
-        let (cluster, options) = (self.cluster.clone(), self.control.options().clone());
+        let cluster = self.cluster.clone();
+        let options = self.control.options().clone();
         let control = Control::new(cluster, streams, options, ControlMetrics::default());
         Self { router: test_router(&control), control, ..self }
     }
@@ -117,7 +119,8 @@ impl TestServer {
     /// Opens a connection to the client port.
     pub(super) fn connect(&self) -> DuplexStream {
         let (near, far) = duplex(64 * 1024);
-        let (control, router) = (self.control.clone(), self.router.clone());
+        let control = self.control.clone();
+        let router = self.router.clone();
         let connection = self.acceptor.admit(REMOTE).unwrap();
         self.control.tasks().spawn(async move {
             serve_connection(&control, far, connection, router).await;
@@ -128,7 +131,8 @@ impl TestServer {
     /// Opens an HTTP/2 connection to the gRPC port.
     pub(super) fn connect_http2(&self) -> DuplexStream {
         let (near, far) = duplex(64 * 1024);
-        let (control, router) = (self.control.clone(), self.router.clone());
+        let control = self.control.clone();
+        let router = self.router.clone();
         let connection = self.acceptor.admit(REMOTE).unwrap();
         self.control.tasks().spawn(async move {
             let permit = Arc::clone(&connection.permit);

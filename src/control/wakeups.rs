@@ -125,7 +125,8 @@ mod tests {
     fn a_pending_reader_is_polled_again_only_after_it_has_woken_the_task() {
         let task = Arc::<Task>::default();
         let waker = Waker::from(Arc::clone(&task));
-        let (cx, wakeups) = (Context::from_waker(&waker), ReadWakeups::new());
+        let cx = Context::from_waker(&waker);
+        let wakeups = ReadWakeups::new();
         let mut reader = None;
         let wait = |cx: &mut Context<'_>| {
             reader = Some(cx.waker().clone());
@@ -144,7 +145,8 @@ mod tests {
     fn only_wake_ups_before_a_promised_poll_are_dropped() {
         let task = Arc::<Task>::default();
         let waker = Waker::from(Arc::clone(&task));
-        let (cx, wakeups) = (Context::from_waker(&waker), Wakeups::new());
+        let cx = Context::from_waker(&waker);
+        let wakeups = Wakeups::new();
         let connection = wakeups.poll(&cx, |cx| cx.waker().clone());
         wakeups.suppress();
         connection.wake_by_ref();

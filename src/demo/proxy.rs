@@ -34,7 +34,8 @@ pub(super) async fn run(listener: TcpListener, replicas: Vec<SocketAddr>) {
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let (replicas, next) = (Arc::clone(&replicas), Arc::clone(&next));
+        let replicas = Arc::clone(&replicas);
+        let next = Arc::clone(&next);
         connections.spawn(async move {
             proxy(client, &replicas, &next).await;
             drop(slot);

@@ -172,7 +172,10 @@ impl Addresses {
     /// that no port is chosen twice.
     fn choose() -> io::Result<Self> {
         let tcp = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-        let (client, metrics, peer, relay) = (tcp()?, tcp()?, tcp()?, tcp()?);
+        let client = tcp()?;
+        let metrics = tcp()?;
+        let peer = tcp()?;
+        let relay = tcp()?;
         let stun = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
         Ok(Self {
             client: client.local_addr()?,

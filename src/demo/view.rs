@@ -24,7 +24,8 @@ pub(super) fn instructions(demo: &Demo, key: &str, link: &str) -> String {
         [&demo.program, &demo.folder, &demo.cli_config()].map(|path| quote(path));
     let [kill, restart, console] = [Action::KillLeader, Action::Restart, Action::Console]
         .map(|action| format!("{program} demo {} --data-dir {folder}", action.name()));
-    let (count, majority) = (demo.replicas.len(), demo.majority());
+    let count = demo.replicas.len();
+    let majority = demo.majority();
     format!(
         "
 The cluster is ready at {server_url}

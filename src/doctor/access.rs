@@ -43,7 +43,8 @@ impl User {
             entries.find(|entry| [entry[0], entry[2]].contains(&name_or_id))
         else {
             let uid = name_or_id.parse().ok()?;
-            let (name, groups) = (name_or_id.to_owned(), vec![uid]);
+            let name = name_or_id.to_owned();
+            let groups = vec![uid];
             return Some(Self { name, uid, groups });
         };
         let groups = group.lines().filter_map(fields);
@@ -69,7 +70,8 @@ impl User {
 
     /// Returns true if the user has all of `rights` on a file, by the rules of acl(5).
     pub(crate) fn may(&self, rights: u32, path: &Path, about: &Metadata) -> bool {
-        let (mode, has) = (about.mode(), |granted: u32| granted & rights == rights);
+        let mode = about.mode();
+        let has = |granted: u32| granted & rights == rights;
         if self.uid == 0 {
             return true;
         }
@@ -77,7 +79,8 @@ impl User {
             return has(mode >> 6);
         }
         // With a list, the mode's bits for the group are the mask of the entries.
-        let (list, mask) = (read_acl(path), mode >> 3);
+        let list = read_acl(path);
+        let mask = mode >> 3;
         let is_own = |entry: &&Entry| entry.tag == NAMED_USER && entry.id == self.uid;
         if let Some(entry) = list.iter().find(is_own) {
             return has(entry.rights & mask);

@@ -90,7 +90,8 @@ pub(crate) async fn check_share(site: Site<'_>, ips: &[IpAddr], report: &mut Rep
     if seen.contains(&own.replica) {
         return;
     }
-    let (url, others) = (site.url, list(&Vec::from_iter(&seen)));
+    let url = site.url;
+    let others = list(&Vec::from_iter(&seen));
     if is_complete && seen.len() > 1 {
         report.warn(
             Check::Balancer,

@@ -61,7 +61,8 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
     let mut add = |key: &str, path: Option<&Path>| {
         files.extend(path.map(|path| (key.to_owned(), path.to_owned())));
     };
-    let (cluster, tls) = (&config.cluster, config.tls.as_ref());
+    let cluster = &config.cluster;
+    let tls = config.tls.as_ref();
     add("--config", config.path());
     add("tls_cert_path", tls.map(|tls| &*tls.cert_path));
     add("tls_key_path", tls.map(|tls| &*tls.key_path));
@@ -88,7 +89,8 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
         }
     }
     for provider in &config.oidc.providers {
-        let (block, scim) = (provider.block(), provider.scim.as_ref());
+        let block = provider.block();
+        let scim = provider.scim.as_ref();
         if let ClientSecret::File(path) = &provider.client_secret {
             add(&format!("{block}.client_secret_path"), Some(path));
         }
@@ -137,7 +139,8 @@ fn check_path(user: &User, key: &str, path: &Path, rights: u32, report: &mut Rep
     }) else {
         return true;
     };
-    let (name, step) = (&user.name, step.display());
+    let name = &user.name;
+    let step = step.display();
     let (verb, remedy) = match needed {
         ENTER => (
             "enter",
@@ -153,7 +156,8 @@ fn check_path(user: &User, key: &str, path: &Path, rights: u32, report: &mut Rep
         ),
         _ => ("write", format!("run `chown -R {name}: {step}`")),
     };
-    let (owner, mode) = (about.uid(), about.mode() & 0o777);
+    let owner = about.uid();
+    let mode = about.mode() & 0o777;
     let problem =
         format!("{key}: the user {name} cannot {verb} {step} (owner {owner}, mode {mode:03o})");
     // `chown -R` is wrong for a folder that other programs use too.
@@ -172,7 +176,8 @@ fn check_folder(user: &User, key: &str, folder: &Path, report: &mut Report) -> b
     let mut above = folder.ancestors();
     let parent = above.find_map(|ancestor| Some((ancestor, ancestor.metadata().ok()?)));
     if parent.is_some_and(|(parent, about)| !user.may(WRITE | ENTER, parent, &about)) {
-        let (name, folder) = (&user.name, folder.display());
+        let name = &user.name;
+        let folder = folder.display();
         // A warning, because systemd creates the data folder of the packaged service.
         report.warn(
             Files,
@@ -185,7 +190,8 @@ fn check_folder(user: &User, key: &str, folder: &Path, report: &mut Report) -> b
 
 /// Looks for a file that a command has written as another user.
 fn check_data_files(user: &User, data: &Path, report: &mut Report) {
-    let (mut folders, mut seen) = (vec![data.to_owned()], 0);
+    let mut folders = vec![data.to_owned()];
+    let mut seen = 0;
     while let Some(folder) = folders.pop() {
         let Ok(entries) = fs::read_dir(folder) else {
             return report.skip(&[Files], "some need root or the user of the service");
@@ -201,7 +207,9 @@ fn check_data_files(user: &User, data: &Path, report: &mut Report) {
                 continue;
             };
             if !user.may(READ | WRITE, &path, &about) && about.uid() != user.uid {
-                let (name, path, data) = (&user.name, path.display(), data.display());
+                let name = &user.name;
+                let path = path.display();
+                let data = data.display();
                 return report.error(
                     Files,
                     format!("cluster.data_dir: the user {name} cannot read and write {path}"),

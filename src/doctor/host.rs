@@ -128,7 +128,8 @@ impl Host<'_> {
     }
 
     async fn check_configuration(&self) -> Report {
-        let (mut config, configtest) = (self.config.clone(), self.configtest);
+        let mut config = self.config.clone();
+        let configtest = self.configtest;
         let variable = match &config.cluster.sealing_keys {
             Some(SealingKeySource::Variable(name)) => Some(name.as_str()),
             Some(SealingKeySource::Credential(_)) => Some("CREDENTIALS_DIRECTORY"),
@@ -162,7 +163,8 @@ impl Host<'_> {
             }
             Process::Stopped | Process::Unknown => (None, None),
         };
-        let (config, user) = (self.config.clone(), self.user.clone().or(running_as));
+        let config = self.config.clone();
+        let user = self.user.clone().or(running_as);
         let check = move |report: &mut Report| match user.or_else(|| files::likely_user(&config)) {
             Some(user) => files::check(&config, &user, root.as_deref(), report),
             None => report.skip(&[Check::Files], "name the service's user with --user"),
@@ -172,7 +174,8 @@ impl Host<'_> {
 
     async fn check_storage(&self, process: &Process) -> Report {
         let cluster_id = process.status().map(|status| status.status.cluster_id.clone());
-        let (config, now) = (self.config.clone(), self.probe.clock.now());
+        let config = self.config.clone();
+        let now = self.probe.clock.now();
         let check = move |report: &mut Report| {
             // The status of a running replica has the same warning.
             if cluster_id.is_none() {
@@ -187,7 +190,9 @@ impl Host<'_> {
     }
 
     async fn check_network(&self, process: &Process) -> Report {
-        let (probe, config, mut report) = (self.probe, self.config, Report::default());
+        let probe = self.probe;
+        let config = self.config;
+        let mut report = Report::default();
         match process {
             Process::Stopped => ports::check_free(config, &mut report),
             Process::Running { .. } => ports::check_open(probe, config, &mut report).await,
@@ -237,7 +242,8 @@ impl Host<'_> {
 
     /// Checks `tls_cert_path` unless an HTTP proxy presents its own certificate to clients.
     fn check_certificate_file(&self, report: &mut Report) -> Vec<CertificateDer<'static>> {
-        let (config, url) = (self.config, &self.config.server_url);
+        let config = self.config;
+        let url = &self.config.server_url;
         let is_presented = url.is_https() && config.listeners.trusted_proxies.is_empty();
         let Some(files) = config.tls.as_ref().filter(|_| is_presented) else {
             return Vec::new();

@@ -36,7 +36,9 @@ pub fn check_collisions(config: &Config, found: &mut ConfigCheck) {
     let ports = config.open_ports();
     for (index, a) in ports.iter().enumerate() {
         for b in ports[index + 1..].iter().filter(|b| collide(a, b)) {
-            let (first, second, port) = (a.key, b.key, a.address.port());
+            let first = a.key;
+            let second = b.key;
+            let port = a.address.port();
             let line =
                 format!("{first} and {second} have the same port, {port}; change one of them");
             // A replica starts without these two listeners.
@@ -54,7 +56,8 @@ pub(crate) fn check_free(config: &Config, report: &mut Report) {
         let Err(error) = try_bind(&port) else {
             continue;
         };
-        let (key, number) = (port.key, port.address.port());
+        let key = port.key;
+        let number = port.address.port();
         let remedy = if error.kind() == ErrorKind::AddrInUse {
             format!(
                 "stop the program that `ss -lnp 'sport = :{number}'` shows, unless it is this \

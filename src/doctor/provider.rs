@@ -17,7 +17,8 @@ pub(crate) async fn check(probe: &Probe, config: &Config) -> Report {
 }
 
 async fn check_one(probe: &Probe, config: &Config, provider: &ProviderConfig) -> Report {
-    let (mut report, block) = (Report::default(), provider.block());
+    let mut report = Report::default();
+    let block = provider.block();
     let limit = probe.timeout * 2;
     let failure = match timeout(limit, check_available(provider)).await {
         Ok(result) => result.err().map(|error| error.to_string()),

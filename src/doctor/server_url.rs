@@ -49,7 +49,8 @@ struct Visit {
 
 impl Site<'_> {
     pub(crate) async fn check(self) -> Report {
-        let (mut report, host) = (Report::default(), self.url.host());
+        let mut report = Report::default();
+        let host = self.url.host();
         match self.probe.resolve(host).await {
             Ok(ips) => self.check_addresses(&ips, &mut report).await,
             Err(error) => {
@@ -86,7 +87,8 @@ impl Site<'_> {
         let port_80 = |ip: &IpAddr| port_80::check(self, *ip, diagnosis.as_ref());
         let port_80 = join_all(ips.iter().map(port_80)).await;
         let has_route = visits.iter().any(|visit| !visit.has_no_route);
-        let (mut keys, mut answering) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut answering = Vec::new();
         for ((ip, visit), port_80) in ips.iter().zip(visits).zip(port_80) {
             if visit.has_no_route && has_route {
                 report.skip(&[Check::Names], format!("this host has no route to {ip}"));
@@ -122,7 +124,8 @@ impl Site<'_> {
         let others = keys.iter().filter(|(_, key)| *key != expected);
         let others: Vec<IpAddr> = others.map(|(ip, _)| *ip).collect();
         if !others.is_empty() {
-            let (url, others) = (self.url, list(&others));
+            let url = self.url;
+            let others = list(&others);
             report.error(
                 Check::Names,
                 format!("{url} at {others} has another key than {whose}: it is another tailnet"),
@@ -134,7 +137,8 @@ impl Site<'_> {
     }
 
     async fn visit(self, ip: IpAddr) -> Visit {
-        let (mut visit, target) = (Visit::default(), Target::of(self.url, ip));
+        let mut visit = Visit::default();
+        let target = Target::of(self.url, ip);
         if let Err(error) = self.try_visit(target, &mut visit).await {
             let no_route = [ErrorKind::NetworkUnreachable, ErrorKind::AddrNotAvailable];
             visit.has_no_route =
@@ -198,7 +202,8 @@ impl Site<'_> {
         };
         let offset_ms = date.unix_timestamp() * 1000 - self.probe.clock.now().unix_ms();
         if u128::from(offset_ms.unsigned_abs()) > CLOCK_TOLERANCE.as_millis() {
-            let (at, offset) = (self.at(target), describe_offset(offset_ms));
+            let at = self.at(target);
+            let offset = describe_offset(offset_ms);
             report.warn(
                 Check::Clock,
                 format!("the clock of {at} is {offset}, compared with this host"),
@@ -251,7 +256,8 @@ impl Site<'_> {
         if self.is_stopped(report) {
             return;
         }
-        let (problem, port) = (format!("{} {error}", self.at(target)), target.addr.port());
+        let problem = format!("{} {error}", self.at(target));
+        let port = target.addr.port();
         let proxy = balancer::remedy(self.local);
         match error {
             ProbeError::Connect(_) | ProbeError::Dropped => {
@@ -295,7 +301,8 @@ impl Site<'_> {
         if self.is_stopped(report) {
             return;
         }
-        let (at, said) = (self.at(target), describe(answer));
+        let at = self.at(target);
+        let said = describe(answer);
         let problem = format!("{at} answers GET /key with {said} instead of the server's key");
         // A replica answers 400 without a body to a PROXY header that it does not expect.
         let is_unparsed = answer.status() == StatusCode::BAD_REQUEST && answer.body().is_empty();

@@ -120,7 +120,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_response_arrives_complete_and_at_the_allowed_rate_after_the_node_has_closed() {
-        let (usage, metrics) = (Usage::new(args("--source-rate 8").limits), Metrics::default());
+        let usage = Usage::new(args("--source-rate 8").limits);
+        let metrics = Metrics::default();
         let ((mut client, outer), (inner, mut node)) = (duplex(100_000), duplex(100_000));
         let response = vec![7; 3_000_000];
         let serve = async {
@@ -129,7 +130,8 @@ mod tests {
             drop(node);
         };
         let fetch = async {
-            let (start, mut body) = (Instant::now(), Vec::new());
+            let start = Instant::now();
+            let mut body = Vec::new();
             client.read_to_end(&mut body).await.unwrap();
             client.write_all(b"late").await.unwrap();
             (body, start.elapsed())
@@ -143,7 +145,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn traffic_in_one_direction_postpones_the_idle_timeout() {
-        let (usage, metrics) = (Usage::new(args("").limits), Metrics::default());
+        let usage = Usage::new(args("").limits);
+        let metrics = Metrics::default();
         let ((_client, outer), (inner, mut node)) = (duplex(100), duplex(100));
         let start = Instant::now();
         let write = async {

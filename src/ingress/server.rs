@@ -65,7 +65,8 @@ pub async fn run(args: &IngressArgs, stop: CancellationToken) -> Result<(), Ingr
     let mut listeners = JoinSet::new();
     for listen in &args.listen {
         let listener = bind(listen.address, "--listen").await?;
-        let (ingress, port) = (Arc::clone(&ingress), listen.public_port);
+        let ingress = Arc::clone(&ingress);
+        let port = listen.public_port;
         listeners.spawn(accept(listener, port, ingress, connections.clone()));
         tracing::info!(address = %listen.address, port, "listening for funnel connections");
     }
@@ -154,7 +155,8 @@ pub(crate) async fn refresh(ingress: &Ingress) -> Option<String> {
 }
 
 fn monitoring_routes(ingress: &Arc<Ingress>, problem: &Problem) -> Router {
-    let (ingress, problem) = (Arc::clone(ingress), problem.clone());
+    let ingress = Arc::clone(ingress);
+    let problem = problem.clone();
     let health = move || {
         std::future::ready(match &*problem.get() {
             Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
@@ -162,11 +164,12 @@ fn monitoring_routes(ingress: &Arc<Ingress>, problem: &Problem) -> Router {
         })
     };
     let metrics = move || {
-        let (metrics, count) =
-            (&ingress.metrics, |number| i64::try_from(number).unwrap_or(i64::MAX));
+        let metrics = &ingress.metrics;
+        let count = |number| i64::try_from(number).unwrap_or(i64::MAX);
         metrics.nodes.set(count(ingress.directory.get().targets.len()));
         metrics.open.set(count(ingress.usage.connections()));
-        let (mut registry, mut body) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut body = String::new();
         metrics.register(&mut registry);
         let encoded = text::encode(&mut body, &registry);
         let response = encoded.map(|()| ([(header::CONTENT_TYPE, OPEN_METRICS)], body));

@@ -71,8 +71,8 @@ impl Setup {
 
     /// Sends `prefix` and a ClientHello; returns the connection if a node has echoed the hello.
     async fn connect(&self, prefix: &str, name: &str) -> Option<TcpStream> {
-        let (mut tcp, hello) =
-            (TcpStream::connect(self.address).await.unwrap(), client_hello(name));
+        let mut tcp = TcpStream::connect(self.address).await.unwrap();
+        let hello = client_hello(name);
         tcp.write_all(&[prefix.as_bytes(), &hello].concat()).await.unwrap();
         let mut echo = vec![0; hello.len()];
         tcp.read_exact(&mut echo).await.ok()?;

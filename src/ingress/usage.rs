@@ -54,8 +54,10 @@ impl Usage {
 
     /// Counts a connection, unless a limit is reached.
     pub(crate) fn admit(&self, source: Source, node: &str) -> Result<Slot<'_>, Refusal> {
-        let (source, node) = (source.is_public().then(|| source.site()), node.to_owned());
-        let (limits, mut tables) = (&self.limits, self.tables.lock());
+        let source = source.is_public().then(|| source.site());
+        let node = node.to_owned();
+        let limits = &self.limits;
+        let mut tables = self.tables.lock();
         if source.is_some_and(|source| tables.sources.is_full(&source, limits.source_connections)) {
             return Err(Refusal::SourceConnections);
         } else if tables.nodes.is_full(&node, limits.node_connections) {
@@ -79,7 +81,8 @@ impl Usage {
 impl Slot<'_> {
     /// Counts traffic, and returns how long it must wait.
     pub(crate) fn charge(&self, bytes: usize, now: Instant) -> Duration {
-        let (limits, mut tables) = (&self.usage.limits, self.usage.tables.lock());
+        let limits = &self.usage.limits;
+        let mut tables = self.usage.tables.lock();
         let by_node = tables.nodes.charge(&self.node, cost(bytes, limits.node_rate), now);
         let by_source = self.source.map(|source| {
             let cost = cost(bytes, limits.source_rate);

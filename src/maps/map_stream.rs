@@ -118,7 +118,8 @@ impl MapStreams {
     ) -> Self {
         let mut tasks = JoinSet::new();
         let feed = Feed::spawn(&cluster, &config, clock.clone(), &metrics, &mut tasks);
-        let (registry, c2n) = (Arc::new(Registry::default()), Arc::new(c2n));
+        let registry = Arc::new(Registry::default());
+        let c2n = Arc::new(c2n);
         registries.lock().retain(|other| other.strong_count() > 0);
         registries.lock().push(Arc::downgrade(&registry));
         let recorder = Recorder::new(

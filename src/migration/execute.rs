@@ -49,7 +49,8 @@ async fn current_plan(
     now: Timestamp,
 ) -> Result<Plan, ImportError> {
     let state = cluster.linearizable().await?;
-    let (document, keys) = (Arc::clone(document), cluster.sealing_keys());
+    let document = Arc::clone(document);
+    let keys = cluster.sealing_keys();
     let planned = tokio::task::spawn_blocking(move || plan(&document, &state, &keys, now)).await;
     planned.map_err(|error| ImportError::read("the tailnet", error))?
 }

@@ -188,7 +188,8 @@ fn check_policy(planner: &mut Planner<'_>) {
 }
 
 fn into_commands(steps: Vec<ImportStep>) -> Vec<ImportRows> {
-    let (mut commands, mut bytes) = (Vec::<ImportRows>::new(), 0);
+    let mut commands = Vec::<ImportRows>::new();
+    let mut bytes = 0;
     for step in steps {
         bytes += step.encoded_len();
         match commands.last_mut() {

@@ -85,7 +85,8 @@ fn outdated_clients(document: &Document) -> Option<String> {
 pub(super) fn outdated_version(node: &Node) -> Option<String> {
     let info: Hostinfo = tailcfg::decode(node.hostinfo.as_bytes()).ok()?;
     let mut numbers = info.ipn_version.split(['.', '-']).map(str::parse::<u32>);
-    let (major, minor) = (numbers.next()?.ok()?, numbers.next()?.ok()?);
+    let major = numbers.next()?.ok()?;
+    let minor = numbers.next()?.ok()?;
     // Programs that embed the client report versions of their own, such as 0.0.0.
     (major > 0 && (major, minor) < OLDEST_CLIENT).then(|| format!("{major}.{minor}"))
 }

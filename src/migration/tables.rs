@@ -149,7 +149,8 @@ fn parse_time(text: &str) -> Option<Timestamp> {
     if text.starts_with("0001-") || text.starts_with("0000-") {
         return "0001-01-01T00:00:00Z".parse().ok();
     }
-    let (date, rest) = (text.get(..10)?, text.get(11..)?);
+    let date = text.get(..10)?;
+    let rest = text.get(11..)?;
     let end = rest.find(['+', '-', 'Z', ' ']).unwrap_or(rest.len());
     let (time, zone) = rest.split_at(end);
     let zone = zone.split_whitespace().next().unwrap_or("Z");

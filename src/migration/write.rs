@@ -138,7 +138,8 @@ fn insert(
         let members = row.as_object().into_iter().flatten();
         let (columns, values): (Vec<_>, Vec<_>) =
             members.map(|(name, value)| (name.as_str(), sql(value))).unzip();
-        let (columns, places) = (columns.join(","), vec!["?"; values.len()].join(","));
+        let columns = columns.join(",");
+        let places = vec!["?"; values.len()].join(",");
         let statement = format!("INSERT INTO {table} ({columns}) VALUES ({places})");
         database.execute(&statement, rusqlite::params_from_iter(values))?;
     }

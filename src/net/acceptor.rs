@@ -211,7 +211,8 @@ mod tests {
         };
         let connection = acceptor.admit(remote).unwrap();
         let (connection, ()) = tokio::join!(acceptor.identify(connection, &mut tcp), send);
-        let (client, mut rest) = (connection?.remote.ip().to_string(), Vec::new());
+        let client = connection?.remote.ip().to_string();
+        let mut rest = Vec::new();
         tcp.read_to_end(&mut rest).await.unwrap();
         Ok((client, rest))
     }

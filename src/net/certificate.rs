@@ -312,7 +312,9 @@ mod tests {
     #[test]
     fn a_certificate_whose_key_is_written_later_is_refused_once_and_then_taken() {
         let folder = tempfile::tempdir().unwrap();
-        let (old, new, provider) = (pair(), pair(), default_provider());
+        let old = pair();
+        let new = pair();
+        let provider = default_provider();
         write(folder.path(), &old);
         let mut files = files(folder.path());
         let in_use = files.load(&provider).unwrap();
@@ -339,7 +341,8 @@ mod tests {
             write(&version, &pair());
         }
         symlink("1", &current).unwrap();
-        let (mut files, provider) = (files(&current), default_provider());
+        let mut files = files(&current);
+        let provider = default_provider();
         files.load(&provider).unwrap();
         symlink("2", &next).unwrap();
         fs::rename(&next, &current).unwrap();
@@ -349,7 +352,8 @@ mod tests {
     #[test]
     fn missing_and_endless_files_are_reported_once() {
         let folder = tempfile::tempdir().unwrap();
-        let (mut files, provider) = (files(folder.path()), default_provider());
+        let mut files = files(folder.path());
+        let provider = default_provider();
         let error = files.load_changed(&provider).unwrap_err();
         assert!(error.to_string().contains("tls.crt"), "{error}");
         assert!(files.load_changed(&provider).unwrap().is_none());

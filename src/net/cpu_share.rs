@@ -59,9 +59,11 @@ impl CpuShare {
         let is_beyond = *used_until.lock() > Instant::now() + BURST;
         let runtime = Handle::current();
         let counted = move || {
-            let (_entered, start) = (runtime.enter(), Instant::now());
+            let _entered = runtime.enter();
+            let start = Instant::now();
             let result = work();
-            let (mut until, now) = (used_until.lock(), Instant::now());
+            let mut until = used_until.lock();
+            let now = Instant::now();
             let used = (now - start) * SHARES_PER_PROCESSOR;
             *until = (now.max(*until) + used).min(now + BURST + EXCESS_MAX);
             result
@@ -80,7 +82,8 @@ mod tests {
     #[tokio::test]
     async fn only_work_beyond_the_share_has_a_low_priority() {
         let is_low = || std::thread::current().name() == Some("low-priority");
-        let (heavy, light) = (CpuShare::limited(), CpuShare::limited());
+        let heavy = CpuShare::limited();
+        let light = CpuShare::limited();
         *heavy.used_until.as_ref().unwrap().lock() += Duration::from_hours(1);
         assert!(heavy.spawn(is_low).await.unwrap());
         assert!(!light.spawn(is_low).await.unwrap());

@@ -123,7 +123,8 @@ mod tests {
         let _client = tokio::spawn(connection);
         let request = axum::http::Request::get("http://test/").body(()).unwrap();
         let (response, _) = sender.send_request(request, true).unwrap();
-        let (mut body, mut read) = (response.await.unwrap().into_body(), 0);
+        let mut body = response.await.unwrap().into_body();
+        let mut read = 0;
         while let Some(data) = body.data().await {
             let len = data.unwrap().len();
             tokio::time::sleep(Duration::from_millis(len as u64)).await;

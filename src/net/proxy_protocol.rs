@@ -58,7 +58,8 @@ impl ProxySenders {
     }
 
     async fn read_pieces(&self, tcp: &mut TcpStream) -> Result<Option<SocketAddr>, ProxyError> {
-        let (mut buffer, mut consumed) = (vec![0; HEADER_BYTES_MAX], 0);
+        let mut buffer = vec![0; HEADER_BYTES_MAX];
+        let mut consumed = 0;
         while consumed < HEADER_BYTES_MAX {
             let seen = consumed + tcp.peek(&mut buffer[consumed..]).await?;
             if seen == consumed {

@@ -63,7 +63,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_delay_is_the_waiting_time_of_the_oldest_task_that_still_waits() {
-        let (queue, second) = (Queue::new(1), Duration::from_secs(1));
+        let queue = Queue::new(1);
+        let second = Duration::from_secs(1);
         let permit = queue.acquire().await;
         let [mut older, mut newer] = [(); 2].map(|()| Box::pin(queue.acquire()));
         assert!(timeout(second, &mut older).await.is_err());

@@ -278,7 +278,8 @@ mod tests {
             let sockets = StunSockets::bind("127.0.0.1:0".parse().unwrap()).unwrap();
             (sockets.local_addrs().unwrap()[0].port(), sockets)
         };
-        let (health, identity) = (RelayHealth::default(), Identity([7; 8]));
+        let health = RelayHealth::default();
+        let identity = Identity([7; 8]);
         health.set_accepting(true);
         let (port, sockets) = bind();
         let _replica = StunServer::start(sockets, &health, identity);

@@ -57,7 +57,8 @@ impl Acme {
         if config.acme.is_some() {
             cluster.note_acme_settings();
             tasks.spawn(warn_if_off(cluster.clone()));
-            let (cluster, responder) = (cluster.clone(), Arc::clone(&responder));
+            let cluster = cluster.clone();
+            let responder = Arc::clone(&responder);
             let present = move |state: &State| relay.present(responder.refresh(state, now()));
             present(&cluster.state());
             tasks.spawn(async move {

@@ -68,9 +68,11 @@ pub(super) fn spawn(
             owner: owner.clone(),
         })
     });
-    let (cluster, shared) = (cluster.clone(), metrics.clone());
+    let cluster = cluster.clone();
+    let shared = metrics.clone();
     tasks.spawn(schedule.run(move |schedule| {
-        let (cluster, metrics) = (cluster.clone(), shared.clone());
+        let cluster = cluster.clone();
+        let metrics = shared.clone();
         async move {
             if let Some(schedule) = &*schedule {
                 return run(schedule.clone(), cluster, metrics).await;

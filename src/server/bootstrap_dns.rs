@@ -18,7 +18,8 @@ pub(super) fn spawn(
     tasks: &mut JoinSet<()>,
 ) -> Arc<ResolvedNames> {
     let mut changes = cluster.subscribe();
-    let (cluster, server_host) = (cluster.clone(), server_host.to_owned());
+    let cluster = cluster.clone();
+    let server_host = server_host.to_owned();
     let (wanted, names) = watch::channel(names(&cluster.state(), &server_host));
     tasks.spawn(async move {
         loop {

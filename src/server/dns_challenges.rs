@@ -14,7 +14,8 @@ use tokio::task::JoinSet;
 
 /// Returns the names with Funnel on in a tailnet.
 pub(super) fn funnel_names(streams: &MapStreams, addresses: &BTreeSet<IpAddr>) -> FunnelNames {
-    let (base_domain, streams) = (streams.config().dns.base_domain.clone(), streams.clone());
+    let base_domain = streams.config().dns.base_domain.clone();
+    let streams = streams.clone();
     FunnelNames {
         base_domain,
         addresses: addresses.clone(),

@@ -122,7 +122,8 @@ impl Follower {
         let file = ExtraRecordsFile::parse(&text).map_err(|error| self.unusable(&error))?;
         let ignored = file.ignored;
         if let Some(error) = file.invalid.first() {
-            let (path, invalid) = (self.path.display(), file.invalid.len());
+            let path = self.path.display();
+            let invalid = file.invalid.len();
             tracing::warn!(%path, invalid, error, "invalid DNS records left out");
         }
         let is_earlier = self.is_starting && self.handled.contains(&digest);
@@ -211,7 +212,8 @@ impl Follower {
 /// Starts the task that follows the file. Without one, it clears the alarm about an earlier file.
 pub(super) fn spawn(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
     let path = reloader.select(|config| config.extra_records_path.clone());
-    let (data_dir, cluster) = (reloader.config().get().cluster.data_dir.clone(), cluster.clone());
+    let data_dir = reloader.config().get().cluster.data_dir.clone();
+    let cluster = cluster.clone();
     tasks.spawn(
         path.run(move |path| follow(Option::clone(&path), data_dir.clone(), cluster.clone())),
     );

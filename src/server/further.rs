@@ -123,7 +123,8 @@ impl FurtherTailnets {
 
     /// Returns the source of the tailnets' DNS zones.
     pub(super) fn zones(self: &Arc<Self>) -> FurtherZones {
-        let (weak, cluster) = (Arc::downgrade(self), self.cluster.clone());
+        let weak = Arc::downgrade(self);
+        let cluster = self.cluster.clone();
         Arc::new(move |name| {
             let state = cluster.state();
             let entry = state.further_tailnets().overlapping(name);
@@ -147,7 +148,8 @@ impl FurtherTailnets {
     /// Starts a tailnet unless it runs with its current configuration, and notes its use.
     fn start(&self, id: TailnetId) -> Option<Starting> {
         let mut running = self.running.lock();
-        let (file, state) = (self.shared.config.get(), self.cluster.state());
+        let file = self.shared.config.get();
+        let state = self.cluster.state();
         let entry = state.further_tailnets().get(id)?;
         if let Some(current) = running.get_mut(&id)
             && current.follow(&file, entry)
@@ -155,7 +157,8 @@ impl FurtherTailnets {
             current.used_at = Instant::now();
             return Some(current.services.clone());
         }
-        let (config, retired) = (file.of_further_tailnet(entry), CancellationToken::new());
+        let config = file.of_further_tailnet(entry);
+        let retired = CancellationToken::new();
         let services = self.spawn_services(id, config.clone(), retired.clone());
         let new = Running {
             services: services.clone(),
@@ -176,7 +179,8 @@ impl FurtherTailnets {
         config: ServiceConfig,
         retired: CancellationToken,
     ) -> Starting {
-        let (shared, failed) = (Arc::clone(&self.shared), Arc::clone(&self.failed));
+        let shared = Arc::clone(&self.shared);
+        let failed = Arc::clone(&self.failed);
         let first = self.cluster.clone();
         let starting = spawn_blocking(move || {
             let mut tasks = JoinSet::new();
@@ -195,7 +199,8 @@ impl FurtherTailnets {
 
     /// Follows the changes and the leadership. Returns only after a fault.
     async fn run(self: Arc<Self>) {
-        let (mut changes, mut ticks) = (self.cluster.subscribe_further(), ticks(CHECK_INTERVAL));
+        let mut changes = self.cluster.subscribe_further();
+        let mut ticks = ticks(CHECK_INTERVAL);
         loop {
             tokio::select! {
                 biased;
@@ -233,8 +238,9 @@ impl FurtherTailnets {
 
     /// Stops the tailnets that are unused or outdated, and starts those that have work for the leader.
     fn check(&self) {
-        let (all, file, me) =
-            (self.cluster.tailnets(), self.shared.config.get(), self.cluster.replica_id());
+        let all = self.cluster.tailnets();
+        let file = self.shared.config.get();
+        let me = self.cluster.replica_id();
         self.running.lock().retain(|id, running| {
             // A start that nobody awaits has no result until it is polled.
             let _ = running.services.clone().now_or_never();
@@ -273,7 +279,8 @@ fn supervise(
     failed: Arc<Notify>,
 ) {
     let id = services.cluster.state().id();
-    let (sso, ended) = (Arc::clone(&services.sso), services.ended());
+    let sso = Arc::clone(&services.sso);
+    let ended = services.ended();
     tokio::spawn(async move {
         let fault = tokio::select! {
             biased;

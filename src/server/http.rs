@@ -189,7 +189,8 @@ mod tests {
         let server = Server::start();
         let mut slow = server.connect().await;
         slow.write_all(REQUEST).await.unwrap();
-        let (start, mut bytes) = (Instant::now(), 0);
+        let start = Instant::now();
+        let mut bytes = 0;
         loop {
             let read = slow.read(&mut [0; PIPE_BYTES / 2]).await.unwrap();
             if read == 0 {

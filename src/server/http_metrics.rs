@@ -48,7 +48,8 @@ async fn count(State(metrics): State<HttpMetrics>, request: Request, next: Next)
         _ => "<no-match>".to_owned(),
     };
     metrics.in_flight.inc();
-    let (_open, start) = (InFlight(metrics.in_flight), Instant::now());
+    let _open = InFlight(metrics.in_flight);
+    let start = Instant::now();
     let response = next.run(request).await;
     let labels = Labels { endpoint, status: response.status().as_u16() };
     metrics.requests.get_or_create(&labels).inc();
@@ -85,7 +86,8 @@ mod tests {
             let request = Request::builder().method(method).uri(path);
             router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
         }
-        let (mut registry, mut text) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut text = String::new();
         metrics.register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
         assert!(text.contains(r#"total{endpoint="GET /a/{id}",status="200"} 1"#), "{text}");

@@ -199,7 +199,8 @@ struct IncomingStream {
 
 impl MessageSink for IncomingStream {
     fn receive(&mut self, message: Bytes) {
-        let (c2n, history) = (self.c2n.upgrade(), self.history.upgrade());
+        let c2n = self.c2n.upgrade();
+        let history = self.history.upgrade();
         if !c2n.is_some_and(|c2n| c2n.receive(self.from, &message))
             && !history.is_some_and(|history| history.receive(self.from, &message))
         {

@@ -157,7 +157,8 @@ async fn scrape(
 ) -> Response {
     // Counting the open files of a busy replica takes milliseconds.
     let encoding = spawn_blocking(move || {
-        let ([own, plain], mut body) = (&*registries, String::new());
+        let [own, plain] = &*registries;
+        let mut body = String::new();
         text::encode_registry(&mut body, own)?;
         text::encode(&mut body, plain).map(|()| body)
     });
@@ -198,7 +199,8 @@ fn collect_raft(scrape: &mut Scrape<'_>, replica: &Replica) -> fmt::Result {
 }
 
 fn collect_budget(scrape: &mut Scrape<'_>, budget: &Budget) -> fmt::Result {
-    let (usage, limits) = (budget.usage(), budget.limits());
+    let usage = budget.usage();
+    let limits = budget.limits();
     let help = "Limit on all connections";
     scrape.gauge("connections_max", help, limits.connections)?;
     let help = "Limit on anonymous connections";

@@ -196,7 +196,8 @@ pub async fn check_providers(config: &Config) -> Result<(), BootError> {
         if provider.only_start_if_oidc_is_available
             && let Err(error) = oidc::check_available(provider).await
         {
-            let (name, reason) = (provider.name.clone(), error.to_string());
+            let name = provider.name.clone();
+            let reason = error.to_string();
             return Err(BootError::Provider { name, reason });
         }
     }

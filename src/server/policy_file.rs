@@ -390,7 +390,8 @@ mod tests {
     async fn a_file_that_a_reload_adds_becomes_the_policy() {
         let cluster = cluster_with(&[]).await;
         let (file, _folder) = file("{}").await;
-        let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
+        let reload = Arc::new(Notify::new());
+        let mut tasks = JoinSet::new();
         let _refused = spawn(None, config(&file.path).into(), &cluster, reload.clone(), &mut tasks);
         reload.notify_one();
         until_in_force(&cluster, "{}").await;
@@ -400,7 +401,8 @@ mod tests {
     async fn a_file_that_a_reload_refuses_is_in_the_status_until_it_is_corrected() {
         let cluster = cluster_with(&[]).await;
         let (file, _folder) = file("{}").await;
-        let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
+        let reload = Arc::new(Notify::new());
+        let mut tasks = JoinSet::new();
         let _refused = spawn(None, config(&file.path).into(), &cluster, reload.clone(), &mut tasks);
         let mut changes = cluster.subscribe();
         for (text, alarms) in [("{", 1), ("{}", 0)] {
@@ -424,7 +426,8 @@ mod tests {
         let text = "{\"acls\": [],} // none\n";
         let (file, _folder) = file(text).await;
         let path = file.path.clone();
-        let (reload, mut tasks) = (Arc::new(Notify::new()), JoinSet::new());
+        let reload = Arc::new(Notify::new());
+        let mut tasks = JoinSet::new();
         let mut refused =
             spawn(Some(file), config(&path).into(), &cluster, reload.clone(), &mut tasks);
         until_in_force(&cluster, text).await;

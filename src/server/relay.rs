@@ -102,7 +102,8 @@ fn load_own_file<T, E: std::error::Error + 'static>(
         if std::fs::read(path).is_err() || std::fs::remove_file(path).is_err() {
             return Err(error);
         }
-        let (path, error) = (path.display(), hydrascale_runtime::chain(&error));
+        let path = path.display();
+        let error = hydrascale_runtime::chain(&error);
         tracing::warn!(%path, error, "file of the relay is damaged and is created again");
         load()
     })
@@ -175,7 +176,8 @@ pub(super) fn spawn_shared_certificate(
     if config.derp.port_kind != RelayPortKind::ClientPlain {
         return;
     }
-    let (noise_key, host) = (sealing::noise_key_source(keyring), config.derp.public_host.clone());
+    let noise_key = sealing::noise_key_source(keyring);
+    let host = config.derp.public_host.clone();
     let mut known = None;
     let mut present = move || {
         if let Ok(key) = noise_key(&cluster.state())
@@ -196,7 +198,8 @@ pub(super) fn spawn_shared_certificate(
 
 /// Starts the task that checks the addresses that replicas announce, for `cluster status`.
 pub(super) fn spawn_check(config: &Config, cluster: Cluster, tasks: &mut JoinSet<()>) {
-    let (url, should_probe) = (config.server_url.clone(), config.derp.check_addresses);
+    let url = config.server_url.clone();
+    let should_probe = config.derp.check_addresses;
     tasks.spawn(async move {
         let publish = |warnings| cluster.relay_warnings().set(warnings);
         check::run(|| cluster.state(), (url.host(), url.port()), should_probe, publish).await;
@@ -270,7 +273,9 @@ pub(crate) mod tests {
 
     /// Connects a client, and returns its key and a future that ends with its connection.
     pub(crate) async fn connect(relay: &TestRelay) -> (NodeKey, impl Future<Output = ()>) {
-        let (node, scheme, address) = (Node::generate(), Scheme::Https, relay.addr());
+        let node = Node::generate();
+        let scheme = Scheme::Https;
+        let address = relay.addr();
         let io = Target { scheme, address }.dial().await.unwrap();
         let mut frames = derp::open(io, address, &node).await.unwrap();
         let closed = async move { while frames.receive().await.is_ok() {} };

@@ -75,7 +75,8 @@ impl NodeAdmission {
 
     /// Closes the connections of nodes that were removed or have lost their access.
     pub(super) async fn evict(self: Arc<Self>, relay: RelayHandle) {
-        let (mut first, mut further) = (self.cluster.subscribe(), self.cluster.subscribe_further());
+        let mut first = self.cluster.subscribe();
+        let mut further = self.cluster.subscribe_further();
         let mut ticks = ticks(EVICTION_INTERVAL);
         loop {
             let received = tokio::select! {
@@ -99,7 +100,8 @@ impl NodeAdmission {
 
     /// Checks all connections, and the quotas of their tailnets.
     fn evict_all(&self, relay: &RelayHandle) {
-        let (all, now) = (self.cluster.tailnets(), self.cluster.now());
+        let all = self.cluster.tailnets();
+        let now = self.cluster.now();
         if !self.is_open() {
             relay.close_unless(|key, id| {
                 all.get(id).is_some_and(|state| verdict_for(state, key, now) == Verdict::Allow)

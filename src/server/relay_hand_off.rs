@@ -35,7 +35,8 @@ pub(super) fn spawn(
 }
 
 fn has_shared_address(config: &Config) -> bool {
-    let (derp, host) = (&config.derp, config.server_url.host());
+    let derp = &config.derp;
+    let host = config.server_url.host();
     let is_own = |address: PublicAddress| match address {
         PublicAddress::Literal(ip) => ip.to_string() != host,
         PublicAddress::Resolved | PublicAddress::Disabled => false,

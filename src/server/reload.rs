@@ -62,7 +62,8 @@ impl Reloader {
     pub(super) async fn run(self, cluster: Cluster, requested: Arc<Notify>, files: Arc<Notify>) {
         loop {
             requested.notified().await;
-            let (old, cluster) = (self.config.get(), cluster.clone());
+            let old = self.config.get();
+            let cluster = cluster.clone();
             let Some(config) = joined(spawn_blocking(move || reload(&old, &cluster)).await) else {
                 return;
             };
@@ -142,7 +143,8 @@ mod tests {
         let mut reloader = Reloader::new(config);
         let domain = reloader.select(|config| config.dns.base_domain.clone());
         let warnings = reloader.select(|config| config.summary().warnings);
-        let (requested, files) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let requested = Arc::new(Notify::new());
+        let files = Arc::new(Notify::new());
         let (cluster, _control) = Tailnet::builder().start().await;
         cluster.create_tailnet("acme").await;
         let _task = tokio::spawn(reloader.run(cluster, requested.clone(), files.clone()));

@@ -56,7 +56,8 @@ pub async fn check_no_live_cluster(
     config: &Config,
     former_addrs: Vec<String>,
 ) -> Result<(), ClusterIsLive> {
-    let (url, found) = (&config.server_url, Mutex::new(Vec::new()));
+    let url = &config.server_url;
+    let found = Mutex::new(Vec::new());
     let mut places = configured_places(config);
     places.extend(former_addrs.into_iter().map(Place::FormerMember));
     let note = |route: Route| {
@@ -114,7 +115,8 @@ struct Search {
 
 impl Search {
     async fn run(self) {
-        let (mut interval, mut due) = (INTERVAL_MIN, Instant::now());
+        let mut interval = INTERVAL_MIN;
+        let mut due = Instant::now();
         loop {
             next_tick(INTERVAL_MIN).await;
             if self.cluster.rival_count() > 0 {

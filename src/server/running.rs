@@ -84,7 +84,8 @@ impl RunningReplica {
         listeners: Listeners,
         reload: Reload,
     ) -> Result<Self, ServeError> {
-        let (id, incarnation) = (replica.id(), replica.incarnation());
+        let id = replica.id();
+        let incarnation = replica.incarnation();
         let cluster = Cluster::new(Arc::new(replica.clone()), machine, id, incarnation);
         crate::further::check_base_domain(config, &cluster)?;
         let mut reloader = Reloader::new(config.clone());
@@ -99,7 +100,8 @@ impl RunningReplica {
         let acceptor = acceptors.relay.clone();
         let relay =
             relay::start(config, listeners.relay, acceptor, &cluster, names.clone(), &mut tasks)?;
-        let (handle, keyring) = (relay.handle(), replica.keyring().clone());
+        let handle = relay.handle();
+        let keyring = replica.keyring().clone();
         let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
         relay::spawn_shared_certificate(
             config,
@@ -267,7 +269,8 @@ fn spawn_reload_tasks(
     tasks: &mut JoinSet<()>,
 ) -> (oneshot::Receiver<UnsealError>, oneshot::Receiver<PolicyFileError>) {
     let config = reloader.config();
-    let (reload_keys, reload_policy) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let reload_keys = Arc::new(Notify::new());
+    let reload_policy = Arc::new(Notify::new());
     then.push(reload_policy.clone());
     let paths = reloader.select(|config| config.tls.clone());
     then.extend(reload.client_tls.map(|tls| tls::spawn(tls, paths, tasks)));

@@ -95,7 +95,8 @@ fn run(words: &[String], limit: Duration) -> io::Result<Zeroizing<String>> {
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped());
-    let (mut child, deadline) = (command.spawn()?, Instant::now() + limit);
+    let mut child = command.spawn()?;
+    let deadline = Instant::now() + limit;
     let output = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
     let (sender, receiver) = mpsc::sync_channel(1);
     thread::spawn(move || {

@@ -124,7 +124,8 @@ impl TailnetServices {
     /// Resolves when a task inside a part ends, which only a fault causes; returns the fault.
     pub(super) fn ended(&self) -> impl Future<Output = String> + use<> {
         let cluster = self.cluster.clone();
-        let (streams, control) = (self.streams.clone(), self.control.clone());
+        let streams = self.streams.clone();
+        let control = self.control.clone();
         async move {
             tokio::select! {
                 fault = cluster.ended() => fault,
@@ -246,7 +247,8 @@ fn spawn_probes(
     streams: &MapStreams,
     tasks: &mut JoinSet<()>,
 ) {
-    let (cluster, c2n) = (cluster.clone(), Arc::clone(streams.c2n()));
+    let cluster = cluster.clone();
+    let c2n = Arc::clone(streams.c2n());
     tasks.spawn(ServiceReporter { cluster: cluster.clone(), c2n: Arc::clone(&c2n) }.run());
     tasks.spawn(config.run(move |config| {
         Prober { cluster: cluster.clone(), c2n: Arc::clone(&c2n), config: *config }.run()

@@ -68,7 +68,8 @@ pub(super) fn spawn(
     let reload = Arc::new(Notify::new());
     let requested = Arc::clone(&reload);
     tasks.spawn(async move {
-        let (mut tls, mut known) = (tls, paths.get());
+        let mut tls = tls;
+        let mut known = paths.get();
         let mut ticks = ticks(CHECK_INTERVAL);
         ticks.tick().await; // the first tick is immediate, and the certificate was just loaded
         loop {
@@ -204,7 +205,8 @@ mod tests {
         let files = files(folder.path());
         write_pair(&files, 90);
         let tls = ClientTls::load(&files).unwrap();
-        let (acceptor, mut tasks) = (tls.acceptor(), JoinSet::new());
+        let acceptor = tls.acceptor();
+        let mut tasks = JoinSet::new();
         let reload = spawn(tls, Reloadable::default(), &mut tasks);
         let new = write_pair(&files, 90);
         reload.notify_one();

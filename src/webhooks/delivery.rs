@@ -99,7 +99,8 @@ impl Delivery {
     }
 
     async fn run_queues(&self) {
-        let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut running = FuturesUnordered::new();
+        let mut busy = BTreeSet::new();
         let mut applied = 0;
         loop {
             let has_webhooks = self.cluster.state().webhooks().iter().next().is_some();
@@ -123,7 +124,8 @@ impl Delivery {
 
     /// Sends the queue of a webhook until it is empty or this replica no longer leads.
     async fn drain(&self, id: u64) {
-        let (mut failures, mut size) = (0, Size::Full);
+        let mut failures = 0;
+        let mut size = Size::Full;
         while self.cluster.leads() {
             // A deposed leader may have a deleted webhook or a replaced secret.
             let Ok(state) = self.cluster.linearizable().await else {

@@ -109,7 +109,9 @@ pub(super) fn sign(secret: &str, now: Timestamp, body: &str) -> String {
 impl Names {
     /// Returns the next request for a webhook; `None` if its queue is empty.
     pub(super) fn batch(&self, state: &State, webhook: &WebhookRow, size: Size) -> Option<Batch> {
-        let (mut parts, mut bytes, mut last_number) = (Vec::new(), 0, None);
+        let mut parts = Vec::new();
+        let mut bytes = 0;
+        let mut last_number = None;
         for event in state.webhooks().queue(webhook.id) {
             let (part, bytes_max) = if webhook.provider() == WebhookProvider::Generic {
                 (self.json(state, event, size).to_string(), BATCH_BYTES_MAX)
@@ -202,7 +204,8 @@ impl Names {
     }
 
     fn chat_line(&self, event: &EventRow) -> String {
-        let (message, actor) = (self.message(event, code_span), code_span(actor(event)));
+        let message = self.message(event, code_span);
+        let actor = code_span(actor(event));
         let at = Timestamp::from_unix_ms(event.at_ms);
         format!("{message} (by {actor} at {at}, event {})", event_id(event))
     }

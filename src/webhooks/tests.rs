@@ -157,7 +157,8 @@ struct Senders {
 impl Senders {
     async fn start() -> Self {
         let (cluster, control) = Tailnet::builder().start().await;
-        let (endpoints, metrics) = (Arc::<Endpoints>::default(), WebhookMetrics::default());
+        let endpoints = Arc::<Endpoints>::default();
+        let metrics = WebhookMetrics::default();
         let join = async |id| control.join(ReplicaId(id)).await.unwrap();
         let replicas = [cluster.clone(), join(2).await, join(3).await].map(|cluster| {
             let control = control.clone();
@@ -182,7 +183,8 @@ impl Senders {
     }
 
     async fn webhook(&self, url: &str, provider: WebhookProvider) -> u64 {
-        let (options, state) = (WebhookOptions::for_tests(), self.cluster.state());
+        let options = WebhookOptions::for_tests();
+        let state = self.cluster.state();
         let webhook = pb::CreateWebhook {
             encrypted_url: options.encrypt(&state, Field::Url, url).unwrap(),
             encrypted_secret: options.encrypt(&state, Field::Secret, "secret").unwrap(),

@@ -72,7 +72,8 @@ impl Replica {
         receivers: usize,
         cause: impl AsyncFnOnce(&mut Self) -> Result<()>,
     ) -> Result<(Section, Frames)> {
-        let (name, n) = (format!("{name}.{}", self.tailnet.policy.name()), self.n);
+        let name = format!("{name}.{}", self.tailnet.policy.name());
+        let n = self.n;
         let woken = self.streams.woken();
         let work = async {
             cause(self).await?;
@@ -113,7 +114,8 @@ impl Replica {
 
     /// A server reports another endpoint.
     async fn endpoint(&mut self) -> Result<Section> {
-        let (node_id, peers) = (self.tailnet.nodes[SERVER], self.tailnet.peers_of(SERVER));
+        let node_id = self.tailnet.nodes[SERVER];
+        let peers = self.tailnet.peers_of(SERVER);
         let endpoints = endpoints("198.51.100.1:41641");
         let addresses = endpoints.addresses.iter().map(|address| address.parse());
         let patch = PeerChange {
@@ -151,7 +153,8 @@ impl Replica {
 
     /// The laptop of [`Self::join`] opens a stream on another replica.
     async fn online(&mut self) -> Result<Section> {
-        let (node_id, peers) = (self.tailnet.nodes[self.n], self.tailnet.peers_of(self.n));
+        let node_id = self.tailnet.nodes[self.n];
+        let peers = self.tailnet.peers_of(self.n);
         let open = Op::OpenMapStream(pb::OpenMapStream {
             node_id: node_id.0,
             replica_id: OTHER_REPLICA.0,
@@ -218,7 +221,8 @@ impl Replica {
 
     /// The laptop of [`Self::join`] is deleted.
     async fn leave(&mut self) -> Result<Section> {
-        let (id, peers) = (self.tailnet.nodes[self.n], self.tailnet.peers_of(self.n));
+        let id = self.tailnet.nodes[self.n];
+        let peers = self.tailnet.peers_of(self.n);
         let delete = Op::DeleteNode(pb::DeleteNode { node_id: id.0 });
         let (section, frames) = self.command("leave", peers.len(), delete).await?;
         frames.check(&peers, |messages| {

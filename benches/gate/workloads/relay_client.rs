@@ -31,7 +31,8 @@ impl Client {
         let address = relay.local_addr().context("the relay has no port")?;
         let frames = derp::open(dial(address, certificate).await?, address, &node).await?;
         ensure!(frames.is_between_frames(), "the relay has sent more frames");
-        let (key, (tcp, tls)) = (node.key(), frames.into_inner().into_inner());
+        let key = node.key();
+        let (tcp, tls) = frames.into_inner().into_inner();
         let tcp = tcp.into_std()?;
         tcp.set_nonblocking(false)?;
         Ok(Self { key, tcp, tls })

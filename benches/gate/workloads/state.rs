@@ -12,7 +12,8 @@ const REGISTRATIONS: usize = 20;
 
 /// Loads the state from its rows, as a starting replica does.
 pub(super) async fn load(tailnet: &Tailnet) -> Result<Section> {
-    let (machine, rows) = (Machine::new(), tailnet.log.rows());
+    let machine = Machine::new();
+    let rows = tailnet.log.rows();
     let bytes = rows.iter().map(|row| row.key.len() + row.value.len()).sum();
     let index = tailnet.cluster.applied_index();
     let work = async { Ok(machine.load(index, &mut rows.into_iter().map(Ok))?) };

@@ -117,7 +117,8 @@ impl Streams {
             release: None,
             process: 0,
         };
-        let (server, state) = (self.server.clone(), self.cluster.state());
+        let server = self.server.clone();
+        let state = self.cluster.state();
         let frames = self.sender.clone();
         let mut sink = Sink { number, frames };
         tokio::spawn(async move { server.serve(request, state, &mut sink).await });

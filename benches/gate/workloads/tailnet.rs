@@ -93,7 +93,8 @@ impl Tailnet {
             policy,
             nodes: Vec::new(),
         };
-        let (this, other) = (replica_up(THIS_REPLICA), replica_up(OTHER_REPLICA));
+        let this = replica_up(THIS_REPLICA);
+        let other = replica_up(OTHER_REPLICA);
         for op in [init(), this, other, policy.command(&[])] {
             tailnet.cluster.propose(op).await?;
         }

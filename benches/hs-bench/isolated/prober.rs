@@ -75,7 +75,8 @@ async fn probe(
     mut stopped: oneshot::Receiver<()>,
 ) -> Result<Probes> {
     let mut ticks = interval(EVERY);
-    let (mut running, mut done) = (FuturesUnordered::new(), Vec::new());
+    let mut running = FuturesUnordered::new();
+    let mut done = Vec::new();
     loop {
         tokio::select! {
             due = ticks.tick() => running.push(call(rest, method, path(), due.into_std())),

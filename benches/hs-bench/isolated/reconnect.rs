@@ -93,8 +93,10 @@ async fn kill(
     fleet: &mut Fleet,
 ) -> Result<(Range<Instant>, Vec<Figure>)> {
     let own = [std::process::id()];
-    let (traffic, first_entry) = (fleet.traffic(), last_entry(cluster, victim).await?);
-    let (server_before, generator_before) = (cpu_time(survivors)?, cpu_time(&own)?);
+    let traffic = fleet.traffic();
+    let first_entry = last_entry(cluster, victim).await?;
+    let server_before = cpu_time(survivors)?;
+    let generator_before = cpu_time(&own)?;
     let killed = Instant::now();
     cluster.kill(victim).await?;
     let complete = fleet.full_maps(killed).await?;

@@ -50,7 +50,8 @@ impl Revoker {
         let mut thread = spawn_blocking(move || {
             let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
-                let (mut ids, mut witnesses) = (Vec::new(), Vec::new());
+                let mut ids = Vec::new();
+                let mut witnesses = Vec::new();
                 for _ in 0..REVOCATIONS_MAX {
                     ids.push(join(&servers[0], &key).await?.0);
                 }

@@ -43,7 +43,8 @@ pub(super) struct Workday<'a> {
 
 impl<'a> Workday<'a> {
     pub(super) async fn prepare(cluster: &Cluster, fleet: &'a mut Fleet, n: usize) -> Result<Self> {
-        let (rest, pids) = (Rest::with_tls(cluster).await?, cluster.pids());
+        let rest = Rest::with_tls(cluster).await?;
+        let pids = cluster.pids();
         let (_, stored) = rest.call("GET", "/policy", None).await?;
         let ci_nodes =
             CiNode::prepare(cluster, "ci", CHANGES + ROUNDS * CI_NODES_PER_ROUND).await?;
@@ -87,7 +88,8 @@ impl<'a> Workday<'a> {
         mut change: impl AsyncFnMut(&Rest, &Fleet, usize) -> Result<()>,
     ) -> Result<Figure> {
         let deltas = self.fleet.traffic().deltas;
-        let (before, begin) = (cpu_time(&self.pids)?, Instant::now());
+        let before = cpu_time(&self.pids)?;
+        let begin = Instant::now();
         for turn in 0..count {
             change(&self.rest, self.fleet, turn).await.context(name)?;
             until_quiet(self.fleet, &self.pids).await?;
@@ -146,7 +148,8 @@ impl<'a> Workday<'a> {
 
     /// In each round of a second, ten laptops change, and two nodes join and leave again.
     async fn mix(&mut self) -> Result<Figure> {
-        let (mut nodes, laptops) = (std::mem::take(&mut self.ci_nodes), self.n - SERVERS);
+        let mut nodes = std::mem::take(&mut self.ci_nodes);
+        let laptops = self.n - SERVERS;
         let round = async |rest: &Rest, fleet: &Fleet, turn: usize| {
             let changes = async {
                 let mut ticks =

@@ -25,11 +25,13 @@ const LAPTOPS_FROM: usize = 20;
 
 /// Returns the CPU use of the replicas under that load, with their idle work.
 pub(super) async fn measure(cluster: &Cluster, parts: &mut Parts, n: usize) -> Result<[Figure; 3]> {
-    let (rest, changes) = (Rest::with_tls(cluster).await?, n / NODES_PER_CHANGE);
+    let rest = Rest::with_tls(cluster).await?;
+    let changes = n / NODES_PER_CHANGE;
     let mut ci_nodes = CiNode::prepare(cluster, "ci", n / NODES_PER_VISIT).await?;
     let before = parts.converge().await?;
     sleep(SETTLE).await;
-    let (start, visits) = (Instant::now(), ci_nodes.len());
+    let start = Instant::now();
+    let visits = ci_nodes.len();
     let turn = |number: usize, count: usize| {
         sleep_until(start + (PERIOD - 2 * VISIT).mul_f64(number as f64 / count as f64))
     };

@@ -24,12 +24,14 @@ pub(super) fn decode_nodes(backup: &Path) -> Result<Vec<NodeRow>> {
     let file = fs::read(backup).with_context(|| format!("read {}", backup.display()))?;
     let mut file = Bytes::from(file);
     ensure!(take(&mut file, START.len())? == START, "unknown format of the backup");
-    let (header_bytes, _checksum) = (length(&mut file)?, file.try_get_u32()?);
+    let header_bytes = length(&mut file)?;
+    let _checksum = file.try_get_u32()?;
     take(&mut file, header_bytes)?;
     let mut nodes = Vec::new();
     while file.try_get_u8()? == TAG_BLOCK {
         let table = file.try_get_u8()?;
-        let (raw_bytes, stored_bytes) = (length(&mut file)?, length(&mut file)?);
+        let raw_bytes = length(&mut file)?;
+        let stored_bytes = length(&mut file)?;
         let _checksum = file.try_get_u32()?;
         let stored = take(&mut file, stored_bytes)?;
         if table == STATE {
@@ -42,8 +44,10 @@ pub(super) fn decode_nodes(backup: &Path) -> Result<Vec<NodeRow>> {
 
 fn decode_block(mut block: Bytes, nodes: &mut Vec<NodeRow>) -> Result<()> {
     while !block.is_empty() {
-        let (key_bytes, value_bytes) = (length(&mut block)?, length(&mut block)?);
-        let (key, value) = (take(&mut block, key_bytes)?, take(&mut block, value_bytes)?);
+        let key_bytes = length(&mut block)?;
+        let value_bytes = length(&mut block)?;
+        let key = take(&mut block, key_bytes)?;
+        let value = take(&mut block, value_bytes)?;
         if key.first() == Some(&NODES) {
             nodes.push(NodeRow::decode(value)?);
         }

@@ -44,7 +44,8 @@ async fn measure(bench: &Bench) -> Result<Vec<Sample>> {
     let key = create_with_key(&operator, "calm").await?;
     let (revoker, [reads, writes]) = observe(&cluster, &key).await?;
 
-    let (seconds, pids) = (bench.seconds(SECONDS), cluster.pids());
+    let seconds = bench.seconds(SECONDS);
+    let pids = cluster.pids();
     let begin = Instant::now();
     sleep(seconds).await;
     let middle = Instant::now();
@@ -89,7 +90,8 @@ async fn observe(cluster: &Cluster, key: &str) -> Result<(Revoker, [Prober; 2])>
     let auth_key = rest.user_with_key("witness", json!({ "reusable": true }));
     let auth_key = auth_key.await?;
     let revoker = Revoker::with_client(cluster, rest, auth_key).await?;
-    let (reader, writer) = (client(cluster, key).await?, client(cluster, key).await?);
+    let reader = client(cluster, key).await?;
+    let writer = client(cluster, key).await?;
     let reads = Prober::with_client(reader, "GET", || "/user".to_owned());
     let writes = Prober::with_client(writer, "POST", rename);
     Ok((revoker, [reads, writes]))
@@ -105,7 +107,8 @@ async fn overload(cluster: &Cluster, rest: &Rest, duration: Duration) -> Result<
         size: NODES,
         limit: fleet::LIMIT,
     };
-    let (rules, accepted) = (rules(), Cell::new(0));
+    let rules = rules();
+    let accepted = Cell::new(0);
     let senders = (0..POLICIES_AT_A_TIME).map(|_| Box::pin(send_policies(rest, &rules, &accepted)));
     tokio::select! {
         Err(error) = send_storms(plan) => Err(error.context("join storm")),
@@ -118,7 +121,8 @@ async fn overload(cluster: &Cluster, rest: &Rest, duration: Duration) -> Result<
 async fn send_storms(plan: Plan) -> Result<Infallible> {
     let start = Start { server: None, at_once: true, reconnects: true };
     loop {
-        let (mut fleet, begin) = (Fleet::new(plan.clone()).await?, Instant::now());
+        let mut fleet = Fleet::new(plan.clone()).await?;
+        let begin = Instant::now();
         fleet.connect(start).await;
         fleet.full_maps(begin).await?;
     }
@@ -141,7 +145,8 @@ async fn send_policies(rest: &Rest, rules: &str, accepted: &Cell<u32>) -> Result
 
 /// Returns [`POLICY_BYTES`] of different rules, each followed by a comma.
 fn rules() -> String {
-    let (mut text, mut number) = (String::new(), 0_u16);
+    let mut text = String::new();
+    let mut number = 0_u16;
     while text.len() < POLICY_BYTES {
         let [high, low] = number.to_be_bytes();
         let source = format!("100.64.{high}.{low}");

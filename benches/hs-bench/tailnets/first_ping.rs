@@ -23,7 +23,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(bench: &Bench) -> Result<()> {
-    let (one, sides) = (async |_| measure(bench).await, [Side::Current]);
+    let one = async |_| measure(bench).await;
+    let sides = [Side::Current];
     bench.compare("tailnets-ping", TAILNETS, 1, &sides, one).await
 }
 

@@ -59,9 +59,11 @@ fn write_rounds(readers: ChildStdout, sockets: usize, bytes: usize) -> Result<Wr
     let mut sockets = sockets.context("connect to the readers")?;
 
     let payload = vec![7; bytes];
-    let (mut cpu, mut wall) = (Vec::new(), Vec::new());
+    let mut cpu = Vec::new();
+    let mut wall = Vec::new();
     for _ in 0..ROUNDS {
-        let (cpu_before, begin) = (thread_cpu_time()?, Instant::now());
+        let cpu_before = thread_cpu_time()?;
+        let begin = Instant::now();
         for socket in &mut sockets {
             socket.write_all(&payload)?;
         }

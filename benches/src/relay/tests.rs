@@ -66,7 +66,8 @@ async fn a_refusal_is_an_error() {
 #[tokio::test(start_paused = true)]
 async fn a_relay_that_dies_is_an_error() {
     let error = failure(|first, second| async move {
-        let ((mut sender, key), (mut receiver, _)) = (admit(first).await, admit(second).await);
+        let (mut sender, key) = admit(first).await;
+        let (mut receiver, _) = admit(second).await;
         for _ in 0..10 {
             let payload = sender.receive().await.unwrap().payload;
             let parts = [&key, &payload[32..]];
@@ -80,7 +81,8 @@ async fn a_relay_that_dies_is_an_error() {
 #[tokio::test(start_paused = true)]
 async fn a_relay_that_sends_only_keep_alives_is_an_error() {
     let error = failure(|first, second| async move {
-        let (_sender, (mut receiver, _)) = (admit(first).await, admit(second).await);
+        let _sender = admit(first).await;
+        let (mut receiver, _) = admit(second).await;
         while receiver.send(KEEP_ALIVE, &[]).await.is_ok() {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }

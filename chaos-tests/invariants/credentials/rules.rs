@@ -90,8 +90,8 @@ fn used_by_registration(
     op: &RegisterNode,
     found: &mut Vec<Violation>,
 ) -> Vec<Credential> {
-    let (old, new) =
-        (operation.before.node(operation.node_id()), operation.after.node(operation.node_id()));
+    let old = operation.before.node(operation.node_id());
+    let new = operation.after.node(operation.node_id());
     if !new.is_some_and(|new| old.is_none_or(|old| has_gained(operation, old, new))) {
         // A node that is logged in needs only its node key to restart.
         return Vec::new();

@@ -260,7 +260,8 @@ impl Tailscaled {
     }
 
     async fn send_ping(&self, kind: &str, address: &str, limit: Duration) -> Result<()> {
-        let (api, path) = (self.local_api(), format!("ping?ip={address}&type={kind}"));
+        let api = self.local_api();
+        let path = format!("ping?ip={address}&type={kind}");
         let result: Value = serde_json::from_str(&api.call(Method::POST, &path, "", limit).await?)?;
         ensure!(result["NodeIP"] == address, "{result}");
         Ok(())
@@ -287,7 +288,8 @@ impl Tailscaled {
 
     /// Checks that the client has not registered since it joined.
     pub fn check_registered_once(&self) -> Result<()> {
-        let (name, again) = (self.hostname(), self.log().lines_since(self.joined, registered));
+        let name = self.hostname();
+        let again = self.log().lines_since(self.joined, registered);
         ensure!(again.is_empty(), "{name} registered again: {again:?}");
         Ok(())
     }

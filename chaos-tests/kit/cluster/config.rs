@@ -223,7 +223,8 @@ fn relay_lines(index: usize, certificate: &str, options: &Options) -> String {
 /// The certificate is in the scenario's folder, one level above the replica's.
 fn certificate_lines(folder: &Path, options: &Options) -> (String, String) {
     let lines = |folder: &Path, cert_key: &str, key_key: &str| {
-        let (cert, key) = (certificate::certificate(folder), certificate::key(folder));
+        let cert = certificate::certificate(folder);
+        let key = certificate::key(folder);
         format!("\n{cert_key}: {}\n{key_key}: {}", cert.display(), key.display())
     };
     let relay = |folder: &Path| lines(folder, "    cert_file", "    key_file");

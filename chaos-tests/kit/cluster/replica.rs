@@ -361,7 +361,8 @@ impl Replica {
     /// [`Self::command`] it starts no process, so it suits a wait.
     pub async fn get(&self, path: &str) -> Result<Value> {
         let what = || format!("GET {path} on replica {}", self.name);
-        let (socket, path) = (self.socket(), format!("/api/v1{path}"));
+        let socket = self.socket();
+        let path = format!("/api/v1{path}");
         let answer = http::get_local(&socket, &path, REQUEST_LIMIT).await;
         let answer = answer.with_context(what)?;
         ensure!(answer.status == 200, "{}: {answer:?}", what());

@@ -50,7 +50,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn retries_slow_down_until_the_limit() {
-        let (begin, limit) = (Instant::now(), Duration::from_secs(10));
+        let begin = Instant::now();
+        let limit = Duration::from_secs(10);
         let mut backoff = Backoff::new(limit);
         let mut starts = Vec::new();
         while backoff.wait(anyhow!("failed")).await.is_ok() {

@@ -183,7 +183,8 @@ impl Client {
         if self.status().registered {
             return Ok(());
         }
-        let (node, key) = (self.node(), self.auth_key());
+        let node = self.node();
+        let key = self.auth_key();
         let answer = within(SILENCE_LIMIT, node.register(connection, key)).await?;
         if !answer.error.is_empty() {
             bail!(Refused(answer.error));
@@ -195,7 +196,8 @@ impl Client {
     }
 
     async fn stream(&self, connection: &mut Connection) -> Result<MapStream> {
-        let (node, reported) = (self.node(), self.status().reported);
+        let node = self.node();
+        let reported = self.status().reported;
         if reported { node.stream(connection).await } else { node.first_stream(connection).await }
     }
 
@@ -217,11 +219,13 @@ impl Client {
     }
 
     async fn follow(&self, mut stream: MapStream) -> Result<Infallible> {
-        let (begin, mut messages) = (Instant::now(), 0_u64);
+        let begin = Instant::now();
+        let mut messages = 0_u64;
         loop {
             let last = Instant::now();
             self.read(&mut stream).await.with_context(|| {
-                let (age, silence) = (begin.elapsed(), last.elapsed());
+                let age = begin.elapsed();
+                let silence = last.elapsed();
                 format!(
                     "{age:.1?} and {messages} messages after the full map, silent for {silence:.1?}"
                 )

@@ -61,7 +61,8 @@ impl Fleet {
         self.converge().await?;
         let bytes = self.traffic().bytes - before.bytes;
 
-        let (mut all, mut last) = (Vec::new(), vec![Duration::ZERO; changes.len()]);
+        let mut all = Vec::new();
+        let mut last = vec![Duration::ZERO; changes.len()];
         for (receiver, client) in self.clients.iter().enumerate() {
             let arrivals = client.status().arrivals.take().unwrap_or_default();
             for index in (0..changes.len()).filter(|index| changes[*index].origin != receiver) {

@@ -29,7 +29,9 @@ pub(super) struct Model {
 impl Model {
     /// Creates the model from each node and its addresses, in the order of the nodes' numbers.
     pub(super) fn new(policy: Policy, fleet: &[(StandardNode, Vec<String>)]) -> Result<Self> {
-        let (mut nodes, mut addresses, mut owners) = (Vec::new(), Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut addresses = Vec::new();
+        let mut owners = Vec::new();
         for (number, (node, prefixes)) in fleet.iter().enumerate() {
             ensure!(!prefixes.is_empty(), "node {number} has no address");
             let parsed = prefixes.iter().map(|text| Ok(text.parse::<IpNet>()?.addr()));

@@ -68,7 +68,8 @@ fn plan(server: Server) -> Plan {
 /// Starts a server that sends `response` on every connection.
 async fn serve(response: &str) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, response) = (listener.local_addr().unwrap(), response.to_owned());
+    let address = listener.local_addr().unwrap();
+    let response = response.to_owned();
     tokio::spawn(async move {
         while let Ok((mut wire, _)) = listener.accept().await {
             let _ = wire.read(&mut [0; 1024]).await;

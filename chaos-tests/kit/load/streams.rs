@@ -22,9 +22,11 @@ pub struct Streams {
 impl Streams {
     /// Runs the test, and returns each figure with the name of its phase.
     pub async fn run(self) -> Result<Vec<(&'static str, Figure)>> {
-        let (size, pids) = (self.plan.size, self.pids.as_slice());
+        let size = self.plan.size;
+        let pids = self.pids.as_slice();
         let mut fleet = Fleet::new(self.plan).await?;
-        let (memory_before, mut cpu_before) = (resident_bytes(pids)?, cpu_time(pids)?);
+        let memory_before = resident_bytes(pids)?;
+        let mut cpu_before = cpu_time(pids)?;
         let mut results = Vec::new();
         let mut end_phase = |phase, figures: &[Figure]| -> Result<()> {
             results.extend(figures.iter().map(|figure| (phase, *figure)));

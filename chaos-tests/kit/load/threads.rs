@@ -31,7 +31,8 @@ impl Activity {
             let all = processes.iter_mut().zip(pids);
             all.map(|(threads, pid)| threads.read(*pid)).collect()
         };
-        let (before, begin) = (read()?, Instant::now());
+        let before = read()?;
+        let begin = Instant::now();
         let mut work = Box::pin(work);
         loop {
             tokio::select! {
@@ -39,7 +40,8 @@ impl Activity {
                 () = sleep(READ_EVERY) => drop(read()?),
             }
         }
-        let (after, wall) = (read()?, begin.elapsed());
+        let after = read()?;
+        let wall = begin.elapsed();
         let all = before.iter().zip(after).map(|(before, after)| Self {
             wall,
             cpu: after.cpu.saturating_sub(before.cpu),

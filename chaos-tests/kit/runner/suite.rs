@@ -106,7 +106,8 @@ fn trial(entry: &Entry) -> Result<Completion, Failed> {
 
 /// Runs a scenario in a new namespace.
 fn run_process(name: &str) -> Result<()> {
-    let (seed, scratch) = (seed()?, new_scratch()?);
+    let seed = seed()?;
+    let scratch = new_scratch()?;
     let place = format!("{SEED}={seed}, logs in {}", scratch.path().display());
     // Printed first, because Ctrl-C ends this process and leaves the folder.
     println!("{place}");

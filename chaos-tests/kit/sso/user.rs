@@ -88,7 +88,8 @@ impl User {
                 self.cookies.insert(name.to_owned(), pair.to_owned());
             }
             let Some(next) = response.headers().get(LOCATION) else {
-                let (status, page) = (response.status(), response.text().await?);
+                let status = response.status();
+                let page = response.text().await?;
                 let title = page.lines().find(|line| line.starts_with("<title>"));
                 ensure!(status.is_success(), "{} answers {status}: {title:?}", url.path());
                 return Ok((url, page));

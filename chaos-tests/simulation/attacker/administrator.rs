@@ -90,10 +90,12 @@ impl World {
     /// Returns a request that changes a node or a client to which the attacker has given something.
     /// It gives the attacker nothing of use.
     fn follow_up(&self) -> Option<String> {
-        let (dice, state) = (&self.dice, self.replica.state());
+        let dice = &self.dice;
+        let state = self.replica.state();
         let holders = self.oracle.gifts.iter().map(|gift| gift.0.to_string());
         let holder = dice.pick(holders)?;
-        let (number, id) = (dice.roll() % 200 + 1, holder.split_once(':')?.1);
+        let number = dice.roll() % 200 + 1;
+        let id = holder.split_once(':')?.1;
         let Some(client) = state.oauth_client(id) else {
             let routes = &state.node(NodeId(id.parse().ok()?))?.approved_routes;
             let mut routes = Vec::from_iter(routes.iter().map(ToString::to_string));

@@ -44,7 +44,8 @@ impl World {
     }
 
     pub(super) fn draw(&self, kind: &str) -> Value {
-        let (dice, state) = (&self.dice, self.replica.state());
+        let dice = &self.dice;
+        let state = self.replica.state();
         match kind {
             "bool" => json!(dice.chance(50)),
             "mostly" => json!(dice.chance(85)),
@@ -125,7 +126,8 @@ impl World {
     /// Returns a tag, mostly one of the attacker.
     fn tag(&self) -> &'static str {
         let own = TAGS.into_iter().filter(|tag| self.oracle.given.has_tag(tag));
-        let (own, any) = (self.dice.pick(own), self.dice.of(&TAGS));
+        let own = self.dice.pick(own);
+        let any = self.dice.of(&TAGS);
         own.filter(|_| self.dice.chance(70)).unwrap_or(any)
     }
 
@@ -147,7 +149,8 @@ impl World {
 
     /// Returns an address that has or had a meaning, or one in a pool.
     fn address(&self, is_v4: bool) -> IpAddr {
-        let (dice, names) = (&self.dice, &self.oracle.names);
+        let dice = &self.dice;
+        let names = &self.oracle.names;
         let pooled = format!("{}{}", dice.of(&POOLS).1, dice.of(&[7, 8, 9]));
         let known = names.addresses(dice.chance(50));
         let known = dice.pick(known.filter(|address| address.is_ipv4() == is_v4));
@@ -157,7 +160,8 @@ impl World {
 
     /// Returns routes, mostly ones that the attacker's nodes advertise or that have one address.
     fn routes(&self) -> Value {
-        let (dice, state) = (&self.dice, self.replica.state());
+        let dice = &self.dice;
+        let state = self.replica.state();
         let address = self.address(dice.chance(75));
         let single = format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 });
         let wide = ["10.1.0.0/16", "100.64.0.0/24", "100.64.0.0/9", "fd7a:115c:a1e0::/64"];

@@ -96,7 +96,8 @@ impl Oracle {
         let Some(user) = state.user(id) else {
             return Ok(());
         };
-        let (name, role) = (&user.name, role_of(user));
+        let name = &user.name;
+        let role = role_of(user);
         require!(self.given.may_be(user), "credential's user: {name} has the role {role}");
         Ok(())
     }
@@ -136,7 +137,8 @@ impl Oracle {
     /// Checks the users that have changed, and for a limited credential the nodes and services.
     fn check_objects(&self, change: &Change<'_>) -> Result<(), Violation> {
         for user in changed(change, users) {
-            let (name, role) = (&user.name, role_of(&user));
+            let name = &user.name;
+            let role = role_of(&user);
             require!(self.given.covers_role(role), "role: {name} has or had the role {role}");
         }
         // The scope `users` has no limit, and nodes follow their user.

@@ -80,7 +80,8 @@ pub(super) fn profile(subject: &str, name: &str, email: &str, role: &str) -> pb:
 
 impl World {
     pub(super) async fn use_device(&mut self) -> Option<Step> {
-        let (roll, count) = (self.dice.roll() % 100, self.attacker.devices.len());
+        let roll = self.dice.roll() % 100;
+        let count = self.attacker.devices.len();
         let is_new = roll < 15 && count < DEVICES_MAX || count == 0;
         let old = self.dice.pick(0..count).filter(|_| !is_new);
         let mut device =
@@ -108,7 +109,8 @@ impl World {
 
     /// Logs in with an auth key or at the identity provider, or leaves the login waiting.
     async fn log_in(&self, device: &mut Device) -> (Kind, String) {
-        let (dice, old_key) = (&self.dice, device.node_key);
+        let dice = &self.dice;
+        let old_key = device.node_key;
         if dice.chance(70) {
             device.node_key = NodeKey::from_bytes(rand::random());
         }

@@ -14,7 +14,8 @@ pub(super) type Gift = (Entity, String);
 
 impl Oracle {
     pub(super) fn check_gifts(&mut self, change: &Change<'_>) -> Result<(), Violation> {
-        let (had, has) = (rights(change.before), rights(change.after));
+        let had = rights(change.before);
+        let has = rights(change.after);
         self.gifts.retain(|gift| has.contains(gift));
         for gift in has.difference(&had) {
             if matches!(change.kind, Kind::Request { .. }) {

@@ -85,7 +85,8 @@ impl Names {
         change: &Change<'_>,
         given: &Given,
     ) -> Result<(), Violation> {
-        let (last, object) = (self.holders.get(name), &new.object);
+        let last = self.holders.get(name);
+        let object = &new.object;
 
         let was_own = last.is_some_and(|last| {
             let has_its_tags =

@@ -164,7 +164,8 @@ impl Oracle {
         change: &Change<'_>,
         network: &Network,
     ) -> Result<(), Violation> {
-        let (id, state) = (peer.id, change.after);
+        let id = peer.id;
+        let state = change.after;
         for address in self
             .names
             .addresses(false)
@@ -180,7 +181,8 @@ impl Oracle {
             let Some(service) = state.services().with_address(address) else {
                 continue;
             };
-            let (name, given) = (&service.name, &self.given);
+            let name = &service.name;
+            let given = &self.given;
             let is_automatic = name == "svc:shop" && peer.tags.iter().any(|tag| tag == "tag:web");
             let is_own = given.has("services") && given.may_own(state, None, &service.tags);
             let is_refused = service.decisions.get(&id) == Some(&false);
@@ -208,7 +210,8 @@ impl Oracle {
     }
 
     fn check_gain(&mut self, node: &Node, gain: &Gain, state: &State) -> Result<(), Violation> {
-        let (id, given) = (node.id, &self.given);
+        let id = node.id;
+        let given = &self.given;
         let user = node.user_id.and_then(|id| state.user(id));
         let may_be_user = user.is_some_and(|user| given.may_be(user));
         match gain {

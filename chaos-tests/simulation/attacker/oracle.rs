@@ -114,7 +114,8 @@ const CREDENTIALS: [&str; 8] = [
 impl Oracle {
     pub(super) fn new(given: Given, replica: &Replica, attacker: &Attacker) -> Self {
         let mut oracle = Self { given, ..Self::default() };
-        let (start, state) = (Step::by_administrator(None, ""), replica.state());
+        let start = Step::by_administrator(None, "");
+        let state = replica.state();
         let verdict = oracle.judge(&start, &state, &state, replica, attacker);
         verdict.expect("the start is as intended");
         oracle

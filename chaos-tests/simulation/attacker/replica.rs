@@ -91,7 +91,9 @@ impl Replica {
     pub(super) async fn call(&self, secret: &str, request: &str) -> (u16, Value) {
         let mut parts = request.splitn(3, ' ');
         let mut next = || parts.next().unwrap_or_default();
-        let (method, path, body) = (next(), next(), next());
+        let method = next();
+        let path = next();
+        let body = next();
         let kind = match body.starts_with('{') {
             true => "application/json",
             false => "application/x-www-form-urlencoded",

@@ -20,10 +20,8 @@ struct Template {
 impl Template {
     fn is_for(&self, route: &str) -> bool {
         let target = self.request.split([' ', '?']).take(2);
-        let (has, due) = (
-            target.flat_map(|part| part.split('/')),
-            route.split(' ').flat_map(|part| part.split('/')),
-        );
+        let has = target.flat_map(|part| part.split('/'));
+        let due = route.split(' ').flat_map(|part| part.split('/'));
         has.clone().count() == due.clone().count()
             && has.zip(due).all(|(has, due)| has == due || due.starts_with('{'))
     }
@@ -53,7 +51,8 @@ static TEMPLATES: LazyLock<Vec<Template>> = LazyLock::new(|| {
 fn declared() -> &'static [String] {
     static ROUTES: OnceLock<Vec<String>> = OnceLock::new();
     let read = async {
-        let (replica, mut routes) = (Replica::start().await, Vec::new());
+        let replica = Replica::start().await;
+        let mut routes = Vec::new();
         for version in ["v1", "v2"] {
             let document = replica.must(&format!("GET /{version}/openapi.json")).await;
             for (path, methods) in document["paths"].as_object().unwrap() {
@@ -132,7 +131,8 @@ impl World {
 
     /// Returns a request, mostly one for which the attacker has a scope. Each seed prefers some.
     fn template(&self, allows_v1: bool) -> &'static Template {
-        let (given, favourites) = (&self.oracle.given, Dice::new(self.seed, u64::MAX));
+        let given = &self.oracle.given;
+        let favourites = Dice::new(self.seed, u64::MAX);
         let is_hopeful = self.dice.chance(85);
         let weighted = TEMPLATES.iter().enumerate().flat_map(|(place, template)| {
             let is_of_person = [" /v1/me/", " /v1/access/request"]

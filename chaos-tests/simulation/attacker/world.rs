@@ -66,7 +66,8 @@ pub(super) struct World {
 
 impl World {
     pub(super) async fn start(seed: u64) -> Self {
-        let (replica, dice) = (Replica::start().await, Dice::new(seed, 0));
+        let replica = Replica::start().await;
+        let dice = Dice::new(seed, 0);
         settings::set_limits(&replica).await;
         Box::pin(start::tailnet(&replica, &dice)).await;
         let (attacker, given, text) = Box::pin(start::attacker(&replica, &dice)).await;

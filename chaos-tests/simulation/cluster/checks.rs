@@ -30,7 +30,8 @@ pub(super) async fn watch(replicas: Arc<Replicas>) {
     let mut progress = BTreeMap::new();
     loop {
         for one in replicas.all_running() {
-            let (id, now) = (one.replica.id().0, one.inspect());
+            let id = one.replica.id().0;
+            let now = one.inspect();
             if one.power.has_failed() {
                 count("power failures during the install of a snapshot");
                 replicas.crash(id, Keep::draw());
@@ -43,7 +44,8 @@ pub(super) async fn watch(replicas: Arc<Replicas>) {
             if now.leads_in.is_some_and(|term| leaders.insert((term, id))) {
                 count("leaders");
             }
-            let (start, now) = ((id, one.replica.incarnation()), (now.committed, now.applied));
+            let start = (id, one.replica.incarnation());
+            let now = (now.committed, now.applied);
             let before = progress.insert(start, now).unwrap_or_default();
             if now.0 < before.0 || now.1 < before.1 {
                 violation(format!(
@@ -109,7 +111,8 @@ pub(super) async fn take_backups(replicas: Arc<Replicas>) {
 }
 
 fn check_backup(replicas: &Replicas, backup: &[u8]) {
-    let (mut rows, machine) = (Vec::new(), Machine::new());
+    let mut rows = Vec::new();
+    let machine = Machine::new();
     let read = read_backup(backup, |row| {
         rows.push(Ok(row));
         Ok(())

@@ -54,7 +54,8 @@ impl Injector<'_> {
 
     /// Returns the leader in half of the cases, and else any replica.
     fn victim(&mut self) -> u64 {
-        let (any, wants_leader) = (self.any(), self.dice.chance(50));
+        let any = self.any();
+        let wants_leader = self.dice.chance(50);
         let leader = self.replicas.leader().filter(|_| wants_leader);
         leader.unwrap_or(any)
     }
@@ -103,7 +104,8 @@ impl Injector<'_> {
         for id in replicas.ids() {
             replicas.network.slow(id, Some(10..60));
         }
-        let (mut crashes, wanted) = (0, self.dice.random(1..5));
+        let mut crashes = 0;
+        let wanted = self.dice.random(1..5);
         let crashing = async {
             while crashes < wanted
                 && let Ok(id) = voted.recv().await
@@ -212,7 +214,8 @@ impl Injector<'_> {
 
     /// Delays the segments of a replica, and then resets its connections.
     async fn latency(&mut self) -> bool {
-        let (id, most) = (self.victim(), self.dice.random(20..700));
+        let id = self.victim();
+        let most = self.dice.random(20..700);
         let least = self.dice.random(0..most);
         self.replicas.network.slow(id, Some(least..most));
         self.wait(500..2_500).await;
@@ -264,7 +267,8 @@ impl Injector<'_> {
 
     /// Moves the leadership.
     async fn transfer(&mut self) -> bool {
-        let (to, leader) = (Some(self.any()), self.replicas.leader());
+        let to = Some(self.any());
+        let leader = self.replicas.leader();
         let is_named = self.dice.chance(70) && to != leader;
         self.transfer_to(to.filter(|_| is_named)).await
     }
@@ -293,7 +297,8 @@ impl Injector<'_> {
 
     /// Requests new certificates, a new authority, or sealing or unsealing of its key.
     async fn rotation(&mut self) -> bool {
-        let (what, seals) = (self.dice.random(0..3), self.dice.chance(60));
+        let what = self.dice.random(0..3);
+        let seals = self.dice.chance(60);
         let rotate = move |Running { replica, .. }| async move {
             match what {
                 0 => replica.renew_certificates(&[]).await,

@@ -148,7 +148,8 @@ impl Injector<'_> {
             (Defect::Mtu(mtu), "small MTU"),
         ];
         let (defect, kind) = self.dice.choose(&defects).expect("there are defects");
-        let (is_outbound, share) = (self.dice.chance(50), self.dice.random(50..150));
+        let is_outbound = self.dice.chance(50);
+        let share = self.dice.random(50..150);
         for other in self.replicas.ids().into_iter().filter(|other| *other != id) {
             if self.dice.chance(share) {
                 let link = if is_outbound { (id, other) } else { (other, id) };

@@ -105,7 +105,8 @@ async fn check_patience(replicas: &Replicas, damage: &Damage) {
 }
 
 async fn observe(one: Running) -> Observation {
-    let (outage, status) = (one.cluster.outage(), one.cluster.status());
+    let outage = one.cluster.outage();
+    let status = one.cluster.status();
     let write =
         Op::SetAlarm(pb::SetAlarm { subject: "x".repeat(WRITE_BYTES), ..Default::default() });
     let written = timeout(WRITE_TIMEOUT, one.cluster.propose(write)).await;

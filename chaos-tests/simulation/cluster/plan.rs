@@ -140,7 +140,8 @@ impl Plan {
     /// Returns the plan of a seed that ends with lasting faults. It has few other faults and a low
     /// load or none, so that many seeds can run.
     pub(super) fn of_liveness(seed: u64) -> Self {
-        let (mut plan, dice) = (Self::of(seed), &mut Dice(mix(seed, 4)));
+        let mut plan = Self::of(seed);
+        let dice = &mut Dice(mix(seed, 4));
         plan.faults.retain(|fault| fault.kind != Kind::LongAbsence);
         plan.faults.truncate(1 + usize::from(dice.chance(50)));
         Self {

@@ -78,7 +78,8 @@ impl Power {
 /// Main function of the process that has the number `start` on its host.
 pub(super) async fn run_process(replicas: Arc<Replicas>, id: u64, start: u64) {
     note(&[1, id]);
-    let (machine, power) = (Arc::new(Machine::new()), Arc::new(Power::default()));
+    let machine = Arc::new(Machine::new());
+    let power = Arc::new(Power::default());
     let replica = match start_replica(&replicas, id, &machine, &power).await {
         Ok(replica) => replica,
         Err(error) => {
@@ -130,7 +131,8 @@ async fn start_replica(
     let config = config(replicas, id);
     let disk = replicas.with(id, |host| host.disk.clone());
     check_promise(id, disk.vote());
-    let (all, power) = (Arc::clone(replicas), Arc::clone(power));
+    let all = Arc::clone(replicas);
+    let power = Arc::clone(power);
     let disk = disk.open(&config.data_dir, move |access| {
         if access == Access::Vote {
             // Usually no fault waits for votes.

@@ -95,7 +95,8 @@ impl Writers {
             let response = on.cluster.propose(op.clone()).await;
             return self.check(since, op.name(), response, |applied| *applied == op);
         }
-        let (actor, name) = (format!("{WRITE}{number}"), op.name());
+        let actor = format!("{WRITE}{number}");
+        let name = op.name();
         let event = AuditEvent {
             actor: actor.clone(),
             source: None,
@@ -112,7 +113,8 @@ impl Writers {
     /// Returns a command of the seed's mix, or sometimes one that this seed has not covered yet.
     fn generate(&self, now: Timestamp) -> Op {
         let ledger = self.replicas.ledger.lock();
-        let (generator, (_, state)) = (&mut self.replicas.generator.lock(), ledger.newest());
+        let generator = &mut self.replicas.generator.lock();
+        let (_, state) = ledger.newest();
         if chance(20)
             && let Some(name) =
                 choose(&ledger.coverage.never(|counts| counts.applied.min(counts.in_flight)))

@@ -68,7 +68,8 @@ impl<'a> Draw<'a> {
     }
 
     fn setting_change(&self) -> v1::SettingChange {
-        let (switch, lifetime) = ([0, 1, 1], [0, 60 * DAY_MS, 400 * DAY_MS]);
+        let switch = [0, 1, 1];
+        let lifetime = [0, 60 * DAY_MS, 400 * DAY_MS];
         let (key, values) = self.one_of([
             ("auto_update.enabled", switch),
             ("device_approval", [0, 0, 1]),

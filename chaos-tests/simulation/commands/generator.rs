@@ -135,7 +135,8 @@ impl Draw<'_> {
     }
 
     fn due_deletion(&self) -> Option<&'static str> {
-        let (state, max) = (self.state, self.mix.population);
+        let state = self.state;
+        let max = self.mix.population;
         let webhooks = state.webhooks();
         let events = webhooks.iter().map(|webhook| webhooks.queue_len(webhook.id));
         let counts = [

@@ -107,7 +107,8 @@ impl Draw<'_> {
     pub(super) fn open_map_stream(&self) -> Drawn<v1::OpenMapStream> {
         let successor = self.pick(self.state.nodes().filter(|node| node.has_predecessor));
         let successor = successor.filter(|_| self.chance(50));
-        let (node, replica) = (successor.map_or_else(|| self.node(), Ok)?, self.replica()?);
+        let node = successor.map_or_else(|| self.node(), Ok)?;
+        let replica = self.replica()?;
         Ok(v1::OpenMapStream {
             node_id: self.id([node.id.0], "RegisterNode")?,
             replica_id: replica.id.0,

@@ -18,7 +18,8 @@ fn apply(
     mut next: impl FnMut(&State) -> Op,
     mut check: impl FnMut(&State),
 ) -> Coverage {
-    let (mut state, mut coverage) = (State::default(), Coverage::default());
+    let mut state = State::default();
+    let mut coverage = Coverage::default();
     for index in 1..=count {
         let ctx = ApplyContext { index, now: NOW, level: FEATURE_LEVELS.max };
         let op = next(&state);
@@ -49,7 +50,8 @@ fn each_command_succeeds_if_only_it_is_requested() {
 #[test]
 fn generated_policies_are_valid() {
     let mut generator = Generator::for_cluster(0);
-    let (mut texts, mut errors) = (BTreeSet::new(), BTreeSet::new());
+    let mut texts = BTreeSet::new();
+    let mut errors = BTreeSet::new();
     for _ in 0..300 {
         let Op::SetPolicy(op) = generator.next_of("SetPolicy", &State::default(), NOW) else {
             panic!("a policy needs no other command");

@@ -59,7 +59,8 @@ impl Shrinker<'_> {
             let ids = last_ids(&self.log);
             for start in (0..self.log.len()).step_by(size).rev() {
                 let end = self.log.len().min(start + size);
-                let (head, tail) = (self.log[..start].to_vec(), self.log[end..].to_vec());
+                let head = self.log[..start].to_vec();
+                let tail = self.log[end..].to_vec();
                 let renumbered = || tail.iter().map(|entry| renumber(entry, ids[start], ids[end]));
                 if !self.attempt([&head[..], &tail].concat()) && ids[start] != ids[end] {
                     self.attempt(head.into_iter().chain(renumbered()).collect());

@@ -51,8 +51,10 @@ fn days_of_joins_and_absences_prune_nodes_and_pass_on_names() {
     ];
     let mut missing = vec!["node.delete", "node.yield_name", "node.reuse_name"];
     for seed in 0..100 {
-        let (mut generator, mut rng) = (Generator::steady(seed), StdRng::seed_from_u64(seed));
-        let (mut run, mut now) = (Run::default(), START);
+        let mut generator = Generator::steady(seed);
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut run = Run::default();
+        let mut now = START;
         for index in 1..=500 {
             let longest = [30, 1800][index as usize / 50 % 2];
             now = now.saturating_add(Duration::from_secs(rng.random_range(0..longest)));

@@ -52,9 +52,11 @@ pub(super) async fn run(shared: Arc<Shared>) {
         if shared.is_quiet() {
             continue;
         }
-        let ((_, state), replicas) = (shared.committed.newest(), Arc::clone(&shared.replicas));
+        let (_, state) = shared.committed.newest();
+        let replicas = Arc::clone(&shared.replicas);
         let propose = move |cluster: Cluster| async move {
-            let (now, random) = (cluster.now(), world::random(0..u64::MAX));
+            let now = cluster.now();
+            let random = world::random(0..u64::MAX);
             let op = next(&mut replicas.generator.lock(), &state, now, random);
             cluster.propose(op).await
         };

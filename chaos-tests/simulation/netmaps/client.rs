@@ -161,7 +161,8 @@ impl Visit<'_> {
     async fn wait(&self, polls: u32, paths: &mut Paths) -> Option<(u64, Timestamp)> {
         let replicas = &self.shared.replicas;
         let waiting = replicas.ask(self.replica, move |running| async move {
-            let (cluster, mut has_reports) = (running.cluster, false);
+            let cluster = running.cluster;
+            let mut has_reports = false;
             for _ in 0..polls {
                 has_reports |= !cluster.pending_reports().is_empty();
                 sleep(POLL).await;
@@ -176,7 +177,8 @@ impl Visit<'_> {
     }
 
     fn compare(&self, floor: u64, last: u64, now: Timestamp, paths: Paths) -> Result<(), String> {
-        let (committed, netmaps) = (&self.shared.committed, self.shared.netmaps.lock());
+        let committed = &self.shared.committed;
+        let netmaps = self.shared.netmaps.lock();
         let Some(netmap) = &netmaps[self.number] else {
             return Ok(());
         };
@@ -208,10 +210,12 @@ pub(super) async fn open_stream(
     replica: u64,
     viewer: Viewer,
 ) -> Option<(Body, Netmap, u64)> {
-    let (started, (newest, _)) = (world::passed(), shared.committed.newest());
+    let started = world::passed();
+    let (newest, _) = shared.committed.newest();
     let (body, message) = session.map(viewer, world::chance(20)).await?;
     // A later login may have given the keys of the viewer to another node.
-    let (asked, id) = (viewer.id, message.node.as_ref().map(|node| node.id));
+    let asked = viewer.id;
+    let id = message.node.as_ref().map(|node| node.id);
     let viewer = Viewer { id: id.unwrap_or(asked), ..viewer };
     let mut netmap = Netmap::new(viewer);
     netmap.take(message);

@@ -87,7 +87,8 @@ impl Replica {
         self.log.advance(passed);
         let mut ops = Vec::new();
         for _ in 0..self.rng.random_range(1..6) {
-            let (state, now) = (self.cluster.state(), self.cluster.now());
+            let state = self.cluster.state();
+            let now = self.cluster.now();
             let op = match self.rng.random_range(0..22) {
                 0..3 => service_step(&state, &mut self.rng),
                 3..9 => administrator::next(&mut self.generator, &state, now, self.rng.random()),
@@ -109,8 +110,10 @@ impl Replica {
     /// Compares each netmap with its full map; returns the number of grants in them.
     async fn compare(&mut self) -> Result<usize, String> {
         sleep(DELIVERY).await;
-        let (index, state) = (self.cluster.applied_index(), self.cluster.state());
-        let (basis, mut grants) = (Arc::new(Basis::of(index, state)), 0);
+        let index = self.cluster.applied_index();
+        let state = self.cluster.state();
+        let basis = Arc::new(Basis::of(index, state));
+        let mut grants = 0;
         for (id, mut stream) in std::mem::take(&mut self.streams) {
             let expected = Netmap::of(&basis, stream.netmap.viewer, self.cluster.now());
             if !stream.read().await {
@@ -194,7 +197,8 @@ fn run(seed: u64) -> Result<usize, String> {
 }
 
 fn run_all(seeds: impl Iterator<Item = u64>) {
-    let (mut grants, mut failures) = (0, Vec::new());
+    let mut grants = 0;
+    let mut failures = Vec::new();
     for result in seeds.map(run) {
         match result {
             Ok(compared) => grants += compared,

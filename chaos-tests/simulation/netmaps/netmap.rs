@@ -103,7 +103,8 @@ impl Netmap {
             for address in others.chain(services.flat_map(|service| &service.addresses)) {
                 let mut routes = peer.allowed_ips.iter().flatten();
                 if routes.any(|route| route.prefix_len() > 0 && route.contains(address)) {
-                    let (viewer, peer) = (self.viewer.id, peer.id);
+                    let viewer = self.viewer.id;
+                    let peer = peer.id;
                     return Err(format!("node {viewer} routes {address} to node {peer}"));
                 }
             }
@@ -150,7 +151,8 @@ impl Netmap {
     }
 
     fn compare_parts(&self, expected: &Self, paths: Paths) -> Result<(), String> {
-        let (has, due) = (&self.client, &expected.client);
+        let has = &self.client;
+        let due = &expected.client;
         let is_expired = |client: &Client| client.node.as_ref().map(|node| node.expired);
         same("the expired flag", is_expired(has), is_expired(due))?;
         let ids = |client: &Client| client.peers.keys().map(|id| id.0).collect::<Vec<_>>();
@@ -187,7 +189,8 @@ fn same<T: Debug + PartialEq>(part: &str, has: T, due: T) -> Result<(), String> 
     let equal = has.chars().zip(due.chars()).take_while(|(a, b)| a == b);
     let start = equal.count().saturating_sub(EXCERPT / 2);
     let excerpt = |text: &str| text.chars().skip(start).take(EXCERPT).collect::<String>();
-    let (has, due) = (excerpt(&has), excerpt(&due));
+    let has = excerpt(&has);
+    let due = excerpt(&due);
     Err(format!("{part} with `{has}` instead of `{due}`"))
 }
 

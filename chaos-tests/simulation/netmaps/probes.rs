@@ -33,7 +33,8 @@ type Tokens = Arc<Mutex<Vec<SecretText>>>;
 
 /// Starts probes; none waits for an earlier one, whose replica may be frozen.
 pub(super) async fn run(shared: Arc<Shared>) {
-    let (mut probes, tokens) = (JoinSet::new(), Tokens::default());
+    let mut probes = JoinSet::new();
+    let tokens = Tokens::default();
     loop {
         sleep(world::millis(50..300)).await;
         while let Some(ended) = probes.try_join_next() {
@@ -99,7 +100,8 @@ impl Probe {
             }
             Credential::User(_) => return None,
         };
-        let (started, mut stale) = (world::passed(), false);
+        let started = world::passed();
+        let mut stale = false;
         match secret.kind() {
             SecretKind::ApiKey | SecretKind::OauthToken => {
                 stale = world::chance(70);
@@ -116,7 +118,8 @@ impl Probe {
 
     /// Succeeds if the API accepts the credential, even without the right to the request.
     async fn read_users(&self, secret: &SecretText, stale: bool) -> Option<()> {
-        let (started, (_, state)) = (world::passed(), self.shared.committed.newest());
+        let started = world::passed();
+        let (_, state) = self.shared.committed.newest();
         let query = if stale { "?consistency=stale" } else { "" };
         let bearer = format!("Bearer {}", secret.expose().as_str());
         let request = Request::get(format!("/api/v2/tailnet/-/users{query}"));

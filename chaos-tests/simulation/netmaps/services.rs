@@ -37,7 +37,8 @@ impl Services {
     /// Starts the services on the host of a replica; they end with `tasks`.
     pub(crate) fn start(cluster: &Cluster, tasks: &mut JoinSet<()>) -> Self {
         let streams = MapStreams::new(cluster.clone(), config().into(), cluster.clock());
-        let (mode, webhooks) = (PolicyMode::Database.into(), WebhookOptions::for_tests());
+        let mode = PolicyMode::Database.into();
+        let webhooks = WebhookOptions::for_tests();
         let api = hydrascale_api::router(ApiState::remote(cluster, &streams, mode, &webhooks));
         let options = ControlOptions {
             clock: Clock::new(cluster.clock()),
@@ -70,7 +71,8 @@ async fn accept(control: &Control, mut backlog: mpsc::Receiver<(DuplexStream, Id
     let acceptor = Arc::new(Acceptor::default());
     let mut sessions = JoinSet::new();
     while let Some((io, identity)) = backlog.recv().await {
-        let (control, acceptor) = (control.clone(), Arc::clone(&acceptor));
+        let control = control.clone();
+        let acceptor = Arc::clone(&acceptor);
         sessions.spawn(async move { in_memory::serve(control, &acceptor, io, identity).await });
         while let Some(ended) = sessions.try_join_next() {
             joined(ended);

@@ -88,7 +88,8 @@ impl Body {
             if let Some((len, rest)) = self.buffer.split_first_chunk()
                 && let Some(payload) = rest.get(..u32::from_le_bytes(*len) as usize)
             {
-                let (message, len) = (decode(payload), payload.len());
+                let message = decode(payload);
+                let len = payload.len();
                 self.buffer.advance(size_of::<u32>() + len);
                 return Some(message);
             }

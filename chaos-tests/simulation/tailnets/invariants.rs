@@ -59,7 +59,8 @@ pub(super) fn check(
 }
 
 fn check_unique(all: &Tailnets) -> Result<(), String> {
-    let (mut keys, mut names) = (BTreeSet::new(), BTreeSet::new());
+    let mut keys = BTreeSet::new();
+    let mut names = BTreeSet::new();
     for node in all.iter().flat_map(|state| state.nodes()) {
         require!(keys.insert(node.node_key), "unique: node {} has the key of another", node.id);
     }

@@ -122,7 +122,8 @@ impl Churn {
     }
 
     fn create_key(&mut self, op: v1::CreatePreAuthKey) -> Done<(u64, v1::PreAuthKeyProof)> {
-        let (prefix, secret_hash) = (self.unique(), key(self.commands));
+        let prefix = self.unique();
+        let secret_hash = key(self.commands);
         let op = v1::CreatePreAuthKey {
             prefix: prefix.clone(),
             secret_hash: secret_hash.clone(),

@@ -59,7 +59,8 @@ impl Clients {
 impl Client {
     async fn measure(&mut self, duration: Duration) -> Result<Vec<Duration>> {
         let mut due = Instant::now() + INTERVAL * u32::from(self.number) / u32::from(CLIENTS);
-        let (end, mut latencies) = (due + duration, Vec::new());
+        let end = due + duration;
+        let mut latencies = Vec::new();
         for turn in u32::from(self.number).. {
             sleep_until(due).await;
             let start = Instant::now();

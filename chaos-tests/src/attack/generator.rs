@@ -56,7 +56,8 @@ pub(super) struct Generator(Worker<u64>);
 impl Generator {
     pub(super) fn start(attack: &'static Attack, victim: Victim) -> Self {
         Self(Worker::start(async move |stopped| {
-            let (attempts, held) = (Cell::new(0), RefCell::new(VecDeque::new()));
+            let attempts = Cell::new(0);
+            let held = RefCell::new(VecDeque::new());
             let attacker = async || loop {
                 attempts.update(|count| count + 1);
                 let number = u32::try_from(attempts.get() % SOURCES).unwrap_or_default();
@@ -86,7 +87,8 @@ impl Generator {
 /// Blocks the thread whenever it has used more than half of the elapsed time.
 async fn throttle() -> Result<()> {
     loop {
-        let (start, used) = (Instant::now(), thread_cpu_time()?);
+        let start = Instant::now();
+        let used = thread_cpu_time()?;
         sleep(THROTTLE_INTERVAL).await;
         let used = thread_cpu_time()?.saturating_sub(used);
         thread::sleep((2 * used).saturating_sub(start.elapsed()));
@@ -102,7 +104,8 @@ impl Sink {
             let socket = TcpSocket::new_v4()?;
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;
-            let (tcp, udp) = (socket.listen(4096)?, UdpSocket::bind(address).await?);
+            let tcp = socket.listen(4096)?;
+            let udp = UdpSocket::bind(address).await?;
             let connections = async {
                 let mut tasks = JoinSet::new();
                 while let Ok((mut stream, _)) = tcp.accept().await {

@@ -170,7 +170,8 @@ async fn oversized_body(victim: Victim) -> Result<Held> {
 
 async fn send_bodies(victim: &Victim, count: usize, bytes: usize) -> Result<Held> {
     static ZEROS: [u8; 2 << 20] = [0; 2 << 20];
-    let (session, mut open) = (victim.open_session().await?, Vec::new());
+    let session = victim.open_session().await?;
+    let mut open = Vec::new();
     for _ in 0..count {
         let mut requests = session.requests().ready().await?;
         let (response, mut body) = requests.send_request(request(0)?, false)?;

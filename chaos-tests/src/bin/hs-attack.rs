@@ -33,7 +33,8 @@ fn main() -> ExitCode {
 async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
     attack::set_up_sources()?;
     fs::create_dir_all(&folder)?;
-    let (mut table, mut failures) = (TABLE_HEAD.to_owned(), Vec::new());
+    let mut table = TABLE_HEAD.to_owned();
+    let mut failures = Vec::new();
     for attack in ATTACKS {
         let name = format!("{}-{}", attack.name.replace([' ', '/'], "-"), attack.port);
         let file = folder.join(&name);

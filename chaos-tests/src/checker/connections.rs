@@ -201,7 +201,8 @@ impl Phase {
         let pings: Vec<_> = self.pings.iter().collect();
         let runs = pings.chunk_by(|one, next| !one.1 && !next.1);
         let outage = |run: &[(&u64, &bool)]| {
-            let ((first, answered), (last, _)) = (*run.first()?, *run.last()?);
+            let (first, answered) = *run.first()?;
+            let (last, _) = *run.last()?;
             Some(*first..last + if *answered { 0 } else { nanos(PING_EVERY) })
         };
         runs.filter_map(outage).collect()
@@ -210,7 +211,8 @@ impl Phase {
 
 /// Returns the phases of a connection that have pings.
 fn phases(history: &History, connection: Connection) -> Vec<Phase> {
-    let (mut phases, mut current) = (Vec::new(), None::<Phase>);
+    let mut phases = Vec::new();
+    let mut current = None::<Phase>;
     let events = history.connections.iter();
     for event in events.filter(|one| one.connection == connection) {
         match event.step {

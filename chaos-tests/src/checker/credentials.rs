@@ -30,7 +30,8 @@ pub fn check(history: &History, kind: Kind) -> Verdict {
     let mut lives: BTreeMap<&str, Life<'_>> = BTreeMap::new();
     let refused = steps(history).filter(|(one, _)| matches!(one.answer, Answer::Refused { .. }));
     let refused: BTreeSet<_> = refused.map(|(_, step)| &step.credential).collect();
-    let (mut tried, mut succeeded) = (BTreeSet::new(), BTreeSet::new());
+    let mut tried = BTreeSet::new();
+    let mut succeeded = BTreeSet::new();
     for (one, step) in steps(history).filter(|(_, step)| step.kind == kind) {
         let name = step.credential.as_str();
         let steps = Vec::new();

@@ -11,7 +11,8 @@ use crate::{
 /// Checks that an acknowledged change has one record, an unknown one at most one, and a failed one
 /// none.
 pub fn audit(history: &History) -> Verdict {
-    let (mut audited, mut log) = (BTreeSet::new(), None);
+    let mut audited = BTreeSet::new();
+    let mut log = None;
     for fact in &history.facts {
         if let Fact::Audited { operation } = fact {
             audited.insert(*operation);

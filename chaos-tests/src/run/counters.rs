@@ -30,7 +30,8 @@ impl Counters {
         for (replica, address) in addresses.enumerate() {
             let recorder = recorder.clone();
             tasks.spawn(async move {
-                let (mut last_installed, mut last_commands) = (0, Commands::new());
+                let mut last_installed = 0;
+                let mut last_commands = Commands::new();
                 loop {
                     if let Ok(answer) = http::get(address, "/metrics", ANSWER_LIMIT).await {
                         let installed = sum_of(&answer.body, INSTALLED) as u64;

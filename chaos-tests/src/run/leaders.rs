@@ -34,7 +34,8 @@ impl Leaders {
         let known = Known::default();
         let mut tasks = JoinSet::new();
         for (replica, target) in targets.iter().enumerate() {
-            let (known, recorder) = (Arc::clone(&known), recorder.clone());
+            let known = Arc::clone(&known);
+            let recorder = recorder.clone();
             let target = target.clone();
             tasks.spawn(async move {
                 loop {

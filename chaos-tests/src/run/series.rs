@@ -95,7 +95,8 @@ impl Series {
                 None => self.keep(self.one(&draw, tested)?)?,
             };
             println!("run {number} of {}, seed {}: {}", self.runs, draw.seed, result.conclusion);
-            let (is_void, mut done) = (result.is_void(), done.lock());
+            let is_void = result.is_void();
+            let mut done = done.lock();
             done.push(result);
             done.sort_by_key(|one| one.seed);
             results::write("long-runs", &json!({ "runs": *done }))?;

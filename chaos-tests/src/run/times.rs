@@ -20,7 +20,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 pub(super) fn spawn_watchers(targets: &[Target], recorder: &Recorder) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for (replica, target) in targets.iter().enumerate() {
-        let (target, recorder) = (target.clone(), recorder.clone());
+        let target = target.clone();
+        let recorder = recorder.clone();
         tasks.spawn(async move {
             loop {
                 if let Some(ahead_ms) = ahead_ms(&target).await {

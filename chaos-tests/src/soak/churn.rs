@@ -80,7 +80,8 @@ impl Churn {
     pub(super) async fn create_tailnet(&mut self, name: &str) -> Result<Self> {
         let quotas = json!({"keys": 260, "audit_bytes": 200_000, "policy_bytes": 40_000});
         self.rest.ok("POST", "/tailnet", json!({"name": name, "quotas": quotas})).await?;
-        let (rest, seed) = (self.rest.in_tailnet(name), self.random.random());
+        let rest = self.rest.in_tailnet(name);
+        let seed = self.random.random();
         let churn = Self::with_user(rest, self.server.clone(), self.server_key, seed).await?;
         Ok(Self { has_logins: false, ..churn })
     }
@@ -119,7 +120,8 @@ impl Churn {
 
     async fn steps(&mut self) -> Result<Latencies> {
         let turn = self.rounds % 4;
-        let (ephemeral, interactive) = (turn == 0, turn == 1 && self.has_logins);
+        let ephemeral = turn == 0;
+        let interactive = turn == 1 && self.has_logins;
         let key = json!({"user": self.user_id, "ephemeral": ephemeral, "reusable": true, "lifetimeMs": 60_000});
         let begin = Instant::now();
         let made = self.rest.ok("POST", "/preauthkey", key).await?;

@@ -67,7 +67,9 @@ impl Sampler {
         all: &mut Vec<Series>,
     ) -> Result<()> {
         let mut add = |name, rule, values: &[f64]| Series::named(all, name, rule).push(values);
-        let (mut memory, mut disk, mut wal) = (Vec::new(), Vec::new(), Vec::new());
+        let mut memory = Vec::new();
+        let mut disk = Vec::new();
+        let mut wal = Vec::new();
         for replica in cluster.replicas() {
             // Without the pages of the executable, which the kernel loads and drops at any time.
             memory.push(replica.memory("RssAnon")? as f64 / MIB);

@@ -98,7 +98,8 @@ impl Client {
         mut call: ApiRequest,
         read: impl FnOnce(&Reply) -> Result<Answer>,
     ) -> Result<(Outcome, Option<Reply>)> {
-        let (request, api) = (call.kind(), self.api()?);
+        let request = call.kind();
+        let api = self.api()?;
         let id = self.recorder.invoke(self.process, op);
         call.operation = Some(id);
         if call.is_audited && api.is_remote() {

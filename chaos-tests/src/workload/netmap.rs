@@ -121,7 +121,8 @@ async fn rename_on(mut client: Client, id: String, shown: Arc<AtomicBool>) -> Re
 }
 
 async fn rename(client: &mut Client, id: &str) -> Result<bool> {
-    let (key, value) = (KEY.to_owned(), client.fresh());
+    let key = KEY.to_owned();
+    let value = client.fresh();
     let call = ApiRequest::of("POST", format!("/node/{id}/rename/{KEY}-v{value}"), None);
     let done = client.ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing)).await?;
     Ok(done.is_some())

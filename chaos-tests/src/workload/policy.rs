@@ -95,7 +95,8 @@ impl Policy {
         from: Option<u64>,
         permitted: bool,
     ) -> Result<bool> {
-        let (key, to) = (KEY.to_owned(), 2 * client.fresh() + u64::from(!permitted));
+        let key = KEY.to_owned();
+        let to = 2 * client.fresh() + u64::from(!permitted);
         self.tags.lock().unwrap_or_else(PoisonError::into_inner).insert(tag(to), to);
         let op = match from {
             Some(from) => Op::Swap { key, from, to },

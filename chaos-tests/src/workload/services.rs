@@ -102,7 +102,8 @@ impl Services {
 /// Repeats a request at the local socket of a replica until it succeeds, and returns its body.
 pub(super) async fn request(cluster: &Cluster, call: &ApiRequest) -> Result<Value> {
     let (_, replica) = cluster.running().next().context("no replica runs")?;
-    let (api, mut last) = (Api::local(&replica.socket()), String::new());
+    let api = Api::local(&replica.socket());
+    let mut last = String::new();
     let send = async || {
         let sent = api.send_within(REQUEST_LIMIT, call).await;
         last = format!("{:?}", sent.as_ref().map(|reply| reply.text()));

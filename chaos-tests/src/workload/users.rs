@@ -72,7 +72,8 @@ async fn read(client: &mut Client, register: &Register) -> Result<()> {
 }
 
 async fn write(client: &mut Client, register: &Register) -> Result<()> {
-    let (key, value) = (register.key.clone(), client.fresh());
+    let key = register.key.clone();
+    let value = client.fresh();
     let path = format!("/user/{}/rename/{}", register.user, name(&key, value));
     let call = ApiRequest::of("POST", path, None);
     client.ask(Op::Write { key, value }, call, |_| Ok(Answer::Nothing)).await?;

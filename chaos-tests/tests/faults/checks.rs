@@ -113,7 +113,8 @@ impl ApiKey {
     async fn wait_status(&self, cluster: &Cluster, index: usize, expected: u16) -> Result<()> {
         let name = cluster.replica(index)?.name();
         eventually(async || {
-            let (id, status) = (&self.id, self.status(cluster, index).await?);
+            let id = &self.id;
+            let status = self.status(cluster, index).await?;
             ensure!(
                 status == expected,
                 "replica {name} answers API key {id} with {status}, expected {expected}"
@@ -186,7 +187,8 @@ pub(crate) async fn wait_metric(
 
 /// Returns what the status of replica `asked` says about replica `index`.
 pub(crate) async fn member(cluster: &Cluster, asked: usize, index: usize) -> Result<Value> {
-    let (status, name) = (cluster.status(asked).await?, cluster.replica(index)?.name());
+    let status = cluster.status(asked).await?;
+    let name = cluster.replica(index)?.name();
     let member = items(&status["members"]).iter().find(|one| one["name"] == name);
     Ok(member.with_context(|| format!("no member {name} in {status}"))?.clone())
 }

@@ -23,7 +23,8 @@ pub(crate) const LITTLE_MIB: u32 = 32;
 pub(crate) async fn wiped(context: Context) -> Result<()> {
     let mut cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
     // The configuration of the first replica names no join token.
-    let (wiped, other) = (0, 1);
+    let wiped = 0;
+    let other = 1;
     let id = cluster.id_of(wiped).await?;
     cluster.kill(wiped).await?;
     cluster.start_empty(wiped)?;
@@ -46,7 +47,8 @@ pub(crate) async fn wiped(context: Context) -> Result<()> {
 pub(crate) async fn full(context: Context) -> Result<()> {
     let options = Options { disk_mib: Some(DISK_MIB), ..Options::PRODUCTION };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
-    let (leader, victim) = (cluster.leader().await?, follower(&cluster).await?);
+    let leader = cluster.leader().await?;
+    let victim = follower(&cluster).await?;
     let filler = cluster.replica(victim)?.data().join("filler");
     let writer = start_writes(&cluster, leader, 0)?;
 

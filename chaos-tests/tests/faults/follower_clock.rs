@@ -20,7 +20,8 @@ use crate::faults::checks::{
 
 pub(crate) async fn behind(context: Context) -> Result<()> {
     let (mut cluster, _links) = start_with_clocks(&context, 3).await?;
-    let (leader, follower) = (cluster.leader().await?, follower(&cluster).await?);
+    let leader = cluster.leader().await?;
+    let follower = follower(&cluster).await?;
     let revoked = ApiKey::create(&cluster, leader, "90d").await?;
     let short = ApiKey::create(&cluster, leader, "5s").await?;
     step(&cluster, follower, -3 * HOUR_MS).await?;
@@ -35,7 +36,8 @@ pub(crate) async fn behind(context: Context) -> Result<()> {
 
 pub(crate) async fn ahead(context: Context) -> Result<()> {
     let (mut cluster, _links) = start_with_clocks(&context, 3).await?;
-    let (leader, follower) = (cluster.leader().await?, follower(&cluster).await?);
+    let leader = cluster.leader().await?;
+    let follower = follower(&cluster).await?;
     let auth_key = cluster.create_auth_key("alice").await?;
     let _laptop = Observer::start("laptop", &cluster.client_addresses(), &auth_key).await?;
     let laptop = node_named(&cluster, leader, "laptop").await?;
@@ -98,7 +100,8 @@ async fn join(tailnet: &Tailnet, hostname: &str) -> Result<Tailscaled> {
 
 async fn check_has_peer(client: &Tailscaled) -> Result<()> {
     let status = client.status().await?;
-    let (state, peers) = (&status["BackendState"], status["Peer"].as_object());
+    let state = &status["BackendState"];
+    let peers = status["Peer"].as_object();
     let peers = peers.into_iter().flat_map(|peers| peers.values());
     let valid = peers.filter(|peer| peer["Expired"] != true).count();
     ensure!(

@@ -35,7 +35,8 @@ async fn regions(context: &Context, duration: Duration) -> Result<()> {
     let options = Options { proxied: true, ..Options::PRODUCTION };
     let links = Links::start(3).await?;
     let mut cluster = Cluster::start_with(context, 3, options).await?;
-    let (leader, follower) = (cluster.leader().await?, follower(&cluster).await?);
+    let leader = cluster.leader().await?;
+    let follower = follower(&cluster).await?;
     let term = cluster.term().await?;
     links.set_all(Modes::both(Flow::Distant(Latency::REGIONS)));
     // Entries prove the leadership as heartbeats do, so the first half has few writes.

@@ -53,7 +53,8 @@ async fn step_under_writes(cluster: &Cluster, index: usize) -> Result<Writes> {
     let laptop = Observer::start("laptop", &servers, &auth_key).await?;
     laptop.wait_online(&["server"], EFFECT_LIMIT).await?;
 
-    let (begin, mark) = (Instant::now(), replica.log()?.mark());
+    let begin = Instant::now();
+    let mark = replica.log()?.mark();
     let writer = start_writes(cluster, index, 0)?;
     replica.set_clock(Skew::step(YEAR_MS))?;
     sleep(STEP).await;

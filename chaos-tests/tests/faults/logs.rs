@@ -39,7 +39,8 @@ async fn dead(context: &Context, duration: Duration, reminders: usize) -> Result
     cluster.kill(victim).await?;
     sleep(duration).await;
     for (mark, log) in &others {
-        let (count, path) = (lines(log, *mark, &[""]).len(), log.path().display());
+        let count = lines(log, *mark, &[""]).len();
+        let path = log.path().display();
         context.measured(&format!("log lines in {duration:?} with a dead replica"), count);
         ensure!(count <= 1 + reminders + OTHER_LINES_MAX, "{count} lines: see {path}");
     }

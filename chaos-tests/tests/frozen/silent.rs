@@ -80,7 +80,8 @@ pub(crate) enum Fault {
 
 pub(crate) async fn measure(context: Context, front: Front, fault: Fault) -> Result<()> {
     let mut cluster = Cluster::start_with(&context, 3, front.options()).await?;
-    let (mut balancer, mut _proxy) = (None, None);
+    let mut balancer = None;
+    let mut _proxy = None;
     match front {
         Front::Haproxy => balancer = Some(Balancer::start_with(&context, Tls::Replicas).await?),
         Front::Proxy(proxy) => _proxy = Some(proxy.start(&context)?),

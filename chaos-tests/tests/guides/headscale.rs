@@ -74,7 +74,8 @@ END
 /// Starts headscale's substitute on r1 and on the other host, and PostgreSQL on r1.
 pub(super) async fn install(hosts: &mut Hosts) -> Result<()> {
     let made = rcgen::generate_simple_self_signed(NAMES.map(str::to_owned))?;
-    let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+    let certificate = made.cert.pem();
+    let key = made.signing_key.serialize_pem();
     hosts.trust(&certificate)?;
     for name in NAMES {
         hosts.point(name, hosts::address("r1")?)?;

@@ -108,7 +108,8 @@ impl Reader {
 
     /// Writes a file, with this host's name and address in place of the first host's.
     fn write(&self, file: &File, host: &str) -> Result<()> {
-        let (first, path) = (&file.hosts[0], self.hosts.path(host, &file.path)?);
+        let first = &file.hosts[0];
+        let path = self.hosts.path(host, &file.path)?;
         let addresses = [hosts::address(first)?, hosts::address(host)?];
         let mut text = file.text.replace(first, host);
         text = text.replace(addresses[0], addresses[1]);

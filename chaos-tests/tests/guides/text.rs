@@ -34,7 +34,8 @@ pub(super) struct File {
 
 /// Returns the steps of all code blocks. A block that is not a step is an error.
 pub(super) fn parse(text: &str) -> Result<Vec<Step>> {
-    let (mut steps, mut lines) = (Vec::new(), text.lines().peekable());
+    let mut steps = Vec::new();
+    let mut lines = text.lines().peekable();
     let mut skip = None;
     while let Some(line) = lines.next() {
         if let Some(kind) = line.trim_start().strip_prefix("```") {
@@ -71,7 +72,8 @@ fn comment<'a>(line: &'a str, label: &str) -> Option<&'a str> {
 }
 
 fn commands(block: &str, steps: &mut Vec<Step>) {
-    let (mut on, mut lines) = (Vec::new(), Vec::new());
+    let mut on = Vec::new();
+    let mut lines = Vec::new();
     for line in block.replace("\\\n", "").lines().map(str::trim) {
         if let Some(names) = line.strip_prefix("# on ") {
             steps.push(Step::Run(on, lines));

@@ -124,7 +124,8 @@ impl Judge {
 
     async fn excluded(&self, site: &Site, cause: &str) -> Result<()> {
         let cluster = &site.tailnet.cluster;
-        let (victim, asked) = (cluster.replica(site.victim)?, site.others[0]);
+        let victim = cluster.replica(site.victim)?;
+        let asked = site.others[0];
         let has_no_client = async || {
             let streams = site.tailnet.streams_at(site.victim).await?;
             ensure!(streams == 0, "it has {streams} map streams");
@@ -249,7 +250,8 @@ async fn term_of_majority(site: &Site) -> Result<u64> {
 }
 
 async fn check_ready(replica: &Replica, expected: bool) -> Result<()> {
-    let (name, answer) = (replica.name(), replica.readiness().await?);
+    let name = replica.name();
+    let answer = replica.readiness().await?;
     let is_ready = answer.status == 200;
     ensure!(is_ready == expected, "replica {name} answers {answer:?}");
     Ok(())

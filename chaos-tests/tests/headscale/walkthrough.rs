@@ -103,7 +103,8 @@ impl Walk {
     async fn nodes(&mut self, key: &str) -> Result<Tailscaled> {
         let laptop = self.join("laptop", key).await?;
         let nodes = self.run("nodes list", &[]).await?;
-        let (id, address) = (laptop.id().await?, address(&laptop).await?);
+        let id = laptop.id().await?;
+        let address = address(&laptop).await?;
         expect_columns(&nodes, &[("ID", &[&id]), ("IP addresses", &[&address])])?;
         expect_columns(&nodes, &[("Name", &["laptop"]), ("User", &["default"])])?;
         self.expect("nodes delete", &[("<id>", &id)], "Node deleted").await?;
@@ -220,7 +221,8 @@ impl Walk {
     /// Runs the next step, a ping, which must have the result that the guide shows.
     async fn ping(&mut self, from: &Tailscaled, to: &Tailscaled) -> Result<()> {
         let is_answered = !self.guide.step("ping ")?.output.contains(" 0 received");
-        let (source, target) = (from.hostname(), to.hostname());
+        let source = from.hostname();
+        let target = to.hostname();
         self.context.step(&format!("{source} reaches {target}: {is_answered}"));
         expect_ping(from, to, is_answered).await
     }

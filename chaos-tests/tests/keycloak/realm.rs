@@ -134,7 +134,8 @@ impl Realm {
             request = request.header("content-type", "application/json").body(body.to_string());
         }
         let response = request.send().await?;
-        let (status, text) = (response.status(), response.text().await?);
+        let status = response.status();
+        let text = response.text().await?;
         ensure!(status.is_success(), "{path}: {status}: {text}");
         Ok(text.parse().unwrap_or_default())
     }

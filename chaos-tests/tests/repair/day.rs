@@ -110,7 +110,8 @@ async fn survive(context: &Context, faults: &[(usize, Fault)]) -> Result<usize> 
     let writers = (0..SIZE).map(|index| start_writes_every(&cluster, index, 0, WRITE_INTERVAL));
     let writers: Vec<Writer> = writers.collect::<Result<_>>()?;
     for (number, (victim, fault)) in faults.iter().enumerate() {
-        let (begin, name) = (Instant::now(), cluster.replica(*victim)?.name().to_owned());
+        let begin = Instant::now();
+        let name = cluster.replica(*victim)?.name().to_owned();
         context.step(&format!("fault {}: {fault:?} on replica {name}", number + 1));
         inject(&mut cluster, *victim, *fault).await?;
         wait_mended(&mut cluster, *victim).await?;
@@ -190,7 +191,8 @@ async fn inject(cluster: &mut Cluster, victim: usize, fault: Fault) -> Result<()
 async fn wait_takeover(cluster: &Cluster, dead: usize) -> Result<()> {
     let other = (dead + 1) % SIZE;
     wait::until_ok("a spare has taken over", MEND_LIMIT, async || {
-        let (shown, status) = (member(cluster, other, dead).await?, cluster.status(other).await?);
+        let shown = member(cluster, other, dead).await?;
+        let status = cluster.status(other).await?;
         ensure!(shown["spare"] == true && shown["voter"] == false, "{shown}");
         ensure!(status["toleratedFailures"] == 1, "{status}");
         Ok(())
@@ -215,7 +217,8 @@ async fn wait_mended(cluster: &mut Cluster, victim: usize) -> Result<()> {
             cluster.start_replica(victim)?;
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let (id, replica) = (cluster.id_of(victim).await?, cluster.replica(victim)?);
+        let id = cluster.id_of(victim).await?;
+        let replica = cluster.replica(victim)?;
         let checks = replica.metric(CHECKS).await?;
         first_seen.take_if(|(seen, _)| *seen != id);
         let (_, first) = first_seen.get_or_insert((id, checks));

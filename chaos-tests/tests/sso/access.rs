@@ -48,8 +48,8 @@ pub(crate) async fn ends_without_quorum(context: Context) -> Result<()> {
     let granted = tailnet.administer(&grant).await?;
     let latest = Instant::now() + ACCESS + TOLERANCE;
     ensure!(granted.to_string().contains("can last"), "{granted}");
-    let (to_db, to_server) =
-        (Flow::open(&laptop, "db").await?, Flow::open(&laptop, "server").await?);
+    let to_db = Flow::open(&laptop, "db").await?;
+    let to_server = Flow::open(&laptop, "server").await?;
     let login = ssh::run(&laptop, "echo started; sleep 600")?;
     ssh::line_with(&login, "started").await?;
 

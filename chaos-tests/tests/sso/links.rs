@@ -61,10 +61,12 @@ pub(crate) async fn change_of_provider(context: Context) -> Result<()> {
 /// Gives each user a node, and rules by name, address and group. At the next provider, everybody has
 /// another subject and another name. Returns the official clients of the first user and of the server.
 async fn fill_tailnet(sso: &mut Sso, next: &Provider) -> Result<(Tailscaled, Tailscaled)> {
-    let (rest, mut grants) = (Rest::new(&sso.tailnet.cluster).await?, Vec::new());
+    let rest = Rest::new(&sso.tailnet.cluster).await?;
+    let mut grants = Vec::new();
     for number in 0..USERS {
-        let (old, new, team) =
-            (format!("user{number}"), format!("new-{number}"), format!("team{}", number % 3));
+        let old = format!("user{number}");
+        let new = format!("new-{number}");
+        let team = format!("team{}", number % 3);
         sso.provider.set_groups(&old, &[&team])?;
         next.set_claim(&new, "email", format!("{old}@example.com"))?;
         next.set_claim(&new, TEAMS, json!([team]))?;

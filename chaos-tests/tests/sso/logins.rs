@@ -65,7 +65,9 @@ pub(crate) async fn groups_and_profile(context: Context) -> Result<()> {
     let before = online(&mut sso.tailnet, &laptop, "carol@example.com", LIFETIME).await?;
     laptop.expect(PING, "pong").await?;
 
-    let (email, name, picture) = ("smith@example.com", "Carol Smith", "https://example.com/c.png");
+    let email = "smith@example.com";
+    let name = "Carol Smith";
+    let picture = "https://example.com/c.png";
     sso.provider.set_groups("carol", &["staff"])?;
     for (claim, value) in [("email", email), ("name", name), ("picture", picture)] {
         sso.provider.set_claim("carol", claim, value)?;

@@ -32,7 +32,8 @@ pub(crate) async fn cuts(context: Context) -> Result<()> {
         ("removal from the group", &group, member("Remove"), member("Add")),
         ("deactivation", &user, active("False"), active("True")),
     ] {
-        let (connections, since) = (connect(&pairs).await?, Instant::now());
+        let connections = connect(&pairs).await?;
+        let since = Instant::now();
         send(&sso, 1, "PATCH", path, &change).await?;
         expect_cuts(&context, step, connections, since, None).await?;
         send(&sso, 2, "PATCH", path, &undo).await?;
@@ -175,7 +176,8 @@ async fn send(sso: &Sso, replica: usize, method: &str, path: &str, body: &Value)
     let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).build()?;
     let request = client.request(method.parse()?, format!("http://{address}/scim/v2/{path}"));
     let response = request.bearer_auth(TOKEN).body(body.to_string()).send().await?;
-    let (status, text) = (response.status(), response.text().await?);
+    let status = response.status();
+    let text = response.text().await?;
     ensure!(status.is_success(), "{status}: {method} {path}: {text}");
     Ok(serde_json::from_str(&text).unwrap_or_default())
 }

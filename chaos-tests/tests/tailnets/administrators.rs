@@ -12,10 +12,8 @@ pub(super) async fn view(context: Context) -> Result<()> {
     for name in ["acme", "rival"] {
         create_tailnet(&cluster, name).await?;
     }
-    let (operator, administrator) = (
-        create_api_key(&cluster, "--scope all --scope cluster:secrets").await?,
-        create_api_key(&cluster, "--tailnet acme").await?,
-    );
+    let operator = create_api_key(&cluster, "--scope all --scope cluster:secrets").await?;
+    let administrator = create_api_key(&cluster, "--tailnet acme").await?;
     check_cluster_is_hidden(&cluster, &operator, &administrator).await?;
     check_rival_is_hidden(&cluster, &administrator).await?;
     check_operator_is_audited(&cluster, &operator, &administrator).await
@@ -58,7 +56,8 @@ async fn check_rival_is_hidden(cluster: &Cluster, administrator: &str) -> Result
         ("/api/v2/tailnet/NAME/devices", "acme", "rival", "missing"),
         ("/api/v2/users/NAME", &own_user, &foreign_user, "987654"),
     ] {
-        let (own, foreign) = (answer(path, own).await?, answer(path, foreign).await?);
+        let own = answer(path, own).await?;
+        let foreign = answer(path, foreign).await?;
         ensure!(own.0 == 200, "{path}: {own:?}");
         ensure!(foreign.0 != 200 && foreign == answer(path, missing).await?, "{path}: {foreign:?}");
     }

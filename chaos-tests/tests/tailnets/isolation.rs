@@ -136,7 +136,8 @@ impl Side {
     /// Checks that a client of this tailnet knows no name and no key of the other one.
     async fn check_names(&self, client: &Tailscaled, other: &Self) -> Result<()> {
         let foreign_key = text(&other.router.status().await?["Self"]["PublicKey"])?;
-        let (netmap, foreign) = (client.run("debug netmap").await?, other.router.hostname());
+        let netmap = client.run("debug netmap").await?;
+        let foreign = other.router.hostname();
         ensure!(netmap.contains(&self.router_name()), "{netmap}");
         for secret in [foreign, other.domain, &foreign_key] {
             ensure!(!netmap.contains(secret), "{secret} is in {netmap}");

@@ -167,8 +167,8 @@ async fn log_in(context: &Context, cluster: &Cluster) -> Result<Tailscaled> {
 /// Registers a simulated node, and returns its map stream after the first map.
 async fn connect(cluster: &Cluster, key: &str) -> Result<MapStream> {
     let server = cluster.replica(0)?.client_address();
-    let (server_key, identity) =
-        (fetch_server_key(server).await?, Identity::generate(&mut rand::rng()));
+    let server_key = fetch_server_key(server).await?;
+    let identity = Identity::generate(&mut rand::rng());
     let mut connection = Connection::open(server, &server_key, &identity, CAPVER).await?;
     let registration = Registration {
         auth_key: key.to_owned(),

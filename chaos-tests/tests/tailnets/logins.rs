@@ -14,8 +14,8 @@ use super::commands::{approve, check_refused, create_tailnet, names, run, start_
 pub(super) async fn required_tailnet(context: Context) -> Result<()> {
     let (cluster, _balancer) = start_single(&context).await?;
     let first_key = cluster.create_auth_key("alice").await?;
-    let (key, rival_key) =
-        (create_tailnet(&cluster, "acme").await?, create_tailnet(&cluster, "rival").await?);
+    let key = create_tailnet(&cluster, "acme").await?;
+    let rival_key = create_tailnet(&cluster, "rival").await?;
     for (hostname, key) in [("first", first_key), ("rival", rival_key)] {
         let client = start_managed(&context, hostname).await?;
         let login = client.up(&format!("--auth-key={key}")).await;

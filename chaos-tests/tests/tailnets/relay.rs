@@ -57,8 +57,8 @@ impl Party {
 
     /// Sends a frame to each key, the own receivers last, until both of them have theirs.
     async fn send_to_all(&mut self, keys: &[[u8; 32]], round: u8) -> Result<()> {
-        let (mut keys, own) =
-            (keys.to_vec(), self.receivers.each_ref().map(|receiver| receiver.key));
+        let mut keys = keys.to_vec();
+        let own = self.receivers.each_ref().map(|receiver| receiver.key);
         keys.sort_by_key(|key| own.contains(key));
         for receiver in &mut self.receivers {
             loop {

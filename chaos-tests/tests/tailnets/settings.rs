@@ -57,7 +57,8 @@ async fn expect_taildrop(client: &Tailscaled, is_on: bool) -> Result<()> {
 }
 
 async fn try_to_raise_limits(cluster: &Cluster) -> Result<()> {
-    let (v1, v2) = ("/api/v1/settings", "/api/v2/tailnet/-/settings");
+    let v1 = "/api/v1/settings";
+    let v2 = "/api/v2/tailnet/-/settings";
     let administrator = create_api_key(cluster, "--tailnet acme").await?;
     let server = Endpoint::Tcp(cluster.replica(0)?.client_address());
     for (method, path, body, status) in [

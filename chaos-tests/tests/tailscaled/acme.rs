@@ -329,7 +329,8 @@ impl World {
 
     async fn wait_answer(&self, route: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         let (_, replica) = self.tailnet.cluster.running().last().context("no replica")?;
-        let (path, mut last) = (format!("/api/v1/{route}"), Value::Null);
+        let path = format!("/api/v1/{route}");
+        let mut last = Value::Null;
         let look = async || {
             sleep(Duration::from_millis(50)).await;
             let answer = http::get_local(&replica.socket(), &path, LIMIT).await.ok()?;

@@ -137,7 +137,8 @@ fn policy_with_group(members: &[&str]) -> Value {
 
 /// Leaves `app` with a tag, with which the two nodes do not see each other.
 async fn aliases(tailnet: &mut Tailnet, laptop: &Tailscaled, app: &Tailscaled) -> Result<()> {
-    let (id, names) = (app.id().await?, ["git.tail.test", "ci.tail.test"]);
+    let id = app.id().await?;
+    let names = ["git.tail.test", "ci.tail.test"];
     let status = tailnet.administer("cluster status").await?.to_string();
     ensure!(status.contains("no node is called web"), "{status}");
     for line in [

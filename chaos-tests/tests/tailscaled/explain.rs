@@ -31,8 +31,10 @@ pub(crate) async fn some_cases(context: Context) -> Result<()> {
 
 /// Runs a case for each kind of first obstacle, and then the same kinds with other destinations.
 pub(crate) async fn all_cases(context: Context) -> Result<()> {
-    let (mut kinds, mut variants) = (BTreeSet::new(), BTreeSet::new());
-    let (mut cases, mut further) = (Vec::new(), Vec::new());
+    let mut kinds = BTreeSet::new();
+    let mut variants = BTreeSet::new();
+    let mut cases = Vec::new();
+    let mut further = Vec::new();
     for (seed, case, answer) in candidates() {
         let kind = problems(&answer).into_iter().next();
         let is_variant = variants.insert((kind.clone(), case.dst.name()));

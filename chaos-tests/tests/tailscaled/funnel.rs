@@ -182,7 +182,8 @@ impl Site {
 
     /// Starts an ingress with its node and these flags.
     async fn start_ingress(&mut self, index: usize, flags: &str) -> Result<Ingress> {
-        let (ip, name) = (INGRESS_IPS[index], format!("ingress-{index}"));
+        let ip = INGRESS_IPS[index];
+        let name = format!("ingress-{index}");
         let mut options = self.tailnet.client(&name);
         options.auth_key = self.tailnet.create_key("--tags tag:ingress").await?;
         let node = self.tailnet.join_with(Program::Tailscale, &options, "").await?;

@@ -84,7 +84,8 @@ pub(crate) async fn web_client(context: Context) -> Result<()> {
     let leader = tailnet.cluster.leader().await?;
     let (serving, approving) = ((leader + 1) % 3, (leader + 2) % 3);
     // Clients request an approval only from a server in this domain, on the default port.
-    let (name, address) = (certificate::HOSTED_NAME, "127.0.0.52");
+    let name = certificate::HOSTED_NAME;
+    let address = "127.0.0.52";
     netns::add_host(name, address)?;
     let replica = tailnet.cluster.replica(serving)?.client_address();
     let _proxy = Proxy::start(format!("{address}:443").parse()?, replica).await?;

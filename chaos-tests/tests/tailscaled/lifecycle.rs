@@ -43,7 +43,8 @@ pub(crate) async fn rename_and_move(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start(&context).await?;
     let server = tailnet.join("server", "").await?;
     let laptop = tailnet.join("laptop", "").await?;
-    let (id, address) = (laptop.id().await?, laptop.run("ip -4").await?);
+    let id = laptop.id().await?;
+    let address = laptop.run("ip -4").await?;
     tailnet.administer(&format!("nodes rename -i {id} spare")).await?;
     server.resolve("spare.tail.test", &address).await?;
 

@@ -12,7 +12,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
 /// Makes the client set its device attributes.
 pub(crate) async fn set_device_attributes(client: &Tailscaled, update: &Value) -> Result<()> {
-    let (api, body) = (client.local_api(), update.to_string());
+    let api = client.local_api();
+    let body = update.to_string();
     let call = api.call(Method::PATCH, "alpha-set-device-attrs", &body, ANSWER_LIMIT);
     call.await.map(drop)
 }

@@ -51,7 +51,8 @@ pub(crate) async fn recovery(context: Context) -> Result<()> {
     let deputy = tailnet.join("deputy", "").await?;
     let lost = tailnet.join("lost", "").await?;
     init(&lost, &[&admin, &deputy, &lost]).await?;
-    let (lost_key, admin_key) = (lock_key(&lost).await?, lock_key(&admin).await?);
+    let lost_key = lock_key(&lost).await?;
+    let admin_key = lock_key(&admin).await?;
     admin.run(&format!("lock remove {lost_key}")).await?;
     deputy.expect("lock status", &format!("KeyID: {admin_key}")).await?;
     admin.expect("lock log", "remove-key").await?;

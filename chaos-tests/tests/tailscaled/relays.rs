@@ -238,7 +238,8 @@ async fn expect_warning(tailnet: &Tailnet, text: &str) -> Result<()> {
 
 /// Starts a relay that lets the cluster verify its clients.
 pub(super) fn start_derper(context: &Context, index: usize) -> Result<Process> {
-    let (name, address) = (format!("derper-{index}"), replica_ip(index));
+    let name = format!("derper-{index}");
+    let address = replica_ip(index);
     let mut command = Command::new(Program::Derper.path());
     command
         .current_dir(context.scratch())

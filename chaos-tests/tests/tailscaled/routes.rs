@@ -368,7 +368,8 @@ async fn with_connection(
         .spawn()?;
     let mut near = nc.stdin.take().context("no input")?;
     let (mut far, _) = timeout(TIMEOUT, listener.accept()).await??;
-    let (longest, waits_since) = (Cell::new(Duration::ZERO), Cell::new(None));
+    let longest = Cell::new(Duration::ZERO);
+    let waits_since = Cell::new(None);
     let traffic = async {
         loop {
             let sent = Instant::now();

@@ -196,8 +196,10 @@ impl Site {
         host: &str,
         is_drained: &Cell<bool>,
     ) -> Result<bool> {
-        let (name, deadline) = (viewer.hostname(), Instant::now() + LIMIT);
-        let (mut after, mut was_reset) = (0, false);
+        let name = viewer.hostname();
+        let deadline = Instant::now() + LIMIT;
+        let mut after = 0;
+        let mut was_reset = false;
         while after < REQUESTS_AFTER_DRAIN {
             ensure!(Instant::now() < deadline, "{name} does not move to {host}");
             match self.request(viewer, 10).await {
@@ -233,7 +235,8 @@ impl Site {
         stranger.reach("one").await?;
         self.viewers[0].resolve(NAME, &self.address).await?;
         stranger.expect(&format!("dns query {NAME}"), "NameError").await?;
-        let (proxy, address) = (stranger.proxy_url(), &self.address);
+        let proxy = stranger.proxy_url();
+        let address = &self.address;
         let line = format!("--max-time 2 --proxy {proxy} --header Host:{NAME} http://{address}/");
         let page = pebble::curl(&self.context, &line).await;
         ensure!(page.is_err(), "the stranger gets {page:?}");

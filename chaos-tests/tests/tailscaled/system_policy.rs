@@ -15,7 +15,8 @@ pub(crate) async fn joins(context: Context) -> Result<()> {
         return Ok(());
     }
     let mut tailnet = Tailnet::start(&context).await?;
-    let (server, options) = (tailnet.join("server", "").await?, tailnet.client("kiosk"));
+    let server = tailnet.join("server", "").await?;
+    let options = tailnet.client("kiosk");
     let example = GUIDE.split("```json").nth(1).and_then(|block| block.split("```").next());
     let mut policy: Value = serde_json::from_str(example.context("the guide has no example")?)?;
     for (key, value) in [("LoginURL", &options.control_url), ("AuthKey", &options.auth_key)] {

@@ -139,7 +139,8 @@ async fn only_the_handshake_of_a_stranger_waits_for_its_turn() {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_later_requests_of_a_stranger_wait_for_their_turn() {
-    let (permit, start) = (Budget::default().admit(public(1)).unwrap(), Instant::now());
+    let permit = Budget::default().admit(public(1)).unwrap();
+    let start = Instant::now();
     for _ in 0..12 {
         permit.charge(public(1)).unwrap();
         permit.wait_request_turn().await;
@@ -154,7 +155,8 @@ async fn only_the_bytes_of_a_stranger_wait_for_their_turn() {
     for (source, bytes, turns) in
         [(0, 10 * BYTES_PER_TURN, 0), (1, BYTES_PER_TURN - 1, 0), (1, 10 * BYTES_PER_TURN, 10)]
     {
-        let (permit, start) = (budget.admit(public(source)).unwrap(), Instant::now());
+        let permit = budget.admit(public(source)).unwrap();
+        let start = Instant::now();
         let mut io = paced(repeat(0).take(bytes as u64), Arc::new(permit));
         assert_eq!(copy(&mut io, &mut sink()).await.unwrap(), bytes as u64);
         assert_eq!(start.elapsed(), turns * TURN);
@@ -163,7 +165,8 @@ async fn only_the_bytes_of_a_stranger_wait_for_their_turn() {
 
 #[tokio::test(start_paused = true)]
 async fn connections_that_are_no_longer_read_do_not_block_the_others() {
-    let (budget, mut buffer) = (Budget::default(), [0; BYTES_PER_TURN]);
+    let budget = Budget::default();
+    let mut buffer = [0; BYTES_PER_TURN];
     let mut all = Vec::new();
     for permit in admit(&budget, 0..256) {
         let mut io = paced(repeat(0), Arc::new(permit));

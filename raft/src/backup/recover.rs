@@ -96,7 +96,9 @@ pub async fn examine(config: &ReplicaConfig, before: Option<u64>) -> Result<Loss
     let folder = Folder::new(&config.data_dir);
     let identity = read_identity(&folder)?;
     let mut loss = {
-        let (folder, identity, levels) = (folder.clone(), identity.clone(), config.levels);
+        let folder = folder.clone();
+        let identity = identity.clone();
+        let levels = config.levels;
         let looking = tokio::task::spawn_blocking(move || inspect(&folder, &identity, levels));
         looking.await.map_err(|error| RecoverError::failed(&config.data_dir, error))??
     };
@@ -183,7 +185,9 @@ fn inspect(folder: &Folder, identity: &Identity, levels: Levels) -> Result<Loss,
 
 /// Checks that a recovery would change anything, and that it can stop before the entry `before`.
 fn check_needed(path: &Path, loss: &Loss, before: Option<u64>) -> Result<(), RecoverError> {
-    let (path, applied, last) = (path.to_owned(), loss.applied_index, loss.last_index);
+    let path = path.to_owned();
+    let applied = loss.applied_index;
+    let last = loss.last_index;
     match before {
         None if loss.others.is_empty() => Err(RecoverError::Alone { path, replica: loss.replica }),
         Some(index) if index <= applied || index > last => {
@@ -308,7 +312,8 @@ fn open_machine(
     engine: &Arc<dyn Engine>,
     machine: Arc<dyn StateMachine>,
 ) -> Result<MachineStore, NewClusterError> {
-    let (snapshots, levels) = (storage::snapshot_dir(making.path()), config.levels);
+    let snapshots = storage::snapshot_dir(making.path());
+    let levels = config.levels;
     let snapshots = SnapshotStore::open(Arc::clone(engine), snapshots, levels, Arc::default())?;
     Ok(MachineStore::load(
         Arc::clone(engine),
@@ -408,7 +413,8 @@ impl RecoverError {
 
     fn opening(path: &Path, error: OpenError) -> Self {
         if matches!(error, OpenError::Engine(_)) && !error.is_damage() {
-            let (path, source) = (path.to_owned(), error.into());
+            let path = path.to_owned();
+            let source = error.into();
             return Self::Database { path, source };
         }
         Self::failed(path, error)

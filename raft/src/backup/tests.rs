@@ -156,7 +156,9 @@ async fn a_backup_has_its_feature_level_and_is_refused_by_versions_below_it() {
         write(&*opened.engine.view(), Vec::new(), 0).unwrap()
     };
     let Levels { min, max } = FEATURE_LEVELS;
-    let (below, newest, above) = (at(min - 1), at(max), at(max + 1));
+    let below = at(min - 1);
+    let newest = at(max);
+    let above = at(max + 1);
     let level = |backup: &[u8]| read_backup(backup, |_| Ok(())).map(|info| info.level);
     assert_eq!(level(&below).unwrap(), min - 1);
     assert_eq!(level(&newest).unwrap(), max);

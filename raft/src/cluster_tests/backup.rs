@@ -253,7 +253,8 @@ async fn a_recovery_that_is_refused_leaves_the_replica_as_it_was() {
 /// away.
 fn undo(config: &ReplicaConfig, moved: usize) {
     let data = &config.data_dir;
-    let (making, mut kept) = (data.join("recovering"), data.clone());
+    let making = data.join("recovering");
+    let mut kept = data.clone();
     let entries = fs::read_dir(data).unwrap().map(|entry| entry.unwrap().path());
     kept.extend(entries.filter(|path| path.to_string_lossy().contains("lost-")).take(1));
     fs::create_dir(&making).unwrap();

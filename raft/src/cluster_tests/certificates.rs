@@ -93,7 +93,8 @@ async fn the_authority_is_replaced_under_load_and_old_tokens_say_why_they_do_not
     let token = cluster.token().await;
     let authority = |status: &Status| status.authority.clone().unwrap().sha256;
     let status = cluster.replicas[0].until("an authority", |now| now.authority.is_some()).await;
-    let (term, before) = (status.term, authority(&status));
+    let term = status.term;
+    let before = authority(&status);
     let load = Load::start(&cluster);
     let asked = cluster.replicas[1].replica();
     // The second request has no effect.

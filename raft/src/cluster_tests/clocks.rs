@@ -17,7 +17,8 @@ struct Offsets(Arc<[AtomicI64; 3]>);
 
 impl Offsets {
     fn configure(&self, config: &mut ReplicaConfig) {
-        let (offsets, at) = (self.clone(), usize::from(config.name.as_bytes()[0] - b'a'));
+        let offsets = self.clone();
+        let at = usize::from(config.name.as_bytes()[0] - b'a');
         config.clock = WallClock::new(move || {
             let ms = WallClock::default().now_ms() + offsets.0[at].load(Ordering::SeqCst);
             SystemTime::UNIX_EPOCH + Duration::from_millis(ms.unsigned_abs())
@@ -50,7 +51,8 @@ async fn a_step_of_the_leaders_clock_does_not_move_the_replicated_time() {
     let offsets = Offsets::default();
     let cluster = offsets.cluster().await;
     let leader = cluster.leader().await;
-    let (shifted, id) = (&cluster.replicas[leader], cluster.replicas[leader].id());
+    let shifted = &cluster.replicas[leader];
+    let id = cluster.replicas[leader].id();
     offsets.set(leader, YEAR_MS);
     assert_time(shifted, 0).await;
     cluster

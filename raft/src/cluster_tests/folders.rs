@@ -57,7 +57,8 @@ async fn refusal(replica: &mut TestReplica) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
     let mut cluster = TestCluster::three().await;
-    let (id, saved) = (cluster.replicas[2].id(), snapshot(&mut cluster.replicas[2]).await);
+    let id = cluster.replicas[2].id();
+    let saved = snapshot(&mut cluster.replicas[2]).await;
     cluster.replicas[1].stop().await;
     cluster.replicas[0].add("k", 1).await;
     cluster.replicas[0].kill().await;
@@ -153,7 +154,8 @@ async fn everything_before_an_entry_that_panics_is_recovered() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_replica_is_told_to_replace_itself_and_uses_up_no_token() {
     let cluster = TestCluster::three().await;
-    let (id, token) = (cluster.replicas[2].id(), cluster.token().await);
+    let id = cluster.replicas[2].id();
+    let token = cluster.token().await;
     let wiped = cluster.joiner("c");
     let joined = crate::Replica::join_cluster(&wiped.config, &token).await;
     let reason = super::harness::refused(joined);

@@ -132,7 +132,8 @@ async fn start(config: &crate::ReplicaConfig) -> Result<Replica, StartError> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_join_with_the_address_of_a_member_is_refused_and_keeps_its_token() {
     let cluster = TestCluster::single().await;
-    let (token, joiner) = (cluster.token().await, cluster.joiner("b"));
+    let token = cluster.token().await;
+    let joiner = cluster.joiner("b");
     let mut copied = joiner.config.clone();
     copied.advertise_addr = cluster.replicas[0].config.advertise_addr.clone();
     let reason = refused(Replica::join_cluster(&copied, &token).await);

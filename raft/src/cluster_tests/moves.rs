@@ -144,7 +144,8 @@ async fn a_replica_with_a_wrong_address_keeps_replicating_and_the_status_names_t
     let mut cluster = TestCluster::three().await;
     let leader = cluster.leader().await;
     let follower = &mut cluster.replicas[(leader + 1) % 3];
-    let (id, config) = (follower.id(), follower.config.clone());
+    let id = follower.id();
+    let config = follower.config.clone();
     follower.kill().await;
     follower.start_with_wrong_address("wrong.test:1").await;
     let is_named = |now: &Status| has_conflict(now, id, "cannot be reached at wrong.test:1");

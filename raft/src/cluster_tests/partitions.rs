@@ -19,7 +19,8 @@ const HASTY: usize = 0;
 async fn a_leader_cut_off_from_all_others_acknowledges_nothing_and_they_go_on() {
     let (cluster, links) = three_with_links().await;
     cluster.replicas[0].add("k", 1).await;
-    let (old, other) = (HASTY, HASTY + 1);
+    let old = HASTY;
+    let other = HASTY + 1;
     cluster.lead(old).await;
     let id = cluster.replicas[old].id();
     links.isolate(old);
@@ -182,7 +183,8 @@ async fn forward(near: TcpStream, target: String, gate: watch::Receiver<bool>) {
     let Ok(far) = TcpStream::connect(target).await else {
         return;
     };
-    let (near, far) = (near.into_split(), far.into_split());
+    let near = near.into_split();
+    let far = far.into_split();
     let gate = Arc::new(gate);
     tokio::select! {
         () = pump(near.0, far.1, (*gate).clone()) => {}

@@ -40,7 +40,8 @@ async fn a_start_without_a_manifest_is_refused_for_good_and_the_replica_rejoins(
     let mut cluster = TestCluster::three().await;
     let index = cluster.replicas[0].add("k", 7).await.index;
     let victim = &mut cluster.replicas[0];
-    let (old, data) = (victim.id(), victim.config.data_dir.clone());
+    let old = victim.id();
+    let data = victim.config.data_dir.clone();
     victim.stop().await;
     fs::rename(data.join("db/CURRENT"), data.join("CURRENT")).unwrap();
     assert!(victim.try_start().await.unwrap_err().needs_operator());
@@ -70,7 +71,8 @@ async fn two_replicas_that_are_damaged_at_once_rejoin_one_after_the_other() {
     assert!(timeout(ROUNDS, cluster.replicas[second].replica().fatal()).await.is_err());
     for at in [first, second] {
         let victim = &mut cluster.replicas[at];
-        let (old, fatal) = (victim.id(), timeout(TIMEOUT, victim.replica().fatal()).await);
+        let old = victim.id();
+        let fatal = timeout(TIMEOUT, victim.replica().fatal()).await;
         assert!(matches!(fatal, Ok(Fatal::Rejoining { .. })), "{fatal:?}");
         victim.stop().await;
         victim.start().await;

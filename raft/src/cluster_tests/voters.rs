@@ -177,8 +177,8 @@ async fn a_change_decided_on_another_membership_is_refused() {
 async fn changes_that_would_cost_the_quorum_are_refused_and_dead_replicas_may_be_removed() {
     let mut cluster = TestCluster::three().await;
     let leader = cluster.leader().await;
-    let (dead, alive) =
-        (cluster.replicas[(leader + 1) % 3].id(), cluster.replicas[(leader + 2) % 3].id());
+    let dead = cluster.replicas[(leader + 1) % 3].id();
+    let alive = cluster.replicas[(leader + 2) % 3].id();
     cluster.take(dead).kill().await;
     let leader = cluster.leader().await;
     // At once, before any replica notices the failure.
@@ -227,7 +227,8 @@ async fn a_joint_configuration_is_finished_by_the_next_leader_when_the_first_one
 async fn a_recorded_removal_waits_while_it_would_cost_the_quorum_and_is_made_then() {
     let mut cluster = TestCluster::three().await;
     let leader = cluster.lasting_leader().await;
-    let (led, removed) = (cluster.replicas[leader].id(), cluster.replicas[(leader + 1) % 3].id());
+    let led = cluster.replicas[leader].id();
+    let removed = cluster.replicas[(leader + 1) % 3].id();
     let first = cluster.replicas[leader].replica().clone();
     let core = first.core();
     // Crashes between the record and the change.
@@ -279,7 +280,8 @@ async fn a_leader_that_finds_itself_demoted_hands_over() {
 async fn two_recorded_removals_one_of_a_dead_voter_do_not_lock_the_cluster_out() {
     let mut cluster = TestCluster::three().await;
     let leader = cluster.leader().await;
-    let (led, mut others) = (cluster.replicas[leader].id(), Vec::new());
+    let led = cluster.replicas[leader].id();
+    let mut others = Vec::new();
     others.extend(cluster.running().map(TestReplica::id).filter(|id| *id != led));
     others.sort();
     let (alive, dead) = (others[0], others[1]);
@@ -306,8 +308,8 @@ async fn a_recorded_demotion_may_be_asked_for_again_while_it_waits() {
     let mut cluster = TestCluster::three().await;
     let leader = cluster.lasting_leader().await;
     let led = cluster.replicas[leader].id();
-    let (demoted, dead) =
-        (cluster.replicas[(leader + 1) % 3].id(), cluster.replicas[(leader + 2) % 3].id());
+    let demoted = cluster.replicas[(leader + 1) % 3].id();
+    let dead = cluster.replicas[(leader + 2) % 3].id();
     let first = cluster.replicas[leader].replica().clone();
     let core = first.core();
     let turn = core.membership.lock().await;
@@ -353,8 +355,8 @@ async fn the_place_of_a_joiner_that_never_came_is_free_once_it_is_removed() {
 async fn leadership_is_not_left_to_one_that_is_to_lose_its_vote() {
     let cluster = TestCluster::three().await;
     let leader = cluster.lasting_leader().await;
-    let (demoted, other) =
-        (cluster.replicas[(leader + 1) % 3].id(), cluster.replicas[(leader + 2) % 3].id());
+    let demoted = cluster.replicas[(leader + 1) % 3].id();
+    let other = cluster.replicas[(leader + 2) % 3].id();
     let own = cluster.replicas[leader].id();
     let core = cluster.replicas[leader].replica().core();
     let _turn = core.membership.lock().await;

@@ -287,7 +287,9 @@ async fn channel(
     let addr = cluster.overrides.resolve(&cluster.replicas[0].config.advertise_addr);
     let name = name.to_owned();
     let connector = service_fn(move |_: Uri| {
-        let (addr, name, settings) = (addr.clone(), name.clone(), settings.clone());
+        let addr = addr.clone();
+        let name = name.clone();
+        let settings = settings.clone();
         async move { connect(&addr, &name, settings, Duration::from_secs(5)).await }
     });
     Endpoint::from_static("http://replica").connect_with_connector(connector).await

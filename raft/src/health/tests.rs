@@ -117,7 +117,8 @@ proptest! {
 
 #[test]
 fn a_step_waits_across_failed_attempts_until_one_succeeds() {
-    let (mut step, start) = (Step::default(), Instant::now());
+    let mut step = Step::default();
+    let start = Instant::now();
     assert!(step.begin(start, ms(500)));
     assert!(!step.begin(start + ms(600), ms(500)), "one is running");
     step.advance(ms(700));
@@ -143,7 +144,8 @@ fn only_an_index_that_is_behind_and_does_not_move_waits() {
 
 #[test]
 fn each_rest_is_twice_as_long_until_there_was_none_for_an_hour() {
-    let (mut rest, start) = (Rest::default(), Instant::now());
+    let mut rest = Rest::default();
+    let start = Instant::now();
     let at = |seconds| start + Duration::from_secs(seconds);
     let lengths = [0, 40, 200, 5000].map(|seconds| rest.begin(at(seconds)).as_secs());
     assert_eq!(lengths, [30, 60, 120, 30]);
@@ -153,7 +155,8 @@ fn each_rest_is_twice_as_long_until_there_was_none_for_an_hour() {
 #[test]
 fn one_fast_measurement_does_not_hide_a_leader_that_is_usually_slow() {
     let is_enough = |holds: fn(u32) -> bool| {
-        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        let mut evidence = Evidence::default();
+        let now = Instant::now();
         (0..40).for_each(|tick| evidence.note(holds(tick), ms(250), now));
         evidence.since_if(ms(3000)).is_some()
     };

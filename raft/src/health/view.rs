@@ -141,7 +141,8 @@ impl View {
         if !self.should_lead(leader) || !self.should_lead(other) {
             return None;
         }
-        let (own_followers, followers) = (self.followers(leader), self.followers(other));
+        let own_followers = self.followers(leader);
+        let followers = self.followers(other);
         let is_slow = own >= theirs.saturating_mul(2).saturating_add(margin);
         if is_slow && followers >= own_followers {
             Some(Shortfall::Slow)

@@ -109,7 +109,8 @@ impl WriteBatch {
 
     /// Adds a put.
     pub(crate) fn put(&mut self, table: Table, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = value.into();
         self.bytes = self.bytes.saturating_add(key.len()).saturating_add(value.len());
         self.writes.push(Write::Put(table, key, value));
     }

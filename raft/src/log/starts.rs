@@ -305,7 +305,8 @@ mod tests {
     fn the_progress_seen_of_others_survives_a_restart() {
         let witness = Running::start(SimEngine::default());
         let other = Running::start(SimEngine::default());
-        let (seen, next) = (other.write(), other.restart().write());
+        let seen = other.write();
+        let next = other.restart().write();
         assert!(witness.starts.observe(3, seen, |_| false));
         witness.write();
         let witness = witness.restart();

@@ -364,7 +364,8 @@ mod tests {
             ..ClusterRow::default()
         };
         let sign = |now| renewed(&authority, &cluster, &PeerName::new("c", 1), 0, now).unwrap();
-        let (mut in_use, mut renewals) = (sign(start), 0);
+        let mut in_use = sign(start);
+        let mut renewals = 0;
         for now in (0..3 * 365).map(|day| start + Duration::days(day)) {
             assert!(expires_ms(&in_use.certificate) > unix_ms(now + Duration::days(100)));
             if is_due(&in_use, &cluster, 0, now) || is_signed_in_future(&in_use, now) {

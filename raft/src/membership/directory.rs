@@ -162,7 +162,8 @@ mod tests {
     fn members(text: &str) -> Members {
         let member = |(id, text): (u64, &str)| {
             let (name, addr) = text.split_once('@')?;
-            let (name, addr) = (name.to_owned(), addr.to_owned());
+            let name = name.to_owned();
+            let addr = addr.to_owned();
             Some((id, Member { name, addr }))
         };
         (1..).zip(text.split(' ')).filter_map(member).collect()

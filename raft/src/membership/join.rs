@@ -118,7 +118,9 @@ pub(super) async fn join_client(
     timeout: Duration,
 ) -> Result<JoinClient<Channel>, tonic::transport::Error> {
     let connector = service_fn(move |_: Uri| {
-        let (addr, name, settings) = (addr.clone(), name.clone(), Arc::clone(&settings));
+        let addr = addr.clone();
+        let name = name.clone();
+        let settings = Arc::clone(&settings);
         async move { connect(&addr, &name, settings, timeout).await }
     });
     let endpoint = Endpoint::from_static("http://replica");

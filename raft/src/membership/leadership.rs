@@ -16,7 +16,8 @@ use crate::timing::now;
 /// Compares this leader with the other voters, until the replica stops.
 pub(crate) async fn keep_best_leader(core: Arc<Core>) {
     let mut ticks = core.activity.checks(core.timing.reconcile());
-    let (mut worse, mut ignored) = (Evidence::default(), Evidence::default());
+    let mut worse = Evidence::default();
+    let mut ignored = Evidence::default();
     let mut compared_at = now();
     loop {
         ticks.tick().await;
@@ -25,7 +26,8 @@ pub(crate) async fn keep_best_leader(core: Arc<Core>) {
             (worse, ignored) = Default::default();
             continue;
         }
-        let (view, interval) = (core.view(), core.timing.reconcile());
+        let view = core.view();
+        let interval = core.timing.reconcile();
         let successor = view.successor(core.id(), core.timing.slow());
         // A process that waits for the processor finds everything slow, and so would the next leader.
         let is_starved = pause > interval.saturating_add(core.timing.slow());

@@ -180,7 +180,8 @@ async fn ask_all(
     key: &ReplicaKey,
     proof: &Proof,
 ) -> Result<ReplicaId, JoinError> {
-    let (mut asked, mut reasons) = (BTreeSet::new(), BTreeSet::new());
+    let mut asked = BTreeSet::new();
+    let mut reasons = BTreeSet::new();
     let mut queue = VecDeque::new();
     for addr in addrs {
         queue.extend(resolve(config, addr).await);

@@ -113,7 +113,8 @@ impl Core {
 
     /// Stores the members' addresses outside of the store, which may be lost when they are needed.
     async fn store_members(&self) {
-        let (folder, identity) = (self.folder.clone(), self.current_identity());
+        let folder = self.folder.clone();
+        let identity = self.current_identity();
         let stored = blocking::run(move || match folder.identity() {
             Ok(Some(stored)) if !stored.removed && stored.peers != identity.peers => {
                 folder.mark_store(&identity)
@@ -209,7 +210,8 @@ impl Core {
     /// Returns true if a majority of the voters is healthy and responds now, not counting `absent`
     /// and voters that are about to leave.
     pub(super) async fn has_quorum_without(&self, absent: u64) -> bool {
-        let (stored, records) = (self.effective_membership(), self.records.load_full());
+        let stored = self.effective_membership();
+        let records = self.records.load_full();
         let voters: BTreeSet<u64> = stored.voter_ids().collect();
         let status = self.status.borrow().clone();
         let is_healthy =
@@ -301,7 +303,8 @@ mod tests {
     }
 
     fn spare(status: &Status, caught_up: &[u64]) -> Option<u64> {
-        let (records, caught_up) = (ClusterRecords::default(), caught_up.iter().copied().collect());
+        let records = ClusterRecords::default();
+        let caught_up = caught_up.iter().copied().collect();
         due_takeover(status, &records, |member| member.id.0 == 1, &caught_up)
             .map(|takeover| takeover.with)
     }
@@ -324,7 +327,8 @@ mod tests {
 
     #[test]
     fn a_repair_whose_replica_never_arrives_or_dies_is_given_up() {
-        let (status, limit) = (cluster("aaaa"), SILENCE_MAX);
+        let status = cluster("aaaa");
+        let limit = SILENCE_MAX;
         for (with, expected) in [(1, true), (2, false), (9, true)] {
             let with = status.member(ReplicaId(with));
             assert_eq!(is_stuck(with, limit, limit), expected);

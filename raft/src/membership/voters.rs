@@ -301,7 +301,8 @@ fn survives(after: &BTreeSet<u64>, silent: &BTreeSet<u64>) -> Result<(), QuorumE
         return Err(QuorumError::LastVoter);
     }
     let silent: Vec<String> = after.intersection(silent).map(u64::to_string).collect();
-    let (needed, answering) = (after.len() / 2 + 1, after.len() - silent.len());
+    let needed = after.len() / 2 + 1;
+    let answering = after.len() - silent.len();
     if answering >= needed {
         return Ok(());
     }

@@ -116,7 +116,8 @@ impl Connections {
     {
         let services = self.services.clone();
         let certified = caller.is_some();
-        let (calls, exhausted) = (AtomicU32::new(0), Notify::new());
+        let calls = AtomicU32::new(0);
+        let exhausted = Notify::new();
         let service = service_fn(|mut request: Request<Incoming>| {
             if !certified && calls.fetch_add(1, Ordering::Relaxed) >= UNCERTIFIED_CALLS_MAX {
                 exhausted.notify_one();
@@ -124,7 +125,8 @@ impl Connections {
             request.extensions_mut().insert(info.clone());
             services.clone().call(request, caller)
         });
-        let (silence, ping_interval) = (Silence::default(), self.timing.reachable_within());
+        let silence = Silence::default();
+        let ping_interval = self.timing.reachable_within();
         let (streams, stream_window, connection_window) = if certified {
             (STREAMS_MAX, STREAM_WINDOW, CONNECTION_WINDOW)
         } else {
@@ -222,7 +224,8 @@ impl Services {
             return Ok(Refusal::NoCertificate.into_status().into_http());
         };
         let mut response = self.peer.call(request).await?;
-        let (own, seen) = (self.incarnations.own(), self.incarnations.seen(caller));
+        let own = self.incarnations.own();
+        let seen = self.incarnations.seen(caller);
         for (name, progress) in [(PROGRESS, Some(own)), (SEEN, seen)] {
             let value =
                 progress.and_then(|progress| HeaderValue::try_from(progress.to_string()).ok());

@@ -189,7 +189,8 @@ impl Core {
         let within = self.timing.reachable_within();
         let is_recent =
             |answer: &&ProbeAnswer| now().saturating_duration_since(answer.at) <= within;
-        let (answer, recent) = (answer.as_ref(), answer.as_ref().filter(is_recent));
+        let recent = answer.as_ref().filter(is_recent);
+        let answer = answer.as_ref();
         let certificate = |answer: &ProbeAnswer| CertificateStatus {
             expiry: Timestamp::from_unix_ms(answer.certificate.expires_ms),
             renewing: answer.certificate.renewed_at < renewal,

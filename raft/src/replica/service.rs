@@ -243,7 +243,8 @@ impl Peer for PeerService {
         let timeout = Duration::from_millis(request.deadline_ms.into());
         let managed = match request.op {
             Some(op) => {
-                let (asker, expected) = (caller.replica_id, request.expected_membership);
+                let asker = caller.replica_id;
+                let expected = request.expected_membership;
                 self.core.manage_for(asker, op, expected, timeout).await
             }
             None => ManageResult::Refused("this version does not support the request".to_owned()),
@@ -376,7 +377,8 @@ const CLIENT_ID_BYTES: usize = 16;
 impl Core {
     /// Returns the identity and the status of this replica, as the response to a probe.
     pub(super) fn identify(&self) -> pb::IdentifyReply {
-        let (metrics, time) = (self.metrics(), self.time.stamp());
+        let metrics = self.metrics();
+        let time = self.time.stamp();
         let certificate = self.certificate_state();
         pb::IdentifyReply {
             cluster_id: self.identity.cluster_id.clone(),

@@ -56,7 +56,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_connection_is_dead_only_after_several_periods_without_bytes() {
-        let (silence, period) = (Silence::default(), Duration::from_secs(1));
+        let silence = Silence::default();
+        let period = Duration::from_secs(1);
         let mut connection = Intercepted::new(repeat(0), &silence);
         for _ in 0..3 {
             assert!(timeout(4 * period, silence.wait(period)).await.is_err());

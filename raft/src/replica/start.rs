@@ -54,7 +54,8 @@ pub(super) async fn start(
     let overrides = config.dial_overrides.clone();
     let timeout = Timing::new(config.timing_multiplier).connect();
     let open = |name: &PeerName, tls: &Tls, addresses: &AddressBook| {
-        let (name, tls) = (name.clone(), tls.clone());
+        let name = name.clone();
+        let tls = tls.clone();
         let dialer = Dialer::new(name, tls, addresses.clone(), overrides, timeout);
         Arc::new(dialer) as Arc<dyn Transport>
     };
@@ -308,7 +309,8 @@ async fn build_consensus(
 fn check_config(config: &ReplicaConfig) -> Result<(), StartError> {
     let bad = |field, reason: String| Err(StartError::Config { field, reason });
     if !MULTIPLIERS.contains(&config.timing_multiplier) {
-        let (least, most) = (MULTIPLIERS.start(), MULTIPLIERS.end());
+        let least = MULTIPLIERS.start();
+        let most = MULTIPLIERS.end();
         return bad("timing_multiplier", format!("must be {least} to {most}"));
     }
     if config.name.is_empty() {
@@ -344,7 +346,8 @@ fn connections(prepared: &Prepared) -> Connections {
     let peer = PeerService::new(Arc::clone(core));
     let join = JoinService::new(Arc::clone(core));
     let incarnations = core.lanes.incarnations().clone();
-    let (inbound, counters) = (core.inbound.clone(), Arc::clone(&core.counters));
+    let inbound = core.inbound.clone();
+    let counters = Arc::clone(&core.counters);
     let services = Services::new(peer, join, incarnations, inbound, counters);
     Connections::new(services, core.timing, tasks, &ends)
 }

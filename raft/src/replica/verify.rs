@@ -100,7 +100,8 @@ async fn check(
     is_complete: bool,
     rewrite: bool,
 ) -> Result<(), Finding> {
-    let (core, engine) = (Arc::clone(core), engine.clone());
+    let core = Arc::clone(core);
+    let engine = engine.clone();
     let checked = blocking::run(move || {
         let store = engine.upgrade().map_or(Ok(()), |engine| match is_complete {
             true => verify(&*engine, &core.digests, &core.stopping),

@@ -81,7 +81,8 @@ async fn serve_udp(socket: Arc<UdpSocket>, zone: Arc<Zone>) {
             zone.metrics.limit_hit(Limit::Datagrams);
             continue;
         }
-        let (socket, zone) = (Arc::clone(&socket), Arc::clone(&zone));
+        let socket = Arc::clone(&socket);
+        let zone = Arc::clone(&zone);
         pending.spawn(async move {
             if let Some(response) = zone.respond(&request, Transport::Udp).await {
                 // The resolver repeats a query that gets no response.

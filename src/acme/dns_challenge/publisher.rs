@@ -157,7 +157,8 @@ impl Publisher {
         }
         let state = self.cluster.state();
         let challenges: Vec<_> = state.dns_challenges().collect();
-        let (mut has_deleted, mut has_failed) = (false, false);
+        let mut has_deleted = false;
+        let mut has_failed = false;
         for (id, challenge) in challenges {
             // Nodes may extend their challenges while earlier ones are deleted.
             let current = self.cluster.state();

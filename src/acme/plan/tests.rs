@@ -43,7 +43,8 @@ fn a_window_moves_the_renewal_but_causes_neither_a_series_of_orders_nor_an_expir
 #[test]
 fn only_settings_that_change_the_certificate_cause_an_order() {
     let after = |field: fn(&mut AcmeSettings) -> &mut String| {
-        let (mut progress, mut settings) = (issued(90), AcmeSettings::default());
+        let mut progress = issued(90);
+        let mut settings = AcmeSettings::default();
         field(&mut settings).push('x');
         adopt(&mut progress, Some(&settings), 0, START);
         assert!(progress.certificate.is_some());
@@ -75,7 +76,8 @@ fn an_outage_keeps_the_order_and_doubles_the_delay() {
 
 #[test]
 fn a_request_ends_the_own_delay_but_not_that_of_the_authority() {
-    let (mut progress, settings) = (issued(90), AcmeSettings::default());
+    let mut progress = issued(90);
+    let settings = AcmeSettings::default();
     progress.order = Some(Default::default());
     fail(&mut progress, &Failure::of_order("invalid"), Duration::from_secs(7), START);
     assert_eq!(progress.failure.as_ref().unwrap().retry_at_ms, 120_000);
@@ -99,7 +101,8 @@ fn turning_off_withdraws_the_challenge_and_does_nothing_else() {
 fn certificates_follow_each_other_for_a_year_although_the_authority_has_outages() {
     const STEP_MS: usize = 600_000;
     for (days, renewals) in [(90, 6..=6), (6, 70..=91)] {
-        let (mut progress, mut obtained) = (issued(days), 0);
+        let mut progress = issued(days);
+        let mut obtained = 0;
         for now_ms in (0..365 * DAY_MS).step_by(STEP_MS) {
             let now = Timestamp::from_unix_ms(now_ms);
             adopt(&mut progress, Some(&AcmeSettings::default()), 0, now);

@@ -65,6 +65,7 @@ fn yaml_and_incomplete_texts_have_no_format() {
 #[test]
 fn nesting_and_padding_are_bounded() {
     assert_eq!(format(&"[".repeat(100_000)), None);
-    let (long, short) = ("n".repeat(10_000), "\"a\": 1,".repeat(10_000));
+    let long = "n".repeat(10_000);
+    let short = "\"a\": 1,".repeat(10_000);
     assert_eq!(format(&format!("{{\"{long}\": 1, {short}}}")), None);
 }

@@ -137,7 +137,9 @@ impl<'a> Container<'a> {
 impl<'a> Tree<'a> {
     pub(super) fn parse(text: &'a str) -> Option<Self> {
         let mut parser = Parser { rest: text, is_plain_json: true };
-        let (before, root, after) = (parser.gap(), parser.value(0)?, parser.gap());
+        let before = parser.gap();
+        let root = parser.value(0)?;
+        let after = parser.gap();
         parser.rest.is_empty().then_some(Self {
             before,
             root,
@@ -197,7 +199,8 @@ impl<'a> Parser<'a> {
                 "{" => Some(self.name()?.into()),
                 _ => None,
             };
-            let (value, after) = (self.value(depth + 1)?, self.gap());
+            let value = self.value(depth + 1)?;
+            let after = self.gap();
             let has_comma = self.take(",");
             items.push(Item {
                 lead,
@@ -213,7 +216,8 @@ impl<'a> Parser<'a> {
     }
 
     fn name(&mut self) -> Option<Name<'a>> {
-        let (text, before_colon) = (self.scalar()?, commented(self.gap()));
+        let text = self.scalar()?;
+        let before_colon = commented(self.gap());
         self.take(":").then(|| Name { text, before_colon, after_colon: self.gap() })
     }
 

@@ -64,8 +64,8 @@ async fn foreign_groups_and_requests_get_the_answers_for_absent_ones() {
     ask(&tailnet, &ann, "group:prod").await;
     assert_eq!(get(&tailnet, &carol, "/access/group").await["groups"], json!([]));
     assert_eq!(get(&tailnet, &carol, "/access/request").await["requests"], json!([]));
-    let (hidden, absent) =
-        (ask(&tailnet, &carol, "group:prod").await, ask(&tailnet, &carol, "group:none").await);
+    let hidden = ask(&tailnet, &carol, "group:prod").await;
+    let absent = ask(&tailnet, &carol, "group:none").await;
     assert_eq!(
         (hidden.0, hidden.1.to_string().replace("prod", "none")),
         (404, absent.1.to_string())

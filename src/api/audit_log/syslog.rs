@@ -39,7 +39,8 @@ pub struct Exporter {
 impl Exporter {
     /// Sends each record; after a failure or a crash, the last batch again. Never returns.
     pub async fn run(self, address: SyslogAddress) {
-        let (mut last_id, mut socket) = (self.read_position().await, None);
+        let mut last_id = self.read_position().await;
+        let mut socket = None;
         let mut has_failed = false;
         loop {
             let sent =
@@ -118,8 +119,10 @@ impl Exporter {
             AuditResult::Done | AuditResult::Requested => NOTICE,
             AuditResult::Refused => WARNING,
         };
-        let (priority, json) = (FACILITY | severity, serde_json::to_string(record)?);
-        let (time, host) = (record.time, &self.host_name);
+        let priority = FACILITY | severity;
+        let json = serde_json::to_string(record)?;
+        let time = record.time;
+        let host = &self.host_name;
         Ok(format!("<{priority}>1 {time} {host} hydrascale - audit - {json}"))
     }
 }

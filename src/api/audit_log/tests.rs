@@ -63,7 +63,8 @@ async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported(
     tailnet.user("carol").await;
     let cluster = &tailnet.cluster;
     let trim = || {
-        let (age_max, leader) = (Duration::from_secs(1), cluster.replica_id());
+        let age_max = Duration::from_secs(1);
+        let leader = cluster.replica_id();
         cluster.state().audit_log().trim_command(age_max, u64::MAX, leader, cluster.now())
     };
     while let Some(op) = trim() {

@@ -11,7 +11,8 @@ use hydrascale_types::{Finding, FindingCode};
 const NODES_MAX: usize = 10;
 
 pub(super) fn add_findings(report: &mut ClusterReport, streams: &MapStreams) {
-    let (basis, config) = (streams.newest_basis(), streams.config());
+    let basis = streams.newest_basis();
+    let config = streams.config();
     for (node, value) in basis.refused_netmaps(&config.dns).take(NODES_MAX) {
         let problem = format!(
             "node {} ({}) runs Tailscale's Rust client, which refuses its netmap, because \
@@ -35,7 +36,9 @@ fn add_funnel_problems(report: &mut ClusterReport, basis: &Basis) {
     for (problem, nodes) in by_problem {
         let names = nodes.iter().take(NODES_MAX);
         let names = Vec::from_iter(names.map(|node| format!("{} ({})", node.given_name, node.id)));
-        let (names, count, text) = (names.join(", "), nodes.len(), problem.text());
+        let names = names.join(", ");
+        let count = nodes.len();
+        let text = problem.text();
         let line = format!("Funnel does not work for {names}, {count} in total. {text}");
         match problem.is_of_ingresses() {
             true => report.add_findings([Finding::new(

@@ -45,7 +45,8 @@ pub(super) async fn reset(
 }
 
 async fn effect(call: &Call, state: Arc<State>) -> ApiResult<TimeReset> {
-    let (previous, time) = (call.now(), call.clocks());
+    let previous = call.now();
+    let time = call.clocks();
     let changes = run_blocking(move || state.expiry_changes(previous, time)).await?;
     let (expired, unexpired): (Vec<_>, Vec<_>) =
         changes.into_iter().partition(|change| change.is_expired);

@@ -171,7 +171,8 @@ impl Case {
     }
 
     pub(super) fn check(&self, status: u16, body: Value) -> Result<()> {
-        let (got, expected) = (comparable(body), comparable(self.golden.clone()));
+        let got = comparable(body);
+        let expected = comparable(self.golden.clone());
         ensure!(
             expected["status"] == status && (status >= 300 || expected["body"] == got),
             "{}\n  got      {status} {got}\n  expected {expected}",

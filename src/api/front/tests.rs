@@ -32,8 +32,8 @@ impl World {
     async fn new() -> Self {
         let first = TestTailnet::new().await;
         let api = first.api_state(Access::ApiKey);
-        let (mut tailnets, mut routers) =
-            (BTreeMap::from([("default", first.cluster.clone())]), BTreeMap::new());
+        let mut tailnets = BTreeMap::from([("default", first.cluster.clone())]);
+        let mut routers = BTreeMap::new();
         for name in &NAMES[1..] {
             let cluster = first.cluster.create_tailnet(name).await;
             let streams = api.streams.for_tailnet(
@@ -60,8 +60,8 @@ impl World {
             tailnets.insert(*name, cluster);
         }
         for (device, (name, cluster)) in (1..).zip(&tailnets) {
-            let (name, auth_id) =
-                (format!("{name}-secret"), format!("hskey-authreq-{device:024x}"));
+            let name = format!("{name}-secret");
+            let auth_id = format!("hskey-authreq-{device:024x}");
             let user_id = cluster.ok(op::create_user(&name)).await.id;
             cluster.ok(op::set_role(user_id, pb::UserRole::Owner)).await;
             let hostinfo_json = json!({ "Hostname": name }).to_string().into();
@@ -75,7 +75,8 @@ impl World {
         let front = |api: ApiState| {
             with_further_tailnets(crate::router(api.clone()), api, Arc::clone(&open))
         };
-        let (local, remote) = (front(api.local()), front(api));
+        let local = front(api.local());
+        let remote = front(api);
         Self { _first: first, tailnets, remote, local }
     }
 
@@ -179,8 +180,8 @@ async fn attack(attacker: &str, scopes: &[&str], victim: &str) {
         for is_in_path in [true, false] {
             let mut answers = Vec::new();
             for names in [&real, &absent] {
-                let ((line, body), key) =
-                    (names.request(route, is_in_path), world.key(attacker, scopes).await);
+                let (line, body) = names.request(route, is_in_path);
+                let key = world.key(attacker, scopes).await;
                 let (status, text) = world.send(&key, &line, &body).await;
                 let may_repeat = names.name == real.name && !line.contains(&real.name);
                 assert!(
@@ -313,7 +314,8 @@ async fn a_repeated_creation_gives_no_second_client() {
     let world = World::new().await;
     let create =
         || world.ok("", "POST /api/v2/organizations/-/tailnets", json!({ "displayName": "Acme" }));
-    let (new, again) = (create().await, create().await);
+    let new = create().await;
+    let again = create().await;
     assert_eq!(
         (&new["dnsName"], &new["alreadyExists"]),
         (&json!("acme-1.ts.internal"), &json!(false))

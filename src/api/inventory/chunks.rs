@@ -66,7 +66,8 @@ impl Chunks {
         let mut changed = state.differing_nodes(&old.state);
         changed.extend(routes.differing_nodes(&old.routes));
         let starts: BTreeSet<u64> = changed.iter().map(|id| id.0 - id.0 % CHUNK_IDS).collect();
-        let (view, mut by_start) = (DeviceView::complete(&state, base_domain), old.by_start);
+        let view = DeviceView::complete(&state, base_domain);
+        let mut by_start = old.by_start;
         for start in starts {
             match Chunk::encode(start, &state, &routes, &view)? {
                 Some(chunk) => by_start.insert(start, chunk),

@@ -14,7 +14,8 @@ use crate::routes::SERVED;
 
 #[tokio::test]
 async fn every_endpoint_works_with_its_least_documented_privilege_and_refuses_less() {
-    let (table, examples) = (table::read(), examples_by_route());
+    let table = table::read();
+    let examples = examples_by_route();
     let original = World::new().await;
     let mut failures = Vec::new();
     for route in SERVED.iter() {
@@ -55,7 +56,8 @@ async fn succeeds(
 ) -> Result<(), String> {
     let proposes =
         route.permission.has_effect() && !matches!(route.permission, Permission::Operate(_));
-    let (before, mut responses) = (world.applied_commands(route), Vec::new());
+    let before = world.applied_commands(route);
+    let mut responses = Vec::new();
     for example in examples {
         let (status, text) = world.send(example, key).await;
         match example.error {

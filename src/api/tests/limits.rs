@@ -44,7 +44,8 @@ async fn a_caller_with_too_many_unfinished_requests_is_refused_alone() {
 #[tokio::test(start_paused = true)]
 async fn a_response_that_waits_in_the_send_queue_still_counts() {
     let tailnet = TestTailnet::new().await;
-    let (key, get) = (tailnet.api_key(1, None).await, client(&tailnet));
+    let key = tailnet.api_key(1, None).await;
+    let get = client(&tailnet);
     let mut queued = Vec::new();
     for _ in 0..REQUESTS_MAX {
         let mut body = get("/user", &key).await.into_body();

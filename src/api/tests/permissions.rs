@@ -19,7 +19,9 @@ async fn every_route_needs_exactly_its_permission() {
     let member = person(&tailnet, "member").await;
     let auditor = person(&tailnet, "auditor").await;
     for route in SERVED.iter().filter(|route| route.permission.rights() != Rights::NONE) {
-        let (method, prefix, need) = (route.method.as_str(), route.prefix, route.permission);
+        let method = route.method.as_str();
+        let prefix = route.prefix;
+        let need = route.permission;
         let path = route.path.replace("{tailnet}", "-").replace(['{', '}'], "");
         let request = format!("{method} {prefix}{path}");
         let mut scopes = json!(need.rights().scopes());

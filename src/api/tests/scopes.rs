@@ -17,7 +17,8 @@ use crate::testing::TestTailnet;
 #[tokio::test]
 async fn only_a_key_made_for_them_reaches_the_secrets_of_the_cluster() {
     let tailnet = start().await;
-    let (owner, old) = (person(&tailnet, "owner").await, tailnet.api_key(9, None).await);
+    let owner = person(&tailnet, "owner").await;
+    let old = tailnet.api_key(9, None).await;
     let secrets = json!(["cluster:secrets"]);
     for key in [&old, &owner] {
         assert_eq!(create(&tailnet, key, secrets.clone()).await, Err(403));

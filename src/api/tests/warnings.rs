@@ -17,7 +17,9 @@ async fn a_client_that_is_too_old_for_pinned_relays_is_named() {
         derp_port: 443,
         ..Default::default()
     };
-    let (node_id, replica_id, incarnation) = (1, 2, 1);
+    let node_id = 1;
+    let replica_id = 2;
+    let incarnation = 1;
     tailnet
         .propose(pb::ReplicaUp {
             replica_id,

@@ -154,7 +154,8 @@ async fn expire(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
 
 async fn set_ipv4(mut call: Call, [id]: Path<1>, body: AddressRequest) -> ApiResult<Empty> {
     let state = call.state();
-    let (node_id, address) = (find(&state, &id)?.id.0, body.ipv4.to_bits());
+    let node_id = find(&state, &id)?.id.0;
+    let address = body.ipv4.to_bits();
     call.extend_target(&format!("address {}", body.ipv4));
     let op = Op::SetNodeIpv4(SetNodeIpv4 { node_id, address });
     call.propose(op).await?;

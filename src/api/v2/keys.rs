@@ -51,7 +51,8 @@ pub(super) fn routes() -> Routes {
 async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<KeysResponse> {
     let state = call.state();
     let has_details = call.params()?.flag("details")?;
-    let (mut keys, now) = (Vec::new(), call.now());
+    let mut keys = Vec::new();
+    let now = call.now();
     if call.caller().rights().covers(Rights::read(AuthKeys)) {
         keys.extend(state.pre_auth_keys().map(|key| KeyJson::of_auth_key(key, now)));
     }
@@ -216,7 +217,8 @@ async fn delete(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<Warnings> 
             return Err(ApiError::not_found("the key is already revoked"));
         }
         Key::Auth(key) => {
-            let (key_id, revoke) = (key.id, true);
+            let key_id = key.id;
+            let revoke = true;
             (Entity::AuthKey(key_id), ExpirePreAuthKey { key_id, revoke }.into())
         }
         Key::Client(_) => (Entity::Client(id.clone()), DeleteOauthClient { id }.into()),
@@ -237,7 +239,8 @@ async fn checked_client(
         Some(_) => "federated identity",
         None => trust::require_none(&body).map(|()| "OAuth client")?,
     };
-    let (mut scopes, tags) = (body.scopes.unwrap_or_default(), body.tags.unwrap_or_default());
+    let mut scopes = body.scopes.unwrap_or_default();
+    let tags = body.tags.unwrap_or_default();
     let mut seen = BTreeSet::new();
     scopes.retain(|name| seen.insert(name.clone()));
     if scopes.is_empty() {

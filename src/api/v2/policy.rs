@@ -51,7 +51,8 @@ async fn set(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Response>
     let state = call.state();
     // Unlike in v1, there is always a policy: the default one.
     let if_match = call.headers().get(IF_MATCH).filter(|tag| *tag != "*" && *tag != "\"*\"");
-    let (text, author) = (read_text(body).await?, policy::author(None, call.caller()));
+    let text = read_text(body).await?;
+    let author = policy::author(None, call.caller());
     let wants_details = call.params()?.flag("details")?;
     let (stored, warnings) =
         policy::set_policy(&call, state, if_match, text, author, String::new()).await?;
@@ -65,7 +66,8 @@ async fn set(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Response>
 /// status is 200 in both outcomes, and a failure has a `message`.
 async fn validate(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Response> {
     let state = call.state();
-    let (text, current) = (read_text(body).await?, Arc::clone(&state));
+    let text = read_text(body).await?;
+    let current = Arc::clone(&state);
     let text = run_blocking(move || whole_policy(text, &current)).await??;
     // Tailscale's tools take warnings in `data` for a failure, so they have a field of their own.
     let (message, warnings) = match policy::validate(state, text).await {

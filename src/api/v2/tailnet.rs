@@ -18,7 +18,8 @@ pub(super) async fn check(
     let parameters = request.extract_parts::<RawPathParams>().await;
     let parameters =
         parameters.map_err(|_| ApiError::bad_request("the path is not UTF-8").at("path"))?;
-    let (config, id) = (api.streams.config(), api.cluster.state().id().to_string());
+    let config = api.streams.config();
+    let id = api.cluster.state().id().to_string();
     let own = ["-", &id, &config.dns.base_domain, &config.tailnet_name];
     for (name, value) in &parameters {
         if name == "tailnet" && !own.iter().any(|alias| alias.eq_ignore_ascii_case(value)) {

@@ -119,7 +119,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_busy_host_does_not_hide_why_the_socket_cannot_be_opened() {
         let address = Address::Socket("/nonexistent/replica.sock".into());
-        let (timeout, tls) = (Duration::from_secs(1), Connector::new(false));
+        let timeout = Duration::from_secs(1);
+        let tls = Connector::new(false);
         let (result, ()) =
             tokio::join!(connect(&address, true, timeout, &tls), tokio::time::advance(2 * timeout));
         let error = format!("{:?}", result.err());

@@ -36,7 +36,8 @@ fn render(history: &ClusterHistory, color: bool) -> String {
         true => "No change of leader and no outage".to_owned(),
         false => events.render(color),
     };
-    let (since, totals) = (time::format(first.from), totals(&history.samples));
+    let since = time::format(first.from);
+    let totals = totals(&history.samples);
     format!("History since {since} UTC\n{}\n\n{events}\n", totals.render(color))
 }
 

@@ -288,7 +288,8 @@ mod tests {
     #[test]
     fn older_keys_are_kept_while_replicas_or_backups_may_need_them() {
         let key = serde_json::from_str("\"00000000000000aa\"").unwrap();
-        let (sealed, unsealed) = (resealed_message(Some(key)), resealed_message(None));
+        let sealed = resealed_message(Some(key));
+        let unsealed = resealed_message(None);
         let start = "The secrets are sealed under key 00000000000000aa. Do not remove older";
         assert!(sealed.starts_with(start), "{sealed}");
         assert!(unsealed.starts_with("The secrets are stored unsealed. Do not remove the key"));

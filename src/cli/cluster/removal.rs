@@ -77,7 +77,8 @@ pub(super) async fn remove(args: RemoveArgs, context: &mut Context<'_, '_>) -> a
     if !context.confirm(&question, "Replica not removed")? {
         return Ok(());
     }
-    let (begin, wait) = (Instant::now(), args.limit.wait);
+    let begin = Instant::now();
+    let wait = args.limit.wait;
     let answer = drain_and_remove(&member, None, wait, context).await?;
     if member.is_sender && context.api()?.is_local() {
         return print_leaving(&member, &answer, context);

@@ -27,7 +27,8 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
         text.push_str(&report.overridden_keys.join(", "));
     }
     for finding in &report.findings {
-        let (severity, code) = (finding.severity.label(), finding.code.name());
+        let severity = finding.severity.label();
+        let code = finding.code.name();
         text.push_str(&format!("\n{severity}: {finding} [{code}]"));
     }
     context.out.result(&text, &report)?;

@@ -125,7 +125,8 @@ async fn revoke(id: &str, context: &mut Context<'_, '_>) -> anyhow::Result<Empty
 
 async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.call(LIST_JOIN_TOKENS.call([])).await?;
-    let (tokens, now) = (answer.join_tokens, clock::now());
+    let tokens = answer.join_tokens;
+    let now = clock::now();
     let mut table = Table::new(&["ID", "Expiration", "State", "Replaces"]);
     for token in &tokens {
         let state = state(token, now);
@@ -164,8 +165,8 @@ mod tests {
             let token = format!("{{{members}}}");
             state(&serde_json::from_str(&token).unwrap(), now)
         };
-        let (later, now) =
-            (r#""expiration":"2025-06-15T12:00:01Z""#, r#""expiration":"2025-06-15T12:00:00Z""#);
+        let later = r#""expiration":"2025-06-15T12:00:01Z""#;
+        let now = r#""expiration":"2025-06-15T12:00:00Z""#;
         assert_eq!(state(later), "open");
         assert_eq!(state(now), "expired");
         assert_eq!(state(&format!(r#"{now},"revoked":true"#)), "revoked");

@@ -135,7 +135,8 @@ fn describe(before: &NodeJson, after: &NodeJson) -> String {
     }
     for (name, list) in LISTS {
         for (verb, one, other) in [("added", after, before), ("removed", before, after)] {
-            let (mut items, others) = (list(one), list(other));
+            let mut items = list(one);
+            let others = list(other);
             items.retain(|item| !others.contains(item));
             lines.extend(
                 (!items.is_empty()).then(|| format!("  {name}: {verb} {}", items.join(", "))),

@@ -51,7 +51,8 @@ pub(super) async fn run(args: PruneArgs, context: &mut Context<'_, '_>) -> anyho
             counted(preview.unconfirmed)
         )]);
     }
-    let (nodes, table) = (&preview.nodes, narrow_table(&preview.nodes));
+    let nodes = &preview.nodes;
+    let table = narrow_table(&preview.nodes);
     if args.dry_run {
         return context.out.list(&table, nodes);
     }

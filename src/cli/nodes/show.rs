@@ -32,7 +32,8 @@ struct Details {
 pub(super) async fn run(node: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let api = context.api()?;
     let node = find(api, node).await?;
-    let (id, entity) = (node.id, format!("node:{}", node.id));
+    let id = node.id;
+    let entity = format!("node:{}", node.id);
     let connection = if_allowed(api, GET_NODE_CONNECTION.call([&id])).await?;
     let posture = if_allowed(api, GET_NODE_POSTURE.call([&id])).await?;
     let lineage = if_allowed(api, GET_LINEAGE.call([&entity])).await?;
@@ -87,7 +88,9 @@ impl Section {
 }
 
 fn general(details: &Details) -> Section {
-    let (mut section, node, device) = (Section::default(), &details.node, details.device.as_ref());
+    let mut section = Section::default();
+    let node = &details.node;
+    let device = details.device.as_ref();
     section.add("Name", [&node.given_name]);
     section.add("Status", states(node));
     let duplicated = "several clients run with the keys of this node";
@@ -121,7 +124,9 @@ fn general(details: &Details) -> Section {
 }
 
 fn keys(details: &Details) -> Section {
-    let (mut section, node, device) = (Section::default(), &details.node, details.device.as_ref());
+    let mut section = Section::default();
+    let node = &details.node;
+    let device = details.device.as_ref();
     section.add("ID", [node.id]);
     section.add("Registered", [time::format(node.created_at)]);
     let method = match (&node.pre_auth_key, node.register_method.as_str()) {

@@ -38,7 +38,8 @@ pub(super) async fn preview(policy: String, context: &mut Context<'_, '_>) -> an
     if !(preview.gained.complete && preview.lost.complete) {
         context.out.note(INCOMPLETE);
     }
-    let (names, color) = (names(&api).await, context.out.has_color());
+    let names = names(&api).await;
+    let color = context.out.has_color();
     let section = |title: &str, list: &AccessList| match (list.entries.is_empty(), list.complete) {
         (true, true) => format!("{title}: none"),
         (true, false) => format!("{title}: unknown"),

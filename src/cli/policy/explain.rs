@@ -101,7 +101,8 @@ impl Lines {
         self.add(1, "Steps");
         for step in &answer.steps {
             let mark = if step.problem.is_some() { "FAIL" } else { "ok" };
-            let (stage, text) = (lowercase(step.stage), &step.text);
+            let stage = lowercase(step.stage);
+            let text = &step.text;
             self.add(2, &format!("{mark:4}  {stage:8}  {text}"));
         }
         self.rules("Allowed by", &answer.rules, answer.more_rules);

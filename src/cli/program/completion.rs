@@ -24,7 +24,8 @@ pub(super) fn script(
     command: &mut Command,
     out: &mut Output<'_>,
 ) -> anyhow::Result<()> {
-    let (name, shells) = (command.get_name().to_owned(), Shells::builtins());
+    let name = command.get_name().to_owned();
+    let shells = Shells::builtins();
     let mut script = Vec::new();
     match shells.completer(&shell.to_string()).filter(|_| name != "headscale") {
         Some(shell) => {
@@ -61,7 +62,8 @@ pub(super) fn answer(
     let mut command = with_names(tree, &Source::of(words, environment));
     command.build();
     let words = words.iter().map(OsString::from).collect();
-    let (folder, mut candidates) = (std::env::current_dir().ok(), Vec::new());
+    let folder = std::env::current_dir().ok();
+    let mut candidates = Vec::new();
     completer.write_complete(&mut command, words, folder.as_deref(), &mut candidates)?;
     out.bytes(&candidates)
 }

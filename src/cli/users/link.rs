@@ -62,7 +62,8 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
     }
     body.preview = false;
     let links = context.api()?.send(LINK_USERS.call([]), &body).await?.links;
-    let (changed, skipped) = (count(&links), links.len() - count(&links));
+    let changed = count(&links);
+    let skipped = links.len() - count(&links);
     context.out.result(&format!("Users changed: {changed}, skipped: {skipped}"), &links)
 }
 

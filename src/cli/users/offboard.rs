@@ -64,7 +64,8 @@ pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> an
     let call = OFFBOARD_USER.call([&user.id]);
     let answer = context.api()?.send(call, &body).await?;
     context.warn(&answer.warnings);
-    let (ended, kept) = (section("Ended", &answer.ended), section("Kept", &answer.kept));
+    let ended = section("Ended", &answer.ended);
+    let kept = section("Kept", &answer.kept);
     let text = format!("User off-boarded\n{ended}\n{kept}");
     context.out.result(&text, &answer)
 }

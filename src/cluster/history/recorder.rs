@@ -164,7 +164,8 @@ impl Recorder {
 
     /// Extends the last sample, or starts a new one.
     fn record(&mut self, status: &Status, load: &impl Load, now_ms: i64) {
-        let (quorum, leader) = (status.quorum, self.leader(status));
+        let quorum = status.quorum;
+        let leader = self.leader(status);
         let end_ms = self.samples.last().map(|sample| sample.to_ms);
         let end_ms = end_ms.filter(|end_ms| !self.is_gap(*end_ms, now_ms));
         let unchanged = self.samples.last_mut().filter(|last| {

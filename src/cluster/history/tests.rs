@@ -92,7 +92,8 @@ impl Observer {
     /// Delivers the last request for `other` at once, and its reply after a delay.
     fn asks(&mut self, other: &mut Self, delay_ms: i64) {
         let (_, request) = self.requests.drain(..).rfind(|(to, _)| *to == other.id).unwrap();
-        let (sent_ms, age_ms) = (request.sent_ms, self.now_ms() - request.sent_ms);
+        let sent_ms = request.sent_ms;
+        let age_ms = self.now_ms() - request.sent_ms;
         let reply = other.recorder.receive(self.id, request, other.now_ms() - age_ms);
         self.recorder.receive(other.id, reply.unwrap(), sent_ms + delay_ms);
     }
@@ -115,7 +116,8 @@ impl Observer {
 
 #[test]
 fn a_restarted_replica_learns_its_own_outage_from_a_replica_with_another_clock() {
-    let (mut restarted, mut other) = (Observer::new(1), Observer::of_failover());
+    let mut restarted = Observer::new(1);
+    let mut other = Observer::of_failover();
     restarted.pauses(30).sees("+--", 1).sees("+L-", 1).sees("+L+", 8);
     restarted.asks(&mut other, 0);
     assert_eq!(other.events(), FAILOVER);
@@ -136,7 +138,8 @@ fn a_frozen_replica_invents_no_outage_and_learns_its_own() {
 
 #[test]
 fn the_view_of_a_quorum_replaces_the_view_of_a_replica_that_was_cut_off() {
-    let (mut cut_off, mut other) = (Observer::new(1), Observer::of_failover());
+    let mut cut_off = Observer::new(1);
+    let mut other = Observer::of_failover();
     cut_off.sees("L++", 10).sees("+--", 20).sees("+L-", 1).sees("+L+", 9);
     cut_off.asks(&mut other, 0);
     assert_eq!(cut_off.events(), FAILOVER);
@@ -175,7 +178,8 @@ fn a_joining_replica_and_a_missed_heartbeat_are_no_events() {
 
 #[test]
 fn a_late_reply_is_ignored_and_requested_again() {
-    let (mut restarted, mut other) = (Observer::new(1), Observer::of_failover());
+    let mut restarted = Observer::new(1);
+    let mut other = Observer::of_failover();
     restarted.pauses(39).sees("+L+", 1).asks(&mut other, 3000);
     assert!(restarted.events().is_empty());
     restarted.sees("+L+", 5).asks(other.sees("+L+", 5), 0);

@@ -42,7 +42,8 @@ impl Places {
 
     /// Returns the names of these places, and of the relays and the federated identities in a state.
     fn names(&self, state: &State) -> ReserveNames {
-        let (dns, relays) = (&self.dns, state.derp_map().regions.unwrap_or_default());
+        let dns = &self.dns;
+        let relays = state.derp_map().regions.unwrap_or_default();
         let relays = relays.values().flat_map(|region| &region.nodes);
         let trusts = state.oauth_clients().filter_map(|client| client.trust.as_ref());
         let with_address = dns.extra_records.iter().filter(|record| record.kind != ALIAS);
@@ -53,7 +54,8 @@ impl Places {
             .chain(with_address.map(|record| &record.value))
             .chain(relays.map(|relay| &relay.host_name))
             .chain(trusts.map(|trust| &trust.issuer));
-        let (mut labels, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+        let mut labels = BTreeSet::new();
+        let mut addresses = BTreeSet::new();
         for name in places.filter_map(|place| Name::in_place(place, &dns.base_domain)) {
             match name {
                 Name::Host(label) => labels.insert(label),

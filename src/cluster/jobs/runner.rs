@@ -87,7 +87,8 @@ impl Runner {
         let (job, first, config) = (self.job, &self.cluster, &self.config);
         loop {
             next_tick(job.interval.max(SWEEP_INTERVAL_MIN)).await;
-            let (tailnets, due) = (first.tailnets(), self.bind_input());
+            let tailnets = first.tailnets();
+            let due = self.bind_input();
             if tailnets.is_single() {
                 continue;
             }
@@ -127,7 +128,8 @@ impl Runner {
     }
 
     async fn due(&self) -> Vec<Op> {
-        let (state, due) = (self.cluster.state(), self.bind_input());
+        let state = self.cluster.state();
+        let due = self.bind_input();
         if self.job.blocks {
             joined(self.cluster.cpu().spawn(move || due(&state)).await).unwrap_or_default()
         } else {
@@ -137,8 +139,10 @@ impl Runner {
 
     /// Returns the job's function with the current time and configuration.
     fn bind_input(&self) -> impl Fn(&State) -> Vec<Op> + Send + use<> {
-        let (due, config) = (self.job.due, self.config.get());
-        let (leader, now) = (self.cluster.replica_id(), self.cluster.now());
+        let due = self.job.due;
+        let config = self.config.get();
+        let leader = self.cluster.replica_id();
+        let now = self.cluster.now();
         let level = self.cluster.status().feature_level;
         move |state| match state.tailnet() {
             Some(_) => due(&JobInput { state, config: &config, leader, now, level }),

@@ -51,7 +51,8 @@ fn key_count(cluster: &Cluster) -> usize {
 }
 
 fn metrics(cluster: &Cluster) -> String {
-    let (mut registry, mut text) = (Registry::default(), String::new());
+    let mut registry = Registry::default();
+    let mut text = String::new();
     cluster.metrics().register(&mut registry);
     encode(&mut text, &registry).unwrap();
     text

@@ -192,7 +192,8 @@ mod tests {
 
     #[test]
     fn a_leftover_without_a_quorum_stops_no_copy_and_hides_no_quorum() {
-        let (origin, copy) = (cluster("origin", 1, &[]), cluster("copy", 2, &["origin"]));
+        let origin = cluster("origin", 1, &[]);
+        let copy = cluster("copy", 2, &["origin"]);
         let mut leftover = origin.clone();
         leftover.has_quorum = false;
         let mut sightings = Sightings::default();

@@ -71,7 +71,8 @@ async fn finish(
     let progress = context.out.progress();
     let recovering = progress.run_blocking("recovering", move |_| recover_readable(&raft, before));
     let Recovered { cluster_id, replica, kept } = recovering.await??;
-    let (replica, kept) = (replica.to_string(), kept.display().to_string());
+    let replica = replica.to_string();
+    let kept = kept.display().to_string();
     let limit = before.map(|index| format!(" before index {index}"));
     let limit = limit.unwrap_or_default();
     let sentence = format!(
@@ -102,7 +103,8 @@ fn recover_readable(raft: &ReplicaConfig, before: Option<u64>) -> Result<Recover
 /// Returns an error if another member is running or may be: it could continue the old cluster or
 /// have newer data.
 fn check_no_member_running(others: &[LostMember]) -> anyhow::Result<()> {
-    let (mut answering, mut unclear) = (Vec::new(), Vec::new());
+    let mut answering = Vec::new();
+    let mut unclear = Vec::new();
     for other in others {
         match &other.contact {
             ContactResult::NoConnection { .. } => {}

@@ -59,7 +59,8 @@ async fn start(data_dir: &Path, tailnet: InitTailnet) -> (Replica, Arc<Machine>)
     cluster.ok(tailnet).await;
     let user = cluster.ok(op::create_user("alice")).await;
     let pepper = *cluster.state().secret_pepper().unwrap();
-    let (api, auth) = (secret(SecretKind::ApiKey), secret(SecretKind::PreAuthKey));
+    let api = secret(SecretKind::ApiKey);
+    let auth = secret(SecretKind::PreAuthKey);
     let api = CreateApiKey {
         prefix: api.prefix().to_owned(),
         secret_hash: api.hash(&pepper).to_vec().into(),
@@ -132,7 +133,8 @@ fn call_at(folder: &Path, words: &[&str], is_terminal: bool) -> (u8, String, Str
     let config = config.display().to_string();
     let argv = ["hydrascale", "-c", &config].into_iter().chain(words.iter().copied());
     let argv: Vec<_> = argv.map(Into::into).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let mut input: &[u8] = b"";
     let hooks = Hooks { serve: |_| Ok(()), demo: |_, _| Ok(()), ingress: |_| Ok(()) };
     let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);

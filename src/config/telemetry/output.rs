@@ -41,7 +41,8 @@ pub(super) struct Flush(Option<WorkerGuard>);
 impl Drop for Flush {
     fn drop(&mut self) {
         // With a full queue the library prints a message, possibly to the pipe that is not read.
-        let (guard, (done, is_done)) = (self.0.take(), mpsc::sync_channel::<()>(0));
+        let guard = self.0.take();
+        let (done, is_done) = mpsc::sync_channel::<()>(0);
         if thread::Builder::new().spawn(move || drop((guard, done))).is_ok() {
             let _ = is_done.recv_timeout(FLUSH_TIMEOUT);
         }

@@ -41,7 +41,9 @@ pub fn traceparent() -> String {
     if !span.is_valid() {
         return String::new();
     }
-    let (trace, id, flags) = (span.trace_id(), span.span_id(), span.trace_flags().to_u8());
+    let trace = span.trace_id();
+    let id = span.span_id();
+    let flags = span.trace_flags().to_u8();
     format!("00-{trace}-{id}-{flags:02x}")
 }
 

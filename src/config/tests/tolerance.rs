@@ -156,7 +156,8 @@ fn what_headscale_starts_with_starts_with_a_notice() {
     for (invalid, valid) in TOLERATED {
         let [invalid, valid] = [invalid, valid]
             .map(|text| file(&text.replace("$OIDC\n", OIDC).replace("$OIDC", OIDC)));
-        let (config, expected) = (read(&invalid), read(&valid));
+        let config = read(&invalid);
+        let expected = read(&valid);
         assert_eq!(settings(&config), settings(&expected), "{invalid}");
         assert_ne!(notices(&config), notices(&expected), "{invalid}");
         assert!(config.unsupported.is_empty(), "{invalid}");

@@ -46,7 +46,8 @@ impl Call<'_> {
 
     /// Proposes a command, unless it would be refused: invalid requests must cost no log entry.
     pub(super) async fn propose(&self, op: Op) -> Result<(), Reply> {
-        let (state, now) = (self.control.cluster().state(), self.control.now());
+        let state = self.control.cluster().state();
+        let now = self.control.now();
         let check = move || match state.would_refuse(&op, now) {
             Some(refusal) => Err(conflict(refusal.message)),
             None => Ok(op),

@@ -53,7 +53,9 @@ pub(super) async fn affected(call: &Call<'_>, request: &TkaRequest) -> Result<Tk
     let key = LockKey::from_slice(&request.key_id.0);
     let key = key.ok_or_else(|| Reply::bad_field("KeyID", "must have 32 bytes"))?;
     let engine = call.engine().await?;
-    let (mut signatures, mut json_bytes, mut sees_all) = (Vec::new(), 0, true);
+    let mut signatures = Vec::new();
+    let mut json_bytes = 0;
+    let mut sees_all = true;
     for node in call.state.nodes() {
         let signature = call.state.lock().signature(node);
         if let Some(signature) = signature.filter(|signature| signature.signer() == key) {

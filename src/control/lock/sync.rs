@@ -22,7 +22,8 @@ pub(super) fn known_secret(state: &State, request: &TkaRequest) -> Option<TkaRes
 
 /// Returns true if the lock is enabled in this state, and the client has no update that it lacks.
 pub(super) fn can_catch_up(state: &State, request: &TkaRequest) -> bool {
-    let (chain, head) = (state.lock().enabled(), UpdateHash::parse(&request.head));
+    let chain = state.lock().enabled();
+    let head = UpdateHash::parse(&request.head);
     chain.is_some_and(|chain| head.is_none_or(|head| chain.contains(head)))
 }
 
@@ -31,7 +32,8 @@ pub(super) fn bootstrap(call: &Call<'_>, request: &TkaRequest) -> Result<TkaResp
         let genesis_aum = encoded(call.authority()?.genesis());
         return Ok(TkaResponse::Genesis { genesis_aum });
     }
-    let (lock, head) = (call.state.lock(), hash("Head", &request.head)?);
+    let lock = call.state.lock();
+    let head = hash("Head", &request.head)?;
     if lock.enabled().is_some_and(|chain| chain.contains(head)) {
         return Err(conflict("Tailnet Lock is still enabled"));
     }
@@ -59,7 +61,8 @@ pub(super) async fn send(call: &Call<'_>, request: TkaRequest) -> Result<TkaResp
     // A client that has arrived at an update of the chain only reports branches that lost.
     let is_on_chain = call.authority()?.contains(hash("Head", &request.head)?);
     if request.interactive || !is_on_chain {
-        let (state, may_fork) = (Arc::clone(&call.state), !request.interactive);
+        let state = Arc::clone(&call.state);
+        let may_fork = !request.interactive;
         let verify = move || Ok(new_updates(&state, &request.missing_aums));
         let updates = call.control.lock_limiter().compute(verify).await?;
         let updates = updates.map_err(|error| refusal(call, error))?;

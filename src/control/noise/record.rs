@@ -318,7 +318,8 @@ mod tests {
             let (_, mut encoder) = keys().server_halves();
             let (mut decoder, _) = keys().client_halves();
             let wire = encode(&mut encoder, &plaintext);
-            let (mut incoming, mut got) = (BytesMut::new(), Vec::new());
+            let mut incoming = BytesMut::new();
+            let mut got = Vec::new();
             for piece in wire.chunks(cut) {
                 incoming.extend_from_slice(piece);
                 while let Some(part) = decoder.decode(&mut incoming).unwrap() {

@@ -71,7 +71,8 @@ impl Registration {
         is_current: bool,
     ) -> Result<Op, pb::Refusal> {
         let cluster = self.session.control.cluster();
-        let (mut tags, mut pools) = (RequestedTags::default(), None);
+        let mut tags = RequestedTags::default();
+        let mut pools = None;
         let mut is_restricted = false;
         if let Some(key) = step::verified_key(state, secret) {
             tags = RequestedTags::of(cluster, state, key, &self.requested_tags).await;

@@ -143,7 +143,8 @@ async fn an_answer_is_accepted_once_at_any_replica_and_only_from_the_asked_machi
 #[tokio::test]
 async fn a_machine_has_few_answers_on_their_way() {
     let (probes, [router, _]) = Probes::start().await;
-    let (c2n, machine) = (c2n(&probes.second), router.client.machine.public());
+    let c2n = c2n(&probes.second);
+    let machine = router.client.machine.public();
     let answer = |token| c2n.answer((ReplicaId(1), token), machine, Bytes::new());
     let results = futures::future::join_all((0..9).map(answer)).await;
     assert_eq!(results[8], Err(AnswerError::TooMany));

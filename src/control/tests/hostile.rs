@@ -104,9 +104,11 @@ async fn long_bodies_are_few_and_short_ones_pass_them_by() {
 
 #[tokio::test]
 async fn a_registration_does_not_keep_thousands_of_tags_in_memory() {
-    let (server, client) = (TestServer::start().await, TestClient::new(1));
+    let server = TestServer::start().await;
+    let client = TestClient::new(1);
     let edit = serde_json::json!({"Hostinfo": {"RequestTags": vec![""; 5000]}});
-    let (session, request) = (client.dial(&server).await, client.register_request(edit));
+    let session = client.dial(&server).await;
+    let request = client.register_request(edit);
     let (status, _) = session.post("/machine/register", &request).await;
     assert_eq!(status, StatusCode::PAYLOAD_TOO_LARGE);
 }

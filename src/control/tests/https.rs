@@ -72,7 +72,9 @@ async fn a_node_sets_only_challenges_for_its_own_name() {
 
 #[tokio::test]
 async fn a_lagging_replica_refuses_a_node_that_was_renamed_expired_suspended_or_deleted() {
-    let (node_id, given_name, expires_at_ms) = (1, "other".to_owned(), Some(1));
+    let node_id = 1;
+    let given_name = "other".to_owned();
+    let expires_at_ms = Some(1);
     for (op, status) in [
         (op::rename_node(node_id, &given_name), 403),
         (op::set_expiry(node_id, expires_at_ms), 403),

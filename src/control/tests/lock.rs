@@ -231,7 +231,8 @@ async fn the_secret_disables_the_lock_also_at_a_client_that_returns_under_the_ne
 #[tokio::test]
 async fn a_client_that_returns_without_a_leader_does_not_stay_unlocked() {
     let (tailnet, first) = LockDevices::locked().await;
-    let (member, removed) = (&tailnet.member, remove(&first, 5, &[1]));
+    let member = &tailnet.member;
+    let removed = remove(&first, 5, &[1]);
     tailnet.admin.ok("sync/send", submission(&removed)).await;
     tailnet.server.log.set_available(false);
     let response = member.ok("bootstrap", json!({})).await;

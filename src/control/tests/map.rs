@@ -271,7 +271,8 @@ async fn a_replica_that_has_not_caught_up_since_its_start_serves_no_netmap() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_whose_node_is_unknown_is_told_to_log_in_once() {
-    let (server, client) = (TestServer::start().await, TestClient::new(1));
+    let server = TestServer::start().await;
+    let client = TestClient::new(1);
     let session = client.dial(&server).await;
     let request = client.map_request(json!({}));
     let status = async || session.post("/machine/map", &request).await.0;

@@ -77,7 +77,8 @@ fn stall_full_maps(server: &TestServer) -> JoinSet<()> {
                 release: None,
                 process: 0,
             };
-            let (streams, found) = (server.control.streams().clone(), server.cluster.state());
+            let streams = server.control.streams().clone();
+            let found = server.cluster.state();
             tasks.spawn(async move {
                 streams.serve(request, found, &mut StalledSink).await;
             });

@@ -352,7 +352,9 @@ impl Delta {
     fn add_policy(&self, builder: &mut MessageBuilder, config: &NetmapConfig, viewer: &Node) {
         let own = Some(owner(viewer)).filter(|user| self.change.users.contains(user));
         builder.owners.extend(own);
-        let (old, new, id) = (&self.before.engine, &self.after.engine, viewer.id);
+        let old = &self.before.engine;
+        let new = &self.after.engine;
+        let id = viewer.id;
         let difference = self.difference.as_ref();
         let by_policy =
             difference.is_some_and(|difference| difference.may_change_attributes(new, id));

@@ -254,7 +254,8 @@ mod tests {
 
     #[test]
     fn a_record_that_is_both_in_the_file_and_added_is_sent_once() {
-        let (mut net, name) = (Netmaps::new(), "wiki.example.org");
+        let mut net = Netmaps::new();
+        let name = "wiki.example.org";
         net.set_extra_record(name, "100.64.0.2");
         for value in ["100.64.0.1", "100.64.0.2"] {
             net.ok(AddDnsRecord { name: name.into(), kind: "A".into(), value: value.into() });
@@ -277,7 +278,8 @@ mod tests {
     fn prefixes_that_clients_know_need_no_reverse_zones_and_others_do() {
         let config = DnsConfig { magic_dns: true, ..DnsConfig::default() };
         let config = DnsSettings::of(&config, &State::default());
-        let (viewer, attributes) = (node(1), CapMap::new());
+        let viewer = node(1);
+        let attributes = CapMap::new();
         let nextdns = NextDns::of(&viewer, &attributes);
         let mut settings = Netmaps::new().state.settings().unwrap().clone();
         assert!(routes(&config, Some(&settings), &nextdns).is_empty());

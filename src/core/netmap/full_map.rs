@@ -108,7 +108,8 @@ impl FullMapBuilder {
         let placement = self.basis.placement(viewer.id);
         let small_page_ids = SMALL_PAGE_IDS_MIN.max(self.page_ids.div_ceil(SMALL_PAGES));
         let number = |node: &Node| {
-            let (page, place) = (node.id.0 / self.page_ids, node.id.0 % self.page_ids);
+            let page = node.id.0 / self.page_ids;
+            let place = node.id.0 % self.page_ids;
             let is_split = page == viewer.id.0 / self.page_ids;
             (page, is_split.then_some(place / small_page_ids))
         };

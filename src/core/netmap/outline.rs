@@ -185,7 +185,8 @@ impl Outline {
 /// Halves sorted IDs again and again. Returns the halves without `viewer`, which other viewers have
 /// too, and the few IDs around it.
 fn halves_around(ids: &[NodeId], viewer: NodeId) -> (Vec<&[NodeId]>, &[NodeId]) {
-    let (mut halves, mut rest) = (Vec::new(), ids);
+    let mut halves = Vec::new();
+    let mut rest = ids;
     while rest.len() > OWN_PEERS_MAX {
         let (low, high) = rest.split_at(rest.len() / 2);
         let is_low = low.last().is_some_and(|last| viewer <= *last);

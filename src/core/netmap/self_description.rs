@@ -56,7 +56,8 @@ pub(super) fn hostinfo(node: &Node) -> Hostinfo {
 
 /// Returns the advertised routes that are approved, and the first of the others, each once.
 fn advertised_routes(node: &Node) -> Vec<IpNet> {
-    let (mut seen, mut unapproved) = (BTreeSet::new(), 0);
+    let mut seen = BTreeSet::new();
+    let mut unapproved = 0;
     let is_sent = |route: &IpNet| {
         let is_approved = node.approved_routes.binary_search(route).is_ok();
         unapproved += usize::from(!is_approved);

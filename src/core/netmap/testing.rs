@@ -98,7 +98,8 @@ impl Netmaps {
 
     /// Returns the changes since the last call.
     pub fn take_delta(&mut self) -> Delta {
-        let (state, change) = (Arc::new(self.state.clone()), self.take_change());
+        let state = Arc::new(self.state.clone());
+        let change = self.take_change();
         let (next, change) = self.basis.follow(self.index, state, change);
         let before = std::mem::replace(&mut self.basis, Arc::new(next));
         Delta::new(before, self.basis(), change, self.now)

@@ -111,7 +111,9 @@ mod tests {
 
     #[test]
     fn each_kind_has_its_names_and_values() {
-        let (valid, malformed, forbidden) = (None, Some(false), Some(true));
+        let valid = None;
+        let malformed = Some(false);
+        let forbidden = Some(true);
         for (kind, values, expected) in [
             (Reported, json!({"self:a": 1.5, "self:b": null}), valid),
             (Reported, json!({"custom:a": true}), forbidden),

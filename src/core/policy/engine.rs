@@ -75,7 +75,8 @@ impl Engine {
             return Cow::Borrowed(self);
         }
         let table = NodeTable::selecting(state, &self.document, |_| true);
-        let (document, services) = (Arc::clone(&self.document), self.services().cloned());
+        let document = Arc::clone(&self.document);
+        let services = self.services().cloned();
         Cow::Owned(Self::compile_with(document, table, services.collect()))
     }
 
@@ -200,7 +201,8 @@ impl Engine {
     /// Returns the nodes that see one of these nodes, and perhaps further nodes of their owners.
     pub fn viewers(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let indexes = NodeSet::of(nodes.iter().filter_map(|id| self.table.index(*id)));
-        let (viewers, ids) = (self.viewers_at(&indexes), self.table.ids());
+        let viewers = self.viewers_at(&indexes);
+        let ids = self.table.ids();
         let by_rules = viewers.iter().filter_map(|index| ids.get(index).copied());
         let by_funnel = nodes.iter().flat_map(|id| self.funnel.peers(*id));
         by_rules.chain(by_funnel).collect()
@@ -209,7 +211,8 @@ impl Engine {
     /// The same by indexes. Two nodes see each other or not at all, so these are their peers.
     pub(super) fn viewers_at(&self, nodes: &NodeSet) -> NodeSet {
         let mut viewers = NodeSet::default();
-        let (mut classes, mut owners) = (BTreeSet::new(), BTreeSet::new());
+        let mut classes = BTreeSet::new();
+        let mut owners = BTreeSet::new();
         for index in nodes.iter() {
             let class = self.classes.class(index);
             if let Some(class) = class.filter(|_| classes.insert(self.classes.number(index))) {
@@ -246,7 +249,8 @@ impl Engine {
     pub fn hides_ipv4(&self, node: NodeId) -> bool {
         let index = self.table.index(node);
         index.is_some_and(|index| {
-            let (grants, name) = (&self.plan.attribute_grants, attributes::DISABLE_IPV4);
+            let grants = &self.plan.attribute_grants;
+            let name = attributes::DISABLE_IPV4;
             attributes::has_attribute(grants, &self.terms, &self.table, index, name)
         })
     }

@@ -196,9 +196,12 @@ fn adding_and_removing_a_node_restores_the_results() {
     let mut tailnet = RandomTailnet::new();
     for number in 0..5 {
         tailnet.apply_step(&Step::AddUser);
-        let (owner, tags, routes) = (number, 4, 0);
+        let owner = number;
+        let tags = 4;
+        let routes = 0;
         tailnet.apply_step(&Step::AddNode { owner, tags, routes });
-        let (tags, routes) = (u8::try_from(number).unwrap(), 0b1_0011);
+        let tags = u8::try_from(number).unwrap();
+        let routes = 0b1_0011;
         tailnet.apply_step(&Step::AddNode { owner, tags, routes });
     }
     for policy in 0..POLICIES.len() {
@@ -225,7 +228,9 @@ fn adding_and_removing_a_rule_restores_the_results() {
     let mut tailnet = RandomTailnet::new();
     for number in 0..6 {
         tailnet.apply_step(&Step::AddUser);
-        let (owner, tags, routes) = (number, 4 + u8::try_from(number % 2).unwrap(), 0);
+        let owner = number;
+        let tags = 4 + u8::try_from(number % 2).unwrap();
+        let routes = 0;
         tailnet.apply_step(&Step::AddNode { owner, tags, routes });
     }
     for policy in 0..POLICIES.len() {

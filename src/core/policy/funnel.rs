@@ -126,7 +126,8 @@ impl Funnel {
             };
         }
         let allowed = self.requesting.iter().filter_map(|id| {
-            let (grants, index) = (&engine.plan.attribute_grants, engine.table.index(*id)?);
+            let grants = &engine.plan.attribute_grants;
+            let index = engine.table.index(*id)?;
             let attributes = attributes::of_node(grants, &engine.terms, &engine.table, index);
             let is_allowed = attributes.contains_key(FUNNEL);
             is_allowed.then(|| (*id, allowed_ports(&attributes)))

@@ -83,11 +83,12 @@ impl ResolvedTerm {
         is_named: impl Fn(&PolicyNode) -> bool,
         table: &NodeTable,
     ) -> Option<Arc<Self>> {
-        let (mut nodes, mut by_address) =
-            (Cow::Borrowed(&self.scope.nodes), Cow::Borrowed(&self.by_address));
+        let mut nodes = Cow::Borrowed(&self.scope.nodes);
+        let mut by_address = Cow::Borrowed(&self.by_address);
         let mut is_same = true;
         for changed in changed_nodes {
-            let (index, new) = (changed.index, changed.new.as_deref());
+            let index = changed.index;
+            let new = changed.new.as_deref();
             let is_addressed = new.is_some_and(|node| contains_node(&self.scope.addresses, node));
             for (set, is_in) in
                 [(&mut nodes, new.is_some_and(&is_named)), (&mut by_address, is_addressed)]

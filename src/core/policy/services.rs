@@ -65,7 +65,8 @@ impl HostApproval {
 }
 
 fn approves(document: &Document, service: &Service, node: &Node) -> bool {
-    let (owner, no_users) = (Owner::Tags(&node.tags), PolicyUsers::default());
+    let owner = Owner::Tags(&node.tags);
+    let no_users = PolicyUsers::default();
     let entries = document.auto_approvers.services.iter();
     let entries = entries.filter(|(key, _)| *key == service.name || service.tags.contains(key));
     let mut approvers = entries.flat_map(|(_, approvers)| approvers);

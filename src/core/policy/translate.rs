@@ -75,7 +75,8 @@ impl Translation {
     pub fn modernize(&mut self) -> bool {
         let before = self.0.clone();
         let hosts = member(&mut self.0, "hosts").and_then(|section| section.as_object().cloned());
-        let (hosts, no_hosts) = (hosts.unwrap_or_default(), Map::new());
+        let hosts = hosts.unwrap_or_default();
+        let no_hosts = Map::new();
         let mut tags = BTreeSet::new();
         for section in ["groups", "tagOwners", "autoApprovers"] {
             for name in member(&mut self.0, section).into_iter().flat_map(texts) {

@@ -147,7 +147,9 @@ impl State {
         let mut due = Vec::from_iter(self.creators.children(&Entity::User(user).to_string()));
         due.extend(self.creations().filter(|row| is_own(row)));
         let mut due = Vec::from_iter(due.into_iter().map(|row| (row, None::<Entity>)));
-        let (mut next, mut seen, mut found) = (0, BTreeSet::new(), Vec::new());
+        let mut next = 0;
+        let mut seen = BTreeSet::new();
+        let mut found = Vec::new();
         while let Some((row, through)) = due.get(next).cloned() {
             next += 1;
             let is_of_successor = row.handed_over && !is_own(row);

@@ -32,7 +32,8 @@ impl State {
     /// Returns at least the locators that only one of two states has. It skips the rows that two
     /// versions of one state share.
     pub fn changed_locators(&self, other: &Self) -> BTreeSet<Locator> {
-        let (index, other_index) = (&self.index, &other.index);
+        let index = &self.index;
+        let other_index = &other.index;
         let mut changed = BTreeSet::new();
         for id in changed_keys(&self.nodes, &other.nodes) {
             let keys = |state: &Self| state.node(id).map(|node| (node.node_key, node.machine_key));

@@ -215,7 +215,8 @@ impl Rights {
         // A scope is named if the rights have its own areas, whatever else it includes.
         let areas =
             SCOPES.map(|(name, area)| (name, Self::both(1 << area as u32), Self::write(area)));
-        let (mut names, mut rest) = (Vec::new(), self);
+        let mut names = Vec::new();
+        let mut rest = self;
         for (name, own, scope) in [("all", Self::ALL, Self::ALL)].into_iter().chain(areas) {
             if rest.write & own.write == own.write {
                 names.push(name.to_owned());

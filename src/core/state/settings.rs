@@ -64,7 +64,8 @@ impl State {
     /// Recomputes the values in effect after a change of the rows that store them.
     pub(crate) fn resolve_settings(&mut self) {
         let Some(tailnet) = self.tailnet() else { return };
-        let (mut values, mut sources) = (tailnet.settings.clone(), BTreeMap::new());
+        let mut values = tailnet.settings.clone();
+        let mut sources = BTreeMap::new();
         for setting in Setting::all() {
             if let Some((value, source)) = self.resolve(setting) {
                 values.set(setting, value);

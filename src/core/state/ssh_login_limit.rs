@@ -60,7 +60,8 @@ impl State {
     }
 
     fn reached_limit(&self, src: NodeId, dst: NodeId, divisor: usize) -> Option<SshLoginLimit> {
-        let (from, at) = (self.login_owner(src), self.login_owner(dst));
+        let from = self.login_owner(src);
+        let at = self.login_owner(dst);
         let (mut all, mut same_source, mut same_destination, mut same_pair) = (0, 0, 0, 0);
         for check in self.ssh_checks().filter(|check| check.approved.is_none()) {
             let is_from = self.login_owner(check.src) == from;

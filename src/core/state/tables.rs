@@ -199,7 +199,8 @@ impl Table {
 const _: () = {
     let mut index = 1;
     while index < TABLES.len() {
-        let (previous, table) = (&TABLES[index - 1], &TABLES[index]);
+        let previous = &TABLES[index - 1];
+        let table = &TABLES[index];
         let is_same = previous.tag == table.tag && previous.name.eq_ignore_ascii_case(table.name);
         assert!(previous.tag < table.tag || is_same, "table tags must be unique and ascending");
         assert!(table.tag != 0xff, "the tag 0xff starts the keys of additional tailnets");

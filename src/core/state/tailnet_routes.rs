@@ -163,7 +163,8 @@ impl State {
 
 /// Returns the fewest prefixes that cover a route without the gaps, sorted.
 fn split(route: IpNet, gaps: &[IpNet]) -> Vec<IpNet> {
-    let (mut parts, mut open) = (Vec::new(), vec![route]);
+    let mut parts = Vec::new();
+    let mut open = vec![route];
     while let Some(part) = open.pop() {
         if gaps.iter().any(|gap| gap.contains(&part)) {
             continue;

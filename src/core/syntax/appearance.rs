@@ -91,7 +91,8 @@ fn is_invisible(c: char) -> bool {
 /// a line that has text outside ASCII, except where they change the syntax.
 fn check_line(line: u32, content: &str, is_yaml: bool, errors: &mut PolicyErrors) {
     let has_prose = content.chars().any(|c| !c.is_ascii() && !is_invisible(c));
-    let (mut last_visible, mut is_in_anchor) = (' ', false);
+    let mut last_visible = ' ';
+    let mut is_in_anchor = false;
     let mut pending = None;
     let mut refuse = |(column, c): (u32, char)| {
         let message = format!("{} can hide or disguise text; remove it", describe(c));

@@ -50,7 +50,8 @@ impl Tailnets {
     /// the time `lost` after them.
     pub fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
         let of_tailnet = |state: &State| {
-            let (id, writes) = (state.id(), [state.skip_ahead(lost), state.adopt_older_rows()]);
+            let id = state.id();
+            let writes = [state.skip_ahead(lost), state.adopt_older_rows()];
             writes.into_iter().flatten().map(move |write| in_tailnet(id, write))
         };
         self.iter().flat_map(|state| of_tailnet(state)).collect()

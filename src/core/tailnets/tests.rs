@@ -21,7 +21,8 @@ struct Cluster {
 impl Cluster {
     fn new() -> Self {
         let first = Tailnet::builder().user("ann").nodes(1).build();
-        let (tailnets, now) = (first.state.into(), first.now);
+        let tailnets = first.state.into();
+        let now = first.now;
         let mut cluster = Self { tailnets, now };
         cluster.ok(FIRST, create("acme", "acme.example.com"));
         cluster
@@ -70,7 +71,8 @@ impl Cluster {
 
     /// Gives the first user of `acme` a session.
     fn sign_in(&mut self) -> Result<u64, String> {
-        let (id, user_id) = ("login".to_owned(), Some(ACME.object_ids().start + 1));
+        let id = "login".to_owned();
+        let user_id = Some(ACME.object_ids().start + 1);
         self.ok(ACME, v1::StartCliLogin { id: id.clone(), user_id, ..Default::default() });
         let redeem = v1::RedeemCliLogin {
             id,

@@ -6,7 +6,8 @@ use std::time::Duration;
 pub fn format_duration(duration: Duration) -> String {
     const UNITS: [(&str, u128); 5] =
         [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
-    let (mut text, mut rest) = (String::new(), duration.as_millis());
+    let mut text = String::new();
+    let mut rest = duration.as_millis();
     for (unit, ms) in UNITS {
         if rest >= ms {
             text += &format!("{}{unit}", rest / ms);

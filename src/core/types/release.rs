@@ -14,7 +14,8 @@ impl Release {
     pub fn parse(text: &str) -> Option<Self> {
         let numbers = text.split('-').next()?;
         let mut numbers = numbers.split('.').map(|number| number.parse::<u16>().ok());
-        let (major, minor) = (numbers.next()??, numbers.next()??);
+        let major = numbers.next()??;
+        let minor = numbers.next()??;
         let patch = numbers.next().unwrap_or(Some(0))?;
         (major > 0 && numbers.next().is_none()).then_some(Self([major, minor, patch]))
     }

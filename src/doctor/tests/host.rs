@@ -55,9 +55,11 @@ fn socket(folder: &Path) -> UnixListener {
 
 #[tokio::test]
 async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_once() {
-    let (folder, (cluster, _log)) = (tempfile::tempdir().unwrap(), cluster(1).await);
+    let folder = tempfile::tempdir().unwrap();
+    let (cluster, _log) = cluster(1).await;
     let addr = Replica::default().join(&cluster).await;
-    let (listener, shared) = (socket(folder.path()), cluster.clone());
+    let listener = socket(folder.path());
+    let shared = cluster.clone();
     let no_policy = r#"{"detail": "acl policy not found"}"#;
     let status = Router::new()
         .route("/api/v1/policy", get(async move || (StatusCode::NOT_FOUND, no_policy)))
@@ -88,7 +90,8 @@ async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_on
 
 #[tokio::test]
 async fn a_frozen_replica_is_named_and_does_not_stop_the_run() {
-    let (folder, (_listener, addr)) = (tempfile::tempdir().unwrap(), listen().await);
+    let folder = tempfile::tempdir().unwrap();
+    let (_listener, addr) = listen().await;
     let _socket = socket(folder.path());
     let config = with_ports(folder.path(), &format!("http://{addr}"), addr, "");
     let probe = Probe { timeout: SHORT, ..probe() };
@@ -109,10 +112,12 @@ async fn a_file_system_that_hangs_is_named_and_does_not_stop_the_run() {
 
 #[tokio::test]
 async fn on_a_stopped_replica_its_ports_and_its_certificate_are_checked() {
-    let ((_socket, closed), (_listener, taken)) = (closed_port(), listen().await);
+    let (_socket, closed) = closed_port();
+    let (_listener, taken) = listen().await;
     let (free, foreign) = ("127.0.0.1:0".parse().unwrap(), "192.0.2.1:1".parse().unwrap());
     let check = async |client: SocketAddr, name: &str| {
-        let (folder, issued) = (tempfile::tempdir().unwrap(), Issued::new(name, [-1, 89]));
+        let folder = tempfile::tempdir().unwrap();
+        let issued = Issued::new(name, [-1, 89]);
         let tls = issued.install(folder.path());
         let config = with_ports(folder.path(), &format!("https://{closed}"), client, tls);
         let mut report = run(&issued.trusting(), &config, VALID).await;
@@ -138,7 +143,8 @@ async fn on_a_stopped_replica_its_ports_and_its_certificate_are_checked() {
 
 #[tokio::test]
 async fn a_port_that_a_running_replica_has_not_opened_is_named() {
-    let (folder, (_socket, closed)) = (tempfile::tempdir().unwrap(), closed_port());
+    let folder = tempfile::tempdir().unwrap();
+    let (_socket, closed) = closed_port();
     let (_listener, open) = listen().await;
     let mut config = with_ports(folder.path(), "https://hs.test", open, "");
     let mut report = Report::default();
@@ -151,7 +157,8 @@ async fn a_port_that_a_running_replica_has_not_opened_is_named() {
     config.listeners.metrics = Some(closed);
     ports::check_open(&probe(), &config, &mut report).await;
     assert_names(&report, Check::Ports, Error, &["metrics_listen_addr"]);
-    let (mut advertised, mut report) = (config.cluster.peer_advertise, Report::default());
+    let mut advertised = config.cluster.peer_advertise;
+    let mut report = Report::default();
     advertised.port = closed.port();
     ports::check_advertised(&probe(), &advertised, true, &mut report).await;
     assert_names(&report, Check::Names, Warning, &["cluster.peer_advertise_addr"]);
@@ -187,7 +194,8 @@ fn an_unreachable_replica_two_voters_and_a_lost_quorum_are_named() {
             },
             announced: None,
         };
-        let (mut cluster, mut report) = (ClusterReport::default(), Report::default());
+        let mut cluster = ClusterReport::default();
+        let mut report = Report::default();
         cluster.status.members = reachable.iter().zip(1..).map(member).collect();
         cluster.status.replica_id = ReplicaId(1);
         (cluster.status.quorum, cluster.status.leader) = (quorum, Some(ReplicaId(1)));

@@ -169,8 +169,10 @@ async fn a_name_that_leads_to_another_tailnet_is_named() {
     let other_ip: IpAddr = "127.0.0.2".parse().unwrap();
     let listener = TcpListener::bind((other_ip, own.port())).await.unwrap();
     Replica::default().serve(&cluster(2).await.0, listener).await;
-    let (probe, url) = (&probe(), &url(&format!("http://hs.test:{}", own.port())));
-    let (site, mut report) = (Site { probe, url, local: None }, Report::default());
+    let probe = &probe();
+    let url = &url(&format!("http://hs.test:{}", own.port()));
+    let site = Site { probe, url, local: None };
+    let mut report = Report::default();
     Box::pin(site.check_addresses(&[LOOPBACK, other_ip], &mut report)).await;
     assert_names(&report, Check::Names, Error, &["at 127.0.0.2 has another key"]);
 
@@ -200,7 +202,9 @@ async fn with_port_80(http: SocketAddr, timeout: Duration, lines: &str) -> Repor
     let diagnosis = diagnose(&probe(), Target::of(&replica, LOOPBACK)).await;
     let local = Local { config, diagnosis: diagnosis.unwrap().ok(), chain: Vec::new() };
     let probe = &Probe { http_port: http.port(), timeout, ..probe() };
-    let (url, diagnosis, local) = (&config.server_url, local.diagnosis.as_ref(), Some(&local));
+    let url = &config.server_url;
+    let diagnosis = local.diagnosis.as_ref();
+    let local = Some(&local);
     port_80::check(Site { probe, url, local }, LOOPBACK, diagnosis).await
 }
 
@@ -215,9 +219,11 @@ async fn challenges_of(key: u8) -> SocketAddr {
 async fn port_80_is_named_if_it_delays_clients_or_does_not_answer_challenges() {
     const ACME: &str = "tls_letsencrypt_hostname: hs.test";
     let long = probe().timeout;
-    let ((_listener, silent), (_socket, closed)) = (listen().await, closed_port());
+    let (_listener, silent) = listen().await;
+    let (_socket, closed) = closed_port();
     let redirect = Router::new().fallback(async || Redirect::to("https://hs.test/"));
-    let (redirect, challenges) = (web_server(redirect).await, challenges_of(1).await);
+    let redirect = web_server(redirect).await;
+    let challenges = challenges_of(1).await;
     let other = web_server(Router::new()).await;
     for (addr, lines) in [(closed, ""), (other, ""), (redirect, ""), (challenges, ACME)] {
         assert_silent(&with_port_80(addr, long, lines).await);

@@ -42,7 +42,8 @@ async fn a_wrong_issuer_and_a_wrong_secret_are_named() {
 
 #[tokio::test]
 async fn a_provider_that_is_down_or_frozen_is_named() {
-    let ((_socket, closed), (_listener, frozen)) = (closed_port(), listen().await);
+    let (_socket, closed) = closed_port();
+    let (_listener, frozen) = listen().await;
     let probe = Probe { timeout: SHORT, ..probe() };
     for addr in [closed, frozen] {
         let report = check(&probe, &format!("http://{addr}"), "right").await;

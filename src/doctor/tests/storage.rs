@@ -25,7 +25,8 @@ fn check(files: &[(&str, &[u8], u32)], cluster_id: Option<&str>) -> Report {
         file.set_modified(UNIX_EPOCH + HOUR * *hour).unwrap();
     }
     let config = BackupConfig { directory: folder.path().to_owned(), interval: HOUR * 24, keep: 7 };
-    let (now, mut report) = (Timestamp::default().saturating_add(HOUR * 100), Report::default());
+    let now = Timestamp::default().saturating_add(HOUR * 100);
+    let mut report = Report::default();
     check_backups(Some(&config), cluster_id, now, &mut report);
     report
 }

@@ -202,7 +202,8 @@ pub(super) async fn from_replica(probe: &Probe, config: &Config) -> Report {
 }
 
 async fn check(probe: &Probe, url: &ServerUrl, local: Option<&Local<'_>>) -> Report {
-    let (site, mut report) = (Site { probe, url, local }, Report::default());
+    let site = Site { probe, url, local };
+    let mut report = Report::default();
     Box::pin(site.check_addresses(&[LOOPBACK], &mut report)).await;
     report
 }
@@ -264,8 +265,10 @@ impl Issued {
     }
 
     fn transport(self) -> Transport {
-        let (path, provider) = (Path::new("test"), Arc::new(default_provider()));
-        let (chain, key) = (self.chain(), self.key.as_bytes());
+        let path = Path::new("test");
+        let provider = Arc::new(default_provider());
+        let chain = self.chain();
+        let key = self.key.as_bytes();
         let certified = certified_key(path, chain.as_bytes(), path, key, &provider).unwrap();
         let config = server_config(provider, CurrentCertificate::new(certified));
         Transport::Tls(config.unwrap().into())

@@ -160,8 +160,10 @@ impl Issuers {
         if !is_due {
             return;
         }
-        let (transport, issuer) = (Arc::clone(&self.transport), issuer.to_owned());
-        let (known, fetches) = (entry.known.clone(), self.metrics.fetches.clone());
+        let transport = Arc::clone(&self.transport);
+        let issuer = issuer.to_owned();
+        let known = entry.known.clone();
+        let fetches = self.metrics.fetches.clone();
         entry.fetch = JoinSet::new();
         entry.fetch.spawn(async move {
             let started = Instant::now();

@@ -119,7 +119,8 @@ async fn a_top_level_claim_with_a_dot_does_not_pass_for_a_nested_one() {
         ("/k.ns", "web-flat", true),
         ("/k.ns", "web-nested", false),
     ] {
-        let (name, pattern) = (name.into(), pattern.into());
+        let name = name.into();
+        let pattern = pattern.into();
         verifier.trust.claims = vec![ClaimRule { name, pattern }];
         let result = verifier.verify(&token).await;
         assert_eq!(result.is_ok(), is_accepted, "{:?}", verifier.trust);

@@ -70,7 +70,8 @@ impl AdminTask {
         if matches!(self, Self::Test(_)) {
             return Ok(());
         }
-        let (rights, needed) = (Rights::of_role(user.role), Rights::write(Area::Devices));
+        let rights = Rights::of_role(user.role);
+        let needed = Rights::write(Area::Devices);
         if !state.may_sign_in(user) {
             let detail = "the account has no administrator role, and the page for members is off: ask \
                           an administrator";
@@ -127,7 +128,8 @@ impl Loopback {
                 format!("error=access_denied&error_description={reason}")
             }
         };
-        let (port, state) = (self.port, self.state());
+        let port = self.port;
+        let state = self.state();
         let url = format!("http://127.0.0.1:{port}/callback?state={state}&{query}");
         redirect(&url)
     }

@@ -44,7 +44,8 @@ impl Claims {
         let json = serde_json::to_value(verified).unwrap_or_default();
         let text =
             |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
-        let (groups, email) = (claim(&json, &names.groups), claim(&json, &names.email));
+        let groups = claim(&json, &names.groups);
+        let email = claim(&json, &names.email);
         let email_verified = match &names.email_verified {
             Some(name) => claim(&json, name).as_bool(),
             None => json["email_verified"].as_bool().filter(|_| json["email"] == *email),

@@ -71,7 +71,8 @@ pub(super) async fn device_code(
     visit: Visit,
     form: Result<Form<DeviceRequest>, FormRejection>,
 ) -> Result<Response, OauthError> {
-    let (sso, form) = (&visit.sso, form.map_err(|_| OauthError::Malformed)?);
+    let sso = &visit.sso;
+    let form = form.map_err(|_| OauthError::Malformed)?;
     if !sso.is_on() {
         return Err(OauthError::Off);
     }
@@ -121,7 +122,8 @@ pub(super) async fn token(
         }
         TokenRequest::Device { device_code } => login_id(&device_code, &[0; 32]),
     };
-    let (cluster, now) = (&visit.sso.cluster, visit.sso.now());
+    let cluster = &visit.sso.cluster;
+    let now = visit.sso.now();
     if !visit.sso.is_on() {
         return Err(OauthError::Off);
     }

@@ -37,7 +37,8 @@ impl Visit {
         let state = self.sso.cluster.linearizable().await?;
         let (verified, preview) = self.open_ticket(&state, ticket)?;
         let user = &preview.user;
-        let (cluster, config) = (&self.sso.cluster, &self.sso.provider(&verified.provider)?.config);
+        let cluster = &self.sso.cluster;
+        let config = &self.sso.provider(&verified.provider)?.config;
         let expiry = config.use_expiry_from_token.then_some(verified.token_expires_at);
         if expiry.is_some_and(|at| at <= self.sso.now()) {
             return Err(Reason::Expired.because("the ID token expired before the confirmation"));

@@ -31,7 +31,8 @@ pub(super) fn problem_of_users(config: &ProviderConfig, state: &State) -> Option
 
 /// Returns cause and remedy for a provider that sends no group, if the configuration has any.
 pub(super) fn without_groups(config: &ProviderConfig) -> Option<String> {
-    let ((key, _), block) = (configured(config).next()?, config.block());
+    let (key, _) = configured(config).next()?;
+    let block = config.block();
     Some(format!(
         "the provider sends no groups, so {block}.{key} matches no user; add the claim `groups` \
          to the client's tokens (in Keycloak, a Group Membership mapper)"

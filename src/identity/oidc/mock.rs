@@ -154,7 +154,8 @@ async fn token(
     let mut sessions = shared.sessions.lock();
     let session = sessions.iter_mut().find(|session| session.is_granted_by(&form));
     let session = session.ok_or_else(|| refusal(StatusCode::BAD_REQUEST, "invalid_grant"))?;
-    let (now, lifetime) = (settings.now(), settings.lifetime.as_secs());
+    let now = settings.now();
+    let lifetime = settings.lifetime.as_secs();
     session.code = None;
     session.expires_at = now.saturating_add_unsigned(lifetime);
     let mut claims = json!(session.user);

@@ -73,7 +73,8 @@ impl Sso {
         let Some(interval) = provider.config.refresh_interval else {
             return;
         };
-        let (mut since, mut pause) = (Instant::now(), LEADER_CHANGE_DELAY);
+        let mut since = Instant::now();
+        let mut pause = LEADER_CHANGE_DELAY;
         loop {
             next_tick(TICK).await;
             if !self.cluster.leads() || !self.is_on() {

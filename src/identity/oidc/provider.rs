@@ -125,7 +125,8 @@ impl Provider {
             Some(Ok(found)) => found,
             _ => self.discovery.fresh().await?,
         };
-        let (scopes, mut prompts) = (self.scopes(&found, values.offline), Vec::new());
+        let scopes = self.scopes(&found, values.offline);
+        let mut prompts = Vec::new();
         let mut params = self.config.extra_params.clone();
         if values.fresh {
             params.insert("max_age".to_owned(), "0".to_owned());
@@ -142,7 +143,8 @@ impl Provider {
         }
         params.extend(self.challenge(values.verifier));
         let client = self.client(&found).await?;
-        let (state, nonce) = (CsrfToken::new(values.state), Nonce::new(values.nonce));
+        let state = CsrfToken::new(values.state);
+        let nonce = Nonce::new(values.nonce);
         let scopes = scopes.into_iter().filter(|scope| scope != "openid");
         let mut request = client
             .authorize_url(CoreAuthenticationFlow::AuthorizationCode, || state, || nonce)
@@ -282,8 +284,8 @@ impl Provider {
     ) -> Option<Vec<u8>> {
         let found = self.discovery.cached().await.ok()?;
         let url = endpoint(&found.endpoints).as_ref()?;
-        let (id, secret) =
-            (self.config.client_id.as_str(), client_secret(&self.config).await.ok()?);
+        let id = self.config.client_id.as_str();
+        let secret = client_secret(&self.config).await.ok()?;
         let mut form =
             vec![("token", token.secret().as_str()), ("token_type_hint", "refresh_token")];
         let method = auth_type(&found, self.swaps_auth_method.load(Ordering::Relaxed));

@@ -33,7 +33,8 @@ impl Sso {
     /// Returns the users with a refresh token, and the owners of nodes who have access without one.
     pub(super) fn users_to_refresh(&self, provider: &Provider) -> (Vec<UserId>, Vec<UserId>) {
         let state = self.cluster.state();
-        let (mut users, mut unchecked) = (Vec::new(), Vec::new());
+        let mut users = Vec::new();
+        let mut unchecked = Vec::new();
         for user in state.users().filter(|user| provider.has_user(user)) {
             if Grant::of(self, &provider.config, &state, user).is_some() {
                 users.push(user.id);
@@ -85,7 +86,8 @@ pub(super) struct Refresh<'a> {
 
 impl Refresh<'_> {
     pub(super) async fn run(&mut self) -> Result<Outcome, Failure> {
-        let (sso, config) = (self.sso, &self.provider.config);
+        let sso = self.sso;
+        let config = &self.provider.config;
         let credential = Credential::Refresh(self.grant.token.clone());
         let tokens = match self.provider.tokens(&credential).await {
             Err(failure) if matches!(failure.reason, Reason::InvalidGrant | Reason::Disabled) => {

@@ -52,7 +52,8 @@ impl Visit {
     ) -> Result<Option<Page>, Failure> {
         let state = self.sso.cluster.linearizable().await?;
         let pending = self.open(&state, purpose)?;
-        let (server, link) = (&self.sso.server_url, purpose.link());
+        let server = &self.sso.server_url;
+        let link = purpose.link();
         let query = other_account.then(|| format!("?{OTHER_ACCOUNT}"));
         let query = query.unwrap_or_default();
         let providers = self.sso.providers();
@@ -207,7 +208,8 @@ impl Visit {
         user: User,
         refresh_token: Bytes,
     ) -> Result<Response, Failure> {
-        let (sso, state) = (&self.sso, self.sso.cluster.state());
+        let sso = &self.sso;
+        let state = self.sso.cluster.state();
         let stored = state.user(user.id).map(|user| user.groups.clone());
         verified.stored_groups = stored.unwrap_or_default();
         if state.has_max_sign_ins() {

@@ -94,7 +94,8 @@ impl Visit {
         verified: &Verified,
         issued: Option<Grant>,
     ) -> Result<Response, Failure> {
-        let (state, config) = (self.sso.cluster.state(), &provider.config);
+        let state = self.sso.cluster.state();
+        let config = &provider.config;
         let user = Preview::of(&state, &verified.claims.sync_user(config))?.user;
         let refusal = self.authorize(&state, verified).err();
         if refusal.is_some() && !state.is_first() {

@@ -73,7 +73,8 @@ impl Call {
     /// Adds `schemas`, `id` and `meta`. `meta` has the times of the creation and of the last
     /// change.
     pub(super) fn complete(&self, mut resource: Value, id: u64, times_ms: [i64; 2]) -> Value {
-        let (name, id) = (self.resource.name(), format_id(id));
+        let name = self.resource.name();
+        let id = format_id(id);
         let [created, modified] = times_ms.map(Timestamp::from_unix_ms);
         let extension = resource.get(ENTERPRISE.name).map(|_| ENTERPRISE.name);
         resource["schemas"] = [self.resource.urn()].into_iter().chain(extension).collect();

@@ -142,7 +142,8 @@ fn compare(kind: Kind, value: &Value, op: &CompareOp, operand: &Value) -> bool {
     let time = |text| OffsetDateTime::parse(text, &Rfc3339).ok();
     let times = time(value).zip(time(operand));
     let fold = if kind == Kind::Id { str::to_owned } else { str::to_lowercase };
-    let (value, operand) = (fold(value), fold(operand));
+    let value = fold(value);
+    let operand = fold(operand);
     let order = times.map_or_else(|| value.cmp(&operand), |(left, right)| left.cmp(&right));
     match op {
         CompareOp::Eq => order.is_eq(),

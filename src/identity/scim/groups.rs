@@ -19,7 +19,8 @@ use super::schema::{EXTERNAL_ID, MEMBERS, member};
 const AUDITED_MEMBERS_MAX: usize = 16;
 
 pub(super) fn list(call: &Call) -> Response {
-    let (state, query) = (call.cluster.state(), &call.query);
+    let state = call.cluster.state();
+    let query = &call.query;
     let directory = call.directory(&state);
     let mut groups = match ["id", "displayName"].map(|name| query.required(name)) {
         [Some(id), _] => Vec::from_iter(parse_id(id).and_then(|id| directory.group(id))),
@@ -186,14 +187,17 @@ fn describe(directory: &Directory, op: &PutScimGroup) -> String {
     let new = op.name.as_ref().map(|name| name.text.as_str());
     let mut names = Vec::from_iter(old.into_iter().chain(new));
     names.dedup();
-    let (mut added, mut removed) = (op.add.clone(), op.remove.clone());
+    let mut added = op.add.clone();
+    let mut removed = op.remove.clone();
     if op.remove_others {
         // Both lists are sorted.
         removed = directory.members(op.id).collect();
         added.retain(|id| removed.binary_search(id).is_err());
         removed.retain(|id| op.add.binary_search(id).is_err());
     }
-    let (name, more, fewer) = (names.join(" renamed to "), added.len(), removed.len());
+    let name = names.join(" renamed to ");
+    let more = added.len();
+    let fewer = removed.len();
     let mut text = format!("group {name} ({more} added, {fewer} removed)");
     for (sign, ids) in [(" +", added), (" -", removed)] {
         let users = ids.into_iter().filter_map(|id| directory.user(id));

@@ -156,7 +156,8 @@ impl Service {
         };
         let permit = Arc::clone(&provider.permits).acquire_owned();
         let permit = timeout_at(deadline, permit).await.map_err(late)?;
-        let (service, provider) = (Arc::clone(self), Arc::clone(&provider.config));
+        let service = Arc::clone(self);
+        let provider = Arc::clone(&provider.config);
         // The thread ends when this future is dropped, so that it cannot delay a shutdown.
         let stop = CancellationToken::new();
         let _guard = stop.clone().drop_guard();
@@ -273,7 +274,8 @@ async fn read_body(method: &Method, body: Body) -> Result<Map<String, Value>, Sc
     let repaired = |_| serde_json::from_slice(&without_surrogates(&bytes));
     // The text of the decoder's error can repeat the body, which may contain a password.
     serde_json::from_slice(&bytes).or_else(repaired).map_err(|error| {
-        let (line, column) = (error.line(), error.column());
+        let line = error.line();
+        let column = error.column();
         ScimError::Syntax(format!(
             "the body is not a JSON object: see line {line}, column {column}"
         ))

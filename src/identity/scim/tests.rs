@@ -33,7 +33,8 @@ oidc:
 #[tokio::test]
 async fn a_token_reaches_only_the_resources_of_its_provider() {
     let mut api = Api::new().await;
-    let (user, group) = (api.user("ann").await, api.group("ops", &[]).await);
+    let user = api.user("ann").await;
+    let group = api.group("ops", &[]).await;
     api.token = "b".repeat(32);
     for path in [format!("Users/{user}"), format!("Groups/{group}")] {
         for method in ["GET", "PUT", "DELETE"] {

@@ -15,7 +15,8 @@ use super::patch::{deactivates, parse};
 use super::schema::{ACTIVE, canonical, member, prune};
 
 pub(super) fn list(call: &Call) -> Response {
-    let (state, query) = (call.cluster.state(), &call.query);
+    let state = call.cluster.state();
+    let query = &call.query;
     let directory = call.directory(&state);
     let mut users = match ["id", "userName", "externalId"].map(|name| query.required(name)) {
         [Some(id), ..] => Vec::from_iter(parse_id(id).and_then(|id| directory.user(id))),

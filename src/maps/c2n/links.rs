@@ -53,7 +53,8 @@ impl Links {
     /// Sends a message and returns its receipt; `None` if there is none in time.
     pub(super) async fn call(&self, to: ReplicaId, kind: Kind) -> Option<u64> {
         let link = self.links.lock().get(&to).cloned()?;
-        let (call, kind) = (rand::random(), Some(kind));
+        let call = rand::random();
+        let kind = Some(kind);
         let mut receipt = self.receipts.enter((to, call));
         let calling = async {
             link.calls.send(Envelope { call, kind }).await.ok()?;

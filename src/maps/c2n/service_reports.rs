@@ -57,7 +57,8 @@ impl ServiceReporter {
 
     async fn follow_changes(&self) {
         let mut changes = self.cluster.subscribe();
-        let (mut asked, mut requests) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut asked = BTreeSet::new();
+        let mut requests = FuturesUnordered::new();
         // `None` stands for all nodes.
         let mut due: Option<Vec<NodeId>> = None;
         loop {
@@ -84,7 +85,8 @@ impl ServiceReporter {
 
     /// Asks a node until its report is current; returns its ID.
     async fn follow(&self, id: NodeId) -> NodeId {
-        let (mut pause, mut hash) = (PAUSE_MIN, None);
+        let mut pause = PAUSE_MIN;
+        let mut hash = None;
         while let Some(node) = outdated(&self.cluster.state(), id).cloned() {
             if let Err(error) = self.renew(&node).await {
                 tracing::debug!(node.id = id.0, %error, "services of a node not stored; retrying");

@@ -224,9 +224,11 @@ impl<'a> Driver<'a> {
 
     /// Returns the step that is due now.
     fn timer_step(&mut self) -> Result<Step, StreamEnd> {
-        let (context, time) = (self.context, self.context.clock.now());
+        let context = self.context;
+        let time = self.context.clock.now();
         if self.stream.is_key_warning_due(time) {
-            let (config, basis) = (context.config.get(), context.feed.basis());
+            let config = context.config.get();
+            let basis = context.feed.basis();
             self.stream.update_notices(&config, &basis, time);
         }
         let now = Instant::now();
@@ -254,7 +256,8 @@ impl<'a> Driver<'a> {
             let now = context.clock.now();
             return Ok(self.stream.delta(&context.config.get(), &delta, now));
         }
-        let (shared, mut stream) = (Arc::clone(context), self.stream.clone());
+        let shared = Arc::clone(context);
+        let mut stream = self.stream.clone();
         let compute = move || {
             let step = stream.delta(&shared.config.get(), &delta, shared.clock.now());
             (stream, step)

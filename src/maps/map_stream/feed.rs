@@ -287,7 +287,8 @@ impl Batcher {
         // Settings affect every message and change very rarely.
         let reset = reset || change.settings;
         let before = Arc::clone(&self.basis);
-        let (nodes, start) = (change.nodes.len(), Instant::now());
+        let nodes = change.nodes.len();
+        let start = Instant::now();
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
         let compute = move || compute_delta(before, committed, &reports, change, reset, now);
         let (delta, reset) = joined(self.cpu.spawn(compute).await)?;

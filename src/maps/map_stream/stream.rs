@@ -137,7 +137,8 @@ impl MapStream {
 
     /// Returns the full map.
     pub(super) fn full_map(&mut self, shared: &SharedFullMap, service: ServiceState) -> Step {
-        let (builder, config) = (shared.builder(), shared.config());
+        let builder = shared.builder();
+        let config = shared.config();
         let basis = &builder.basis;
         let Some(viewer) = self.viewer(&basis.state) else {
             return self.end(config, &basis.state, builder.now);

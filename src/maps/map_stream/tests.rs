@@ -101,14 +101,16 @@ impl Replica {
         capacity: usize,
     ) -> mpsc::Receiver<Bytes> {
         let (sender, frames) = mpsc::channel(capacity);
-        let (streams, found) = (streams.clone(), self.cluster.state());
+        let streams = streams.clone();
+        let found = self.cluster.state();
         self.tasks.spawn(async move { streams.serve(request, found, &mut TestSink(sender)).await });
         frames
     }
 
     /// Serves a client with another sink.
     fn serve_to(&mut self, request: StreamRequest, mut sink: impl FrameSink + 'static) {
-        let (streams, found) = (self.streams.clone(), self.cluster.state());
+        let streams = self.streams.clone();
+        let found = self.cluster.state();
         self.tasks.spawn(async move { streams.serve(request, found, &mut sink).await });
     }
 

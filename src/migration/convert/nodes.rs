@@ -185,7 +185,8 @@ fn add_routes(nodes: &mut [Node], tables: &Tables, version: Version, report: &mu
 
 /// Leaves each node key and address to the node that was seen last.
 fn remove_duplicates(nodes: &mut Vec<Node>, report: &mut Report) {
-    let (mut keys, mut addresses) = (BTreeMap::new(), BTreeMap::new());
+    let mut keys = BTreeMap::new();
+    let mut addresses = BTreeMap::new();
     nodes.sort_by_key(|node| Reverse((node.last_seen, node.id)));
     nodes.retain_mut(|node| {
         if let Some(other) = keys.get(&node.node_key) {

@@ -14,7 +14,8 @@ pub(super) fn convert_rows<T>(
     report: &mut Report,
     mut convert: impl FnMut(Row<'_>, &str, &mut Report) -> Result<T, RowError>,
 ) -> Vec<T> {
-    let (mut converted, mut ids) = (Vec::new(), BTreeSet::new());
+    let mut converted = Vec::new();
+    let mut ids = BTreeSet::new();
     for row in rows {
         let mut subject = format!("{} {}", kind.noun(), row.text("id"));
         let names = ["given_name", "hostname", "name"].map(|column| row.text(column));

@@ -12,7 +12,8 @@ use crate::tables::Tables;
 pub(super) fn users(tables: &Tables, report: &mut Report) -> Vec<User> {
     let rows = tables.rows("users");
     let all_names: BTreeSet<&str> = rows.iter().map(|row| row.text("name")).collect();
-    let (mut local_names, mut identities) = (BTreeSet::new(), BTreeSet::new());
+    let mut local_names = BTreeSet::new();
+    let mut identities = BTreeSet::new();
     convert_rows(rows, Kind::Users, report, |row, subject, report| {
         // A shortened name or address could refer to another user in the policy.
         let mut whole = |column| {

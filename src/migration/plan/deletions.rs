@@ -41,8 +41,8 @@ impl Planner<'_> {
                 else {
                     continue;
                 };
-                let (subject, problem) =
-                    (format!("{} {name}", kind.noun()), "no longer in headscale");
+                let subject = format!("{} {name}", kind.noun());
+                let problem = "no longer in headscale";
                 if self.is_damaged(kind, origin) {
                     self.report.note(&subject, "its row is damaged", "kept as it is here");
                 } else if let Err(reason) = self.push(Some(change), None, &origin.name) {

@@ -17,16 +17,18 @@ const PLAINTEXT_BYTES_MAX: usize = 255;
 
 impl Planner<'_> {
     pub(super) fn merge_keys(&mut self) {
-        let (document, last) = (self.document, self.state.last_ids());
+        let document = self.document;
+        let last = self.state.last_ids();
         for key in in_order(&document.pre_auth_keys, last.pre_auth_key, |key| (key.id, false)) {
-            let (subject, result) =
-                (format!("pre-auth key {}", key.id), self.merge_pre_auth_key(key));
+            let subject = format!("pre-auth key {}", key.id);
+            let result = self.merge_pre_auth_key(key);
             if let Some(id) = self.report_result(Kind::PreAuthKeys, &subject, key.id, result) {
                 self.key_ids.insert(key.id, id);
             }
         }
         for key in in_order(&document.api_keys, last.api_key, |key| (key.id, false)) {
-            let (subject, result) = (format!("API key {}", key.id), self.merge_api_key(key));
+            let subject = format!("API key {}", key.id);
+            let result = self.merge_api_key(key);
             self.report_result(Kind::ApiKeys, &subject, key.id, result);
         }
         for client in &document.oauth_clients {

@@ -22,7 +22,8 @@ pub(super) fn read_archive(path: &Path) -> io::Result<Tables> {
 }
 
 pub(crate) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
-    let (mut tables, mut is_complete) = (Tables::default(), false);
+    let mut tables = Tables::default();
+    let mut is_complete = false;
     let mut block: Option<(String, Table)> = None;
     for line in input.split(b'\n') {
         let line = line?;

@@ -113,7 +113,8 @@ fn read_log(mut log: impl Read) -> io::Result<Option<Frames>> {
         buffer.clear();
         log.by_ref().take(length as u64).read_to_end(buffer)
     };
-    let (mut header, mut frame) = (Vec::new(), Vec::new());
+    let mut header = Vec::new();
+    let mut frame = Vec::new();
     if read(&mut header, LOG_HEADER_BYTES)? < LOG_HEADER_BYTES {
         return Ok(None);
     }
@@ -123,8 +124,10 @@ fn read_log(mut log: impl Read) -> io::Result<Option<Frames>> {
     if magic & !1 != LOG_MAGIC || !sum.is(bytes(&header, 24)) || page_bytes > 65_536 {
         return Ok(None);
     }
-    let (salt, frame_bytes) = (bytes(&header, 16), FRAME_HEADER_BYTES + page_bytes as usize);
-    let (mut count, mut is_valid) = (0, true);
+    let salt = bytes(&header, 16);
+    let frame_bytes = FRAME_HEADER_BYTES + page_bytes as usize;
+    let mut count = 0;
+    let mut is_valid = true;
     for number in 1..u32::MAX {
         match read(&mut frame, frame_bytes)? {
             0 => break,

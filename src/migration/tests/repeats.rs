@@ -36,7 +36,8 @@ fn changes_and_deletions_of_both_sides_survive_a_repetition() {
     );
     assert_eq!(importer.plan().unwrap().report.deletions(), 4);
     importer.import();
-    let (state, router) = (&importer.state, importer.node(12));
+    let state = &importer.state;
+    let router = importer.node(12);
     assert_eq!(importer.node_ids(), [1, 12, 15, 16, 21]);
     assert_eq!(
         [1, 12, 15].map(|id| importer.node(id).given_name.as_str()),
@@ -86,7 +87,8 @@ fn objects_that_were_created_here_keep_their_ids_and_addresses() {
     assert_eq!(importer.node(23).given_name, "node-1");
 
     // After the way back, headscale has the IDs of this tailnet.
-    let (folder, ids) = (importer.folder.path().join("export"), importer.node_ids());
+    let folder = importer.folder.path().join("export");
+    let ids = importer.node_ids();
     std::fs::write(importer.folder.path().join("key"), format!("privkey:{}", "1".repeat(64)))
         .unwrap();
     assert!(importer.refusal().contains("Noise key cannot be replaced"));
@@ -116,7 +118,8 @@ fn an_interrupted_import_allows_no_more_than_the_policy_and_is_continued() {
                     UPDATE policies SET data = replace(data, 'alice', 'bob')";
     for change in ["", handover] {
         importer.sql(change);
-        let (commands, mut results) = (importer.plan().unwrap().commands, Vec::new());
+        let commands = importer.plan().unwrap().commands;
+        let mut results = Vec::new();
         assert!(commands.len() > 1);
         for command in commands {
             assert!(importer.apply(Op::ImportRows(command)));

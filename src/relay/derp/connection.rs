@@ -75,7 +75,8 @@ pub(crate) async fn serve_upgraded<S>(relay: &Arc<Relay>, mut io: S, connection:
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let (id, progress) = (relay.next_connection_id(), WriteProgress::default());
+    let id = relay.next_connection_id();
+    let progress = WriteProgress::default();
     let upgraded =
         UpgradedConnection { relay, id, connection: &connection, progress: progress.clone() };
     let wrap = |tcp| {

@@ -27,7 +27,9 @@ pub fn connection(input: &[u8]) {
 
 /// Returns the number of frames before the first error, if the input arrives in such pieces.
 fn count_frames(input: &[u8], piece_bytes: usize) -> usize {
-    let (mut decoder, mut buffer, mut count) = (Decoder::default(), BytesMut::new(), 0);
+    let mut decoder = Decoder::default();
+    let mut buffer = BytesMut::new();
+    let mut count = 0;
     for piece in input.chunks(piece_bytes) {
         buffer.extend_from_slice(piece);
         loop {

@@ -60,7 +60,8 @@ impl MeshReceiver {
             metrics.mesh_malformed.inc();
             return;
         };
-        let (kind, len) = (frame.kind, packet.len());
+        let kind = frame.kind;
+        let len = packet.len();
         metrics.forwarded_in.add(kind, 1, len);
         let Some(client) = self.clients.active(dst) else {
             return match self.clients.mesh.link_onward(self.stream.from, dst) {

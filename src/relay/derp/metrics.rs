@@ -281,7 +281,8 @@ mod tests {
 
     #[test]
     fn series_are_unique_and_show_the_counters() {
-        let (metrics, mut registry) = (RelayMetrics::default(), Registry::default());
+        let metrics = RelayMetrics::default();
+        let mut registry = Registry::default();
         metrics.register(&mut registry);
         metrics.drop_packet(DropReason::QueueHead, PacketKind::Disco, 100);
         metrics.current_connections.inc();

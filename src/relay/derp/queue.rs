@@ -317,7 +317,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_oldest_packets_make_room() {
-        let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
+        let queue = SendQueue::new();
+        let metrics = RelayMetrics::default();
         for fill in 0..40 {
             queue.push(packet(PacketKind::Data, fill, 100), Instant::now(), &metrics);
         }
@@ -328,7 +329,8 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_are_bounded_as_well() {
-        let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
+        let queue = SendQueue::new();
+        let metrics = RelayMetrics::default();
         for fill in 0..5 {
             queue.push(packet(PacketKind::Data, fill, 65_536), Instant::now(), &metrics);
         }
@@ -339,7 +341,8 @@ mod tests {
 
     #[tokio::test]
     async fn batch_goes_out_in_order_of_worth() {
-        let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
+        let queue = SendQueue::new();
+        let metrics = RelayMetrics::default();
         let key = NodeKey::from_bytes([1; 32]);
         assert!(queue.push_gone(PeerGone { key, reason: PeerGoneReason::NotHere }));
         queue.push(packet(PacketKind::Data, 0xda, 10), Instant::now(), &metrics);
@@ -362,7 +365,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_closed_queue_counts_what_it_refuses() {
-        let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
+        let queue = SendQueue::new();
+        let metrics = RelayMetrics::default();
         queue.push(packet(PacketKind::Data, 1, 10), Instant::now(), &metrics);
         queue.close(CloseReason::Removed);
         queue.close(CloseReason::ShuttingDown);
@@ -375,7 +379,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_backlog_keeps_few_read_buffers_alive() {
-        let (queue, metrics) = (SendQueue::new(), RelayMetrics::default());
+        let queue = SendQueue::new();
+        let metrics = RelayMetrics::default();
         let slabs = (0..10).map(|_| BytesMut::from(&[7; 1000][..]).freeze()).collect::<Vec<_>>();
         for (number, slab) in (0..).zip(&slabs) {
             let frame = RecvPacket { kind: PacketKind::Data, wire: slab.slice(..500) };

@@ -288,7 +288,8 @@ pub(super) mod tests {
 
     #[test]
     fn only_a_probe_gets_the_identity_and_its_response_is_shorter_than_itself() {
-        let (probe, identity) = (probe_request(&TRANSACTION), Identity([7; 8]));
+        let probe = probe_request(&TRANSACTION);
+        let identity = Identity([7; 8]);
         assert_eq!(parse_request(&probe), Ok(TRANSACTION));
         assert!(is_probe(&probe) && !is_probe(&request()));
         assert!(!is_probe(&request_with(&[0xc1, 0xd5, 0, 0])));

@@ -64,9 +64,13 @@ fn describe(state: &State, node: &Node) -> Value {
 }
 
 pub(super) fn streams(view: &View) -> Rendered {
-    let (mut nodes, mut text, mut connected) = (BTreeMap::new(), String::new(), 0);
+    let mut nodes = BTreeMap::new();
+    let mut text = String::new();
+    let mut connected = 0;
     for stream in view.basis.state.map_streams() {
-        let (id, replica, is_open) = (stream.node_id, stream.replica.0, stream.closed_at.is_none());
+        let id = stream.node_id;
+        let replica = stream.replica.0;
+        let is_open = stream.closed_at.is_none();
         let count = usize::from(is_open);
         connected += count;
         let status = if is_open { "connected" } else { "disconnected" };

@@ -28,7 +28,8 @@ pub(super) async fn page(
             .status(StatusCode::BAD_REQUEST)
             .text("The request must be a form with the field node.");
     };
-    let (state, start) = (cluster.state(), Instant::now());
+    let state = cluster.state();
+    let start = Instant::now();
     let page = match selection.find(&state) {
         Ok(None) => page,
         Ok(Some(node)) => match streams.c2n().ask(node, ECHO, TIMEOUT).await {

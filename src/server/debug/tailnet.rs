@@ -108,7 +108,8 @@ pub(super) fn logins(view: &View) -> Rendered {
 }
 
 fn primary_routes(state: &State) -> BTreeMap<String, NodeId> {
-    let (table, mut routes) = (RouteTable::of(state), BTreeMap::new());
+    let table = RouteTable::of(state);
+    let mut routes = BTreeMap::new();
     for node in state.nodes().filter(|node| state.is_connected(node)) {
         routes.extend(table.primary(node.id).iter().map(|route| (route.to_string(), node.id)));
     }

@@ -59,7 +59,8 @@ async fn an_unusable_relay_is_left_out_of_a_url_and_refused_in_a_file() {
     leader.write(URL);
     assert_eq!(leader.step(HOUR).await, ["c", "file"]);
     leader.step(HOUR / 2).await;
-    let (warnings, problem) = (leader.warnings(), "HostName must be a host name");
+    let warnings = leader.warnings();
+    let problem = "HostName must be a host name";
     assert_eq!(warnings.matches(problem).count(), 2, "{warnings}");
     assert!(check(&leader.config).await[0].contains(problem));
 

@@ -159,7 +159,9 @@ proptest! {
 
 /// Returns a random operation that writes `id` if it writes, and the interval that it stands for.
 fn random_operation(random: &mut StdRng, id: u64) -> (Operation, Interval<Step>) {
-    let (key, from, value) = (key(0), random.random_range(0..id), id);
+    let key = key(0);
+    let from = random.random_range(0..id);
+    let value = id;
     let times = (2 * id, 2 * id + random.random_range(0..6));
     let (op, step) = match random.random_range(0..6) {
         0 => (Op::Read { key }, Step::Read(from)),

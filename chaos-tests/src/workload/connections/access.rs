@@ -168,7 +168,8 @@ impl Guest {
     /// Returns the next request that the listed `node` needs; `None` if it is as wanted.
     fn change(&self, node: &Value, revocation: Revocation, permitted: bool) -> Option<ApiRequest> {
         // Without a node, the guest has no access.
-        let (id, user) = (node["id"].as_str()?, &self.user);
+        let id = node["id"].as_str()?;
+        let user = &self.user;
         let is_expired = !node["expiry"].is_null();
         let is_suspended = !node["user"]["suspendedBy"].is_null();
         let post = |path| ApiRequest::of("POST", path, Some(json!({})));

@@ -63,7 +63,9 @@ impl Pings {
     async fn run(self, client: Client, ends: [Arc<Tailscaled>; 2], address: String) -> Result<()> {
         let mut open = JoinSet::new();
         while !client.is_stopped() {
-            let (pings, from, address) = (self.clone(), Arc::clone(&ends[0]), address.clone());
+            let pings = self.clone();
+            let from = Arc::clone(&ends[0]);
+            let address = address.clone();
             open.spawn(async move {
                 let sent = Instant::now();
                 pings.ended(sent, from.ping(&address, PING_LIMIT).await);

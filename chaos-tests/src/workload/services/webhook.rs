@@ -93,7 +93,8 @@ async fn receive(
         return StatusCode::INTERNAL_SERVER_ERROR;
     }
     for event in events {
-        let (kind, data) = (event["type"].as_str().unwrap_or_default(), &event["data"]);
+        let kind = event["type"].as_str().unwrap_or_default();
+        let data = &event["data"];
         let name = data["deviceName"].as_str().or_else(|| data["user"].as_str());
         let label = name.and_then(|name| name.split('.').next());
         endpoint.recorder.fact(Fact::Delivered {

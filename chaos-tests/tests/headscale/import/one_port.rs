@@ -89,7 +89,8 @@ async fn plain(context: Context) -> Result<()> {
     let cluster = Cluster::start_with(&context, 3, options).await?;
     let balancer = Balancer::start(&context).await?;
     balancer.wait_checked().await?;
-    let (url, key) = (Balancer::url(), cluster.create_auth_key("alice").await?);
+    let url = Balancer::url();
+    let key = cluster.create_auth_key("alice").await?;
     let mut clients = Vec::new();
     for (index, name) in ["left", "right"].into_iter().enumerate() {
         balancer.route_to(|replica| replica == index).await?;
@@ -119,7 +120,8 @@ async fn plain(context: Context) -> Result<()> {
 /// addresses differ, because all replicas run on one host.
 fn prepare(context: &Context, index: usize) -> Result<Server> {
     let server = Server::prepare(context, &format!("r{}", index + 1), V30, "")?;
-    let (folder, address) = (&server.folder, replica_ip(index));
+    let folder = &server.folder;
+    let address = replica_ip(index);
     fs::write(folder.join("acl.json"), POLICY)?;
     let config = format!(
         "server_url: https://{CONTROL_NAME}:{CLIENT_PORT}

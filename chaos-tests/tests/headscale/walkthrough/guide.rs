@@ -24,7 +24,8 @@ pub(super) struct Step {
 
 impl Guide {
     pub(super) fn parse(text: &str) -> Self {
-        let (mut files, mut steps) = (VecDeque::new(), VecDeque::new());
+        let mut files = VecDeque::new();
+        let mut steps = VecDeque::new();
         for block in text.split("```").skip(1).step_by(2) {
             match block.split_once('\n') {
                 Some(("yaml", content)) => files.push_back(content.to_owned()),

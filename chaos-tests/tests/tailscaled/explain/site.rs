@@ -44,7 +44,9 @@ impl Site {
         web::serve().await?;
         let bob = tailnet.cluster.create_auth_key(USERS[1]).await?;
         let keys = [tailnet.client(NODES[0]).auth_key, bob];
-        let (mut clients, mut ids, mut hosts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut clients = Vec::new();
+        let mut ids = Vec::new();
+        let mut hosts = Vec::new();
         for (index, name) in NODES.into_iter().enumerate() {
             let mut options = tailnet.client(name);
             options.auth_key.clone_from(&keys[index.min(1)]);
@@ -160,7 +162,8 @@ impl Site {
 
     /// Changes the approval, the expiry, the presence and the signature of a node.
     async fn set_access(&mut self, index: usize, old: &Device, new: &Device) -> Result<()> {
-        let (client, id) = (&self.clients[index], &self.ids[index]);
+        let client = &self.clients[index];
+        let id = &self.ids[index];
         if new.offline && !old.offline {
             set_preference(client, "WantRunning", false.into()).await?;
         }
@@ -185,7 +188,8 @@ impl Site {
 
     /// Changes what an administrator sets for a node. Other tags end its approvals and attributes.
     async fn administer_node(&mut self, index: usize, old: &Device, new: &Device) -> Result<()> {
-        let (id, is_retagged) = (&self.ids[index], new.tags != old.tags);
+        let id = &self.ids[index];
+        let is_retagged = new.tags != old.tags;
         let mut lines = Vec::new();
         if is_retagged {
             let tags = Vec::from_iter(new.tags.iter().cloned()).join(",");

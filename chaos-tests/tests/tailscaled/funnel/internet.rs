@@ -25,7 +25,8 @@ impl Internet {
         let mut command = Command::new("unshare");
         command.args(["--net", "sleep", "infinity"]);
         let holder = Process::start("internet", command, &context.scratch().join("internet.log"))?;
-        let (pid, own) = (holder.pid(), fs::read_link("/proc/self/ns/net")?);
+        let pid = holder.pid();
+        let own = fs::read_link("/proc/self/ns/net")?;
         let look = async || {
             fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|namespace| *namespace != own)
         };
@@ -44,7 +45,8 @@ impl Internet {
     /// Runs `curl` with the words of `line` and returns its output. It trusts Pebble.
     pub(super) async fn curl(&self, line: &str) -> Result<String> {
         let curl = Program::Curl.path();
-        let (curl, trusted) = (curl.display(), self.trusted.display());
+        let curl = curl.display();
+        let trusted = self.trusted.display();
         let options = format!("-q -fsS --noproxy * --max-time 30 --cacert {trusted}");
         self.run(&format!("{curl} {options} {line}")).await
     }

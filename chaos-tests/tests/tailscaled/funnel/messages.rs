@@ -61,7 +61,8 @@ pub(crate) async fn reasons(context: Context) -> Result<()> {
 async fn expect_reason(site: &Site, reason: Option<&str>) -> Result<()> {
     wait::until_ok(&format!("the reason is {reason:?}"), LIMIT, async || {
         let status = site.web.run("status").await?;
-        let (shown, listed) = (status.contains(TITLE), get(site, "funnel").await?);
+        let shown = status.contains(TITLE);
+        let listed = get(site, "funnel").await?;
         let is_right = match reason {
             Some(reason) => shown && status.contains(reason) && listed.contains(reason),
             None => !shown && !listed.contains("message"),

@@ -46,7 +46,9 @@ pub(crate) async fn compare(context: Context) -> Result<()> {
     let [funnel, forwarder] = [("the ingress", 0), ("the forwarder", 1)].map(|(name, index)| {
         let rates = &mut rates[index];
         rates.sort_by(f64::total_cmp);
-        let (min, median, max) = (rates[0], rates[ROUNDS / 2], rates[ROUNDS - 1]);
+        let min = rates[0];
+        let median = rates[ROUNDS / 2];
+        let max = rates[ROUNDS - 1];
         context.measured(
             &format!("throughput of {name}"),
             format!("{median:.0} Mbit/s ({min:.0} to {max:.0})"),
@@ -63,7 +65,8 @@ pub(crate) async fn compare(context: Context) -> Result<()> {
 async fn forward(listener: TcpListener, api: LocalApi, node_ip: String) {
     let mut connections = JoinSet::new();
     while let Ok((mut client, _)) = listener.accept().await {
-        let (api, node_ip) = (api.clone(), node_ip.clone());
+        let api = api.clone();
+        let node_ip = node_ip.clone();
         connections.spawn(async move {
             client.set_nodelay(true)?;
             let mut node = api.dial(&node_ip, 443).await?;

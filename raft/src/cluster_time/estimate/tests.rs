@@ -36,7 +36,8 @@ impl Host {
 
     fn step_with(&mut self, voters: usize, offsets: &[i64], times: &[(i64, u64)]) -> i64 {
         self.passed_ms += 1000;
-        let (real_ms, now) = (START_MS + self.passed_ms, self.now());
+        let real_ms = START_MS + self.passed_ms;
+        let now = self.now();
         let time =
             |(offset, epoch): &(i64, u64)| ReplicatedTime { ms: real_ms + offset, epoch: *epoch };
         let evidence = Evidence {
@@ -129,7 +130,8 @@ fn a_clock_that_is_ahead_is_not_taken_after_a_quick_restart() {
 #[test]
 fn without_agreeing_clocks_the_time_of_a_replica_that_ran_is_taken() {
     let mut host = Host::start(60_000);
-    let (current, before_reset) = ((0, 0), (YEAR_MS, 7));
+    let current = (0, 0);
+    let before_reset = (YEAR_MS, 7);
     let times = [current, before_reset];
     assert_eq!(host.step_with(3, &[-YEAR_MS, 0], &times), 0);
 }
@@ -160,7 +162,8 @@ fn steps_after_gap(voters: usize, steps: &[i64]) -> (i64, i64) {
     let mut host = Host::start(0);
     host.step(voters, &vec![0; voters]);
     host.estimate.note_use(host.now());
-    let (before, now) = (START_MS + host.passed_ms, host.now() + GAP);
+    let before = START_MS + host.passed_ms;
+    let now = host.now() + GAP;
     host.estimate.note_use(now);
     assert_eq!(host.estimate.stamp(now), None);
     let at_once = host.estimate.time_ms(now).unwrap() - before;

@@ -63,7 +63,8 @@ impl RocksEngine {
 
     /// See [`Engine::reread`]. No file may be deleted meanwhile.
     fn reread_files(&self, read: &mut dyn FnMut(&dyn Read)) -> Result<(), EngineError> {
-        let (path, synced) = (self.db.path(), self.synced.newest());
+        let path = self.db.path();
+        let synced = self.synced.newest();
         evict_from_page_cache(path);
         let suspects = framing::check(path)?;
         if !suspects.is_empty() {
@@ -219,7 +220,8 @@ impl Engine for RocksEngine {
         {
             return Err(framing::missing(path.join(FILE)));
         }
-        let (mut last, now) = (self.log_end.lock(), log_end(path)?);
+        let mut last = self.log_end.lock();
+        let now = log_end(path)?;
         if let Some((number, _)) = last.filter(|_| now < *last) {
             return Err(framing::missing(path.join(format!("{number:06}.log"))));
         }

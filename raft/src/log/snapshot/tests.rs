@@ -205,7 +205,8 @@ async fn a_received_file_is_checked_before_it_gets_its_name() {
     assert_eq!(files(dir.path()), [""; 0]);
 
     let old_dir = TempDir::new().unwrap();
-    let (engine, mut batch) = (SimEngine::default(), WriteBatch::new());
+    let engine = SimEngine::default();
+    let mut batch = WriteBatch::new();
     let level = LevelRow { level: 9, raised_at_ms: 0 };
     batch.put(Table::Cluster, "level", level.encode_to_vec());
     engine.write(batch).unwrap();

@@ -62,7 +62,8 @@ async fn all_data_is_present_after_a_clean_close_and_reopen() {
     let dir = TempDir::new().unwrap();
     let config = StorageConfig::new(dir.path());
     let mut storage = Storage::open(&config, Arc::new(Counter::default())).unwrap();
-    let (mut log, mut machine) = (storage.log_store(), storage.machine_store().unwrap());
+    let mut log = storage.log_store();
+    let mut machine = storage.machine_store().unwrap();
     assert_eq!(storage.incarnation(), 1);
     log.save_vote(&vote(3, true)).await.unwrap();
     let entries = vec![membership(1, &[1, 2]), count(2, "a"), count(3, "a"), count(4, "b")];
@@ -79,7 +80,8 @@ async fn all_data_is_present_after_a_clean_close_and_reopen() {
 
     let counter = Arc::new(Counter::default());
     let mut storage = Storage::open(&config, counter.clone()).unwrap();
-    let (mut log, mut machine) = (storage.log_store(), storage.machine_store().unwrap());
+    let mut log = storage.log_store();
+    let mut machine = storage.machine_store().unwrap();
     assert_eq!(storage.incarnation(), 2);
     assert_eq!(storage.fact("identity").unwrap().as_deref(), Some(b"r1".as_slice()));
     assert_eq!(storage.fact("other").unwrap(), None);

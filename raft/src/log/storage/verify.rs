@@ -116,7 +116,8 @@ mod tests {
     #[test]
     fn rows_that_differ_from_the_state_in_memory_are_found() {
         let folder = TempDir::new().unwrap();
-        let (engine, digests) = (RocksEngine::open(folder.path()).unwrap(), Digests::default());
+        let engine = RocksEngine::open(folder.path()).unwrap();
+        let digests = Digests::default();
         put(&engine, 1, vec![1]);
         let value = row_hash(Table::State, &1_u32.to_be_bytes(), &[1]);
         digests.push(Digest { index: 0, value });

@@ -240,9 +240,12 @@ impl<'a> Formation<'a> {
         greeting: pb::SealedMessage,
     ) -> Result<pb::SealedMessage, RequestError> {
         let name = PeerName::new("none", 0).to_string();
-        let (addr, settings) = (addr.to_owned(), Arc::clone(&self.client));
+        let addr = addr.to_owned();
+        let settings = Arc::clone(&self.client);
         let connector = service_fn(move |_: Uri| {
-            let (addr, name, settings) = (addr.clone(), name.clone(), Arc::clone(&settings));
+            let addr = addr.clone();
+            let name = name.clone();
+            let settings = Arc::clone(&settings);
             async move { connect(&addr, &name, settings, GREETING_LIMIT).await }
         });
         let channel =

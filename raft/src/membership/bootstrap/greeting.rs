@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn a_greeting_and_its_answer_are_for_those_with_the_secret() {
-        let (secret, other) = (keys(), keys());
+        let secret = keys();
+        let other = keys();
         let greeting = greeting();
         let message = seal_greeting(&secret, &greeting).unwrap();
         assert_eq!(open_greeting(&secret, &message), Ok(greeting.clone()));
@@ -142,7 +143,8 @@ mod tests {
     #[test]
     fn an_answer_to_another_greeting_and_a_reflected_greeting_are_rejected() {
         let secret = keys();
-        let (asked, other) = (greeting(), greeting());
+        let asked = greeting();
+        let other = greeting();
         let state = State::Refused("full".to_owned());
         let message = seal_answer(&secret, &other, state).unwrap();
         let opened = open_answer(&secret, &asked, &message);

@@ -50,7 +50,8 @@ impl<'a> BootstrapResponder<'a> {
         self.check_unjoined(greeting)?;
         if !self.is_recorded(&greeting.token_id) {
             self.check_room(greeting)?;
-            let (id, secret_hash) = (greeting.token_id.clone(), greeting.secret_hash.clone());
+            let id = greeting.token_id.clone();
+            let secret_hash = greeting.secret_hash.clone();
             let recorded = record_token(self.core, id, secret_hash, TOKEN_LIFETIME, None).await;
             // Another replica may have recorded it at the same time.
             recorded.or_else(|error| match self.is_recorded(&greeting.token_id) {

@@ -56,7 +56,8 @@ pub(crate) async fn check_health(core: Arc<Core>, log: LogStore) {
 impl Core {
     /// Begins the checks that are due. All are frequent if `is_urgent`.
     fn due_checks(&self, is_urgent: bool, write_due: &mut Instant) -> Vec<Check> {
-        let (timing, others) = (self.timing, self.others());
+        let timing = self.timing;
+        let others = self.others();
         let interval = |is_changing| match is_urgent || is_changing {
             true => timing.probe(),
             false => timing.check(),

@@ -56,7 +56,8 @@ impl Core {
         let (ahead, voters) = self.clocks();
         let mut successors = clock_successors(&ahead, voters, off_ms);
         if !successors.is_empty() {
-            let (view, records) = (self.view(), self.records.load());
+            let view = self.view();
+            let records = self.records.load();
             successors.retain(|id| view.should_lead(*id) && !records.must_not_vote(*id));
         }
         successors

@@ -93,7 +93,8 @@ impl Core {
     async fn await_unanswered_probe(&self, leader: u64) {
         loop {
             let distance = self.round_trip_to(leader) * ROUND_TRIPS_TO_ANSWER;
-            let (timeout, request) = (self.config.request_timeout, IdentifyRequest::default());
+            let timeout = self.config.request_timeout;
+            let request = IdentifyRequest::default();
             tokio::select! {
                 biased;
                 Ok(_) = self.lanes.identify(leader, timeout, request) => {}

@@ -94,7 +94,8 @@ impl Core {
     }
 
     fn recent_reports(&self) -> BTreeMap<u64, Report> {
-        let (now, within) = (now(), self.timing.reachable_within());
+        let now = now();
+        let within = self.timing.reachable_within();
         let health = self.health.lock();
         let received = health.received.iter();
         let recent =
@@ -126,7 +127,8 @@ impl Core {
 
     /// Returns the first step at which a write through this replica would stop.
     fn fault(&self, view: &View) -> Option<String> {
-        let (id, patience) = (self.id(), self.timing.patience());
+        let id = self.id();
+        let patience = self.timing.patience();
         let [disk, apply, log] = {
             let health = self.health.lock();
             let log = health.log.waited().saturating_sub(health.transfer_time);
@@ -155,7 +157,8 @@ impl Core {
 
     /// Returns the reason why this replica has no leader that takes its writes.
     fn leader_fault(&self, view: &View) -> Option<String> {
-        let (id, leader) = (self.id(), self.leader());
+        let id = self.id();
+        let leader = self.leader();
         let lacks_leader =
             self.lacks_leader().map(|duration| Outage::without_leader(duration).reason);
         if leader == Some(id) && self.disk.is_low() {
@@ -199,7 +202,9 @@ impl Core {
     /// fault, so that all must find out soon whether they share it.
     pub(super) fn advance_health(&self) -> bool {
         let passed = self.advance_steps();
-        let (view, others, now) = (self.view(), self.others(), now());
+        let view = self.view();
+        let others = self.others();
+        let now = now();
         let fault = view.reports.get(&self.id()).and_then(|report| report.fault.as_ref());
         let has_leader = self.lacks_leader().is_none();
         let health = &mut *self.health.lock();
@@ -242,7 +247,9 @@ impl Core {
     /// Advances the timers of the steps. Returns the time since the last call, in which a freeze of
     /// this process counts as one interval.
     fn advance_steps(&self) -> Duration {
-        let (metrics, applied, now) = (self.metrics(), *self.applied.borrow(), now());
+        let metrics = self.metrics();
+        let applied = *self.applied.borrow();
+        let now = now();
         let leader = self.leader().filter(|_| self.lacks_leader().is_none());
         let health = &mut *self.health.lock();
         let before = health.advanced_at.replace(now).unwrap_or(now);
@@ -309,7 +316,8 @@ impl Core {
 
     /// Stores the report of another replica, which it wrote at `written_at` or later.
     pub(crate) fn note_report(&self, from: u64, report: pb::HealthReport, written_at: Instant) {
-        let (ms, incarnation) = (Duration::from_millis, report.incarnation);
+        let ms = Duration::from_millis;
+        let incarnation = report.incarnation;
         let links = report.links.iter().take(LINKS_MAX);
         let report = Report {
             fault: report.fault.map(|fault| format!("{fault:.FAULT_CHARS_MAX$}")),

@@ -17,9 +17,11 @@ use crate::timing::{HEARTBEAT_INTERVAL, Timing, now};
 
 /// Sends or expects heartbeats, until consensus ends.
 pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
-    let (mut server, timing) = (core.raft.server_metrics(), core.timing);
+    let mut server = core.raft.server_metrics();
+    let timing = core.timing;
     let mut checks = core.activity.checks(timing.reconcile());
-    let (mut checked_at, mut waits_until) = (now(), now());
+    let mut checked_at = now();
+    let mut waits_until = now();
     let mut overdue = Duration::ZERO;
     loop {
         let pause = now().saturating_duration_since(std::mem::replace(&mut checked_at, now()));

@@ -148,7 +148,8 @@ impl RaftNetworkV2<C> for PeerNetwork {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let (file, timeout) = (&snapshot.snapshot, option.soft_ttl());
+        let file = &snapshot.snapshot;
+        let timeout = option.soft_ttl();
         let sending = snapshot::send(self.lanes(), self.target, vote, file, timeout);
         let sent = tokio::select! {
             biased;

@@ -53,7 +53,8 @@ impl Credentials {
         client_settings(self)?;
         let anchors = [anchor_from_trusted_cert(&self.authority)?];
         let algorithms = provider().signature_verification_algorithms.all;
-        let (now, usage) = (UnixTime::now(), KeyUsage::server_auth());
+        let now = UnixTime::now();
+        let usage = KeyUsage::server_auth();
         let certificate = EndEntityCert::try_from(&self.certificate)?;
         match certificate.verify_for_usage(algorithms, &anchors, &[], now, usage, None, None) {
             Ok(_)
@@ -124,8 +125,8 @@ impl Tls {
         credentials: &Credentials,
         time: Arc<dyn TimeProvider>,
     ) -> Result<Self, TlsError> {
-        let (mut server, mut client) =
-            (server_settings(credentials)?, client_settings(credentials)?);
+        let mut server = server_settings(credentials)?;
+        let mut client = client_settings(credentials)?;
         Arc::make_mut(&mut server).time_provider = Arc::clone(&time);
         Arc::make_mut(&mut client).time_provider = time;
         let both = (server, client);

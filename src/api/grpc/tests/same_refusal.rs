@@ -24,7 +24,8 @@ async fn refusal(routes: &Router, key: &str, node: u64, route: &str) -> (u16, Co
     for response in [&v1, &v2, &grpc] {
         assert_eq!(response.headers().contains_key(RETRY_AFTER), matches!(status, 429 | 503));
     }
-    let (v1, v2) = (json_of(v1).await, json_of(v2).await);
+    let v1 = json_of(v1).await;
+    let v2 = json_of(v2).await;
     let grpc = Status::from_header_map(grpc.headers()).unwrap();
     assert_eq!(v1["detail"], grpc.message());
     match status {
@@ -55,7 +56,8 @@ async fn all_apis_refuse_a_request_alike() {
     let reader = reader["apiKey"].as_str().unwrap();
     let rest = tailnet.router(Access::ApiKey);
     let routes = router(rest.clone(), &GrpcMetrics::default()).merge(rest);
-    let (valid, huge) = ("10.0.0.0/8", "x".repeat(300_000));
+    let valid = "10.0.0.0/8";
+    let huge = "x".repeat(300_000);
     for (key, node, route, expected) in [
         (key.as_str(), 1, "x", (400, Code::InvalidArgument)),
         ("x", 1, valid, (401, Code::Unauthenticated)),

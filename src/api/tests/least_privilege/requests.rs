@@ -30,7 +30,8 @@ impl Example {
 
     fn matches(&self, route: &Route) -> bool {
         let path = self.uri.split('?').next().unwrap().strip_prefix(route.prefix);
-        let (given, declared) = (path.unwrap_or_default().split('/'), route.path.split('/'));
+        let given = path.unwrap_or_default().split('/');
+        let declared = route.path.split('/');
         self.method == route.method.as_str()
             && given.clone().count() == declared.clone().count()
             && given.zip(declared).all(|(value, name)| value == name || name.starts_with('{'))

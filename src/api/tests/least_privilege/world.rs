@@ -81,7 +81,8 @@ impl World {
 
     /// Returns a copy that the requests to a route may change.
     pub(super) async fn copy_for(&self, route: &Route) -> Self {
-        let (first, mut secrets) = (self.first.fork(), self.secrets.clone());
+        let first = self.first.fork();
+        let mut secrets = self.secrets.clone();
         let mut api = first.api_state(Access::ApiKey);
         // Only an additional tailnet can delete itself.
         if route.prefix == V2 && route.action == "tailnet.delete" {
@@ -160,7 +161,8 @@ async fn tailnet() -> TestTailnet {
     tailnet.propose(op::set_role(5, pb::UserRole::Admin)).await;
     add_user_in_grace_period(&tailnet).await;
     tailnet.pending_login(LOGIN, "new").await;
-    let (auth_id, local_user) = (SSH_CHECK.to_owned(), "root".to_owned());
+    let auth_id = SSH_CHECK.to_owned();
+    let local_user = "root".to_owned();
     tailnet
         .propose(pb::StartSshCheck { auth_id, src_node_id: 1, dst_node_id: 2, local_user })
         .await;

@@ -72,7 +72,8 @@ async fn decide(
 }
 
 async fn approval(call: &Call, state: &State, name: &str, id: &str) -> ApiResult<Approval> {
-    let (service, node) = (find(state, name)?, c2n::find(state, id)?);
+    let service = find(state, name)?;
+    let node = c2n::find(state, id)?;
     let approval = permissions(call, state).await?.host_approval(service, node);
     Ok(Approval {
         approved: approval.is_approved(),

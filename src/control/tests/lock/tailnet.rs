@@ -97,7 +97,8 @@ impl Device {
 
     pub(super) async fn ask(&self, path: &str, mut request: Value) -> (StatusCode, String) {
         request["NodeKey"] = json!(self.client.node_key);
-        let (path, body) = (format!("/machine/tka/{path}"), request.to_string());
+        let path = format!("/machine/tka/{path}");
+        let body = request.to_string();
         self.session.exchange(Method::GET, &path, body).await
     }
 

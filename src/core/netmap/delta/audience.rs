@@ -62,7 +62,8 @@ impl Delta {
 
     /// Returns true if a list of the node's viewers would cost more than it saves.
     fn is_seen_by_most(&self, id: NodeId) -> bool {
-        let (viewers, all) = (self.after.engine.class_peers_max(id), self.after.state.node_count());
+        let viewers = self.after.engine.class_peers_max(id);
+        let all = self.after.state.node_count();
         viewers > LISTED_MIN && viewers >= all - all / NODES_PER_OTHER
     }
 

@@ -132,7 +132,8 @@ impl RouterReport {
 /// Returns facts that do not decide the verdict, such as settings that the server cannot see.
 fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
     let state = &way.context.basis.state;
-    let (sender, receiver) = (way.sender.node(), way.receiver.node());
+    let sender = way.sender.node();
+    let receiver = way.receiver.node();
     let route = match way.receiver {
         Carrier::Router(_, offer) => offer,
         Carrier::Own(_) | Carrier::Host(..) => None,

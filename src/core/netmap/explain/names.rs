@@ -39,7 +39,8 @@ fn search(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
 /// Returns the ids of the nodes, the names of the services, and the addresses of the records that have
 /// a full name.
 fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
-    let (config, state) = (&context.config.dns, &context.basis.state);
+    let config = &context.config.dns;
+    let state = &context.basis.state;
     if let Some(node) = node_by_name(state, name, &config.base_domain) {
         return [node.id.to_string()].into();
     }

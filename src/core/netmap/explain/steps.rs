@@ -190,7 +190,8 @@ impl Walk<'_> {
                 (text, Some(Remedy::RequestAccess { group }))
             }
             (None, Some(rule)) => {
-                let (place, reason) = (rule.place(), &rule.reason);
+                let place = rule.place();
+                let reason = &rule.reason;
                 let text = format!("no rule allows it; in the nearest one, {place}, {reason}");
                 (text, Some(Remedy::AddRule))
             }

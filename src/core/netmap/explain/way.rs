@@ -99,7 +99,8 @@ impl<'a> Way<'a> {
 
     /// Puts the route first that needs the least to carry the connection.
     fn sort_offers(&mut self, finding: &Finding<'_>) {
-        let (basis, sender) = (self.context.basis, self.sender.node());
+        let basis = self.context.basis;
+        let sender = self.sender.node();
         let exit_node = sender.and_then(reported_exit_node).flatten();
         let mut offers = std::mem::take(&mut self.offers);
         offers.retain(|offer| sender.is_none_or(|sender| sender.id != offer.node.id));
@@ -121,7 +122,8 @@ impl<'a> Way<'a> {
 
     /// Returns true if the netmap of the sender has a route.
     pub(super) fn gets_route(&self, offer: &Offer<'_>) -> bool {
-        let (basis, router) = (self.context.basis, offer.node.id);
+        let basis = self.context.basis;
+        let router = offer.node.id;
         self.sender.node().is_some_and(|sender| {
             let routes = basis.routes(sender.id, router);
             let mut carried = basis.state.carried_by(offer.route).into_iter();
@@ -135,7 +137,9 @@ impl<'a> Way<'a> {
         let best_exit_node = || self.offers.iter().find(|offer| offer.is_exit());
         let exit_node = reported_exit_node(sender);
         let exit_node = exit_node.unwrap_or_else(|| best_exit_node().map(|offer| offer.node.id));
-        let (sources, connection, mut used) = (&self.src.addresses, self.connection, None);
+        let sources = &self.src.addresses;
+        let connection = self.connection;
+        let mut used = None;
         for &dst in &self.dst.addresses {
             let Some(hop) = self.context.next_hop(sender, dst, exit_node) else {
                 continue;
@@ -173,7 +177,8 @@ impl<'a> Way<'a> {
     /// Returns the node that needs the least to host a service for the sender.
     fn best_host(&self, service: &Service) -> Option<&'a Node> {
         let basis = self.context.basis;
-        let (services, sender) = (basis.state.services(), self.sender.node());
+        let services = basis.state.services();
+        let sender = self.sender.node();
         let others = services.advertisers(&service.name);
         let others = others.filter(|id| sender.is_none_or(|sender| sender.id != *id));
         let nodes = others.filter_map(|id| basis.state.node(id).map(|node| &**node));
@@ -236,7 +241,8 @@ fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
     };
     let mut offers = Vec::new();
     for node in state.nodes() {
-        let (advertised, approved) = (&node.hostinfo.routable_ips, &node.approved_routes);
+        let advertised = &node.hostinfo.routable_ips;
+        let approved = &node.approved_routes;
         let routes = BTreeSet::from_iter(advertised.iter().chain(approved).filter(carries));
         offers.extend(routes.into_iter().map(|route| Offer {
             node,

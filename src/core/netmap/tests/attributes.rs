@@ -141,7 +141,8 @@ impl Pair {
         net.join(2, 12, "bob").unwrap();
         net.set_policy(&policy.to_string());
         net.take_delta();
-        let (alice, bob) = (connect(&net, ALICE), connect(&net, BOB));
+        let alice = connect(&net, ALICE);
+        let bob = connect(&net, BOB);
         Self { net, alice, bob }
     }
 

@@ -375,7 +375,8 @@ fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
 /// Compares peer by peer, so that a failure shows the peer that differs.
 fn assert_same(viewer: NodeId, followed: &Client, fresh: &Client) {
     for id in followed.peers.keys().chain(fresh.peers.keys()) {
-        let (followed, fresh) = (followed.peers.get(id), fresh.peers.get(id));
+        let followed = followed.peers.get(id);
+        let fresh = fresh.peers.get(id);
         assert_eq!(followed, fresh, "node {id} in the netmap of node {viewer}");
     }
     assert_eq!(followed.node, fresh.node, "own node in the netmap of node {viewer}");

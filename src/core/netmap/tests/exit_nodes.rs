@@ -20,7 +20,8 @@ fn start() -> (Netmaps, Client) {
         net.report(NodeId(id), &json!({"RoutableIPs": EXIT}).to_string());
     }
     net.take_delta();
-    let (mut client, basis) = (Client::default(), net.basis());
+    let mut client = Client::default();
+    let basis = net.basis();
     client.take(full_map(&basis, &net.config, VIEWER, net.now, Encoding::Raw));
     (net, client)
 }

@@ -20,7 +20,8 @@ fn tailnet() -> Netmaps {
 
 /// Returns the netmap of node 1 after the delta of a command, and after a new full map.
 fn followed_and_fresh(net: &mut Netmaps, op: Op) -> (Client, Client) {
-    let (id, encoding) = (NodeId(1), Encoding::Raw);
+    let id = NodeId(1);
+    let encoding = Encoding::Raw;
     let fresh = |net: &Netmaps| {
         let mut client = Client::default();
         let map = full_map(&net.basis(), &net.config, id, net.now, encoding);

@@ -101,7 +101,8 @@ fn restart(disco_key: u8) -> pb::UpdateNode {
 
 /// Returns a client with the netmap of the last delta.
 fn client(net: &Netmaps, viewer: NodeId) -> Client {
-    let (mut client, basis) = (Client::default(), net.basis());
+    let mut client = Client::default();
+    let basis = net.basis();
     client.take(full_map(&basis, &net.config, viewer, net.now, Encoding::Raw));
     client
 }

@@ -38,7 +38,8 @@ fn decode(mut frames: &[u8], viewer: NodeId) -> Result<(), String> {
 
 /// Sends the changes to every node, and checks its delta and all its other messages.
 fn check(net: &mut Netmaps, stopped: &mut Vec<NodeId>) {
-    let (delta, basis) = (net.take_delta(), net.basis());
+    let delta = net.take_delta();
+    let basis = net.basis();
     let refused =
         Vec::from_iter(basis.refused_netmaps(&net.config.dns).map(|refusal| refusal.0.id));
     for node in basis.state.nodes() {
@@ -217,7 +218,8 @@ fn handle(net: &mut Tailnet, event: Event) {
     match event {
         Event::Policy(text) => net.set_policy(&text),
         Event::Outside(region) => {
-            let (name, regions_json) = ("source".to_owned(), json!({"7": region}).to_string());
+            let name = "source".to_owned();
+            let regions_json = json!({"7": region}).to_string();
             let sources = vec![pb::DerpSource { name, regions_json }];
             net.apply(pb::SetDerpSources { sources });
         }
@@ -266,7 +268,8 @@ fn start_replica(net: &mut Tailnet, name: String) {
 /// Enables Tailnet Lock on node 1, and signs the node keys that are made of these bytes.
 pub(super) fn lock(net: &mut Tailnet, node_keys: &[u8]) {
     let first = genesis(&[1], [7; 32]);
-    let (node_id, genesis) = (1, first.bytes().clone());
+    let node_id = 1;
+    let genesis = first.bytes().clone();
     net.apply(pb::BeginLock { node_id, genesis });
     for key in node_keys {
         sign(net, *key);
@@ -359,7 +362,8 @@ proptest! {
 
 #[test]
 fn most_generated_policies_can_be_parsed() {
-    let (mut net, mut runner) = (Netmaps::new(), TestRunner::deterministic());
+    let mut net = Netmaps::new();
+    let mut runner = TestRunner::deterministic();
     let parsed = (0..100).filter(|_| {
         net.set_policy(&policy().new_tree(&mut runner).unwrap().current());
         net.take_delta();

@@ -62,7 +62,9 @@ pub(super) fn parse_period(text: &str) -> Result<Period, PeriodError> {
 pub(super) fn go_duration(period: &Period) -> String {
     let sign = if period.is_negative { "-" } else { "" };
     let total = period.length.as_secs();
-    let (hours, minutes, seconds) = (total / 3600, total / 60 % 60, total % 60);
+    let hours = total / 3600;
+    let minutes = total / 60 % 60;
+    let seconds = total % 60;
     let nanos = period.length.subsec_nanos();
     let mut fraction = String::new();
     if nanos > 0 {

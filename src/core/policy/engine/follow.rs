@@ -81,7 +81,8 @@ impl Engine {
     fn with_table(&self, table: NodeTable, mut changed_nodes: Vec<ChangedNode>) -> Self {
         let renamed = table.users.all.renamed_since(&self.table.users.all);
         changed_nodes.extend(table.unchanged_nodes(&renamed));
-        let (terms, names) = (self.plan.terms.as_slice(), &self.document.names);
+        let terms = self.plan.terms.as_slice();
+        let names = &self.document.names;
         let is_small = changed_nodes.len() <= INCREMENTAL_MAX
             && Arc::ptr_eq(&self.table.approved_routes, &table.approved_routes);
         let updated = is_small.then(|| self.terms.after(&changed_nodes, (terms, names), &table));

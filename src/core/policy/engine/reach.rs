@@ -23,7 +23,8 @@ impl Engine {
             let source = self.plan.sources.get(*number);
             source.is_some_and(|source| self.terms.any_match(&source.terms, index))
         };
-        let (peers, mut found) = (self.peers_at(index), NodeSet::default());
+        let peers = self.peers_at(index);
+        let mut found = NodeSet::default();
         for rule in &self.plan.rules {
             match rule {
                 Rule::Ports { source, targets, .. } if is_source(source) => {
@@ -53,7 +54,8 @@ impl Engine {
     /// Returns the postures because of which rules for the owner of a node do not apply to it.
     pub fn failed_postures(&self, id: NodeId) -> Vec<FailedPosture> {
         let node = self.table.index(id).and_then(|index| self.table.node(index));
-        let (names, users) = (&self.document.names, &self.table.users);
+        let names = &self.document.names;
+        let users = &self.table.users;
         let failed = self.plan.terms.iter().filter_map(|term| {
             let (Term::Named(selector, postures), Some(node)) = (term, node) else {
                 return None;

@@ -44,7 +44,8 @@ impl<'a> Rulebook<'a> {
     /// Resolves the rules of an engine. They apply to nodes that are not authorized only if the
     /// engine comes from [`Engine::with_unauthorized`].
     pub fn new(engine: &'a Engine, state: &'a State) -> Self {
-        let (document, mut resolver) = (engine.document(), Resolver::new(engine));
+        let document = engine.document();
+        let mut resolver = Resolver::new(engine);
         Self {
             engine,
             rules: rules::rules(document, &mut resolver),
@@ -130,7 +131,8 @@ impl<'a> Rulebook<'a> {
 
     /// Returns a rule that allows any connection from the destination node to the source node.
     fn reverse(&self, src: &Endpoint, dst: &Endpoint) -> Option<RuleReport> {
-        let (table, any) = (self.engine.table(), Connection::default());
+        let table = self.engine.table();
+        let any = Connection::default();
         let from = Endpoint::of_node(table, dst.index(table)?);
         let to = Endpoint::of_node(table, src.index(table)?);
         let evaluator = RuleEvaluator::new(table, &from, &to, any);

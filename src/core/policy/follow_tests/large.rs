@@ -58,7 +58,8 @@ proptest! {
             let change = tailnet.apply_step(&spread(step, by));
             let before = Arc::clone(&engine);
             engine = engine.follow(tailnet.state(), &change);
-            let (anew, difference) = (Engine::of(tailnet.state()), Difference::of(&before, &engine));
+            let anew = Engine::of(tailnet.state());
+            let difference = Difference::of(&before, &engine);
             prop_assert_eq!(engine.class_count(), anew.class_count());
             for id in tailnet.state().nodes().map(|node| node.id) {
                 let (old, new) = (results(&before, id), results(&engine, id));

@@ -29,7 +29,8 @@ pub(crate) fn run_offline(document: &Document, term_entries: usize, table: &Node
         failures.map(|failure| (failure.at, failure.message)).collect()
     };
     let warnings = least.warnings.clone();
-    let (least, most) = (failed(least), failed(most));
+    let least = failed(least);
+    let most = failed(most);
     let error = |(at, message): &(_, String)| PolicyError { at: *at, message: message.clone() };
     Outcome {
         failures: least.intersection(&most).map(error).collect(),

@@ -43,7 +43,8 @@ impl TestRunner<'_> {
     /// Returns the service that a text names, by its name or by an address.
     pub(super) fn service_destination(&self, text: &str) -> Option<ServiceDestination> {
         if self.plan.service(text).is_some() {
-            let (name, address) = (text.to_owned(), None);
+            let name = text.to_owned();
+            let address = None;
             return Some(ServiceDestination { name, address });
         }
         let host = self.names.hosts.get(text.trim_start_matches("host:"));

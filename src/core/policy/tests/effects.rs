@@ -135,7 +135,8 @@ fn placed(kind: &str, finding: &PolicyError) -> String {
 
 /// Returns the heading and the effect of each name.
 fn rows(text: &str) -> BTreeMap<&str, (&str, &str)> {
-    let (mut rows, mut heading) = (BTreeMap::new(), "");
+    let mut rows = BTreeMap::new();
+    let mut heading = "";
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(rest) = line.strip_prefix('[') {
             heading = rest;

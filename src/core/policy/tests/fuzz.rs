@@ -174,7 +174,8 @@ fn corpus_files_are_valid_unless_named_wrong() {
 fn mutated_texts_cause_no_panic_and_have_a_stable_canonical_form() {
     let rounds = std::env::var("HYDRASCALE_FUZZ_ROUNDS").ok();
     let rounds = rounds.map_or(ROUNDS, |rounds| rounds.parse().unwrap());
-    let (tailnet, corpus) = (tailnet(), corpus());
+    let tailnet = tailnet();
+    let corpus = corpus();
     let mut accepted = 0;
     for (number, (name, text)) in corpus.iter().enumerate() {
         for round in 0..rounds {

@@ -29,7 +29,9 @@ fn verdict(mut policy: Value) -> Verdict {
 
 #[test]
 fn a_test_is_judged_only_if_every_tailnet_gives_the_same_result() {
-    let (allowed, denied, open) = ([Passes, Fails], [Fails, Passes], [Undecided, Undecided]);
+    let allowed = [Passes, Fails];
+    let denied = [Fails, Passes];
+    let open = [Undecided, Undecided];
     for (rule, (src, dst), expected) in [
         (["group:dev", "tag:web"], ("ada@", "tag:web:22"), &allowed),
         (["autogroup:member", "*"], ("bob@", "ada@:22"), &allowed),

@@ -64,7 +64,8 @@ fn a_test_of_a_name_without_nodes_is_judged_by_the_rules() {
             assert_judged(&grants, &test, "10.1.0.5:22", false);
         }
         assert_judged(&grant("ada@", "*", "*"), &test, "10.1.0.5:443", false);
-        let (test, dst) = (json!({"src": "ada@"}), format!("{name}:22"));
+        let test = json!({"src": "ada@"});
+        let dst = format!("{name}:22");
         assert_judged(&grant("ada@", name, "22"), &test, &dst, true);
         assert_judged(&grant("ada@", "tag:web", "22"), &test, &dst, false);
     }
@@ -166,7 +167,8 @@ fn a_person_who_has_never_logged_in_is_tested_as_a_member() {
     ] {
         let from = grant(selector, "tag:web", "22");
         assert_judged(&from, &json!({"src": dora}), "tag:web:22", has_dora);
-        let (to, dst) = (grant("ada@", selector, "22"), format!("{dora}:22"));
+        let to = grant("ada@", selector, "22");
+        let dst = format!("{dora}:22");
         assert_judged(&to, &json!({"src": "ada@"}), &dst, has_dora);
     }
     let own = grant("autogroup:member", "autogroup:self", "22");
@@ -228,7 +230,8 @@ fn tests_judge_protocols_as_clients_do() {
         ("*", "sctp", 9, false),
         ("sctp:9", "sctp", 9, true),
     ] {
-        let (grants, dst) = (grant("ada@", "tag:web", ip), format!("tag:web:{port}"));
+        let grants = grant("ada@", "tag:web", ip);
+        let dst = format!("tag:web:{port}");
         assert_judged(&grants, &json!({"src": "ada@", "proto": proto}), &dst, is_allowed);
     }
     assert_judged(&json!([]), &json!({"src": "ada@", "proto": "icmp"}), "tag:web:0", false);

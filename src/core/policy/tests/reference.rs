@@ -95,7 +95,8 @@ fn parts_without_effect_are_warnings_and_allow_nothing() {
         (posture(&json!(["ip:country NOT SET"])), "no node can match"),
         (posture(&json!(["ip:publicAddress IN ['192.0.2.0/24']"])), "no node can match"),
     ] {
-        let (tailnet, text) = (tailnet(), policy(&sections));
+        let tailnet = tailnet();
+        let text = policy(&sections);
         let warnings = tailnet.warnings(&text);
         assert!(warnings.starts_with("line 1, column "), "{text}: {warnings}");
         assert!(warnings.contains(expected), "{text}: {warnings}");

@@ -39,7 +39,8 @@ fn a_name_that_cannot_work_causes_a_warning_with_its_place() {
     let ranges = &*apps.replace("\"connectors\"", "\"routes\"");
     let recorders = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {"tailscale.com/cap/kubernetes": [{"recorder": [@]}]}}]}"#;
     let products = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {@: []}}]}"#;
-    let (tags, hosts) = (r#"{"tagOwners": {@: []}}"#, r#"{"hosts": {@: "10.0.0.1"}}"#);
+    let tags = r#"{"tagOwners": {@: []}}"#;
+    let hosts = r#"{"hosts": {@: "10.0.0.1"}}"#;
     let attrs = r#"{"nodeAttrs": [{"target": ["*"], "attr": [@]}]}"#;
     let postures = r#"{"postures": {"posture:a": [@]}}"#;
     let caps = r#"{"grants": [{"src": ["*"], "dst": ["*"], "app": {@: [{}]}}]}"#;

@@ -90,7 +90,8 @@ impl Txn<'_> {
         let (user, request) = self.state.access_request(op.id).ok_or_else(missing)?;
         let group = self.state.requestable_group(&request.group);
         let group = group.cloned().unwrap_or_default();
-        let (rights, person) = (self.authority().rights, self.authority().person());
+        let rights = self.authority().rights;
+        let person = self.authority().person();
         let is_party = person
             .is_some_and(|id| id == user.id || is_listed(&group.approvers, &matched.of_caller));
         if is_party || rights.covers(Rights::write(Area::Policy)) {

@@ -23,7 +23,8 @@ impl Txn<'_> {
         if pools.policy_version != self.state.current_policy_version() {
             return Err(refuse(RefusalCode::Precondition, reason::policy_changed()));
         }
-        let (own, others) = (parse(&pools.own)?, parse(&pools.others)?);
+        let own = parse(&pools.own)?;
+        let others = parse(&pools.others)?;
         if own.is_empty() {
             return self.ipv4_outside_pools(prefix, &others, entropy);
         }

@@ -122,7 +122,8 @@ impl Txn<'_> {
         gap: impl Fn(IpAddr) -> Option<IpNet>,
     ) -> Option<IpAddr> {
         let search = |gap: &dyn Fn(IpAddr) -> Option<IpNet>| {
-            let (mut candidate, mut skipped) = (first, BTreeSet::new());
+            let mut candidate = first;
+            let mut skipped = BTreeSet::new();
             while let Some(range) = gap(candidate) {
                 // The search has wrapped around if it reaches a range again.
                 if !skipped.insert(range) {

@@ -58,8 +58,8 @@ impl Txn<'_> {
 
     pub(super) fn approve_node(&mut self, op: &ApproveNode) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
-        let (approval, is_new) =
-            (Entity::Approval(node.id, Approval::Device), node.awaits_approval);
+        let approval = Entity::Approval(node.id, Approval::Device);
+        let is_new = node.awaits_approval;
         self.put_node(Node { awaits_approval: false, ..node });
         if is_new {
             self.record_creation(&approval, None);
@@ -95,7 +95,8 @@ mod tests {
         net.ok(suspension(SuspendedBy::Admin, true));
         net.ok(suspension(SuspendedBy::Scim, false));
         assert!(!is_authorized(&net, own) && is_authorized(&net, other));
-        let (node_id, user_id) = (other.0, 1);
+        let node_id = other.0;
+        let user_id = 1;
         net.ok(MoveNode { node_id, user_id });
         assert!(!is_authorized(&net, other));
         net.ok(suspension(SuspendedBy::Admin, false));

@@ -198,7 +198,8 @@ impl Caller {
             return None;
         }
         if let Some(old) = old.filter(|old| !self.authority.includes(old.user_id, &old.tags)) {
-            let (node, limit) = (format!("node {}", old.id), self.authority.limit_text());
+            let node = format!("node {}", old.id);
+            let limit = self.authority.limit_text();
             return Some(reason::limit_excludes(node, limit));
         }
         let gained = match new {

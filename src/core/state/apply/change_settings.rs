@@ -77,7 +77,8 @@ impl Txn<'_> {
     }
 
     fn authorize_setting(&self, setting: Setting) -> Result<(), Refusal> {
-        let (set_by, authority) = (setting.definition().set_by, self.authority());
+        let set_by = setting.definition().set_by;
+        let authority = self.authority();
         require(authority, set_by.rights())?;
         if set_by == SetBy::Operator && !self.is_operator() {
             return Err(forbidden(reason::setting_of_operator(setting.key())));

@@ -57,7 +57,8 @@ impl Txn<'_> {
     }
 
     fn init_further_tailnet(&mut self, entry: &TailnetEntry, first: &State) -> OpResult {
-        let (id, of_first) = (self.state.id(), first.secret_pepper().copied().unwrap_or_default());
+        let id = self.state.id();
+        let of_first = first.secret_pepper().copied().unwrap_or_default();
         let material = [&of_first[..], &id.0.to_be_bytes()].concat();
         let pepper = blake3::derive_key("hydrascale pepper of a further tailnet", &material);
         let mut tailnet = Tailnet::new(id, settings_of(entry)?, pepper);

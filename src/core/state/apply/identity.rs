@@ -12,7 +12,8 @@ impl Txn<'_> {
         let mut node = self.existing_node(NodeId(op.node_id))?;
         let updated = node.attributes.updated(&op.updates);
         let updated = updated.map_err(|error| invalid(error.reason()))?;
-        let (id, is_changed) = (node.id, updated != node.attributes);
+        let id = node.id;
+        let is_changed = updated != node.attributes;
         node.attributes = updated;
         self.put_node(node);
         if is_changed {
@@ -107,7 +108,9 @@ mod tests {
     }
 
     fn set(kind: AttributeKind, name: &str, json: &str) -> SetNodeAttributes {
-        let (kind, name, json) = (kind.into(), name.into(), json.into());
+        let kind = kind.into();
+        let name = name.into();
+        let json = json.into();
         SetNodeAttributes {
             node_id: 1,
             updates: vec![Attribute { kind, name, json, expires_at_ms: None }],

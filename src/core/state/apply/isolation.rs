@@ -26,7 +26,8 @@ impl Txn<'_> {
         if self.has_foreign_key {
             return Err(refuse(RefusalCode::NodeExpired, reason::node_key_foreign()));
         }
-        let (last, ids) = (self.state.last_ids(), self.state.id().object_ids());
+        let last = self.state.last_ids();
+        let ids = self.state.id().object_ids();
         if last.node.max(last.user) >= ids.end {
             return Err(refuse(RefusalCode::Precondition, reason::object_ids_exhausted(ids.end)));
         }

@@ -21,7 +21,8 @@ impl Txn<'_> {
             let reason = reason::routes_policy_changed(node.id);
             return Err(refuse(RefusalCode::Precondition, reason));
         }
-        let (learned, withdrawn) = (parse_routes(&op.learned)?, parse_routes(&op.withdrawn)?);
+        let learned = parse_routes(&op.learned)?;
+        let withdrawn = parse_routes(&op.withdrawn)?;
         let advertised = BTreeSet::from_iter(node.hostinfo.routable_ips.iter().copied());
         let old = node.learned.take().unwrap_or_default();
         let has_ended = |route: &IpNet| withdrawn.contains(route) || !advertised.contains(route);

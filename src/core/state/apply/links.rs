@@ -135,7 +135,8 @@ impl Txn<'_> {
             if let Some(node_id) = former.map(|former| former.id.0) {
                 self.delete_node(&DeleteNode { node_id })?;
             }
-            let (node_id, user_id) = (node.id.0, user.id.0);
+            let node_id = node.id.0;
+            let user_id = user.id.0;
             self.move_node(&MoveNode { node_id, user_id })?;
         }
         if let Some(row) = self.state.refresh_token(holder.id).cloned() {
@@ -174,7 +175,8 @@ mod tests {
     }
 
     fn link(user_id: u64, provider_id: &str, issuer: &str) -> LinkUsers {
-        let (provider_id, issuer) = (provider_id.to_owned(), issuer.to_owned());
+        let provider_id = provider_id.to_owned();
+        let issuer = issuer.to_owned();
         let links = vec![UserLink { user_id, provider_id, issuer }];
         LinkUsers { links }
     }
@@ -215,7 +217,8 @@ mod tests {
         assert!(user.suspended_by.contains(&SuspendedBy::Admin));
         let eve = login(&mut net, NEW, "eve", "");
         net.ok(op::suspend(eve, true));
-        let (bob, link) = (net.state.user(UserId(1)).unwrap(), link(1, &format!("{NEW}/eve"), ""));
+        let bob = net.state.user(UserId(1)).unwrap();
+        let link = link(1, &format!("{NEW}/eve"), "");
         assert!(net.state.check_link(bob, &link.links[0]).is_err());
     }
 

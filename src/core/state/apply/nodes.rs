@@ -58,7 +58,8 @@ impl Txn<'_> {
         if let Some(id) = other.map(|other| other.id).filter(|id| *id != node.id) {
             return Err(refuse(RefusalCode::Precondition, reason::user_has_node_on_device(id)));
         }
-        let (id, is_moved) = (node.id, node.user_id != user_id);
+        let id = node.id;
+        let is_moved = node.user_id != user_id;
         self.put_node(Node { user_id, ..node });
         if is_moved {
             self.edit_creation(&Entity::Node(id), |row| {

@@ -27,8 +27,8 @@ impl Txn<'_> {
             && (!op.name.contains('@') || op.name.eq_ignore_ascii_case(&email));
         let picture_url = names::check_text(&op.picture_url).map(|()| op.picture_url.clone());
         let name = self.claim(&old, &old.name, &op.name, is_name);
-        let (name, email) =
-            (self.kept_name(&old, &old.name, name), self.kept_name(&old, &old.email, email));
+        let name = self.kept_name(&old, &old.name, name);
+        let email = self.kept_name(&old, &old.email, email);
         let claimed =
             |wanted: &str, is_refused: bool| if is_refused { wanted } else { "" }.to_owned();
         let user = User {

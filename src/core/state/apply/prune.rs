@@ -39,7 +39,8 @@ impl Txn<'_> {
             return Ok(done(0));
         };
         let actor = self.caller.as_ref().map_or(AUTOMATIC_ACTOR, |caller| &caller.actor);
-        let (actor, mut count) = (actor.to_owned(), 0);
+        let actor = actor.to_owned();
+        let mut count = 0;
         for id in op.node_ids.iter().copied().map(NodeId) {
             let node = self.state.node(id).cloned();
             let Some(node) = node.filter(|node| self.state.is_prunable(node, &rule, self.now()))
@@ -71,7 +72,8 @@ impl Txn<'_> {
         if !self.state.has_open_stream() {
             return Ok(done(0));
         }
-        let (now, now_ms) = (self.now(), self.now().unix_ms());
+        let now = self.now();
+        let now_ms = self.now().unix_ms();
         self.with_tailnet(|tailnet| {
             let periods = &mut tailnet.observed;
             let newest = periods.pop_if(|period| continues(period, now));

@@ -31,7 +31,8 @@ impl Txn<'_> {
         if self.state.is_open_to(name, || taker.clone()) {
             return Ok(());
         }
-        let (by, row) = (self.state.references_to(name), self.state.reservation(name));
+        let by = self.state.references_to(name);
+        let row = self.state.reservation(name);
         let missing = by.rights().without(self.authority().rights);
         if let Some(former) = row.and_then(|row| row.holder.as_ref()).filter(|_| !may_change_policy)
         {
@@ -62,7 +63,8 @@ impl Txn<'_> {
         if is_reserved || self.require_references()? {
             return Ok(());
         }
-        let (range, subnet) = (self.state.range_between(old, new), self.state.subnet_around(new));
+        let range = self.state.range_between(old, new);
+        let subnet = self.state.subnet_around(new);
         let of_range = range.map(|range| reason::address_changes_range(new, range));
         let reason =
             of_range.or_else(|| subnet.map(|subnet| reason::address_in_subnet(new, subnet)));
@@ -160,7 +162,8 @@ impl Txn<'_> {
             let texts = user.into_iter().flat_map(|account| [&account.name, &account.email]);
             texts.filter(|text| !text.is_empty()).map(|text| Name::user(text)).collect()
         };
-        let (had, has) = (names(old), names(new));
+        let had = names(old);
+        let has = names(new);
         for name in has.difference(&had) {
             self.delete_reservation(name);
         }
@@ -179,7 +182,8 @@ impl Txn<'_> {
     }
 
     fn reserve(&mut self, name: &Name, holder: Holder) {
-        let (name, holder) = (name.to_string(), Some(holder));
+        let name = name.to_string();
+        let holder = Some(holder);
         let old = self.state.registry.reservations.get(&name);
         if old.is_some_and(|old| old.holder == holder) || is_planted(Bug::FreedNameNotReserved) {
             return;

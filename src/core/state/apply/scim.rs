@@ -145,7 +145,8 @@ impl Txn<'_> {
         let provider = check_provider(op.provider.as_ref())?;
         let directory = self.state.scim.of(&provider.name);
         let group = directory.group(op.id).ok_or_else(|| no_group(op.id))?;
-        let (key, names) = (group.key(), policy_names(group));
+        let key = group.key();
+        let names = policy_names(group);
         let members: BTreeSet<u64> = directory.members(op.id).collect();
         for user in &members {
             self.set_scim_member(provider, op.id, *user, false);

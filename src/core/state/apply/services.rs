@@ -56,7 +56,8 @@ impl Txn<'_> {
             let reason = reason::too_many_services(SERVICES_MAX);
             return Err(refuse(RefusalCode::Precondition, reason));
         }
-        let (name, label) = (&service.name, service.label());
+        let name = &service.name;
+        let label = service.label();
         if let Some(node) = self.state.node_by_given_name(label) {
             return Err(taken(reason::service_name_of_node(name, node.id)));
         }

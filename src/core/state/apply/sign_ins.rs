@@ -160,7 +160,8 @@ impl Txn<'_> {
 
     pub(super) fn record_refresh_round(&mut self, op: &RecordRefreshRound) -> OpResult {
         crate::names::check_text(&op.provider)?;
-        let (provider, at_ms) = (op.provider.clone(), self.now().unix_ms());
+        let provider = op.provider.clone();
+        let at_ms = self.now().unix_ms();
         self.with_tailnet(|tailnet| {
             let rounds = &mut tailnet.refresh_rounds;
             rounds.retain(|round| round.provider != provider);

@@ -154,8 +154,8 @@ impl<'a> Txn<'a> {
             user.end_access(self.now(), |_| true);
         }
         let rights = |user: &User| Rights::of_role(user.role);
-        let (id, is_promoted) =
-            (user.id, old.is_some_and(|old| !rights(&old).covers(rights(&user))));
+        let id = user.id;
+        let is_promoted = old.is_some_and(|old| !rights(&old).covers(rights(&user)));
         self.put_user_row(user);
         if is_promoted {
             self.revoke_keys_beyond_creators(id);
@@ -223,7 +223,8 @@ impl<'a> Txn<'a> {
                     != (node.awaits_approval, node.approval_revoked)
                 || old.attributes != node.attributes
         });
-        let (old_home, home) = (old.as_ref().and_then(|node| node.home_derp), node.home_derp);
+        let old_home = old.as_ref().and_then(|node| node.home_derp);
+        let home = node.home_derp;
         let has_new_key = old.is_none_or(|old| old.node_key != node.node_key);
         self.has_foreign_key |= has_new_key && (self.is_foreign)(&node.node_key);
         self.change_home(old_home, home, |txn| txn.write(id, Some(node)));

@@ -24,7 +24,8 @@ impl Txn<'_> {
             self.set_ip_forwarding_off(node.id, is_off);
         }
         self.replace_localhost(&mut node);
-        let (id, old) = (node.id, self.state.node(node.id).cloned());
+        let id = node.id;
+        let old = self.state.node(node.id).cloned();
         self.put_node(node);
         self.audit_node(id, old.as_deref(), "", op.replica_id)?;
         Ok(done(op.node_id))

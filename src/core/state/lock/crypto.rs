@@ -46,7 +46,9 @@ pub(super) fn verify(
 /// This takes 16 MiB and tens of milliseconds.
 pub fn disablement_value(secret: &[u8]) -> Option<[u8; 32]> {
     const SALT: &[u8] = b"tailscale network-lock disablement salt";
-    let (memory_kib, passes, lanes) = (16 * 1024, 4, 4);
+    let memory_kib = 16 * 1024;
+    let passes = 4;
+    let lanes = 4;
     let params = Params::new(memory_kib, passes, lanes, None).ok()?;
     let mut value = [0; 32];
     let argon2 = Argon2::new(Algorithm::Argon2i, Version::V0x13, params);

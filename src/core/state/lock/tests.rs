@@ -37,7 +37,8 @@ fn damaged(bytes: &[u8]) -> Vec<Vec<u8>> {
 
 #[test]
 fn no_damaged_message_is_accepted() {
-    let (update, signature) = (genesis(&[1, 2], VALUE), by_auth_key(1, node_key(1)));
+    let update = genesis(&[1, 2], VALUE);
+    let signature = by_auth_key(1, node_key(1));
     assert_eq!((update.verify(), signature.verify()), (Ok(()), Ok(())));
     for bytes in damaged(update.bytes()) {
         assert!(Update::decode(&bytes).and_then(|decoded| decoded.verify()).is_err());
@@ -101,7 +102,8 @@ fn a_revocation_replaces_the_updates_of_a_stolen_key_also_at_clients() {
 #[test]
 fn a_long_chain_first_refuses_new_keys_and_then_all_but_forks() {
     let first = genesis(&[1, 2], VALUE);
-    let (mut authority, signer) = (chain(&[&first]), key(1));
+    let mut authority = chain(&[&first]);
+    let signer = key(1);
     let mut push = |action| {
         let parent = Some(authority.head());
         let bytes = Content { parent, action }.encode(&[(signer, [0; 64])]);

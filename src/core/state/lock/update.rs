@@ -143,7 +143,8 @@ impl Content {
             Action::RemoveKey(key) => (REMOVE_KEY, vec![(4, id(key))]),
             Action::Nothing => (NOTHING, vec![]),
             Action::ChangeKey(key, votes, labels) => {
-                let (votes, labels) = (votes.map(Value::from), write_labels(labels));
+                let votes = votes.map(Value::from);
+                let labels = write_labels(labels);
                 (CHANGE_KEY, vec![(4, id(key)), (6, votes), (7, labels)])
             }
             Action::Checkpoint(checkpoint) => (CHECKPOINT, vec![(5, Some(checkpoint.write()))]),

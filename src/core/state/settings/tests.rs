@@ -46,7 +46,8 @@ fn every_setting_is_set_audited_and_reset() {
     let mut net = tailnet(&["all", "tailnets"]);
     let before = net.state.settings().cloned();
     for setting in Setting::all() {
-        let (key, value) = (setting.key(), other_value(setting));
+        let key = setting.key();
+        let value = other_value(setting);
         net.ok(as_admin(key, Some(value)));
         assert_eq!(net.state.settings().unwrap().get(setting), value, "{key}");
         assert_eq!(net.state.setting_source(setting), Some(Source::Api), "{key}");

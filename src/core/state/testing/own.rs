@@ -103,7 +103,8 @@ impl Tailnet {
 
     /// Signs in a user of an identity provider, who gets a refresh token.
     pub(crate) fn sign_in(&mut self, subject: &str, role: v1::UserRole) -> UserId {
-        let (id, provider_id) = (self.index.to_string(), format!("https://id.example/{subject}"));
+        let id = self.index.to_string();
+        let provider_id = format!("https://id.example/{subject}");
         self.ok(v1::StartSignIn {
             id: id.clone(),
             provider_id: provider_id.clone(),

@@ -34,7 +34,8 @@ impl Tailnet {
     /// Closes the map stream of the node, if it has one.
     pub fn disconnect(&mut self, node: NodeId) {
         if let Some(stream) = self.state.map_stream(node) {
-            let (node_id, stream_no) = (node.0, Some(stream.no.into()));
+            let node_id = node.0;
+            let stream_no = Some(stream.no.into());
             self.apply(v1::CloseMapStream { node_id, stream_no });
         }
     }

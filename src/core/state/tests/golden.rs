@@ -76,7 +76,8 @@ fn fixture(name: &str) -> PathBuf {
 
 /// Formats `<index> <milliseconds> <hash of the state after it> <command in hex>`.
 fn line(ctx: &ApplyContext, digest: &[u8; 32], command: &Command) -> String {
-    let (digest, command) = (HEXLOWER.encode(digest), HEXLOWER.encode(&command.encode_to_vec()));
+    let digest = HEXLOWER.encode(digest);
+    let command = HEXLOWER.encode(&command.encode_to_vec());
     format!("{} {} {digest} {command}\n", ctx.index, ctx.now.unix_ms())
 }
 

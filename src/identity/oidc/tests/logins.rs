@@ -98,7 +98,8 @@ async fn each_claim_of_the_id_token_is_checked() {
 #[tokio::test]
 async fn keys_are_read_again_only_for_an_unknown_signature() {
     let mut portal = Portal::new("").await;
-    let (link, key) = (portal.link(&[]).await, new_key());
+    let link = portal.link(&[]).await;
+    let key = new_key();
     portal.provider.lock().signing_key = key.clone();
     portal.sign_in(&link).await.expect(403, "not be verified");
     portal.provider.lock().published_key = key;

@@ -12,7 +12,8 @@ async fn okta_creates_replaces_and_deactivates_a_user() {
     let ann = json!({"userName": "Ann@a.org", "title": "Dr", "password": "s3cret", "groups": []});
     let path = format!("Users/{}", api.create("Users", ann).await);
     assert!(!format!("{:?}", api.cluster.state()).contains("s3cret"));
-    let (user, index) = (api.get(&path).await, api.cluster.applied_index());
+    let user = api.get(&path).await;
+    let index = api.cluster.applied_index();
     assert_eq!(api.send("PUT", &path, user.clone()).await, (200, user));
     assert_eq!(api.cluster.applied_index(), index);
     let off = json!([{"op": "replace", "value": {"active": false}}]);
@@ -29,7 +30,8 @@ async fn okta_creates_replaces_and_deactivates_a_user() {
 #[tokio::test]
 async fn entra_patches_a_user() {
     let api = Api::new().await;
-    let (id, urn) = (api.user("ann").await, ENTERPRISE.name);
+    let id = api.user("ann").await;
+    let urn = ENTERPRISE.name;
     let operations = json!([
         {"op": "Add", "path": "emails[type eq \"work\"].value", "value": "old@a.org"},
         {"op": "Add", "path": "emails[type eq \"home\"].value", "value": "ann@b.org"},

@@ -42,7 +42,8 @@ async fn copies_on_one_replica_are_named_and_warned_until_one_stops() {
             streams.push(replica.stream_with(process(number, capver), 64));
             settle().await;
         }
-        let (mut client, frames) = (Client::default(), streams.last_mut().unwrap());
+        let mut client = Client::default();
+        let frames = streams.last_mut().unwrap();
         assert_eq!(count_warnings(&mut client, frames).await, 1);
         let warnings = replica.cluster.report().warnings.concat();
         assert!(warnings.contains("node 1 (host1) runs on several"), "{warnings}");
@@ -57,7 +58,8 @@ async fn copies_on_one_replica_are_named_and_warned_until_one_stops() {
 #[tokio::test(start_paused = true)]
 async fn a_stream_is_taken_back_from_another_replica_only_for_a_client_that_answers() {
     let mut replica = Replica::with_nodes(1).await;
-    let (c2n, here) = (replica.streams.c2n().clone(), replica.cluster.replica_id());
+    let c2n = replica.streams.c2n().clone();
+    let here = replica.cluster.replica_id();
     c2n.set_server_url("https://control.test");
     let mut frames = replica.stream_with(process(1, 130), 64);
     settled(&mut frames).await;

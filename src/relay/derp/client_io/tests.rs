@@ -160,7 +160,8 @@ async fn a_client_that_reads_slowly_is_not() {
 async fn a_slow_receiver_gets_the_newest_packets_and_delays_no_other() {
     let mut registry = TestRegistry::new();
     let mut sender = registry.connect(1, 64 * 1024);
-    let (mut slow, mut fast) = (registry.connect(2, 1000), registry.connect(3, 64 * 1024));
+    let mut slow = registry.connect(2, 1000);
+    let mut fast = registry.connect(3, 64 * 1024);
     for number in 0..500u16 {
         sender.send(&slow, &[&number.to_be_bytes()[..], &[0; 500]].concat()).await;
         sender.send(&fast, &number.to_be_bytes()).await;

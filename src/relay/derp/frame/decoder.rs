@@ -163,7 +163,9 @@ mod tests {
 
     /// Decodes all frames of `chunks`, which arrive one after another.
     fn decode(chunks: &[&[u8]]) -> Result<Vec<ClientFrame>, FrameError> {
-        let (mut decoder, mut buf, mut frames) = (Decoder::default(), BytesMut::new(), Vec::new());
+        let mut decoder = Decoder::default();
+        let mut buf = BytesMut::new();
+        let mut frames = Vec::new();
         for chunk in chunks {
             buf.extend_from_slice(chunk);
             while let Some(frame) = decoder.decode(&mut buf)? {

@@ -110,7 +110,8 @@ impl Link {
         {
             keys.push(key);
         }
-        let (mut packets, mut bytes) = (Vec::new(), 0);
+        let mut packets = Vec::new();
+        let mut bytes = 0;
         // Presences are sent before packets: the other relay must know a key before it can register
         // watchers of it.
         while bytes < MESH_BATCH_BYTES

@@ -45,7 +45,8 @@ async fn ask(io: &mut TcpStream, request: &str) -> String {
 
 #[tokio::test]
 async fn clients_of_the_client_port_and_of_the_separate_port_exchange_packets() {
-    let (relay, port) = (TestRelay::start(|_| Verdict::Allow), Acceptor::default());
+    let relay = TestRelay::start(|_| Verdict::Allow);
+    let port = Acceptor::default();
     let mut separate = relay.client(1).await;
     let plain = TestClient::upgrade_over(&relay, 2, connect(&relay, &port).await).await;
     let browser = TestClient::websocket_over(&relay, 3, connect(&relay, &port).await).await;
@@ -88,7 +89,8 @@ async fn the_limits_of_the_relay_hold_on_the_client_port() {
         |_| Verdict::Allow,
         |config| config.acceptor.budget = Budget::new("relay", limits),
     );
-    let (_only, port) = (relay.client(1).await, Acceptor::default());
+    let _only = relay.client(1).await;
+    let port = Acceptor::default();
     let mut io = connect(&relay, &port).await;
     let request = b"GET /derp HTTP/1.1\r\nUpgrade: DERP\r\nConnection: Upgrade\r\n\r\n";
     io.write_all(request).await.unwrap();

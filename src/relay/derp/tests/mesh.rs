@@ -91,7 +91,8 @@ async fn a_packet_reaches_only_clients_of_its_own_tailnet() {
     };
     let (one, two) = (start(), start());
     let _links = join((&one, ONE), (&two, TWO));
-    let (mut senders, mut receivers) = (Vec::new(), Vec::new());
+    let mut senders = Vec::new();
+    let mut receivers = Vec::new();
     for tailnet in 1..=3 {
         senders.push(one.client(tailnet * 10).await);
         receivers.push([one.client(tailnet * 10 + 1).await, two.client(tailnet * 10 + 2).await]);
@@ -195,7 +196,9 @@ async fn a_packet_goes_one_relay_far() {
 
 #[tokio::test]
 async fn packets_arrive_although_two_relays_cannot_reach_each_other() {
-    let (one, hub, three) = (relay(), relay(), relay());
+    let one = relay();
+    let hub = relay();
+    let three = relay();
     let _links = (join((&one, ONE), (&hub, TWO)), join((&three, THREE), (&hub, TWO)));
     one.handle.set_hub(Hub::Other(TWO));
     hub.handle.set_hub(Hub::This);

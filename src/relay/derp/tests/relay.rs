@@ -115,8 +115,9 @@ async fn senders_to_unknown_peers_get_a_few_peer_gone_frames() {
 #[tokio::test]
 async fn receivers_learn_that_a_sender_left() {
     let relay = TestRelay::start(allow);
-    let (mut a, mut b, mut c) =
-        (relay.client(1).await, relay.client(2).await, relay.client(3).await);
+    let mut a = relay.client(1).await;
+    let mut b = relay.client(2).await;
+    let mut c = relay.client(3).await;
     let a_key = a.key;
     a.send(b.key, b"hello").await;
     assert_eq!(b.packet_from(a_key).await, b"hello");
@@ -334,7 +335,8 @@ async fn a_draining_relay_disconnects_its_clients_one_by_one() {
             assert_eq!(frames, [0x15]);
         }
     };
-    let (start, over) = (Instant::now(), Duration::from_millis(400));
+    let start = Instant::now();
+    let over = Duration::from_millis(400);
     tokio::join!(relay.server.drain(over), farewells);
     relay.wait_for("all closed", |relay| relay.stats().connections == 0).await;
     assert!(start.elapsed() >= over * 3 / 4, "not all at once");

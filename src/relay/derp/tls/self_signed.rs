@@ -123,7 +123,8 @@ mod tests {
 
     #[test]
     fn a_certificate_from_a_clock_that_was_ahead_is_valid_at_the_real_time() {
-        let (real, ahead) = (1_800_000_000, Timestamp::from_unix_ms(2_000_000_000_000));
+        let real = 1_800_000_000;
+        let ahead = Timestamp::from_unix_ms(2_000_000_000_000);
         let pem = generate(&["relay.test".to_owned()], ahead).unwrap();
         let chain = parse_chain(Path::new("relay.pem"), &pem).unwrap();
         let (_, certificate) = x509_parser::parse_x509_certificate(&chain[0]).unwrap();

@@ -144,12 +144,14 @@ impl JoinService {
 
     /// Returns the silent member whose name and address the sender has.
     async fn wiped_member(&self, join: &pb::JoinRequest) -> Result<u64, Denied> {
-        let (core, addr) = (&self.core, join.addr.as_str());
+        let core = &self.core;
+        let addr = join.addr.as_str();
         // A member that only this replica cannot reach is not silent.
         if core.leader() != Some(core.id()) {
             return Err(Denied::Unavailable("this replica is not the leader".to_owned()));
         }
-        let (stored, records) = (core.effective_membership(), core.records.load_full());
+        let stored = core.effective_membership();
+        let records = core.records.load_full();
         let members = stored.membership().nodes();
         let same = members.filter(|(id, member)| {
             member.name == join.name && member.addr == addr && !records.is_removed(**id)

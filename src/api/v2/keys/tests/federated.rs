@@ -18,7 +18,8 @@ struct Federation {
 
 impl Federation {
     async fn new() -> Self {
-        let (mut oauth, issuer) = (OauthCaller::new(&["dns"]).await, TestIssuer::new());
+        let mut oauth = OauthCaller::new(&["dns"]).await;
+        let issuer = TestIssuer::new();
         oauth.router = crate::router(ApiState {
             issuers: Arc::new(Issuers::new(issuer.clone())),
             ..oauth.tailnet.api_state(Access::ApiKey)
@@ -85,7 +86,8 @@ async fn an_id_token_gives_the_scopes_and_tags_of_its_identity_until_the_rules_c
     let record = &federation.records()[0];
     assert_eq!(record.actor, format!("federated identity {}", federation.id()));
     assert_eq!(record.target, "job:1");
-    let (oauth, path) = (&federation.oauth, path_of(&federation.identity));
+    let oauth = &federation.oauth;
+    let path = path_of(&federation.identity);
     for (status, tag) in [(200, "tag:own"), (403, "tag:other")] {
         oauth.expect(status, "POST", KEYS, auth_key(&[tag])).await;
     }

@@ -59,10 +59,8 @@ async fn an_own_node_does_not_get_a_free_address_that_the_policy_or_a_dns_record
 #[tokio::test]
 async fn a_client_does_not_undo_an_expiry_or_a_revoked_approval() {
     let oauth = world().await;
-    let (path, [yes, no]) = (
-        "/api/v2/device/3/authorized",
-        [true, false].map(|authorized| json!({"authorized": authorized})),
-    );
+    let path = "/api/v2/device/3/authorized";
+    let [yes, no] = [true, false].map(|authorized| json!({"authorized": authorized}));
     oauth.expect(200, "POST", path, no.clone()).await;
     oauth.expect(200, "POST", path, yes.clone()).await;
     oauth.tailnet.ok("POST", path, no.clone()).await;
@@ -172,7 +170,8 @@ async fn a_client_with_services_creates_none_without_tags() {
 async fn the_refusal_of_a_host_outlasts_its_deletion_and_an_approval_ends_with_the_tags() {
     let mut oauth = OauthCaller::new(&["services", "devices:core"]).await;
     oauth.tailnet.node("eve", "runner", &["tag:owned"]).await;
-    let (admin, service) = (&oauth.tailnet, "/api/v2/tailnet/-/services/svc:web");
+    let admin = &oauth.tailnet;
+    let service = "/api/v2/tailnet/-/services/svc:web";
     let host = format!("{service}/device/1/approved");
     admin.ok("PUT", service, json!({"tags": ["tag:owned"]})).await;
     admin.ok("POST", &host, json!({"approved": true})).await;

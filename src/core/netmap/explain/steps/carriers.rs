@@ -36,7 +36,8 @@ impl Walk<'_> {
     }
 
     fn check_offer(&self, offer: &Offer<'_>, receives: bool) -> Check {
-        let (name, route) = (&offer.node.given_name, offer.route);
+        let name = &offer.node.given_name;
+        let route = offer.route;
         let what = match offer.is_exit() {
             true => format!("the exit node {name}"),
             false => format!("the route {route} of {name}"),
@@ -58,7 +59,8 @@ impl Walk<'_> {
         } else if !receives || !self.way.reached.is_empty() {
             return (format!("{what} is approved and in use"), None);
         } else if !offer.fits_via(self.finding) {
-            let (tags, tag) = (via.join(" or "), via.first().cloned());
+            let tags = via.join(" or ");
+            let tag = via.first().cloned();
             let text = format!("the rule applies via {tags}, but the way leads through {name}");
             (text, Remedy::TagNode { tag })
         } else if is_due && offer.is_exit() && !self.way.gets_route(offer) {

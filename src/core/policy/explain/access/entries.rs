@@ -51,7 +51,8 @@ pub(super) struct Entries {
 impl Entries {
     pub(super) fn of(engine: &Engine) -> Self {
         let mut entries = Self::default();
-        let (mut resolver, mut hosts) = (Resolver::new(engine), HostResolver::new(engine));
+        let mut resolver = Resolver::new(engine);
+        let mut hosts = HostResolver::new(engine);
         for rule in rules::rules(engine.document(), &mut resolver) {
             entries.add_rule(&rule, &mut hosts);
         }

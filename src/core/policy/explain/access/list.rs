@@ -66,7 +66,9 @@ pub struct HostsReport {
 
 impl AccessList {
     pub(super) fn of(entries: &Entries, table: &NodeTable) -> Self {
-        let (mut list, mut numbers, mut bytes) = (Self::default(), BTreeMap::new(), 0);
+        let mut list = Self::default();
+        let mut numbers = BTreeMap::new();
+        let mut bytes = 0;
         let mut compared = 0;
         for entry in &entries.list {
             if entry.region.owners != Owners::Any {

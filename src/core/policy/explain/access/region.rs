@@ -124,7 +124,8 @@ impl Region {
         if !self.intersects(hole) {
             return vec![self.clone()];
         }
-        let (mut parts, mut inside) = (Vec::new(), self.clone());
+        let mut parts = Vec::new();
+        let mut inside = self.clone();
         inside.split(|region| &mut region.src, &*hole.src, &mut parts);
         inside.split(|region| &mut region.dst, &*hole.dst, &mut parts);
         inside.split(|region| &mut region.services, &*hole.services, &mut parts);

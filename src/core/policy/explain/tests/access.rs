@@ -126,7 +126,9 @@ fn lines(list: &AccessList) -> Vec<String> {
         [&hosts.nodes[..], &hosts.networks].concat().join(" ")
     };
     let line = |entry: &AccessEntry| {
-        let (src, dst, services) = (hosts(&entry.src), hosts(&entry.dst), entry.services.join(" "));
+        let src = hosts(&entry.src);
+        let dst = hosts(&entry.dst);
+        let services = entry.services.join(" ");
         format!("{}: {src} -> {dst}: {services} {:?}", entry.line, entry.owners)
     };
     list.entries.iter().map(line).collect()

@@ -133,7 +133,8 @@ pub(super) fn gets_through(
     dst: &str,
     how: (u8, u16),
 ) -> bool {
-    let ((_, sources), (to, destinations)) = (end(net, src), end(net, dst));
+    let (_, sources) = end(net, src);
+    let (to, destinations) = end(net, dst);
     let filter = engine.filter(to);
     sources.iter().any(|src| {
         let mut same = destinations.iter().filter(|dst| dst.is_ipv4() == src.is_ipv4());

@@ -26,7 +26,8 @@ fn set_group(net: &mut Tailnet, group: &str) -> UserId {
         groups: vec![group.into()],
         ..Default::default()
     });
-    let (node_id, user_id) = (LAPTOP.0, done_id(&synced));
+    let node_id = LAPTOP.0;
+    let user_id = done_id(&synced);
     net.ok(pb::MoveNode { node_id, user_id });
     UserId(user_id)
 }
@@ -41,7 +42,8 @@ fn a_group_of_a_provider_counts_in_every_section_until_the_user_leaves_it() {
         let user = set_group(&mut net, group);
         let change = net.take_change();
         followed = followed.follow(&net.state, &change);
-        let (engine, state) = (&followed, &net.state);
+        let engine = &followed;
+        let state = &net.state;
         let permissions = ParsedPolicy::of(state, None).permissions().unwrap();
         let grant = permissions.grant(Owner::User(state.user(user).unwrap()), &["tag:web".into()]);
         let routes = engine.approved_routes(LAPTOP, &["10.2.0.0/16".parse().unwrap()]);

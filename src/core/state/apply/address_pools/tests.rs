@@ -83,7 +83,8 @@ fn other_nodes_get_no_address_of_a_pool() {
     let others = ["100.64.0.2/31", "100.64.0.0/29", "100.64.0.10/31", "100.64.0.12/30"];
     assert_eq!(allocator.join(2, &[], &others), ["100.64.0.8", "100.64.0.9"]);
     assert!(allocator.refused(&[], &others).contains("is full apart from"));
-    let (own, others) = (["100.64.0.0/29"], ["100.64.0.0/30", "100.64.0.0/28", "100.64.0.5/32"]);
+    let own = ["100.64.0.0/29"];
+    let others = ["100.64.0.0/30", "100.64.0.0/28", "100.64.0.5/32"];
     assert_eq!(allocator.join(2, &own, &others), ["100.64.0.4", "100.64.0.6"]);
     assert!(allocator.refused(&own, &others).contains("is full"));
 }

@@ -59,7 +59,8 @@ fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
     let time_ms = real.unix_ms();
     let applied = net.ok(ResetTime { time_ms });
     assert!(applied.change.nodes[&nodes[0]].expiry);
-    let (state, now) = (&net.state, net.state.effective_now(real));
+    let state = &net.state;
+    let now = net.state.effective_now(real);
     let expired = [0, 1].map(|place| {
         [
             state.node(nodes[place]).unwrap().is_expired(now),

@@ -8,7 +8,8 @@ use crate::testing::{Tailnet, refusal};
 fn users_are_linked_by_subject_or_name_in_both_orders() {
     for (external_id, name) in [("a", "other"), ("nickname", "ann"), ("", "ann")] {
         for status in [Inactive, Deleted] {
-            let (mut early, mut late) = (Tailnet::new(), Tailnet::new());
+            let mut early = Tailnet::new();
+            let mut late = Tailnet::new();
             early.ok(user((1, 0), external_id, name, status));
             early.ok(login("a", "ann", &[]));
             late.ok(login("a", "ann", &[]));

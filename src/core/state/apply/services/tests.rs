@@ -21,7 +21,8 @@ fn decide(node: NodeId, approved: bool) -> DecideServiceHost {
 }
 
 fn tag(net: &mut Tailnet, node: NodeId, tag: &str) {
-    let (node_id, tags) = (node.0, vec![tag.to_owned()]);
+    let node_id = node.0;
+    let tags = vec![tag.to_owned()];
     net.ok(SetNodeTags { node_id, tags, keep: None });
 }
 

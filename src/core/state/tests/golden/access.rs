@@ -23,7 +23,8 @@ pub(super) fn scenario() -> Tailnet {
             matched: matched.clone(),
         };
         let id = done_id(&net.ok(op::with_caller(Credential::UserId(1), request)));
-        let (state, matched) = (state.into(), matched.clone());
+        let state = state.into();
+        let matched = matched.clone();
         net.ok(v1::DecideAccess { id, state, matched });
     }
     net.tick_after(10_000);

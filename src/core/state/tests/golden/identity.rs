@@ -16,7 +16,9 @@ pub(super) fn scenario() -> Tailnet {
         (Reported, "custom:tier", "3"),
         (Assigned, "custom:disk", ""),
     ] {
-        let (kind, name, json) = (kind.into(), name.into(), json.into());
+        let kind = kind.into();
+        let name = name.into();
+        let json = json.into();
         let updates = vec![v1::Attribute { kind, name, json, expires_at_ms: None }];
         net.apply(v1::SetNodeAttributes { node_id, updates });
     }

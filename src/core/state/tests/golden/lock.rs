@@ -84,7 +84,8 @@ fn fork(net: &mut Tailnet, first: &Update) {
         updates: updates.iter().map(|update| update.bytes().clone()).collect(),
         may_fork,
     };
-    let (added, removed) = (add(first, 3, &[1]), remove(first, 2, &[1]));
+    let added = add(first, 3, &[1]);
+    let removed = remove(first, 2, &[1]);
     let applied = net.ok(update(&[first, &added, &add(&added, 4, &[3])], false));
     assert!(!applied.change.signatures);
     let text = "the trusted keys were changed in the meantime: try again";

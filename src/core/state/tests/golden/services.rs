@@ -7,7 +7,8 @@ use crate::testing::{Tailnet, op};
 /// Creates a service with an approved host, and deletes the host and the service.
 pub(super) fn scenario() -> Tailnet {
     let mut net = Tailnet::new();
-    let (node_id, name) = (net.add_node(1).0, || "svc:web".to_owned());
+    let node_id = net.add_node(1).0;
+    let name = || "svc:web".to_owned();
     let ports = || vec!["tcp:80".to_owned()];
     let tags = vec!["tag:web".to_owned()];
     net.ok(v1::SetNodeTags { node_id, tags, keep: None });

@@ -209,7 +209,9 @@ impl Model {
         let Some(outcome::Result::Done(done)) = self.net.apply(command).outcome.result else {
             return;
         };
-        let (state, id, now) = (&self.net.state, NodeId(done.id), self.net.now);
+        let state = &self.net.state;
+        let id = NodeId(done.id);
+        let now = self.net.now;
         let mut others = before.nodes().filter(|node| node.id != id);
         assert!(others.all(|node| state.node(node.id) == Some(node)));
         let (old, new) = (before.node(id), state.node(id).unwrap());

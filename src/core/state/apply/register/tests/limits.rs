@@ -35,11 +35,13 @@ fn a_reusable_key_does_not_register_without_end() {
 #[test]
 fn a_user_gets_no_node_beyond_the_limit_by_any_login() {
     let (mut net, user) = limited(1, 0);
-    let (key, tagged) = (net.auth_key(user), tagged_key(&mut net, "tag:a"));
+    let key = net.auth_key(user);
+    let tagged = tagged_key(&mut net, "tag:a");
     net.register(1, &key);
     net.register(2, &tagged);
     net.ok(registration(1, 11, &key));
-    let (single, login) = (one_time_key(&mut net, user), net.start_login(3, 3));
+    let single = one_time_key(&mut net, user);
+    let login = net.start_login(3, 3);
     for applied in [
         net.apply(registration(4, 4, &single)),
         net.apply(registration(2, 12, &key)),
