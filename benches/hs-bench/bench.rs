@@ -151,8 +151,9 @@ impl Bench {
         for pair in self.missing_pairs(workload, n, pairs) {
             let mut samples = Vec::new();
             for side in self.sides(sides) {
-                let figures = Box::pin(measure(side)).await;
-                let figures = figures.with_context(|| format!("side {side}, n = {n}"))?;
+                let figures = Box::pin(measure(side))
+                    .await
+                    .with_context(|| format!("side {side}, n = {n}"))?;
                 samples.extend(Sample::all(workload, n, side, &figures));
             }
             self.record(pair, &samples)?;

@@ -117,8 +117,10 @@ async fn join_all<T: 'static>(logins: JoinSet<Result<T>>) -> (Result<Vec<T>>, Fi
     let count = logins.len();
     let results = logins.join_all().await;
     let lost = results.iter().filter(|result| result.is_err()).count();
-    let results: Result<Vec<T>> = results.into_iter().collect();
-    let results = results.with_context(|| format!("{lost} of {count} logins were lost"));
+    let results = results
+        .into_iter()
+        .collect::<Result<Vec<T>>>()
+        .with_context(|| format!("{lost} of {count} logins were lost"));
     (results, Figure::seconds("wall", begin.elapsed()))
 }
 
@@ -185,8 +187,12 @@ impl Devices {
                 due = ticks.tick() => logins.spawn(self.clone().log_in_by_key(logins.len(), due)),
             };
         };
-        let took: Result<Vec<_>> = logins.join_all().await.into_iter().collect();
-        let took = took.context("a login by key failed")?;
+        let took = logins
+            .join_all()
+            .await
+            .into_iter()
+            .collect::<Result<Vec<_>>>()
+            .context("a login by key failed")?;
         Ok((output, quantiles(took, metrics)))
     }
 }
@@ -206,8 +212,8 @@ fn memory(cluster: &Cluster, field: &str) -> Result<Vec<u64>> {
 /// Checks that every replica has the device of every user.
 async fn check_owners(cluster: &Cluster, n: usize) -> Result<()> {
     for replica in cluster.replicas() {
-        let nodes = replica.command(&["nodes", "list"]).await?;
-        let nodes = nodes.as_array().into_iter().flatten();
+        let listing = replica.command(&["nodes", "list"]).await?;
+        let nodes = listing.as_array().into_iter().flatten();
         let owned = nodes.filter(|node| node["name"] == node["user"]["name"]);
         let count = BTreeSet::from_iter(owned.map(|node| node["name"].as_str())).len();
         ensure!(count == n, "replica {} has {count} devices with the right owner", replica.name());

@@ -78,8 +78,12 @@ async fn instructions(side: Side, n: usize) -> Result<Vec<Figure>> {
         child.args(["--toggle-collect=hs_bench::policy::counted", "--log-fd=1"]);
         child.arg(env::current_exe()?);
         let log = stdout(child.args(["policy-once", operation, &n.to_string()])).await?;
-        let count = log.lines().find_map(|line| line.split_once("Collected : "));
-        let count: f64 = count.context("callgrind printed no count")?.1.parse()?;
+        let count: f64 = log
+            .lines()
+            .find_map(|line| line.split_once("Collected : "))
+            .context("callgrind printed no count")?
+            .1
+            .parse()?;
         ensure!(count > 0.0, "callgrind did not find the function `counted`");
         figures.push(Figure::new(metric, count / 1e6, "million"));
     }
@@ -101,8 +105,11 @@ async fn memory(n: usize) -> Result<Vec<Figure>> {
 
 async fn stdout(command: &mut Command) -> Result<String> {
     let program = command.as_std().get_program().display().to_string();
-    let output = command.kill_on_drop(true).output().await;
-    let output = output.with_context(|| format!("cannot start {program}"))?;
+    let output = command
+        .kill_on_drop(true)
+        .output()
+        .await
+        .with_context(|| format!("cannot start {program}"))?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{program} failed: {errors}");
     Ok(String::from_utf8(output.stdout)?)
@@ -157,8 +164,8 @@ fn prepare(operation: &str, mut team: Team) -> Result<Work> {
             work(move || Difference::of(&before, &after))
         }
         "filter" => {
-            let ids: Vec<_> = team.state.nodes().map(|node| node.id).collect();
-            let mut ids = ids.into_iter().cycle();
+            let all_ids: Vec<_> = team.state.nodes().map(|node| node.id).collect();
+            let mut ids = all_ids.into_iter().cycle();
             work(move || ids.next().map(|id| before.filter(id)))
         }
         name => {

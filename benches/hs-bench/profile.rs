@@ -32,8 +32,7 @@ impl Profile {
     ) -> Result<Self> {
         let mut files =
             (0..u32::MAX).map(|number| folder.join(format!("{workload}-{number}.perf.data")));
-        let file = files.find(|file| !file.exists());
-        let file = file.context("too many profiles")?;
+        let file = files.find(|file| !file.exists()).context("too many profiles")?;
         let pids: Vec<String> = pids.iter().map(u32::to_string).collect();
         let mut command = Command::new("perf");
         command.args(["record", "--event", "cpu-clock", "--freq", "1999"]);

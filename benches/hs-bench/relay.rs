@@ -118,8 +118,8 @@ async fn start(
 async fn drive(bench: &Bench, mut load: Command, pid: u32) -> Result<Figures> {
     load.arg(format!("--pids={pid}")).kill_on_drop(true);
     let loading = async { load.output().await };
-    let output = bench.profiled(WORKLOAD, &[pid], loading).await?;
-    let output = output.context("cannot start hs-load")?;
+    let output =
+        bench.profiled(WORKLOAD, &[pid], loading).await?.context("cannot start hs-load")?;
     ensure!(
         output.status.success(),
         "hs-load failed: {}",

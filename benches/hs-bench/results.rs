@@ -116,9 +116,10 @@ pub(crate) fn read(file: &Path) -> Result<Vec<Record>> {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
         text => text.with_context(|| format!("read {}", file.display()))?,
     };
-    let records = serde_json::Deserializer::from_str(&text).into_iter();
-    let records: Result<Vec<Record>, _> = records.collect();
-    let records = records.with_context(|| format!("parse {}", file.display()))?;
+    let records = serde_json::Deserializer::from_str(&text)
+        .into_iter()
+        .collect::<Result<Vec<Record>, _>>()
+        .with_context(|| format!("parse {}", file.display()))?;
     Ok(without_repeated(&records))
 }
 
@@ -146,8 +147,7 @@ fn load_average() -> Result<f64> {
 }
 
 fn git(words: &[&str]) -> Result<String> {
-    let done = Command::new("git").args(words).output();
-    let done = done.context("run git")?;
+    let done = Command::new("git").args(words).output().context("run git")?;
     ensure!(
         done.status.success(),
         "cannot find the commit: {}; run hs-bench inside a checkout",

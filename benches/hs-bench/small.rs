@@ -36,9 +36,10 @@ async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result
     let written = || -> Result<Vec<u64>> { pids.iter().copied().map(written_bytes).collect() };
     let before = written()?;
     let idle = bench.profiled("small", &pids, work).await??;
-    let rates = written()?.into_iter().zip(before).zip(&idle);
-    let rates = rates
-        .map(|((after, before), activity)| (after - before) as f64 / activity.wall.as_secs_f64());
+    let rates =
+        written()?.into_iter().zip(before).zip(&idle).map(|((after, before), activity)| {
+            (after - before) as f64 / activity.wall.as_secs_f64()
+        });
     let most = rates.fold(0.0, f64::max) * SECONDS_PER_DAY / 1e6;
     let mut figures = idle_figures(&cluster, &idle)?;
     figures.push(Figure::new("idle writes to the busiest disk", most, "MB/day"));

@@ -49,8 +49,10 @@ async fn measure_idle(bench: &Bench, n: usize) -> Result<Vec<Sample>> {
     let create = async |number| create(&rest, &format!("idle{number}")).await;
     let rate = closed_loop(AT_A_TIME, (0..n).map(create)).await?;
     let mut with = idle(bench, &cluster).await?;
-    let growth = memory(&cluster)?.into_iter().zip(before);
-    let growth = growth.map(|(after, before)| after.saturating_sub(before));
+    let growth = memory(&cluster)?
+        .into_iter()
+        .zip(before)
+        .map(|(after, before)| after.saturating_sub(before));
     let each = growth.max().unwrap_or_default() as f64 / n as f64;
     with.push(Figure::new("resident per tailnet", each / 1024.0, "KiB"));
     with.push(Figure::new("creations", rate.per_second, "1/s"));

@@ -85,8 +85,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
 }
 
 pub(crate) async fn proxy(listen: SocketAddr) -> Result<()> {
-    let listener = TcpListener::bind(listen).await;
-    let listener = listener.with_context(|| format!("cannot listen on {listen}"))?;
+    let listener =
+        TcpListener::bind(listen).await.with_context(|| format!("cannot listen on {listen}"))?;
     println!("listening on {}", listener.local_addr()?);
     serve_proxy(listener).await
 }

@@ -26,7 +26,7 @@ pub const DELTA_BYTES: usize = 200;
 pub fn measure_all(hs_load: &Path, folder: &Path, seconds: Duration) -> Result<Vec<Figure>> {
     let disk = sync_rate(folder, seconds)?;
     let write = write_loop(hs_load, SOCKETS as usize, DELTA_BYTES)?.cpu / SOCKETS;
-    let figures = [
+    let measured = [
         ("fdatasync rate", disk.per_second, "1/s"),
         ("fdatasync p50", disk.median.as_secs_f64() * 1e3, "ms"),
         ("fdatasync p99", disk.p99.as_secs_f64() * 1e3, "ms"),
@@ -35,7 +35,7 @@ pub fn measure_all(hs_load: &Path, folder: &Path, seconds: Duration) -> Result<V
         ("seal rate", 1e-6 / seal_cpu_per_byte()?, "MB/s"),
         ("zstd rate", 1e-6 / compression::cpu_per_byte()?, "MB/s"),
     ];
-    let figures = figures.map(|(metric, value, unit)| Figure { metric, value, unit });
+    let figures = measured.map(|(metric, value, unit)| Figure { metric, value, unit });
     Ok(figures.to_vec())
 }
 

@@ -78,15 +78,21 @@ fn problem(
 
 /// Checks that access whose time has passed has a record, unless a suspension has ended it first.
 fn check_expiries(operation: &Operation<'_>, found: &mut Vec<Violation>) {
-    let added = operation.after.audit_log().after(last_id(&operation.before));
-    let added = added.filter_map(|record| record.entry.as_ref());
+    let added = operation
+        .after
+        .audit_log()
+        .after(last_id(&operation.before))
+        .filter_map(|record| record.entry.as_ref());
     let records = added.filter(|entry| entry.action == ACCESS_EXPIRY).count();
-    let ended = operation.before.access_requests().filter(|(user, request)| {
-        is_active(request)
-            && request.until_ms <= operation.now.unix_ms()
-            && !operation.after.is_suspended(Some(user.id))
-    });
-    let ended = ended.count();
+    let ended = operation
+        .before
+        .access_requests()
+        .filter(|(user, request)| {
+            is_active(request)
+                && request.until_ms <= operation.now.unix_ms()
+                && !operation.after.is_suspended(Some(user.id))
+        })
+        .count();
     require!(
         found,
         Audit,

@@ -99,8 +99,9 @@ mod tests {
     #[test]
     fn a_refusal_that_changes_the_state_is_reported_also_in_a_batch() {
         let refused = op::delete_node(9);
-        let commands = [refused.clone(), op::create_user("bob"), refused.clone()];
-        let commands = commands.map(|op| Command { op: Some(op) }).to_vec();
+        let commands = [refused.clone(), op::create_user("bob"), refused.clone()]
+            .map(|op| Command { op: Some(op) })
+            .to_vec();
         for op in [refused, Op::Batch(Batch { commands })] {
             Monitored::new().apply(op.clone());
             let found = Monitored::new().forge(op, |after, _| {

@@ -72,8 +72,9 @@ impl Step<'_> {
                 None => (self.after.clone(), self.applied.set_time),
             };
             let (op, audits) = unwrap_audited(command);
-            let callers = audits.iter().filter_map(|audit| audit.caller.as_ref());
-            let callers = callers
+            let callers = audits
+                .iter()
+                .filter_map(|audit| audit.caller.as_ref())
                 .filter_map(|caller| Authority::of_caller(&state, caller.credential.as_ref()));
             let callers = Vec::from_iter(callers);
             all.push(Operation {

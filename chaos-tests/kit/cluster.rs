@@ -117,8 +117,8 @@ impl Cluster {
     async fn join(&mut self, index: usize) -> Result<()> {
         let (asked, replica) = self.running().next().context("no replica runs")?;
         let made = replica.command(&["cluster", "join-token", "create"]).await?;
-        let token = made["joinToken"].as_str();
-        let token = token.with_context(|| format!("no join token in {made}"))?;
+        let token =
+            made["joinToken"].as_str().with_context(|| format!("no join token in {made}"))?;
         self.replica(index)?.write_token(token)?;
         self.up(index).await?;
         // A joint configuration still needs a majority of the old voters. The new replica must know

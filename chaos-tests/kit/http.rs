@@ -76,8 +76,7 @@ pub async fn get_local(socket: &Path, path: &str, limit: Duration) -> Result<Ans
 
 /// Sends one POST request with a JSON body.
 pub async fn post(to: &Endpoint, path: &str, body: &str, limit: Duration) -> Result<Answer> {
-    let request = to.request(Method::POST, path, limit)?;
-    let request = request.header(CONTENT_TYPE, "application/json");
+    let request = to.request(Method::POST, path, limit)?.header(CONTENT_TYPE, "application/json");
     Ok(send(request.body(body.to_owned())).await?)
 }
 

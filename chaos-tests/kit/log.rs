@@ -61,8 +61,11 @@ impl Log {
 
     /// Reads `stream` to its end in a background task.
     pub fn follow(&self, stream: impl AsyncRead + Unpin + Send + 'static) -> Result<()> {
-        let file = std::fs::File::options().create(true).append(true).open(&self.path);
-        let file = file.with_context(|| format!("open log file {}", self.path.display()))?;
+        let file = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(&self.path)
+            .with_context(|| format!("open log file {}", self.path.display()))?;
         // Asynchronous, so that a disk that stalls for seconds delays only this stream.
         let mut file = BufWriter::new(tokio::fs::File::from_std(file));
         let log = self.clone();

@@ -265,8 +265,8 @@ impl Netmap {
         // A `DNSConfig` replaces the whole one before.
         if let Some(dns) = message["DNSConfig"].as_object() {
             let records = dns.get("ExtraRecords").and_then(Value::as_array);
-            let values = records.into_iter().flatten();
-            let values = values.filter_map(|record| record["Value"].as_str());
+            let values =
+                records.into_iter().flatten().filter_map(|record| record["Value"].as_str());
             self.extra_records = values.map(str::to_owned).collect();
         }
         if std::mem::take(&mut self.begins) {

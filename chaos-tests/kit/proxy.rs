@@ -28,8 +28,9 @@ pub struct Proxy {
 impl Proxy {
     /// Listens on `address` and forwards all connections to `target`, without faults at first.
     pub async fn start(address: SocketAddr, target: SocketAddr) -> Result<Self> {
-        let listener = TcpListener::bind(address).await;
-        let listener = listener.with_context(|| format!("proxy cannot listen on {address}"))?;
+        let listener = TcpListener::bind(address)
+            .await
+            .with_context(|| format!("proxy cannot listen on {address}"))?;
         let address = listener.local_addr()?;
         let (modes, receiver) = watch::channel(Modes::default());
         let mut task = JoinSet::new();

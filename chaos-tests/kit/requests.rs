@@ -232,8 +232,7 @@ impl Samples {
     ) -> Duration {
         let excused: Vec<Stall> =
             elsewhere.iter().filter(|stall| stall.took >= every).copied().collect();
-        let stalls = self.stalls().into_iter();
-        let stalls = stalls.filter(|stall| during.contains(&stall.since));
+        let stalls = self.stalls().into_iter().filter(|stall| during.contains(&stall.since));
         let longest = stalls.map(|stall| stall.outside(&excused)).max();
         let requests = self.0.iter().filter(|sample| during.contains(&sample.at));
         let slow = requests.filter(|sample| sample.period().outside(&excused) >= SLOW);

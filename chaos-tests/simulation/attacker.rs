@@ -78,8 +78,8 @@ pub(crate) fn shrink(failed: &Report, planted: Option<Bug>) -> String {
             omitted.remove(&number);
         }
     }
-    let steps = shortest.trace.iter();
-    let steps: String = steps.map(|(at, text)| format!("{at:4} {text}\n")).collect();
+    let steps: String =
+        shortest.trace.iter().map(|(at, text)| format!("{at:4} {text}\n")).collect();
     format!("{steps}{}", shortest.report)
 }
 

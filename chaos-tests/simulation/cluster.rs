@@ -48,7 +48,7 @@ pub(crate) fn lasting_counts() -> Vec<String> {
 
 /// Returns the names of the counts that must not be zero in a series of seeds.
 pub(crate) fn required_counts() -> Vec<String> {
-    let others = [
+    let own_counts = [
         "snapshots installed",
         "backups compared",
         "backups restored",
@@ -56,7 +56,7 @@ pub(crate) fn required_counts() -> Vec<String> {
         "linearizable reads",
         "responses compared",
     ];
-    let others = others.into_iter().chain(crate::netmaps::REQUIRED_COUNTS);
+    let others = own_counts.into_iter().chain(crate::netmaps::REQUIRED_COUNTS);
     Kind::figures().chain(others.map(str::to_owned)).collect()
 }
 

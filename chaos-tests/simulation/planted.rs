@@ -17,8 +17,7 @@ fn find(bug: Bug, tier: Tier, seeds_max: u64) -> Option<Report> {
     };
     seeds.chunks(workers()).find_map(|seeds| {
         thread::scope(|scope| {
-            let running = seeds.iter().map(|seed| scope.spawn(|| finds(*seed)));
-            let running: Vec<_> = running.collect();
+            let running: Vec<_> = seeds.iter().map(|seed| scope.spawn(|| finds(*seed))).collect();
             running.into_iter().find_map(|one| one.join().expect("a seed does not panic"))
         })
     })

@@ -212,8 +212,8 @@ impl Series {
     /// Returns the reasons for which the series proves less than it should.
     fn void(&self) -> Vec<String> {
         let passed = self.reports().filter(|one| one.violations.is_empty());
-        let void = passed.filter(|one| one.void.is_some());
-        let mut void: Vec<String> = void.map(ToString::to_string).collect();
+        let mut void: Vec<String> =
+            passed.filter(|one| one.void.is_some()).map(ToString::to_string).collect();
         if void.len() * SEEDS_PER_VOID_SEED <= self.reports.len() {
             void.clear();
         }

@@ -217,8 +217,7 @@ fn installed(history: &History, fault: &FaultPeriod) -> bool {
 
 /// Returns true if a time is within a fault, or within `late` after its end.
 fn is_during(fault: &FaultPeriod, at: u64, late: Duration) -> bool {
-    let until = fault.until.unwrap_or(u64::MAX);
-    let until = until.saturating_add(nanos(late));
+    let until = fault.until.unwrap_or(u64::MAX).saturating_add(nanos(late));
     (fault.from..=until).contains(&at)
 }
 
@@ -397,8 +396,8 @@ mod tests {
 
     #[test]
     fn every_checker_that_a_workload_needs_exists() {
-        let known = check_all(&History::default());
-        let known: BTreeSet<&str> = known.into_iter().map(|(name, _)| name).collect();
+        let known: BTreeSet<&str> =
+            check_all(&History::default()).into_iter().map(|(name, _)| name).collect();
         let mut needed = Workload::checkers(&[Workload::All]);
         needed.extend(ALWAYS);
         needed.retain(|name| !known.contains(name));

@@ -163,11 +163,11 @@ struct Container {
 impl Container {
     /// Starts a container with an empty root folder and waits until it serves clients.
     async fn up(context: &Context, name: &str, command: &[&str]) -> Result<Self> {
-        let links = CONTAINERFILE
+        let links: Vec<&str> = CONTAINERFILE
             .lines()
             .filter_map(|line| line.strip_prefix("RUN "))
-            .filter(|line| line.contains("ln -s"));
-        let links: Vec<&str> = links.collect();
+            .filter(|line| line.contains("ln -s"))
+            .collect();
         let mut run = Command::new("unshare");
         run.env_clear().env("PATH", PATH);
         run.args(["--mount", "sh", "-c", RUN, "sh"]);
@@ -234,8 +234,9 @@ impl Container {
 /// Returns the entrypoint of the image.
 fn entrypoint() -> Result<Vec<String>> {
     let mut lines = CONTAINERFILE.lines();
-    let words = lines.find_map(|line| line.strip_prefix("ENTRYPOINT "));
-    let words = words.context("there is no entrypoint")?;
+    let words = lines
+        .find_map(|line| line.strip_prefix("ENTRYPOINT "))
+        .context("there is no entrypoint")?;
     Ok(serde_json::from_str(words)?)
 }
 

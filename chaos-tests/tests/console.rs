@@ -156,8 +156,8 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
         let input = process.stdin().context("the script has no stdin")?;
         input.write_all(format!("{answer}\n").as_bytes()).await?;
         let is_request = |line: &str| line.starts_with("request ");
-        let line = log.wait_for("the script's next request", mark, STEP_LIMIT, is_request);
-        let line = line.await?.text;
+        let line =
+            log.wait_for("the script's next request", mark, STEP_LIMIT, is_request).await?.text;
         match fixture.execute(serde_json::from_str(&line["request ".len()..])?).await? {
             Some(next) => answer = next,
             None => return Ok(()),
@@ -195,8 +195,9 @@ impl Fixture {
             Request::Administer(line) => return tailnet.administer(&line).await.map(Some),
             Request::Register(key, names) => {
                 let rest = Rest::new(&tailnet.cluster).await?;
-                let all = stream::iter(&names).map(|name| rest.register(&key, name, &[]));
-                let all = all.buffer_unordered(REGISTRATIONS_AT_A_TIME);
+                let all = stream::iter(&names)
+                    .map(|name| rest.register(&key, name, &[]))
+                    .buffer_unordered(REGISTRATIONS_AT_A_TIME);
                 all.try_collect::<()>().await?;
             }
             Request::SetGroups(account, groups) => {

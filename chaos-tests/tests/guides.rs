@@ -64,8 +64,10 @@ async fn readme(context: Context) -> Result<()> {
         ensure!(printed.contains(&line), "the demo does not print {line}");
     }
     let run = async |end: &str| {
-        let line = printed.lines().find(|line| line.contains(end));
-        let line = line.with_context(|| format!("the demo does not print {end}"))?;
+        let line = printed
+            .lines()
+            .find(|line| line.contains(end))
+            .with_context(|| format!("the demo does not print {end}"))?;
         reader.hosts.run("laptop", line).await
     };
     let list_nodes = printed.lines().find(|line| line.contains("nodes list")).unwrap_or_default();

@@ -119,8 +119,8 @@ async fn contents(cluster: &Cluster, index: usize) -> Result<Vec<Value>> {
     {
         contents.push(cluster.retry_command(index, &Vec::from_iter(line.split(' '))).await?);
     }
-    let nodes = cluster.retry_command(index, &["nodes", "list"]).await?;
-    let nodes = nodes.as_array().into_iter().flatten();
+    let listing = cluster.retry_command(index, &["nodes", "list"]).await?;
+    let nodes = listing.as_array().into_iter().flatten();
     contents.extend(nodes.map(|node| json!([node["id"], node["nodeKey"], node["ipAddresses"]])));
     Ok(contents)
 }

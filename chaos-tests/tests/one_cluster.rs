@@ -46,8 +46,8 @@ pub(crate) fn group() -> Group {
 
 /// Checks that a command fails with `text` in its error.
 async fn expect_refusal(replica: &Replica, words: &[&str], text: &str) -> Result<()> {
-    let refused = replica.command(words).await.err();
-    let refused = refused.with_context(|| format!("{words:?} was not refused"))?;
+    let refused =
+        replica.command(words).await.err().with_context(|| format!("{words:?} was not refused"))?;
     ensure!(format!("{refused:#}").contains(text), "{refused:#}");
     Ok(())
 }

@@ -39,8 +39,9 @@ pub(crate) fn group() -> Group {
 fn file_in(folder: &Path, part: &str) -> Result<PathBuf> {
     let entries = fs::read_dir(folder)?.flatten();
     let named = entries.filter(|entry| entry.file_name().to_string_lossy().contains(part));
-    let largest = named.max_by_key(|entry| entry.metadata().map_or(0, |metadata| metadata.len()));
-    let largest = largest.with_context(|| format!("no {part} in {}", folder.display()))?;
+    let largest = named
+        .max_by_key(|entry| entry.metadata().map_or(0, |metadata| metadata.len()))
+        .with_context(|| format!("no {part} in {}", folder.display()))?;
     Ok(largest.path())
 }
 

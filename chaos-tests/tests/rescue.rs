@@ -116,9 +116,9 @@ async fn restored(context: Context) -> Result<()> {
         let server = cluster.replica(turn % 3)?.client_address();
         let mut connection = Connection::open(server, &server_key, node, CAPVER).await?;
         let mut stream = connection.stream(&format!("n{turn}")).await?;
-        let first = tokio::time::timeout(SETTLE_LIMIT, stream.next()).await??;
-        let first =
-            first.with_context(|| format!("the map stream of n{turn} ended without a message"))?;
+        let first = tokio::time::timeout(SETTLE_LIMIT, stream.next())
+            .await??
+            .with_context(|| format!("the map stream of n{turn} ended without a message"))?;
         ensure!(first["Node"]["MachineAuthorized"] == true, "n{turn} is not authorized: {first}");
     }
     register(&cluster, 1, &auth_key, "after").await?;

@@ -76,14 +76,13 @@ async fn seal(context: &Context, cluster: &mut Cluster) -> Result<()> {
         let line = format!("  data_dir: data\n  sealing_key_file: {KEY_FILE}\n");
         std::fs::write(&config, text.replacen("  data_dir: data\n", &line, 1))?;
         cluster.terminate(index).await?;
-        let refused = cluster.replica((index + 1) % 3)?;
-        let refused = refused.command(&["cluster", "rotate-sealing-key"]).await;
+        let refused =
+            cluster.replica((index + 1) % 3)?.command(&["cluster", "rotate-sealing-key"]).await;
         ensure!(refused.is_err(), "the sealing key was rotated while replica {index} was down");
         cluster.up(index).await?;
     }
     wait_installed(cluster, &key).await?;
-    let sealed = cluster.replica(1)?;
-    let sealed = sealed.command(&["cluster", "rotate-sealing-key"]).await?;
+    let sealed = cluster.replica(1)?.command(&["cluster", "rotate-sealing-key"]).await?;
     ensure!(
         sealed["sealingKey"] == key.as_str(),
         "the cluster is sealed with {sealed}, expected key {key}"

@@ -56,8 +56,10 @@ pub(crate) fn group() -> Group {
 
 async fn flood(context: Context) -> Result<()> {
     attack::set_up_sources()?;
-    let attack = ATTACKS.iter().find(|attack| attack.name == "half-open handshakes");
-    let attack = attack.context("no such attack")?;
+    let attack = ATTACKS
+        .iter()
+        .find(|attack| attack.name == "half-open handshakes")
+        .context("no such attack")?;
     let figures = attack::run(&context, attack, Options::default(), Duration::from_secs(3)).await?;
     context.measured("figures", figures.row(attack).trim_end());
     Ok(())
@@ -69,11 +71,13 @@ async fn real_source(context: Context) -> Result<()> {
     let cluster = Cluster::start(&context, 3).await?;
     let balancer = Balancer::start(&context).await?;
     balancer.wait_checked().await?;
-    let http = reqwest::Client::builder().local_address(CLIENT.parse::<IpAddr>()?);
-    let http = http.no_proxy().build()?;
+    let http =
+        reqwest::Client::builder().local_address(CLIENT.parse::<IpAddr>()?).no_proxy().build()?;
     for (key, status) in [(cluster.create_api_key().await?, 200), ("wrong".to_owned(), 401)] {
-        let request = http.post(Balancer::url() + "/api/v1/user").bearer_auth(key);
-        let request = request.header("x-forwarded-for", "192.0.2.66");
+        let request = http
+            .post(Balancer::url() + "/api/v1/user")
+            .bearer_auth(key)
+            .header("x-forwarded-for", "192.0.2.66");
         let response = request.body(r#"{"name": "ann"}"#).send().await?;
         ensure!(response.status() == status, "{}", response.text().await?);
     }
@@ -116,8 +120,12 @@ async fn audit_under_kills(context: Context) -> Result<()> {
 
     let records = all_records(&rest).await?;
     let users = rest.ok("GET", "/user", json!({})).await?;
-    let users = users["users"].as_array().context("no users")?.iter();
-    let users: BTreeSet<&str> = users.filter_map(|user| user["name"].as_str()).collect();
+    let users: BTreeSet<&str> = users["users"]
+        .as_array()
+        .context("no users")?
+        .iter()
+        .filter_map(|user| user["name"].as_str())
+        .collect();
     let mut recorded: Vec<&str> = records.iter().filter_map(created_user).collect();
     recorded.sort_unstable();
     ensure!(recorded.iter().eq(&users), "the records differ from the users");
@@ -193,8 +201,11 @@ if $msgid == "audit" then action(type="omfile" file="{}" template="text")
 async fn wait_for_syslog(context: &Context, records: &[Value]) -> Result<()> {
     let has_all = async || {
         let text = fs::read_to_string(context.scratch().join("syslog")).ok()?;
-        let sent = text.lines().filter_map(|line| line.parse::<Value>().ok());
-        let sent: BTreeSet<String> = sent.map(|record| record.to_string()).collect();
+        let sent: BTreeSet<String> = text
+            .lines()
+            .filter_map(|line| line.parse::<Value>().ok())
+            .map(|record| record.to_string())
+            .collect();
         records.iter().all(|record| sent.contains(&record.to_string())).then_some(())
     };
     wait::until("syslog has all records", WAIT_LIMIT, has_all).await.map(drop)

@@ -35,8 +35,7 @@ pub fn last_tick(at: Instant, period: Duration) -> Instant {
 }
 
 fn last_full_minute(wall: SystemTime) -> Instant {
-    let unix = wall.duration_since(SystemTime::UNIX_EPOCH);
-    let unix = unix.unwrap_or_default();
+    let unix = wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let since = Duration::new(unix.as_secs() % 60, unix.subsec_nanos());
     let now = Instant::now();
     now.checked_sub(since).unwrap_or(now)

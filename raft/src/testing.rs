@@ -80,10 +80,8 @@ impl StateMachine for Counter {
         let mut counts = BTreeMap::new();
         for row in rows {
             let row = row?;
-            let count = row.value.as_ref().try_into().map(u64::from_le_bytes);
-            let count = count.map_err(|error| MachineError {
-                message: "count".to_owned(),
-                source: Some(Box::new(error)),
+            let count = row.value.as_ref().try_into().map(u64::from_le_bytes).map_err(|error| {
+                MachineError { message: "count".to_owned(), source: Some(Box::new(error)) }
             })?;
             counts.insert(row.key, count);
         }

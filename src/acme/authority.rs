@@ -38,8 +38,8 @@ pub(super) struct Authority<'a> {
 
 impl Authority<'_> {
     pub(super) async fn create_account(&self, progress: &mut AcmeProgress) -> Result<(), Failure> {
-        let contact = self.contact();
-        let contact = contact.as_deref();
+        let contact_url = self.contact();
+        let contact = contact_url.as_deref();
         let new = NewAccount {
             contact: contact.as_slice(),
             terms_of_service_agreed: true,

@@ -107,8 +107,8 @@ impl Driver {
         let settings = state.acme_settings();
         let now = (self.clock)();
         plan::adopt(&mut progress, settings, state.acme().renewal_requests, now);
-        let step = plan::next_step(&progress, settings.is_some(), self.ask_window_at, now);
-        let step = step.filter(|_| progress == stored(state));
+        let step = plan::next_step(&progress, settings.is_some(), self.ask_window_at, now)
+            .filter(|_| progress == stored(state));
         (progress, step)
     }
 

@@ -67,8 +67,11 @@ pub fn plain_client_routes(
 }
 
 fn redirect(server_url: &ServerUrl, uri: &Uri) -> Response {
-    let path = uri.path_and_query().map(|path| path.as_str());
-    let path = path.filter(|path| path.starts_with('/')).unwrap_or("/");
+    let path = uri
+        .path_and_query()
+        .map(|path| path.as_str())
+        .filter(|path| path.starts_with('/'))
+        .unwrap_or("/");
     (StatusCode::FOUND, [(LOCATION, format!("{server_url}{path}"))]).into_response()
 }
 

@@ -184,8 +184,8 @@ fn ambiguous(what: &str) -> ApiError {
 /// Finds an API key by its bare prefix, or by the forms in which keys are displayed.
 fn id_of_prefix(state: &State, text: &str) -> ApiResult<u64> {
     // The rest may be the secret, which the error must not repeat.
-    let bare = text.strip_prefix(SecretKind::ApiKey.prefix()).unwrap_or(text);
-    let bare = bare.split(['.', '*']).next().unwrap_or(bare);
+    let unprefixed = text.strip_prefix(SecretKind::ApiKey.prefix()).unwrap_or(text);
+    let bare = unprefixed.split(['.', '*']).next().unwrap_or(unprefixed);
     let bare = match bare.split_at_checked(PREFIX_DIGITS) {
         Some((prefix, rest)) if rest.starts_with('-') => prefix,
         Some(_) | None => bare,

@@ -81,8 +81,7 @@ async fn set(
     }
     let op = Op::SetNodeAttributes(SetNodeAttributes { node_id, updates });
     call.propose(op).await?;
-    let given = body.attributes.iter();
-    let given = given.filter(|(_, value)| kind == Capability && !value.is_null());
+    let given = body.attributes.iter().filter(|(_, value)| kind == Capability && !value.is_null());
     let warnings = given.filter_map(|(name, values)| {
         let risk = || Some(format!("{name:?}: {}", attribute_risk(name)?));
         attribute_warning(name, values.get(0).is_some()).or_else(risk)

@@ -45,8 +45,8 @@ pub(super) async fn run(
         action: action.to_owned(),
         target,
     };
-    let allowed = check_permission(caller, route);
-    let mut allowed = allowed.and_then(|()| check_owner(state, caller, route, parameters.as_ref()));
+    let mut allowed = check_permission(caller, route)
+        .and_then(|()| check_owner(state, caller, route, parameters.as_ref()));
     if allowed.is_ok() && parameters.is_none() {
         allowed = Err(ApiError::bad_request("the path is not encoded in UTF-8").at("path"));
     }
@@ -99,8 +99,7 @@ fn check_permission(caller: &Caller, route: &Route) -> Result<(), ApiError> {
 
 /// Adds the field to a response about an invalid value, unless the handler has named one.
 fn name_field(route: &Route, response: Response) -> Response {
-    let error = response.extensions().get::<ApiError>();
-    let error = error.filter(|error| error.lacks_field());
+    let error = response.extensions().get::<ApiError>().filter(|error| error.lacks_field());
     match error.zip(route.validated_field) {
         Some((error, field)) => error.clone().at(field).into_response(),
         None => response,

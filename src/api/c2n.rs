@@ -68,8 +68,7 @@ pub(crate) fn find<'a>(state: &'a State, id: &str) -> ApiResult<&'a Node> {
 
 async fn ask(call: &Call, node: &Node, line: &str) -> ApiResult<ClientAnswer> {
     let start = Instant::now();
-    let answer = call.streams().c2n().ask(node, line, ANSWER_TIMEOUT).await;
-    let answer = answer.map_err(|error| {
+    let answer = call.streams().c2n().ask(node, line, ANSWER_TIMEOUT).await.map_err(|error| {
         let kind = match error {
             AskError::NotConnected => ErrorKind::Conflict,
             AskError::Replica(_) => ErrorKind::BadGateway,

@@ -144,8 +144,10 @@ async fn offboard(
     let all = Vec::from_iter(all.filter(|entity| before.is_active(entity, now)));
     let (kept, ended) = outcome(&call, &before, &all);
     let after = call.newest_state();
-    let seen = after.exposed_secrets(now).filter(|secret| secret.1 == user.id);
-    let seen = seen.map(|(entity, user)| after.exposure_warning(&entity, user).to_string());
+    let seen = after
+        .exposed_secrets(now)
+        .filter(|secret| secret.1 == user.id)
+        .map(|(entity, user)| after.exposure_warning(&entity, user).to_string());
     let mentions = mentions
         .iter()
         .map(|place| format!("the policy names the user at {place}: remove the name"));
@@ -157,8 +159,8 @@ async fn offboard(
 pub(super) fn deletion_warnings(call: &Call, entity: &Entity) -> Warnings {
     let left = active_descendants(&call.newest_state(), entity, call.now());
     let count = |kind| left.iter().filter(|leftover| leftover.kind() == kind).count();
-    let kinds = Entity::KINDS.map(|kind| (count(kind), kind));
-    let kinds = kinds.iter().filter(|(count, _)| *count > 0);
+    let counts = Entity::KINDS.map(|kind| (count(kind), kind));
+    let kinds = counts.iter().filter(|(count, _)| *count > 0);
     let kinds = Vec::from_iter(kinds.map(|(count, kind)| format!("{count} of the kind {kind}")));
     let warning = format!(
         "what {entity} has created stays: {}; if it was stolen, run `credentials revoke {entity}`",

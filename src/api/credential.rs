@@ -22,12 +22,12 @@ impl Credential {
             unauthorized("an API key is required: send it as \"Authorization: Bearer <key>\"")
         })?;
         let basic = read_basic(headers).filter(|_| is_v2);
-        let text = match &basic {
+        let presented = match &basic {
             Some((user, _)) => Some(user.as_str()),
             None => header.to_str().ok().and_then(|text| text.strip_prefix("Bearer ")),
         };
-        let text =
-            text.ok_or_else(|| unauthorized("the Authorization header must be \"Bearer <key>\""))?;
+        let text = presented
+            .ok_or_else(|| unauthorized("the Authorization header must be \"Bearer <key>\""))?;
         match SecretText::parse(SecretKind::OauthToken, text) {
             Ok(token) if is_v2 => Ok(Self(token)),
             Ok(_) => Err(unauthorized("an OAuth token is only valid for /api/v2: use an API key")),
@@ -52,10 +52,12 @@ impl Credential {
                     unauthorized("the OAuth token is not valid or has expired: request a new one")
                 });
         }
-        let stored = prefix.and_then(|prefix| state.api_key_by_prefix(prefix));
-        let stored = stored.ok_or_else(|| {
-            unauthorized("the API key is not valid: create one with `apikeys create` on a replica")
-        })?;
+        let stored =
+            prefix.and_then(|prefix| state.api_key_by_prefix(prefix)).ok_or_else(|| {
+                unauthorized(
+                    "the API key is not valid: create one with `apikeys create` on a replica",
+                )
+            })?;
         if stored.is_expired(now) {
             return Err(unauthorized(match stored.user_id {
                 Some(_) => "the API key has expired: run `hydrascale login` again",

@@ -39,10 +39,10 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RecordsResponse> {
     let state = call.state();
     let dns = &call.streams().config().dns;
     let source = if dns.extra_records_in_state { Source::File } else { Source::Config };
-    let configured = configured_records(dns, &state).into_iter();
-    let configured = configured.map(|record| show(&state, record, source));
-    let added = state.added_dns_records().iter();
-    let added = added.map(|record| show(&state, record.clone(), Source::Api));
+    let configured =
+        configured_records(dns, &state).into_iter().map(|record| show(&state, record, source));
+    let added =
+        state.added_dns_records().iter().map(|record| show(&state, record.clone(), Source::Api));
     Ok(RecordsResponse { records: configured.chain(added).collect() })
 }
 
@@ -109,8 +109,8 @@ fn parse_record(body: CreateRequest, base_domain: &str) -> ApiResult<DnsRecord> 
         );
         return Err(ApiError::bad_request(detail).at("body.type"));
     }
-    let parsed = parse_value(&body.value, base_domain);
-    let parsed = parsed.filter(|(kind, _)| wanted.is_empty() || wanted == *kind);
+    let parsed = parse_value(&body.value, base_domain)
+        .filter(|(kind, _)| wanted.is_empty() || wanted == *kind);
     let (kind, value) = parsed.ok_or_else(|| ApiError::bad_request(VALUES).at("body.value"))?;
     Ok(DnsRecord { name: parse_name(&body.name, "body.name")?, r#type: kind.to_owned(), value })
 }

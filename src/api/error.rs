@@ -318,8 +318,7 @@ mod tests {
         let error = ProposeError::Unavailable { reason: "there is no leader".into() };
         let (response, body) = body(error.into()).await;
         assert_eq!(response.status(), 503);
-        let seconds = response.headers()[RETRY_AFTER].to_str().unwrap();
-        let seconds: u64 = seconds.parse().unwrap();
+        let seconds: u64 = response.headers()[RETRY_AFTER].to_str().unwrap().parse().unwrap();
         assert!((1..=5).contains(&seconds), "{seconds}");
         assert_eq!(body["code"], 14);
     }

@@ -90,9 +90,10 @@ impl Front {
         };
         let token =
             home.as_ref().zip(secret.filter(|secret| secret.kind() == SecretKind::OauthToken));
-        let of_token =
-            token.and_then(|(home, secret)| Some(home.oauth_token(secret.prefix())?.tailnet_id));
-        let of_token = of_token.filter(|id| *id != 0).map(|id| id.to_string());
+        let of_token = token
+            .and_then(|(home, secret)| Some(home.oauth_token(secret.prefix())?.tailnet_id))
+            .filter(|id| *id != 0)
+            .map(|id| id.to_string());
         let all = self.api.cluster.tailnets();
         let request = Request::from_parts(parts, body);
         let is_named =

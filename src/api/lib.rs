@@ -170,8 +170,7 @@ async fn authenticate(
         continue_trace(&span, parent);
     }
     let response = respond(&api, route, request, next).instrument(span);
-    let response = tokio::time::timeout(REQUEST_TIMEOUT, response).await;
-    let mut response = response.unwrap_or_else(|_| {
+    let mut response = tokio::time::timeout(REQUEST_TIMEOUT, response).await.unwrap_or_else(|_| {
         let detail = "the request timed out; a change may have been made, check before you retry";
         ApiError::new(ErrorKind::OutcomeUnknown, detail).into_response()
     });

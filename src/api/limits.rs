@@ -149,8 +149,9 @@ impl ApiLimits {
 
     async fn admit(&self, caller: &str, is_expensive: bool) -> Result<Admission, ApiError> {
         let slots = self.slots(caller);
-        let request = Arc::clone(&slots.requests).try_acquire_owned();
-        let request = request.map_err(|_| self.refuse(Limit::Requests))?;
+        let request = Arc::clone(&slots.requests)
+            .try_acquire_owned()
+            .map_err(|_| self.refuse(Limit::Requests))?;
         let mut expensive = None;
         if is_expensive {
             let turn = timeout(EXPENSIVE_WAIT, Arc::clone(&slots.expensive).acquire_owned()).await;

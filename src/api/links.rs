@@ -165,9 +165,11 @@ impl Planner<'_> {
         accounts.retain(|account| account.id != user.id);
         let is_shared = self.others.get(&email).is_some_and(|users| users.len() > 1);
         // Anybody can choose a name, so it only suggests the account.
-        let by_name = self.state.users().filter(|other| !other.claimed_name.is_empty());
-        let mut by_name =
-            by_name.filter(|other| other.claimed_name.eq_ignore_ascii_case(&user.name));
+        let mut by_name = self
+            .state
+            .users()
+            .filter(|other| !other.claimed_name.is_empty())
+            .filter(|other| other.claimed_name.eq_ignore_ascii_case(&user.name));
         match accounts.as_slice() {
             [account] if !is_shared => Ok(Some(account.provider_id.clone())),
             [] if user.issuer() == Some(self.issuer) => {

@@ -65,7 +65,7 @@ fn dns_name(node: &Node, base_domain: &str) -> String {
 fn problems(basis: &Basis, node: &Node, now: Timestamp) -> Vec<String> {
     let is_expired = node.is_expired(now);
     let is_expiring = !is_expired && node.is_expired(now.saturating_add(EXPIRY_NOTICE));
-    let known = [
+    let causes = [
         (is_expired, "Its key has expired. Log in again on the node."),
         (is_expiring, "Its key expires within a week. Log in again on the node to renew it."),
         (node.awaits_approval, "It waits for approval. Ask an administrator."),
@@ -74,7 +74,7 @@ fn problems(basis: &Basis, node: &Node, now: Timestamp) -> Vec<String> {
             "Tailnet Lock keeps it out. Ask an administrator to sign it.",
         ),
     ];
-    let known = known.into_iter().filter(|cause| cause.0).map(|cause| cause.1.to_owned());
+    let known = causes.into_iter().filter(|cause| cause.0).map(|cause| cause.1.to_owned());
     let postures = basis.engine.failed_postures(node.id);
     known.chain(postures.iter().map(posture_problem)).collect()
 }
@@ -97,15 +97,14 @@ async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
     let part = params.text("name").unwrap_or_default().to_ascii_lowercase();
     let list = run_blocking(move || {
         let domain = &config.dns.base_domain;
-        let services = basis.services_reached_by(user, now).into_iter();
-        let services = services.map(|service| Destination {
-            name: service.name.clone(),
-            dns_name: service_name(service, domain),
-            online: None,
-            ports: service.ports.clone(),
-        });
-        let nodes = basis.nodes_reached_by(user, now).into_iter();
-        let nodes = nodes.map(|node| Destination {
+        let services =
+            basis.services_reached_by(user, now).into_iter().map(|service| Destination {
+                name: service.name.clone(),
+                dns_name: service_name(service, domain),
+                online: None,
+                ports: service.ports.clone(),
+            });
+        let nodes = basis.nodes_reached_by(user, now).into_iter().map(|node| Destination {
             name: node.given_name.clone(),
             dns_name: dns_name(node, domain),
             online: Some(basis.state.is_connected(node)),

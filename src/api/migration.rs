@@ -43,8 +43,8 @@ async fn import(call: Call, _: Path<0>, body: RawBody<Document>) -> ApiResult<Re
 fn parse(body: &[u8]) -> ApiResult<Document> {
     let mut json = serde_json::Deserializer::from_slice(body);
     serde_path_to_error::deserialize(&mut json).map_err(|error| {
-        let location = format!("body.{}", error.path());
-        let location = location.trim_end_matches(['.', '?']);
+        let full_path = format!("body.{}", error.path());
+        let location = full_path.trim_end_matches(['.', '?']);
         ApiError::bad_request(format!("{location} does not have the format of `export`"))
             .at(location)
     })

@@ -124,8 +124,8 @@ async fn expire(mut call: Call, [id]: Path<1>, body: ExpireRequest) -> ApiResult
     let params = call.params()?;
     let node_id = parse_id(&id, "path.nodeId")?;
     let expiry = params.parsed("expiry", "a time such as 2030-01-31T12:00:00Z")?;
-    let disable_expiry = params.optional_flag("disableExpiry")?;
-    let disable_expiry = disable_expiry.or(params.optional_flag("disable_expiry")?);
+    let disable_expiry =
+        params.optional_flag("disableExpiry")?.or(params.optional_flag("disable_expiry")?);
     let is_disabled = disable_expiry.or(body.disable_expiry).unwrap_or_default();
     let expires_at = match (expiry.or(body.expiry), is_disabled) {
         (Some(_), true) => {

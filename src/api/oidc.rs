@@ -29,8 +29,11 @@ pub(super) fn routes() -> Routes {
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<GraceUsers> {
     let state = call.state();
-    let users = state.users().filter(|user| user.grace_until.is_some());
-    let users = users.map(|user| UserJson::new(user)).collect();
+    let users = state
+        .users()
+        .filter(|user| user.grace_until.is_some())
+        .map(|user| UserJson::new(user))
+        .collect();
     Ok(GraceUsers { users })
 }
 

@@ -20,8 +20,8 @@ pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Pending
     let can_decide = call.caller().rights().covers(Rights::write(Area::Devices));
     let auth_id = move |id: &str| can_decide.then(|| id.to_owned());
     let read = move || {
-        let logins = state.pending_logins();
-        let logins = logins.filter(|login| login.approved_node.is_none() && !login.rejected);
+        let logins =
+            state.pending_logins().filter(|login| login.approved_node.is_none() && !login.rejected);
         let registrations = logins.map(|login| {
             let hostinfo = login.hostinfo();
             let tags = hostinfo.request_tags.iter().take(TAGS_MAX);

@@ -43,8 +43,7 @@ async fn preview(call: Call, _: Path<0>, _: NoBody) -> ApiResult<PrunePreview> {
             .filter(|node| tag.is_none_or(|tag| node.tags.iter().any(|held| held == tag)))
             .filter(|node| state.is_prunable(node, &rule(true), now))
             .partition(|node| state.is_prunable(node, &rule(trusts_last_seen), now));
-        let nodes = due.into_iter();
-        let nodes = nodes.map(|node| NodeJson::new(&state, node, NodeView::Single, now));
+        let nodes = due.into_iter().map(|node| NodeJson::new(&state, node, NodeView::Single, now));
         PrunePreview { nodes: nodes.collect(), unconfirmed: unconfirmed.len() as u64 }
     };
     run_blocking(list).await
@@ -53,9 +52,11 @@ async fn preview(call: Call, _: Path<0>, _: NoBody) -> ApiResult<PrunePreview> {
 async fn prune(mut call: Call, _: Path<0>, body: PruneRequest) -> ApiResult<PruneResponse> {
     let before = call.state();
     let not_seen = parse_not_seen(&body.not_seen, "body.notSeen")?;
-    let ids = body.node_ids.iter();
-    let ids = ids.map(|id| parse_id(id.as_str(), "body.nodeIds"));
-    let mut ids = ids.collect::<Result<Vec<u64>, _>>()?;
+    let mut ids = body
+        .node_ids
+        .iter()
+        .map(|id| parse_id(id.as_str(), "body.nodeIds"))
+        .collect::<Result<Vec<u64>, _>>()?;
     ids.sort_unstable();
     ids.dedup();
     if ids.is_empty() {

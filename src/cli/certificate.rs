@@ -70,7 +70,7 @@ fn describe(status: &StatusJson) -> String {
         ("Renewal", or_empty(status.renew_at)),
         ("Next attempt", or_empty(status.next_attempt)),
     ];
-    let facts = facts.iter().filter(|(_, text)| !text.is_empty());
-    let lines = facts.map(|(label, text)| format!("{label:<14}{text}"));
+    let known_facts = facts.iter().filter(|(_, text)| !text.is_empty());
+    let lines = known_facts.map(|(label, text)| format!("{label:<14}{text}"));
     lines.collect::<Vec<_>>().join("\n")
 }

@@ -307,8 +307,7 @@ async fn exchange(
     let answer = async {
         let response = sender.send_request(request).await?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
-        let body = body.collect().await?;
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?;
         Ok((status, body.to_bytes()))
     };
     tokio::pin!(answer);
@@ -355,8 +354,7 @@ fn problem(status: StatusCode, bytes: &Bytes) -> String {
     let sentence =
         detail.into_iter().chain(message.map(without_location)).find(|text| !text.is_empty());
     sentence.unwrap_or_else(|| {
-        let text = String::from_utf8_lossy(bytes);
-        let text: String = text.trim().chars().take(200).collect();
+        let text: String = String::from_utf8_lossy(bytes).trim().chars().take(200).collect();
         format!("unexpected response status {status}: {text}")
     })
 }

@@ -175,8 +175,11 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         "Description",
     ]);
     for identity in &identities {
-        let rules = identity.custom_claim_rules.iter();
-        let rules: Vec<_> = rules.map(|(name, text)| format!("{name}={text}")).collect();
+        let rules: Vec<_> = identity
+            .custom_claim_rules
+            .iter()
+            .map(|(name, text)| format!("{name}={text}"))
+            .collect();
         table.row([
             identity.id.as_str().into(),
             identity.issuer.as_str().into(),

@@ -31,8 +31,11 @@ pub async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     let environment = context.environment;
     let config = context.client_config()?;
     let last = || Some(StoredLogin::load(environment).ok()??.server);
-    let url = args.url.or_else(|| config.addresses.first().cloned()).or_else(last);
-    let url = url.context("no server is known: run `hydrascale login https://SERVER`")?;
+    let url = args
+        .url
+        .or_else(|| config.addresses.first().cloned())
+        .or_else(last)
+        .context("no server is known: run `hydrascale login https://SERVER`")?;
     let path = StoredLogin::path(environment)?;
     let server = Server::new(&url, &config)?;
     if !server.url.is_https() {
@@ -90,8 +93,8 @@ async fn show_session(api: &ApiClient, context: &mut Context<'_, '_>) -> anyhow:
         ("Permissions:", permissions),
         ("Expiration:", time::shown(session.expiration)),
     ];
-    let facts = facts.iter().filter(|(_, value)| !value.is_empty());
-    let lines: Vec<String> = facts.map(|(name, value)| format!("{name:13}{value}")).collect();
+    let known_facts = facts.iter().filter(|(_, value)| !value.is_empty());
+    let lines: Vec<String> = known_facts.map(|(name, value)| format!("{name:13}{value}")).collect();
     context.out.result(&lines.join("\n"), &session)
 }
 

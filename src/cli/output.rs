@@ -210,9 +210,11 @@ impl<'a> Output<'a> {
     /// Prints clap's message on invalid arguments as an error of one line, with a similar valid word.
     pub fn usage_error(&mut self, rendered: &str, similar: Option<&str>) {
         let lines = rendered.lines().take_while(|line| !line.trim().is_empty());
-        let sentence = lines.map(str::trim).collect::<Vec<_>>().join(" ");
-        let sentence = sentence.strip_prefix("error: ").unwrap_or(&sentence);
-        let sentence = sentence.replace("invalid digit found in string", "is not a whole number");
+        let joined = lines.map(str::trim).collect::<Vec<_>>().join(" ");
+        let sentence = joined
+            .strip_prefix("error: ")
+            .unwrap_or(&joined)
+            .replace("invalid digit found in string", "is not a whole number");
         let usage = rendered
             .lines()
             .find_map(|line| line.strip_prefix("Usage: "))

@@ -65,8 +65,7 @@ struct Route<'a> {
 /// Runs a command of this group.
 pub async fn run(command: RoutesCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let answer = context.api()?.call(LIST_NODES.call([])).await?;
-    let routes = answer.nodes.iter().flat_map(Route::of);
-    let routes: Vec<Route<'_>> = routes.collect();
+    let routes: Vec<Route<'_>> = answer.nodes.iter().flat_map(Route::of).collect();
     match command {
         RoutesCommand::List { identifier } => list(routes, identifier, context).await,
         RoutesCommand::Enable(args) => set_approved(find(&routes, &args)?, true, context).await,

@@ -66,13 +66,13 @@ impl SetFlags {
     /// Returns a request in which the settings that are not given are null, which keeps them.
     fn into_request(self) -> UpdateRequest {
         let switch = |value: Option<Switch>| serde_json::Value::from(value.map(Switch::is_on));
-        let values = [
+        let options = [
             ("devicesKeyDurationDays", self.key_lifetime_days.into()),
             ("devicesAutoUpdatesOn", switch(self.auto_updates)),
             ("devicesApprovalOn", switch(self.device_approval)),
             ("memberPageOn", switch(self.member_page)),
         ];
-        let values = values.map(|(name, value)| (name.to_owned(), value));
+        let values = options.map(|(name, value)| (name.to_owned(), value));
         UpdateRequest(values.into_iter().collect())
     }
 }

@@ -26,9 +26,10 @@ impl StoredLogin {
         let folder = |name: &str| environment.variable(name).map(PathBuf::from);
         // Only its user can read this folder of Windows, and it is not copied to other computers.
         let windows = folder("LOCALAPPDATA").filter(|_| cfg!(windows));
-        let folder =
-            folder("XDG_CONFIG_HOME").or(windows).or_else(|| Some(folder("HOME")?.join(".config")));
-        let folder = folder.context("there is no folder for the login: set HOME")?;
+        let folder = folder("XDG_CONFIG_HOME")
+            .or(windows)
+            .or_else(|| Some(folder("HOME")?.join(".config")))
+            .context("there is no folder for the login: set HOME")?;
         Ok(folder.join("hydrascale/login.json"))
     }
 
@@ -108,8 +109,8 @@ mod tests {
             ("HEADSCALE_CLI_API_KEY", "other", false),
             ("HEADSCALE_UNIX_SOCKET", "/run/demo.sock", false),
         ] {
-            let variables = [("HOME", home.path().to_str().unwrap()), (name, value)];
-            let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+            let variables = [("HOME", home.path().to_str().unwrap()), (name, value)]
+                .map(|(name, value)| (name.to_owned(), value.to_owned()));
             let environment = Environment::new(variables, None);
             let (config, _) = ClientConfig::load(&environment, None).unwrap();
             let config = StoredLogin::complete(config, &environment, None).unwrap();

@@ -22,8 +22,9 @@ pub fn encrypt(
     secret: &[u8],
 ) -> Result<Vec<u8>, EncryptionError> {
     let mut buffer = secret.to_vec();
-    let nonce = cipher(noise_key)?.seal_in_place_append_tag(Aad::from(label), &mut buffer);
-    let nonce = nonce.map_err(|_| EncryptionError)?;
+    let nonce = cipher(noise_key)?
+        .seal_in_place_append_tag(Aad::from(label), &mut buffer)
+        .map_err(|_| EncryptionError)?;
     Ok([nonce.as_ref().as_slice(), &buffer].concat())
 }
 

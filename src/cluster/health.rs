@@ -129,8 +129,10 @@ fn clock(status: &Status, member: &MemberStatus) -> Option<Finding> {
     if status.time_state != TimeState::Confirmed && status.members.len() == 1 {
         return None;
     }
-    let offset_ms = member.clock_offset_ms.filter(is_off);
-    let offset_ms = offset_ms.filter(|_| status.time_state != TimeState::Unknown)?;
+    let offset_ms = member
+        .clock_offset_ms
+        .filter(is_off)
+        .filter(|_| status.time_state != TimeState::Unknown)?;
     // Without a majority, it is not known whether the clock or the cluster time is wrong.
     let effect = if status.time_state == TimeState::Unconfirmed && offset_ms > 0 {
         " of the cluster time: if this clock is right, keys expire late by that much"

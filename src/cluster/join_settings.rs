@@ -41,8 +41,7 @@ impl JoinSettings {
         // Replicas with copies of one file ask for the same id, and only the first one gets it.
         let is_unused = |wanted: &RegionId| regions.iter().all(|(_, used)| used != wanted);
         let own = regions.iter().find(|(replica, _)| *replica == id);
-        let region = self.region_id.filter(is_unused).zip(own);
-        let region = region.map(|(_, (_, used))| {
+        let region = self.region_id.filter(is_unused).zip(own).map(|(_, (_, used))| {
             format!(
                 "replica {id}: derp.server.region_id has no effect after the first start: the \
                  relay stays region {used}; set the key to {used}, or remove it"

@@ -100,8 +100,9 @@ impl Log {
         match change {
             MemberChange::Lead { to, avoid } => {
                 let leader = self.status.leader.unwrap_or_default();
-                let next = to.or_else(|| self.other_voters(leader).find(|id| !avoid.contains(id)));
-                let next = next.ok_or_else(|| refused("no other replica votes"))?;
+                let next = to
+                    .or_else(|| self.other_voters(leader).find(|id| !avoid.contains(id)))
+                    .ok_or_else(|| refused("no other replica votes"))?;
                 self.status.leader = Some(next);
                 return Ok(());
             }

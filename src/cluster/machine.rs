@@ -203,11 +203,14 @@ fn load(
         Ok(loader.finish())
     };
     thread::scope(|scope| {
-        let builder = thread::Builder::new().spawn_scoped(scope, build);
-        let builder = builder.map_err(|error| halt("cannot start a thread", error))?;
+        let builder = thread::Builder::new()
+            .spawn_scoped(scope, build)
+            .map_err(|error| halt("cannot start a thread", error))?;
         loop {
-            let chunk = (&mut *rows).take(LOAD_CHUNK_ROWS).map(|row| row.map(DecodedRow::of));
-            let chunk = chunk.collect::<Result<Vec<_>, _>>()?;
+            let chunk = (&mut *rows)
+                .take(LOAD_CHUNK_ROWS)
+                .map(|row| row.map(DecodedRow::of))
+                .collect::<Result<Vec<_>, _>>()?;
             // The builder ends at an invalid row.
             if chunk.is_empty() || chunks.send(chunk).is_err() {
                 break;

@@ -79,8 +79,10 @@ fn log_failure(step: &'static str, result: Result<(), ProposeError>) {
 
 /// Returns the members that have not committed for `down_after`, each with that time.
 fn failed(status: &Status, down_after: Duration) -> impl Iterator<Item = (ReplicaId, Duration)> {
-    let down = status.members.iter();
-    let down = down.filter_map(|member| Some((member.id, Duration::from_millis(member.down_ms?))));
+    let down = status
+        .members
+        .iter()
+        .filter_map(|member| Some((member.id, Duration::from_millis(member.down_ms?))));
     down.filter(move |(_, time)| *time > down_after)
 }
 

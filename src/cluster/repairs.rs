@@ -143,8 +143,7 @@ fn alarms(repairs: &[Repair], now: Timestamp) -> [(&'static str, Option<Alarm>);
     });
     let counts = rejoins()
         .map(|repair| (rejoins().filter(|other| other.name == repair.name).count(), &repair.name));
-    let repeated = counts.max().filter(|(count, _)| *count >= REPEATED);
-    let repeated = repeated.map(|(count, name)| {
+    let repeated = counts.max().filter(|(count, _)| *count >= REPEATED).map(|(count, name)| {
         let problem = format!("replica {name} has rejoined {count} times within a day");
         Alarm::new(FindingCode::RepeatedRepairs, &problem)
     });

@@ -95,8 +95,10 @@ fn report(status: Status, tailnets: &Tailnets, mut findings: Vec<Finding>) -> Cl
 /// Returns a warning that names the first of the routers that fail their probes.
 fn failing_routers(state: &State) -> Option<Finding> {
     let nodes = state.failing_routers().filter_map(|id| state.node(id));
-    let names = nodes.map(|node| format!("{} ({})", node.given_name, node.id));
-    let names: Vec<String> = names.take(NAME_WARNINGS_MAX).collect();
+    let names: Vec<String> = nodes
+        .map(|node| format!("{} ({})", node.given_name, node.id))
+        .take(NAME_WARNINGS_MAX)
+        .collect();
     (!names.is_empty()).then(|| {
         let problem = format!(
             "subnet routers that do not answer probes: {}, {} in total",
@@ -109,12 +111,15 @@ fn failing_routers(state: &State) -> Option<Finding> {
 
 /// Returns a warning that names the clients that were refused as too old.
 fn refused_clients(state: &State, now: Timestamp) -> Option<Finding> {
-    let names = state.refused_clients(now).map(|client| {
-        let unknown = if client.has_credential { "" } else { ", unauthenticated" };
-        let (name, version, source) = (&client.name, &client.version, &client.source);
-        format!("{name} ({version}, from {source}{unknown})")
-    });
-    let names = names.collect::<Vec<_>>().join(", ");
+    let names = state
+        .refused_clients(now)
+        .map(|client| {
+            let unknown = if client.has_credential { "" } else { ", unauthenticated" };
+            let (name, version, source) = (&client.name, &client.version, &client.source);
+            format!("{name} ({version}, from {source}{unknown})")
+        })
+        .collect::<Vec<_>>()
+        .join(", ");
     (!names.is_empty()).then(|| {
         let problem = format!("clients refused as too old in the last day: {names}");
         Finding::new(FindingCode::ClientTooOld, "clients", problem)
@@ -140,12 +145,10 @@ fn users_outside_scim(state: &State) -> Option<Finding> {
     let (used, unused): (Vec<_>, Vec<_>) =
         directories.partition(|directory| directory.users().next().is_some());
     used.first()?;
-    let is_outside = |id: &str| match used
-        .iter()
-        .filter_map(|directory| directory.login(id))
-        .map(|login| login.user_id)
-        .max()
-    {
+    let linked_user = |id: &str| {
+        used.iter().filter_map(|directory| directory.login(id)).map(|login| login.user_id).max()
+    };
+    let is_outside = |id: &str| match linked_user(id) {
         Some(link) => link == 0,
         None => !id.is_empty() && unused.iter().all(|directory| directory.login(id).is_none()),
     };
@@ -309,11 +312,13 @@ fn differing_versions(members: &[MemberReport]) -> Option<Finding> {
     if values.all(|value| value == first) {
         return None;
     }
-    let each = members.iter().filter_map(|member| {
-        let value = announced(member)?;
-        Some(format!("{} has {value}", member.status.name))
-    });
-    let each: Vec<String> = each.collect();
+    let each: Vec<String> = members
+        .iter()
+        .filter_map(|member| {
+            let value = announced(member)?;
+            Some(format!("{} has {value}", member.status.name))
+        })
+        .collect();
     let problem = format!("replicas differ in their version ({})", each.join(", "));
     Some(Finding::new(FindingCode::VersionsDiffer, "cluster", problem))
 }
@@ -409,8 +414,12 @@ mod tests {
         cluster.ok(up(2, "")).await;
         cluster.ok(op::replica_down(2, 1)).await;
         let seen = report(status(), &cluster.tailnets(), Vec::new());
-        let dead = seen.warnings.iter().find(|text| text.contains("counts as dead"));
-        let dead = dead.map(String::as_str).unwrap_or_default();
+        let dead = seen
+            .warnings
+            .iter()
+            .find(|text| text.contains("counts as dead"))
+            .map(String::as_str)
+            .unwrap_or_default();
         assert!(dead.contains("`cluster replace 2`"), "{:?}", seen.warnings);
     }
 }

@@ -15,8 +15,7 @@ const LISTED_MAX: usize = 10;
 
 /// Returns the warnings for the status.
 pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
-    let max = state.settings().map(|settings| settings.max_lifetimes());
-    let max = max.unwrap_or_default();
+    let max = state.settings().map(|settings| settings.max_lifetimes()).unwrap_or_default();
     let exposed = state.exposed_secrets(now).take(LISTED_MAX);
     exposed
         .map(|(entity, user)| state.exposure_warning(&entity, user))
@@ -46,14 +45,13 @@ pub fn retired_tag_warnings(state: &State, now: Timestamp) -> impl Iterator<Item
     // One pass finds the tags in use, so that the other retired tags cost nothing.
     let mut in_use = BTreeSet::new();
     if !state.retired_tags().is_empty() {
-        let keys = state.pre_auth_keys();
-        let keys = keys.filter(|key| state.is_active(&Entity::AuthKey(key.id), now));
+        let keys =
+            state.pre_auth_keys().filter(|key| state.is_active(&Entity::AuthKey(key.id), now));
         in_use.extend(keys.flat_map(|key| &key.tags));
         in_use.extend(state.oauth_clients().flat_map(|client| &client.tags));
         in_use.extend(state.nodes().flat_map(|node| &node.tags));
     }
-    let tags = state.retired_tags().iter();
-    let tags = tags.filter(move |tag| in_use.contains(tag));
+    let tags = state.retired_tags().iter().filter(move |tag| in_use.contains(tag));
     tags.take(LISTED_MAX).filter_map(move |tag| {
         let holders = state.entities_with_tag(tag);
         let holders = listed(holders.filter(|holder| state.is_active(holder, now)))?;
@@ -126,8 +124,7 @@ fn lasting_keys(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Fin
         let kind = SecretKind::ApiKey;
         (Entity::ApiKey(key.id), kind, key.created_at, key.expires_at)
     });
-    let keys = auth_keys.chain(api_keys);
-    let keys = keys.filter(|(key, ..)| state.is_active(key, now));
+    let keys = auth_keys.chain(api_keys).filter(|(key, ..)| state.is_active(key, now));
     let keys = listed(keys.filter_map(|(key, kind, start, end)| {
         let limits = [max.of_kind(kind), max.of_interface(interface(state, &key))];
         let (limit, setting) = limits.into_iter().flatten().min()?;
@@ -154,10 +151,14 @@ fn old_secrets(state: &State, max: &MaxLifetimes, now: Timestamp) -> Option<Find
 }
 
 fn beyond_creators(state: &State, now: Timestamp) -> Option<Finding> {
-    let clients = state.oauth_clients().filter(|client| drops_tags(state, client));
-    let clients = clients.map(|client| Entity::Client(client.id.clone()));
-    let keys = state.pre_auth_keys().filter(|key| gains_role(state, key));
-    let keys = keys.map(|key| Entity::AuthKey(key.id));
+    let clients = state
+        .oauth_clients()
+        .filter(|client| drops_tags(state, client))
+        .map(|client| Entity::Client(client.id.clone()));
+    let keys = state
+        .pre_auth_keys()
+        .filter(|key| gains_role(state, key))
+        .map(|key| Entity::AuthKey(key.id));
     let all = listed(clients.chain(keys).filter(|entity| state.is_active(entity, now)))?;
     let problem = format!("credentials with more rights than their creators have: {all}");
     Some(Finding::new(FindingCode::CredentialExceedsCreator, "credentials", problem))
@@ -261,9 +262,11 @@ mod tests {
 
     /// Returns a tailnet in which the admin ann has the API key 1, and bob is another admin.
     fn with_admins() -> Tailnet {
-        let builder = Tailnet::builder().user("ann").user("bob");
-        let builder = builder.with(op::set_role(1, v1::UserRole::Admin));
-        let builder = builder.with(op::set_role(2, v1::UserRole::Admin));
+        let builder = Tailnet::builder()
+            .user("ann")
+            .user("bob")
+            .with(op::set_role(1, v1::UserRole::Admin))
+            .with(op::set_role(2, v1::UserRole::Admin));
         builder.with(op::api_key(1, Some(1), &[])).build()
     }
 

@@ -98,8 +98,8 @@ impl Cluster {
         let own = self.introduction()?;
         let is_recent = question.answered_at_ms.abs_diff(own.now_ms) <= CALL_VALID_MS;
         let context = call_context(&own.cluster_id, &question);
-        let caller = question.caller.as_ref();
-        let caller = caller.filter(|caller| is_recent && self.is_proven(caller, &context));
+        let caller =
+            question.caller.as_ref().filter(|caller| is_recent && self.is_proven(caller, &context));
         if let Some(other) = caller.and_then(decode) {
             self.note(other, Trust::Proven, question.at_url, String::new());
         }

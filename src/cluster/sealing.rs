@@ -88,8 +88,8 @@ impl Cluster {
             return Ok(());
         }
         let secret = plan.keys.unseal(NOISE_KEY, stored);
-        let resealed = secret.and_then(|secret| plan.keys.seal(plan.key, NOISE_KEY, &secret));
-        let resealed = resealed
+        let resealed = secret
+            .and_then(|secret| plan.keys.seal(plan.key, NOISE_KEY, &secret))
             .map_err(|error| ProposeError::refused(RefusalCode::Precondition, error.to_string()))?;
         let op = Op::ResealNoiseKey(ResealNoiseKey {
             noise_private_key: resealed.into(),

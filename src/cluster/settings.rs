@@ -74,8 +74,8 @@ impl Cluster {
     pub fn is_outvoted(&self, keys: &[&str]) -> bool {
         let state = self.state();
         let own = self.own_config().get();
-        let stored = state.replicas();
-        let stored = stored.filter_map(|replica| Some((replica.id, replica.config.as_ref()?)));
+        let stored =
+            state.replicas().filter_map(|replica| Some((replica.id, replica.config.as_ref()?)));
         let mut configs = Configs(stored.collect());
         configs.0.insert(self.replica_id(), &own);
         keys.iter().any(|key| {

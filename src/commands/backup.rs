@@ -145,8 +145,9 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
         }
         Ok(hydrascale_raft::restore(&raft, input, &*filled)?)
     };
-    let restored = read(&args.file, "restoring", context.out.progress(), fill).await?;
-    let restored = restored.with_context(|| shown(&args.file))?;
+    let restored = read(&args.file, "restoring", context.out.progress(), fill)
+        .await?
+        .with_context(|| shown(&args.file))?;
     let contents = Contents::new(restored.backup, &machine.tailnets());
     let sentence = format!(
         "Created cluster {} as replica {} in {folder}, with {}: start it with `serve`, then join \

@@ -31,8 +31,8 @@ pub(super) fn run(
     file: Option<&Path>,
     out: &mut Output<'_>,
 ) -> anyhow::Result<()> {
-    let path = find_config_file(environment, file);
-    let path = path.context("no configuration file found; name it with --config")?;
+    let path = find_config_file(environment, file)
+        .context("no configuration file found; name it with --config")?;
     let name = path.display();
     let text = fs::read_to_string(&path).with_context(|| format!("cannot read {name}"))?;
     let migration = migrate(environment, &path, &text)?;

@@ -9,8 +9,8 @@ use hydrascale_cli::program::{name, tree};
 
 /// Writes a page for `program` and for each command that its help lists. Returns their number.
 pub(super) fn write(program: &str, folder: &Path) -> anyhow::Result<usize> {
-    let root = tree::<super::Command>(name(program)).display_name(program);
-    let mut root = root.disable_help_subcommand(true);
+    let mut root =
+        tree::<super::Command>(name(program)).display_name(program).disable_help_subcommand(true);
     root.build();
     std::fs::create_dir_all(folder)
         .and_then(|()| write_pages(&root, folder))

@@ -58,9 +58,8 @@ pub(super) async fn import(
     ImportCommand::Headscale(args): ImportCommand,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let config = context.server_config()?;
     // The configuration of a replica describes the first tailnet, and may name its policy file.
-    let config = config.filter(|config| {
+    let config = context.server_config()?.filter(|config| {
         context.tailnet().is_none()
             || !Replica::is_initialised(&config.cluster.data_dir).unwrap_or(true)
     });

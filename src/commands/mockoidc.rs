@@ -16,15 +16,16 @@ pub(super) async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     };
     let client_id = required("MOCKOIDC_CLIENT_ID")?.to_owned();
     let client_secret = required("MOCKOIDC_CLIENT_SECRET")?.to_owned();
-    let port = required("MOCKOIDC_PORT")?.parse::<u16>();
-    let port = port.context("MOCKOIDC_PORT must be a port number")?;
-    let lifetime = parse_go_duration(optional("MOCKOIDC_ACCESS_TTL", "2m"));
-    let lifetime = lifetime.context("invalid MOCKOIDC_ACCESS_TTL")?;
-    let users = serde_json::from_str(optional("MOCKOIDC_USERS", "[]"));
-    let users = users.context("MOCKOIDC_USERS must be a JSON list of users")?;
+    let port =
+        required("MOCKOIDC_PORT")?.parse::<u16>().context("MOCKOIDC_PORT must be a port number")?;
+    let lifetime = parse_go_duration(optional("MOCKOIDC_ACCESS_TTL", "2m"))
+        .context("invalid MOCKOIDC_ACCESS_TTL")?;
+    let users = serde_json::from_str(optional("MOCKOIDC_USERS", "[]"))
+        .context("MOCKOIDC_USERS must be a JSON list of users")?;
     let host = optional("MOCKOIDC_ADDR", "127.0.0.1");
-    let listener = TcpListener::bind(format!("{host}:{port}")).await;
-    let listener = listener.with_context(|| format!("cannot listen on {host}:{port}"))?;
+    let listener = TcpListener::bind(format!("{host}:{port}"))
+        .await
+        .with_context(|| format!("cannot listen on {host}:{port}"))?;
     let provider = MockProvider {
         issuer: format!("http://{}/oidc", listener.local_addr()?),
         client_id,

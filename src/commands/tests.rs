@@ -192,8 +192,8 @@ fn the_version_has_no_empty_lines() {
     let arch = std::env::consts::ARCH;
     let text = format!("hydrascale version 0.1.0\nbuilt for: {os}/{arch}\n");
     assert_eq!(call(&environment(&[]), "hydrascale version", "").1, text);
-    let json = call(&environment(&[]), "hydrascale version -o json", "").1;
-    let json: serde_json::Value = json.parse().unwrap();
+    let json: serde_json::Value =
+        call(&environment(&[]), "hydrascale version -o json", "").1.parse().unwrap();
     assert!(json["version"] == "0.1.0" && json["go"]["arch"] == arch, "{json}");
 }
 

@@ -46,8 +46,7 @@ pub enum SyslogAddress {
 
 impl AuditConfig {
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
-        let age_max = reader.parse("audit.max_age", parse_prometheus_duration);
-        let age_max = age_max.unwrap_or(AGE);
+        let age_max = reader.parse("audit.max_age", parse_prometheus_duration).unwrap_or(AGE);
         if age_max < AGE_MIN {
             reader.fail_key("audit.max_age", "must be a day or more");
         }

@@ -83,8 +83,8 @@ impl ClientConfig {
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
-        let addresses = reader.list("cli.address");
-        let addresses = addresses.iter().flat_map(|item| item.split(',')).map(str::trim);
+        let entries = reader.list("cli.address");
+        let addresses = entries.iter().flat_map(|item| item.split(',')).map(str::trim);
         let (addresses, tailnet) =
             split_tailnet(addresses.filter(|address| !address.is_empty()).collect());
         Self {

@@ -167,8 +167,8 @@ impl DerpConfig {
             .or_else(|| needs_port.then_some((Ipv6Addr::UNSPECIFIED, RELAY_PORT).into()));
         let stun_listen = strict_if_enabled(reader, "the default is used", |reader| {
             read_listen_addr(reader, "derp.server.stun_listen_addr")
-        });
-        let stun_listen = stun_listen.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, STUN_PORT).into());
+        })
+        .unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, STUN_PORT).into());
         check_switches(reader);
         let addresses = read_addresses(reader, has_own_host || listen.is_some());
         let public_host = host.unwrap_or_else(|| match listen {

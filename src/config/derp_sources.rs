@@ -96,8 +96,7 @@ impl DerpSourcesConfig {
 }
 
 fn read_interval(reader: &mut Reader<'_>) -> Option<Duration> {
-    let interval = reader.duration("derp.update_frequency");
-    let interval = interval.unwrap_or(UPDATE_INTERVAL);
+    let interval = reader.duration("derp.update_frequency").unwrap_or(UPDATE_INTERVAL);
     let is_enabled = reader.bool("derp.auto_update_enabled") == Some(true);
     (is_enabled && !interval.is_zero()).then_some(interval)
 }

@@ -142,8 +142,8 @@ fn read_split(reader: &mut Reader<'_>) -> BTreeMap<String, Vec<String>> {
     let Some(setting) = reader.setting("dns.nameservers.split") else {
         return BTreeMap::new();
     };
-    let parsed = setting.text().filter(|text| !text.is_empty());
-    let parsed = parsed.and_then(|text| Tree::parse(text).ok());
+    let parsed =
+        setting.text().filter(|text| !text.is_empty()).and_then(|text| Tree::parse(text).ok());
     let Value::Map(entries) = parsed.map_or_else(|| setting.value.clone(), |tree| tree.value)
     else {
         reader.reject_kind(&setting, "must map domains to lists of resolvers");

@@ -124,10 +124,10 @@ fn read_rfc2136(reader: &mut Reader<'_>, base: Name) -> Option<Rfc2136Config> {
         zone.ok_or(NameError::NotAboveBaseDomain)
     });
     let name = reader.parse(&key("key_name"), parse_name);
-    let algorithm = reader.parse(&key("key_algorithm"), parse_algorithm);
-    let algorithm = algorithm.unwrap_or(TsigAlgorithm::HmacSha256);
-    let signer = read_key(&reader.path(&key("key_file"))?, name?, algorithm);
-    let signer = signer.map_err(|problem| reader.fail_key(&key("key_file"), problem));
+    let algorithm =
+        reader.parse(&key("key_algorithm"), parse_algorithm).unwrap_or(TsigAlgorithm::HmacSha256);
+    let signer = read_key(&reader.path(&key("key_file"))?, name?, algorithm)
+        .map_err(|problem| reader.fail_key(&key("key_file"), problem));
     Some(Rfc2136Config {
         server: server?,
         zone: zone.unwrap_or(base),

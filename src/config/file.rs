@@ -38,8 +38,9 @@ impl Environment {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        let host_name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
-        let host_name = host_name.map(|name| name.trim().to_owned());
+        let host_name = std::fs::read_to_string("/proc/sys/kernel/hostname")
+            .ok()
+            .map(|name| name.trim().to_owned());
         Self::new(variables, host_name.filter(|name| !name.is_empty()))
     }
 

@@ -30,8 +30,8 @@ impl Config {
     #[rustfmt::skip]
     pub fn open_ports(&self) -> Vec<OpenPort> {
         let Self { listeners, derp, .. } = self;
-        let challenges = self.acme.as_ref().and_then(|acme| acme.listen);
-        let challenges = challenges.filter(|address| *address != listeners.client);
+        let acme_listen = self.acme.as_ref().and_then(|acme| acme.listen);
+        let challenges = acme_listen.filter(|address| *address != listeners.client);
         let dns = match &self.dns_provider {
             Some(DnsProviderConfig::Builtin(dns)) => Some(dns.listen),
             Some(DnsProviderConfig::Rfc2136(_)) | None => None,

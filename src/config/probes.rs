@@ -28,11 +28,11 @@ impl ProbeConfig {
             Some(interval) => !interval.is_zero(),
             None => !is_set(reader, INTERVAL_KEY),
         };
-        let timeout = match enabled {
+        let configured = match enabled {
             true => reader.duration(TIMEOUT_KEY),
             false => reader.tolerating("probes are off", |reader| reader.duration(TIMEOUT_KEY)),
         };
-        let timeout = timeout.unwrap_or(TIMEOUT);
+        let timeout = configured.unwrap_or(TIMEOUT);
         let interval = interval.filter(|_| enabled);
         if interval.is_some_and(|interval| interval < 2 * SECOND) {
             reader.fail_key(INTERVAL_KEY, "must be 0 (off) or at least 2s");

@@ -29,9 +29,10 @@ impl Config {
     /// Returns the digests of the keys that must be equal on all replicas, and the messages for
     /// `cluster status`.
     pub fn summary(&self) -> ConfigSummary {
-        let own = settings_values(&self.tailnet.settings).into_iter();
-        let own = own.chain(self.shared_values());
-        let own = own.map(|(key, value)| (key.to_owned(), value));
+        let own = settings_values(&self.tailnet.settings)
+            .into_iter()
+            .chain(self.shared_values())
+            .map(|(key, value)| (key.to_owned(), value));
         let providers = self.oidc.providers.iter().flat_map(provider_values);
         let shared_keys = own.chain(providers).map(key_digest);
         let findings = self.findings();

@@ -73,8 +73,12 @@ pub(super) async fn query_feature(session: &Session, body: RecvStream) -> Result
 /// Returns the reason why a node cannot use Funnel; empty if it can.
 async fn funnel_obstacle(session: &Session, node: NodeId) -> Result<&'static str, Reply> {
     // The client decides by its netmap, so the newest basis of this replica is recent enough.
-    let basis = session.control.streams().basis_at(0).await;
-    let basis = basis.ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
+    let basis = session
+        .control
+        .streams()
+        .basis_at(0)
+        .await
+        .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
     Ok(if !basis.engine.has_ingress_tags() {
         NO_INGRESS
     } else if !basis.engine.attributes(node).contains_key(FUNNEL) {
@@ -89,8 +93,7 @@ pub(super) async fn set_dns(session: &Session, body: RecvStream) -> Result<Reply
     let control = &session.control;
     let request: SetDnsRequest = session.read_message(body).await?;
     // The node may just have lost its name on another replica.
-    let state = control.cluster().linearizable().await;
-    let state = state.map_err(|error| retry_later(&error))?;
+    let state = control.cluster().linearizable().await.map_err(|error| retry_later(&error))?;
     let node = session.authenticate(&request.node_key).await?;
     if let Some(reason) = node.unauthorized_because() {
         return Err(Reply::forbidden(reason));

@@ -290,8 +290,8 @@ fn build_update(
 ) -> Option<pb::UpdateNode> {
     let endpoints = endpoints(request);
     let reports_endpoints = is_report || !endpoints.addresses.is_empty();
-    let disco_key = request.disco_key;
-    let disco_key = disco_key.filter(|key| stored.is_none_or(|node| Some(*key) != node.disco_key));
+    let disco_key =
+        request.disco_key.filter(|key| stored.is_none_or(|node| Some(*key) != node.disco_key));
     let capver = u16::try_from(request.version)
         .ok()
         .filter(|v| *v != 0 && stored.is_none_or(|node| *v != node.capver));

@@ -21,8 +21,7 @@ use super::session::{Session, raw_hostinfo};
 
 /// Answers a registration or a map request of a client whose protocol is too old.
 pub(super) async fn refuse_unsupported(session: &Session, body: RecvStream) -> Reply {
-    let body = session.read_body_up_to(body, REFUSED_BODY_BYTES_MAX).await;
-    let body = body.unwrap_or_default();
+    let body = session.read_body_up_to(body, REFUSED_BODY_BYTES_MAX).await.unwrap_or_default();
     // A map request has no auth key.
     let has_key = tailcfg::decode::<RegisterRequest>(&body).is_ok_and(|request| {
         let state = session.control.cluster().state();

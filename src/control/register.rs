@@ -233,9 +233,10 @@ impl Registration {
     }
 
     fn answer_for(&self, state: &State, node_id: u64) -> Result<RegisterResponse, Reply> {
-        let node = state.node(hydrascale_types::NodeId(node_id));
         // Deleted concurrently: the client retries.
-        let node = node.ok_or_else(|| Reply::unavailable("the node was deleted meanwhile"))?;
+        let node = state
+            .node(hydrascale_types::NodeId(node_id))
+            .ok_or_else(|| Reply::unavailable("the node was deleted meanwhile"))?;
         Ok(answer::authorized(state, node))
     }
 

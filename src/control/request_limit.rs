@@ -29,8 +29,10 @@ async fn charge(State(control): State<Control>, mut request: Request, next: Next
     };
     let proxies = control.options().trusted_proxies.get();
     let address = ClientAddress::of(connection.remote.ip(), request.headers(), &proxies);
-    let source = address.source(&proxies).filter(|_| !connection.is_balancer(address.0));
-    let source = source.unwrap_or(Source::PROXY);
+    let source = address
+        .source(&proxies)
+        .filter(|_| !connection.is_balancer(address.0))
+        .unwrap_or(Source::PROXY);
     if let Err(refusal) = connection.permit.charge(source) {
         control.metrics().limit_hit(refusal.into());
         // HTTP/2 has no `Connection: close`, and a client can ignore a GOAWAY. The connection of a

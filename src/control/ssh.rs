@@ -112,8 +112,11 @@ impl Handler<'_> {
             }
         }
         let (index, _) = control.cluster().changed();
-        let basis = control.streams().basis_at(index).await;
-        let basis = basis.ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
+        let basis = control
+            .streams()
+            .basis_at(index)
+            .await
+            .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
         Ok(LocalState { basis, is_fresh })
     }
 

@@ -55,16 +55,15 @@ pub(super) async fn listen(folder: &Path) -> anyhow::Result<UnixListener> {
 
 /// Asks the demo in `folder` to perform `action`, and returns its sentence about the result.
 pub(super) async fn request(folder: &Path, action: Action) -> anyhow::Result<String> {
-    let stream = UnixStream::connect(folder.join(SOCKET)).await;
-    let mut stream = stream.with_context(|| {
+    let mut stream = UnixStream::connect(folder.join(SOCKET)).await.with_context(|| {
         let folder = folder.display();
         format!("no demo is running in {folder}: use the folder that `hydrascale demo` printed")
     })?;
     stream.write_all(action.name().as_bytes()).await?;
     stream.shutdown().await?;
     // The demo may have to finish another action first.
-    let response = receive(&mut stream, 2 * START_TIMEOUT).await;
-    let response = response.context("the demo did not answer")?;
+    let response =
+        receive(&mut stream, 2 * START_TIMEOUT).await.context("the demo did not answer")?;
     let result: Result<String, String> =
         serde_json::from_str(&response).context("the demo stopped before it answered")?;
     result.map_err(anyhow::Error::msg)
@@ -72,9 +71,11 @@ pub(super) async fn request(folder: &Path, action: Action) -> anyhow::Result<Str
 
 /// Performs the action that `stream` asks for, and sends the result.
 pub(super) async fn answer(mut stream: UnixStream, demo: &mut Demo) {
-    let result = timeout(START_TIMEOUT, perform(&mut stream, demo)).await;
-    let result = result.with_context(|| format!("not finished after {START_TIMEOUT:?}"));
-    let result = result.flatten().map_err(|error| format!("{error:#}"));
+    let result = timeout(START_TIMEOUT, perform(&mut stream, demo))
+        .await
+        .with_context(|| format!("not finished after {START_TIMEOUT:?}"))
+        .flatten()
+        .map_err(|error| format!("{error:#}"));
     let response = serde_json::json!(result).to_string();
     // The command may have been interrupted.
     let _ = stream.write_all(response.as_bytes()).await;

@@ -47,9 +47,12 @@ impl User {
             let groups = vec![uid];
             return Some(Self { name, uid, groups });
         };
-        let groups = group.lines().filter_map(fields);
-        let groups = groups.filter(|[.., members]| members.split(',').any(|member| member == name));
-        let groups = groups.map(|[_, _, gid, _]| gid).chain([gid]);
+        let groups = group
+            .lines()
+            .filter_map(fields)
+            .filter(|[.., members]| members.split(',').any(|member| member == name))
+            .map(|[_, _, gid, _]| gid)
+            .chain([gid]);
         Some(Self {
             name: name.to_owned(),
             uid: uid.parse().ok()?,
@@ -60,8 +63,10 @@ impl User {
     /// Takes the groups of a running process, which a service manager may have chosen.
     pub(crate) fn with_groups_of(mut self, pid: i32) -> Self {
         if let Ok(status) = fs::read_to_string(format!("/proc/{pid}/status")) {
-            let lines = status.lines().filter_map(|line| line.split_once(':'));
-            let lines = lines.filter(|(name, _)| matches!(*name, "Gid" | "Groups"));
+            let lines = status
+                .lines()
+                .filter_map(|line| line.split_once(':'))
+                .filter(|(name, _)| matches!(*name, "Gid" | "Groups"));
             let ids = lines.flat_map(|(_, ids)| ids.split_whitespace());
             self.groups = ids.filter_map(|id| id.parse().ok()).collect();
         }
@@ -85,12 +90,14 @@ impl User {
         if let Some(entry) = list.iter().find(is_own) {
             return has(entry.rights & mask);
         }
-        let by_group = list.iter().filter_map(|entry| match entry.tag {
-            OWNING_GROUP => Some((about.gid(), entry.rights)),
-            NAMED_GROUP => Some((entry.id, entry.rights)),
-            _ => None,
-        });
-        let by_group = by_group.chain(list.is_empty().then_some((about.gid(), mask)));
+        let by_group = list
+            .iter()
+            .filter_map(|entry| match entry.tag {
+                OWNING_GROUP => Some((about.gid(), entry.rights)),
+                NAMED_GROUP => Some((entry.id, entry.rights)),
+                _ => None,
+            })
+            .chain(list.is_empty().then_some((about.gid(), mask)));
         let own = by_group.filter(|(gid, _)| self.groups.contains(gid));
         let granted = own.map(|(_, granted)| has(granted & mask)).max();
         granted.unwrap_or_else(|| has(mode))

@@ -54,8 +54,7 @@ pub fn run(
     context: &mut Context<'_, '_>,
     configtest: Configtest,
 ) -> anyhow::Result<()> {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let report = runtime.block_on(Box::pin(examine(args, context, configtest)));
     // A thread may still wait for a file system or a name server.
     runtime.shutdown_background();
@@ -78,8 +77,7 @@ async fn examine(
         Ok(Some(config)) => config,
         Ok(None) => {
             let client = context.api_config()?;
-            let url = client.addresses.iter().find_map(|address| parse_url(address).ok());
-            let url = url.context(
+            let url = client.addresses.iter().find_map(|address| parse_url(address).ok()).context(
                 "no configuration of a replica found; name it with --config, or give the URL of a \
                  server: `doctor https://NAME`",
             )?;

@@ -121,8 +121,9 @@ impl Host<'_> {
             }
         }
         let pid = peer.and_then(|peer| peer.pid()).filter(|pid| *pid > 0);
-        let user = peer.and_then(|peer| User::find(&peer.uid().to_string()));
-        let user = user.map(|user| pid.into_iter().fold(user, User::with_groups_of));
+        let user = peer
+            .and_then(|peer| User::find(&peer.uid().to_string()))
+            .map(|user| pid.into_iter().fold(user, User::with_groups_of));
         let status = status.ok().map(Box::new);
         Process::Running { user, pid, status }
     }

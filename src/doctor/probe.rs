@@ -135,8 +135,9 @@ impl Probe {
     }
 
     pub(crate) async fn connect(&self, addr: SocketAddr) -> Result<TcpStream, ProbeError> {
-        let connected = timeout(self.timeout, TcpStream::connect(addr)).await;
-        let connected = connected.map_err(|_| ProbeError::Dropped)?;
+        let connected = timeout(self.timeout, TcpStream::connect(addr))
+            .await
+            .map_err(|_| ProbeError::Dropped)?;
         connected.map_err(ProbeError::Connect)
     }
 
@@ -148,13 +149,14 @@ impl Probe {
             written.map_err(|_| ProbeError::Closed)?;
         }
         let (stream, chain): (Box<dyn Stream>, _) = if target.has_tls {
-            let name = ServerName::try_from(target.host.to_owned());
-            let name = name.unwrap_or_else(|_| target.addr.ip().into());
+            let name = ServerName::try_from(target.host.to_owned())
+                .unwrap_or_else(|_| target.addr.ip().into());
             let handshake = connector().map_err(ProbeError::Tls)?.connect(name, tcp);
-            let tls = timeout(self.timeout, handshake).await;
-            let tls = tls.map_err(|_| ProbeError::Silent)?.map_err(tls_error)?;
-            let chain = tls.get_ref().1.peer_certificates().unwrap_or_default();
-            let chain = chain.to_vec();
+            let tls = timeout(self.timeout, handshake)
+                .await
+                .map_err(|_| ProbeError::Silent)?
+                .map_err(tls_error)?;
+            let chain = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
             (Box::new(tls), chain)
         } else {
             (Box::new(tcp), Vec::new())
@@ -208,8 +210,8 @@ pub async fn resolve_url(url: &ServerUrl) -> Vec<IpAddr> {
 pub async fn ask_url(url: &ServerUrl, ip: IpAddr, question: Vec<u8>) -> Option<Bytes> {
     let probe = Probe::with_authorities(Vec::new());
     let connection = probe.open(Target::of(url, ip)).await.ok()?;
-    let answer = connection.send_body(Request::post(INTRODUCTION_PATH), question.into());
-    let answer = answer.await.ok()?;
+    let answer =
+        connection.send_body(Request::post(INTRODUCTION_PATH), question.into()).await.ok()?;
     answer.status().is_success().then(|| answer.into_body())
 }
 
@@ -219,9 +221,11 @@ impl Connection {
     }
 
     async fn send_body(self, request: Builder, body: Bytes) -> Result<Answer, ProbeError> {
-        let request = request.header(HOST, self.host_header);
-        let request = request.header(USER_AGENT, "hydrascale-doctor");
-        let request = request.body(Full::new(body)).map_err(|_| ProbeError::NotHttp)?;
+        let request = request
+            .header(HOST, self.host_header)
+            .header(USER_AGENT, "hydrascale-doctor")
+            .body(Full::new(body))
+            .map_err(|_| ProbeError::NotHttp)?;
         let answer = timeout(self.timeout, exchange(self.stream, request)).await;
         answer.map_err(|_| ProbeError::Silent)?
     }
@@ -240,8 +244,11 @@ async fn exchange(
     let answer = async {
         let response = sender.send_request(request).await.map_err(failure)?;
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
-        let body = body.map(|collected| collected.to_bytes()).unwrap_or_default();
+        let body = Limited::new(body, BODY_BYTES_MAX)
+            .collect()
+            .await
+            .map(|collected| collected.to_bytes())
+            .unwrap_or_default();
         Ok(Response::from_parts(head, body))
     };
     tokio::pin!(answer);

@@ -20,8 +20,7 @@ pub(crate) async fn check(site: Site<'_>, diagnosis: &Diagnosis, report: &mut Re
         let name = format!("region {}", relay.region);
         Announced::new(relay.replica, name, relay.relay.clone(), relay.is_away)
     };
-    let relays = diagnosis.relays.iter().take(RELAYS_MAX);
-    let relays: Vec<Announced> = relays.map(announced).collect();
+    let relays: Vec<Announced> = diagnosis.relays.iter().take(RELAYS_MAX).map(announced).collect();
     // The given URL may be the address of one replica.
     let url = ServerUrl::parse(&diagnosis.server_url).unwrap_or_else(|_| site.url.clone());
     for finding in Box::pin(once(&relays, (url.host(), url.port()))).await {

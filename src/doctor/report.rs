@@ -160,8 +160,8 @@ impl Report {
 
     /// Returns the numbers of the findings; `None` if there are none.
     pub(crate) fn found(&self) -> Option<Found> {
-        let errors = self.findings.iter();
-        let errors = errors.filter(|finding| finding.severity == Severity::Error).count();
+        let errors =
+            self.findings.iter().filter(|finding| finding.severity == Severity::Error).count();
         let warnings = self.findings.len() - errors;
         (!self.findings.is_empty()).then_some(Found { errors, warnings })
     }

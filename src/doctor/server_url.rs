@@ -121,8 +121,8 @@ impl Site<'_> {
             (None, Some((ip, key))) => (*key, ip.to_string()),
             (None, None) => return true,
         };
-        let others = keys.iter().filter(|(_, key)| *key != expected);
-        let others: Vec<IpAddr> = others.map(|(ip, _)| *ip).collect();
+        let others: Vec<IpAddr> =
+            keys.iter().filter(|(_, key)| *key != expected).map(|(ip, _)| *ip).collect();
         if !others.is_empty() {
             let url = self.url;
             let others = list(&others);
@@ -219,8 +219,8 @@ impl Site<'_> {
         key: &MachineKey,
         report: &mut Report,
     ) -> Result<(), ProbeError> {
-        let initiation = initiate(key, CURRENT_CAPVER, &rand::random());
-        let initiation = initiation.map_err(|_| ProbeError::NotHttp)?;
+        let initiation =
+            initiate(key, CURRENT_CAPVER, &rand::random()).map_err(|_| ProbeError::NotHttp)?;
         let request = Request::post("/ts2021")
             .header(UPGRADE, PROTOCOL)
             .header(CONNECTION, "upgrade")
@@ -324,8 +324,8 @@ fn json(answer: &Answer) -> Value {
 pub(crate) fn describe(answer: &Answer) -> String {
     const QUOTE_BYTES_MAX: usize = 200;
     let location = answer.headers().get(LOCATION).map(|header| header.as_bytes());
-    let text = String::from_utf8_lossy(location.unwrap_or_else(|| answer.body()));
-    let text = text.trim();
+    let decoded = String::from_utf8_lossy(location.unwrap_or_else(|| answer.body()));
+    let text = decoded.trim();
     match text.is_empty() || text.len() > QUOTE_BYTES_MAX || text.starts_with('<') {
         true => answer.status().to_string(),
         false => format!("{} ({text})", answer.status()),

@@ -87,15 +87,15 @@ impl Ingress {
         tcp: TcpStream,
     ) -> Result<(), Refusal> {
         let name = hello.name.as_str();
-        let target = self.directory.get().targets.get(name).cloned();
-        let target = target.ok_or(Refusal::UnknownName)?;
+        let target = self.directory.get().targets.get(name).cloned().ok_or(Refusal::UnknownName)?;
         if !target.ports.contains(port) {
             return Err(Refusal::Port);
         }
         let slot = self.usage.admit(client.ip().into(), &target.id)?;
         let passing = async {
-            let node = timeout(NODE_TIMEOUT, self.connect(&target, client, (name, port))).await;
-            let node = node.map_err(|_| Refusal::NodeUnreachable)??;
+            let node = timeout(NODE_TIMEOUT, self.connect(&target, client, (name, port)))
+                .await
+                .map_err(|_| Refusal::NodeUnreachable)??;
             self.metrics.passed.inc();
             let pipe = Pipe::new(slot, &self.metrics);
             pipe.run(&hello.bytes, tcp, node).await
@@ -134,8 +134,11 @@ impl Ingress {
 /// Returns the ClientHello; `None` if the client closes without a byte. The connection then no
 /// longer counts among the handshakes.
 async fn read_hello(connection: Connection, tcp: &mut TcpStream) -> Result<Option<Hello>, Refusal> {
-    let read = connection.permit.run(timeout(HELLO_TIMEOUT, hello::read(tcp)));
-    let read = read.await.ok_or(Refusal::Handshakes)?;
+    let read = connection
+        .permit
+        .run(timeout(HELLO_TIMEOUT, hello::read(tcp)))
+        .await
+        .ok_or(Refusal::Handshakes)?;
     match read.map_err(|_| Refusal::HandshakeTimeout)? {
         Ok(hello) => Ok(Some(hello)),
         Err(HelloError::Empty) => Ok(None),

@@ -111,8 +111,9 @@ pub(crate) async fn hand_over(
 }
 
 async fn connect(socket: &Path) -> Result<Stream, RequestError> {
-    let stream = UnixStream::connect(socket).await;
-    let stream = stream.map_err(|error| RequestError::Socket { path: socket.to_owned(), error })?;
+    let stream = UnixStream::connect(socket)
+        .await
+        .map_err(|error| RequestError::Socket { path: socket.to_owned(), error })?;
     Ok(BufReader::with_capacity(BUFFER_BYTES, Either::Left(stream)))
 }
 

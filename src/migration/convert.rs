@@ -26,8 +26,9 @@ pub(super) fn convert(
     let mut report = Report { version: version.name(), ..Report::default() };
     let users = users::users(tables, &mut report);
     let user_ids: BTreeSet<u64> = users.iter().map(|user| user.id).collect();
-    let policy = policy.filter(|text| !text.trim().is_empty());
-    let policy = policy.map(|text| policy::policy(text, version, &users, &mut report));
+    let policy = policy
+        .filter(|text| !text.trim().is_empty())
+        .map(|text| policy::policy(text, version, &users, &mut report));
     let mut document = Document {
         policy: policy.transpose()?,
         nodes: nodes::nodes(tables, version, &user_ids, &mut report),

@@ -144,8 +144,7 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
     let users =
         |has: fn(&hydrascale_state::User) -> bool| state.users().filter(|user| has(user)).count();
     let keys = document.pre_auth_keys.iter();
-    let identities = state.oauth_clients().filter(|client| client.trust.is_some());
-    let identities = identities.count();
+    let identities = state.oauth_clients().filter(|client| client.trust.is_some()).count();
     sentences([
         (
             "secrets of pre-auth keys created here",

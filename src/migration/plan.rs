@@ -99,11 +99,15 @@ fn noise_key(
     keys: &SealingKeys,
 ) -> Result<(MachinePrivateKey, Option<Change>), ImportError> {
     let sealed = |error: hydrascale_raft::UnsealError| ImportError::Conflict(error.to_string());
-    let current = unseal_noise_key(keys, state).map_err(sealed)?;
-    let current = current
+    let current = unseal_noise_key(keys, state)
+        .map_err(sealed)?
         .ok_or_else(|| ImportError::Conflict("it has no tailnet yet; try again".to_owned()))?;
-    let wanted = document.noise_private_key.as_deref().map(str::parse::<MachinePrivateKey>);
-    let wanted = wanted.transpose().map_err(|error| ImportError::read("noisePrivateKey", error))?;
+    let wanted = document
+        .noise_private_key
+        .as_deref()
+        .map(str::parse::<MachinePrivateKey>)
+        .transpose()
+        .map_err(|error| ImportError::read("noisePrivateKey", error))?;
     let Some(wanted) = wanted.filter(|wanted| *wanted != current && state.is_first()) else {
         return Ok((current, None));
     };

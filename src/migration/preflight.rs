@@ -55,9 +55,13 @@ pub fn preflight(
 }
 
 fn skipped(report: &Report) -> Option<String> {
-    let counts = report.counts.iter().filter(|(_, count)| count.skipped > 0);
-    let counts = counts.map(|(kind, count)| format!("{}s: {}", kind.noun(), count.skipped));
-    let counts = counts.collect::<Vec<_>>().join(", ");
+    let counts = report
+        .counts
+        .iter()
+        .filter(|(_, count)| count.skipped > 0)
+        .map(|(kind, count)| format!("{}s: {}", kind.noun(), count.skipped))
+        .collect::<Vec<_>>()
+        .join(", ");
     (!counts.is_empty()).then(|| {
         format!(
             "the import skips rows that are deleted or damaged ({counts}); `import headscale \
@@ -68,10 +72,10 @@ fn skipped(report: &Report) -> Option<String> {
 }
 
 fn outdated_clients(document: &Document) -> Option<String> {
-    let nodes = document.nodes.iter();
-    let nodes: Vec<_> = nodes.filter(|node| outdated_version(node).is_some()).collect();
-    let names = nodes.iter().take(NAMES_MAX).map(|node| node.name.as_str());
-    let names = names.collect::<Vec<_>>().join(", ");
+    let nodes: Vec<_> =
+        document.nodes.iter().filter(|node| outdated_version(node).is_some()).collect();
+    let names =
+        nodes.iter().take(NAMES_MAX).map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
     (!nodes.is_empty()).then(|| {
         format!(
             "{} of the nodes, such as {names}, last ran a client that cannot connect to Hydrascale; \

@@ -42,8 +42,9 @@ impl Source {
             Some((PolicyMode::File, path)) => path.map_or(PolicySource::None, PolicySource::File),
             Some((PolicyMode::Database, _)) | None => PolicySource::Database,
         };
-        let noise_key = config.and_then(|config| config.noise_key_import.clone());
-        let noise_key = noise_key.filter(|path| path.try_exists().unwrap_or(true));
+        let noise_key = config
+            .and_then(|config| config.noise_key_import.clone())
+            .filter(|path| path.try_exists().unwrap_or(true));
         Self { database, policy, noise_key }
     }
 
@@ -80,8 +81,10 @@ impl Source {
             );
         }
         if let Some(path) = &self.noise_key {
-            let key = read_text(path)?.trim().parse::<MachinePrivateKey>();
-            let key = key.map_err(|error| ImportError::read(path.display(), error))?;
+            let key = read_text(path)?
+                .trim()
+                .parse::<MachinePrivateKey>()
+                .map_err(|error| ImportError::read(path.display(), error))?;
             document.noise_private_key = Some(key.expose_text());
         }
         Ok(Some((document, report)))

@@ -65,8 +65,8 @@ impl Version {
     }
 
     fn check_columns(self, tables: &Tables) -> Result<(), ImportError> {
-        let of_nodes = ["id", "machine_key", "node_key", "given_name", "user_id", "expiry"];
-        let of_nodes = of_nodes.map(|column| (self.node_table(), column));
+        let of_nodes = ["id", "machine_key", "node_key", "given_name", "user_id", "expiry"]
+            .map(|column| (self.node_table(), column));
         for (table, column) in of_nodes.into_iter().chain([("users", "name")]) {
             if !tables.has_column(table, column) {
                 return Err(ImportError::Version(format!("it has no column {table}.{column}")));

@@ -85,8 +85,8 @@ fn policy(text: &str, losses: &mut Vec<String>) -> String {
 }
 
 fn losses(document: &Document) -> Vec<String> {
-    let keys = document.pre_auth_keys.iter().filter(|key| key.ephemeral);
-    let keys: BTreeSet<_> = keys.map(|key| Some(key.id)).collect();
+    let keys: BTreeSet<_> =
+        document.pre_auth_keys.iter().filter(|key| key.ephemeral).map(|key| Some(key.id)).collect();
     let ephemeral = document
         .nodes
         .iter()
@@ -100,8 +100,8 @@ fn losses(document: &Document) -> Vec<String> {
 }
 
 fn write_database(document: &Document, policy: Option<&str>, path: &Path) -> rusqlite::Result<()> {
-    let mut database = Connection::open(path)?;
-    let database = database.transaction()?;
+    let mut connection = Connection::open(path)?;
+    let database = connection.transaction()?;
     database.execute_batch(include_str!("schema.sql"))?;
     let migrations = MIGRATIONS
         .iter()
@@ -110,8 +110,8 @@ fn write_database(document: &Document, policy: Option<&str>, path: &Path) -> rus
     insert(&database, "migrations", migrations.map(|id| json!({"id": id})))?;
     insert(&database, "users", document.users.iter().map(user))?;
     insert(&database, "pre_auth_keys", document.pre_auth_keys.iter().map(pre_auth_key))?;
-    let ephemeral_keys = document.pre_auth_keys.iter().filter(|key| key.ephemeral);
-    let ephemeral_keys = ephemeral_keys.map(|key| key.id).collect();
+    let ephemeral_keys =
+        document.pre_auth_keys.iter().filter(|key| key.ephemeral).map(|key| key.id).collect();
     let nodes = document.nodes.iter().map(|row| node(row, &ephemeral_keys));
     insert(&database, "nodes", nodes)?;
     let api_keys = document.api_keys.iter().map(|key| {

@@ -42,7 +42,7 @@ impl fmt::Debug for Clock {
 /// Runs a future with tokio's clock paused, so that a timeout costs no time.
 #[cfg(any(test, feature = "testing"))]
 pub fn block_on_paused<F: Future>(future: F) -> F::Output {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("a runtime needs no resource").block_on(future)
 }

@@ -87,11 +87,12 @@ fn counted(body: Body, progress: WriteProgress) -> Body {
     if body.is_end_stream() {
         return body;
     }
-    let frames =
-        BodyStream::new(body).map_ok(|frame| stream::iter(split(frame)).map(Ok::<_, axum::Error>));
-    let frames = frames.try_flatten().inspect_ok(move |frame: &Frame<Bytes>| {
-        progress.add(frame.data_ref().map_or(0, Bytes::len));
-    });
+    let frames = BodyStream::new(body)
+        .map_ok(|frame| stream::iter(split(frame)).map(Ok::<_, axum::Error>))
+        .try_flatten()
+        .inspect_ok(move |frame: &Frame<Bytes>| {
+            progress.add(frame.data_ref().map_or(0, Bytes::len));
+        });
     Body::new(StreamBody::new(frames))
 }
 

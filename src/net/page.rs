@@ -94,9 +94,9 @@ impl Page {
         let Ok(code) = QrCode::with_error_correction_level(url, EcLevel::L) else {
             return self;
         };
-        let mut svg = code.render::<svg::Color<'_>>().module_dimensions(1, 1).build();
+        let mut document = code.render::<svg::Color<'_>>().module_dimensions(1, 1).build();
         // HTML allows no XML declaration.
-        let svg = svg.split_off(svg.find("<svg").unwrap_or(0));
+        let svg = document.split_off(document.find("<svg").unwrap_or(0));
         self.with(Part::QrCode { caption, svg })
     }
 
@@ -159,8 +159,14 @@ mod tests {
     fn markup_in_any_text_stays_text() {
         let text = "\"<i>";
         let form = Form::new(text).hidden("a", text).button("b", text);
-        let page = Page::new(text).heading(text).text(text).warning(text);
-        let page = page.command(text).fact("a", text).link(text, text).form(form);
+        let page = Page::new(text)
+            .heading(text)
+            .text(text)
+            .warning(text)
+            .command(text)
+            .fact("a", text)
+            .link(text, text)
+            .form(form);
         assert_eq!(page.to_string().matches("&#34;&#60;i&#62;").count(), 12);
     }
 

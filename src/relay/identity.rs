@@ -12,8 +12,8 @@ impl Identity {
     /// Returns the identity of a replica's relay. The key alone would not do: its file may have been
     /// copied to other replicas.
     pub fn of(replica: ReplicaId, relay_key: &[u8; 32]) -> Self {
-        let digest = Sha256::new().chain_update(relay_key);
-        let digest = digest.chain_update(replica.0.to_be_bytes()).finalize();
+        let digest =
+            Sha256::new().chain_update(relay_key).chain_update(replica.0.to_be_bytes()).finalize();
         Self(std::array::from_fn(|at| digest[at]))
     }
 

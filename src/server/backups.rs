@@ -109,9 +109,9 @@ impl Owner {
     /// Returns true if a prefix has this replica's id or its name: a renamed replica keeps its id,
     /// and one that joins again keeps its name.
     fn has_prefix(&self, prefix: &str) -> bool {
-        let replica = prefix.strip_prefix("hydrascale-");
-        let replica =
-            replica.and_then(|replica| replica.strip_suffix(&format!("-{}-", self.cluster_id)));
+        let replica = prefix
+            .strip_prefix("hydrascale-")
+            .and_then(|replica| replica.strip_suffix(&format!("-{}-", self.cluster_id)));
         let Some(replica) = replica else {
             return false;
         };
@@ -259,8 +259,8 @@ impl Schedule {
     }
 
     fn name(&self, at: Timestamp) -> String {
-        let at = OffsetDateTime::from_unix_timestamp(at.unix_ms().div_euclid(1000));
-        let at = at.unwrap_or(OffsetDateTime::UNIX_EPOCH);
+        let at = OffsetDateTime::from_unix_timestamp(at.unix_ms().div_euclid(1000))
+            .unwrap_or(OffsetDateTime::UNIX_EPOCH);
         format!(
             "{}{:04}{:02}{:02}T{:02}{:02}{:02}Z{SUFFIX}",
             self.owner.prefix(),
@@ -374,8 +374,8 @@ mod tests {
         let folder = TempDir::new().unwrap();
         let schedule = schedule(&folder, 2);
         let name = |replica, day| format!("hydrascale-{replica}-5f3c-2025110{day}T000000Z.backup");
-        let own = [("r1", 1), ("z-id1", 2), ("r3-id7", 3), ("r3-id1", 4)];
-        let own = own.map(|(replica, day)| name(replica, day));
+        let own = [("r1", 1), ("z-id1", 2), ("r3-id7", 3), ("r3-id1", 4)]
+            .map(|(replica, day)| name(replica, day));
         assert!(own.iter().all(|name| schedule.is_own(name)));
         assert_eq!(outdated(own.to_vec(), &own[3], 2), own[..2]);
         for other in ["r1-id3", "r3", "r3-b-id11"] {

@@ -92,7 +92,8 @@ impl ClientServices {
             .listen()
             .map_err(|source| cannot_listen("clients", config.listeners.client, source))?;
         if let Some(server) = listeners.name_server {
-            server.spawn(self.first.zone(), self.further.zones(), dns_metrics.clone(), tasks);
+            let (cluster, funnel) = self.first.zone();
+            server.spawn(cluster, funnel, self.further.zones(), dns_metrics.clone(), tasks);
         }
         let replica_routes = shared.http_metrics.observe(relay.routes().merge(acme.routes()));
         let all_routes = self.route_by_tailnet(routes.clone().merge(replica_routes), api);

@@ -77,9 +77,8 @@ struct Follower {
 impl Follower {
     async fn open(path: PathBuf, data_dir: &Path) -> Self {
         let memory = data_dir.join(HANDLED);
-        let handled = tokio::fs::read_to_string(&memory).await;
-        let handled = handled.unwrap_or_default();
-        let handled = handled.lines().filter(|line| line.len() == DIGEST_DIGITS);
+        let remembered = tokio::fs::read_to_string(&memory).await.unwrap_or_default();
+        let handled = remembered.lines().filter(|line| line.len() == DIGEST_DIGITS);
         Self {
             path,
             memory,
@@ -112,8 +111,8 @@ impl Follower {
 
     /// Reads the file, and applies it if its text is not the one handled last.
     async fn follow(&mut self, cluster: &Cluster) -> Result<(), NotApplied> {
-        let text = read_text(&self.path, FILE_BYTES_MAX).await;
-        let text = text.map_err(|error| self.unusable(&error))?;
+        let text =
+            read_text(&self.path, FILE_BYTES_MAX).await.map_err(|error| self.unusable(&error))?;
         let digest = blake3::hash(text.as_bytes()).to_hex().to_string();
         if self.handled.last() == Some(&digest) {
             self.is_starting = false;
@@ -156,8 +155,8 @@ impl Follower {
         file: ExtraRecordsFile,
         is_earlier: bool,
     ) -> Result<(), NotApplied> {
-        let state = cluster.linearizable().await;
-        let state = state.map_err(|error| NotApplied::Cluster(error.to_string()))?;
+        let state =
+            cluster.linearizable().await.map_err(|error| NotApplied::Cluster(error.to_string()))?;
         let path = self.path.display();
         // No other replica can have a newer file after a restore, for example.
         let is_alone = cluster.status().members.len() == 1;
@@ -260,8 +259,7 @@ fn plan(current: Option<&ExtraRecords>, records: &[ExtraRecord], is_newer: bool)
     let Some(current) = current else {
         return Plan::Replace(0);
     };
-    let used = current.records.iter();
-    let used = used.map(|record| (&record.name, &record.r#type, &record.value));
+    let used = current.records.iter().map(|record| (&record.name, &record.r#type, &record.value));
     let wanted = records.iter();
     if used.eq(wanted.map(|record| (&record.name, &record.kind, &record.value))) {
         Plan::Keep

@@ -58,8 +58,8 @@ impl Listeners {
             Some(DnsProviderConfig::Rfc2136(_)) | None => None,
         };
         let unix_socket = &listeners.unix_socket;
-        let local_socket = local_socket::bind(unix_socket, listeners.unix_socket_mode).await;
-        let local_socket = local_socket
+        let local_socket = local_socket::bind(unix_socket, listeners.unix_socket_mode)
+            .await
             .map_err(|source| ServeError::Socket { path: unix_socket.clone(), source })?;
         Ok(Self {
             clients: ClientListeners { port, local_socket, name_server },

@@ -206,8 +206,7 @@ pub async fn check_providers(config: &Config) -> Result<(), BootError> {
 
 /// Returns warnings about folders that are deleted with their container or host.
 fn storage_warnings(config: &Config) -> Vec<Notice> {
-    let backups = config.backup.as_ref();
-    let backups = backups.map(|backup| ("backup folder", &backup.directory));
+    let backups = config.backup.as_ref().map(|backup| ("backup folder", &backup.directory));
     [("data folder", &config.cluster.data_dir)]
         .into_iter()
         .chain(backups)

@@ -116,10 +116,8 @@ impl PolicyFile {
     }
 
     async fn read(&mut self) -> Result<(), PolicyFileError> {
-        let text = read_text(&self.path, POLICY_BYTES_MAX).await;
-        let text = text.map_err(|error| PolicyFileError::Read {
-            path: self.path.clone(),
-            reason: error.to_string(),
+        let text = read_text(&self.path, POLICY_BYTES_MAX).await.map_err(|error| {
+            PolicyFileError::Read { path: self.path.clone(), reason: error.to_string() }
         })?;
         let read = move || Document::parse(&text, &PolicyUsers::default()).map(|_| text);
         let text = self.run_blocking(read).await?;
@@ -354,8 +352,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_restart_with_a_file_from_before_the_kept_versions_puts_nothing_back() {
-        let texts: Vec<String> = (0..102).map(|number| format!("{{}} // {number}")).collect();
-        let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
+        let owned_texts: Vec<String> = (0..102).map(|number| format!("{{}} // {number}")).collect();
+        let texts: Vec<&str> = owned_texts.iter().map(String::as_str).collect();
         let state = cluster_with(&texts).await.state();
         assert!(state.policy_version(1).is_none(), "all versions are kept");
         assert_eq!(plan(&state, "{} // 0", false), Plan::PossiblyOutdated);
@@ -494,8 +492,10 @@ mod tests {
         let (file, _folder) = file(failing).await;
         let mut tasks = JoinSet::new();
         let config = config(&file.path).into();
-        let refused = spawn(Some(file), config, &cluster, Arc::default(), &mut tasks);
-        let refused = refused.await.unwrap().to_string();
+        let refused = spawn(Some(file), config, &cluster, Arc::default(), &mut tasks)
+            .await
+            .unwrap()
+            .to_string();
         assert!(refused.contains("(policy.path): "), "{refused}");
         assert!(!refused.contains('\n'), "{refused}");
         assert_eq!(cluster.state().policy().unwrap().version, 1);

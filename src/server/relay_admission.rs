@@ -60,8 +60,10 @@ impl Admission for NodeAdmission {
         };
         let quota = state.quota(Quota::RelayedBytesPerSecond)?;
         let mut shares = self.shares.lock();
-        let share = shares.get(&state.id()).and_then(Weak::upgrade);
-        let share = share.unwrap_or_else(|| Arc::new(TailnetShare::new(state.id())));
+        let share = shares
+            .get(&state.id())
+            .and_then(Weak::upgrade)
+            .unwrap_or_else(|| Arc::new(TailnetShare::new(state.id())));
         share.set_quota(quota);
         shares.insert(state.id(), Arc::downgrade(&share));
         Some(share)

@@ -101,8 +101,7 @@ pub(super) async fn start(
 }
 
 fn configured_places(config: &Config) -> Vec<Place> {
-    let peers = config.cluster.peers.iter();
-    let peers = peers.map(|peer| Place::Peer(peer.to_string()));
+    let peers = config.cluster.peers.iter().map(|peer| Place::Peer(peer.to_string()));
     peers.chain([Place::Url]).collect()
 }
 

@@ -42,8 +42,9 @@ impl Http {
     }
 
     async fn send(&self, post: Post) -> Result<StatusCode, TransportError> {
-        let request = self.request(Method::POST, &post.url).await?;
-        let request = request
+        let request = self
+            .request(Method::POST, &post.url)
+            .await?
             .header(CONTENT_TYPE, "application/json")
             .header("Tailscale-Webhook-Signature", post.signature)
             .body(post.body);
@@ -68,8 +69,8 @@ impl Http {
     async fn request(&self, method: Method, url: &str) -> Result<RequestBuilder, TransportError> {
         let url = self.destinations.parse(url)?;
         let has_tls = url.scheme() == "https";
-        let client = &self.clients[usize::from(has_tls)];
-        let client = client.get_or_try_init(|| self.client(has_tls)).await?;
+        let client =
+            self.clients[usize::from(has_tls)].get_or_try_init(|| self.client(has_tls)).await?;
         Ok(client.request(method, url))
     }
 
@@ -150,8 +151,9 @@ mod tests {
     async fn a_download_needs_an_allowed_address_status_200_and_a_small_body() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let router = Router::new().route("/keys", axum::routing::get("1234"));
-        let router = router.fallback(async || Redirect::temporary("/keys"));
+        let router = Router::new()
+            .route("/keys", axum::routing::get("1234"))
+            .fallback(async || Redirect::temporary("/keys"));
         tokio::spawn(axum::serve(listener, router).into_future());
         for (allowed, path, bytes_max, expected) in [
             ("127.0.0.1/32", "keys", 4, "1234"),

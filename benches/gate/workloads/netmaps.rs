@@ -211,9 +211,9 @@ impl Replica {
         });
         let (section, frames) = self.command("rename", receivers.len(), rename).await?;
         frames.check(&receivers, |messages| {
-            let nodes = messages.iter();
-            let mut nodes =
-                nodes.flat_map(|message| message.peers_changed.iter().chain(&message.node));
+            let mut nodes = messages
+                .iter()
+                .flat_map(|message| message.peers_changed.iter().chain(&message.node));
             nodes.any(|node| node.name.starts_with("renamed"))
         })?;
         Ok(section)

@@ -52,8 +52,7 @@ async fn measure() -> Result<Section> {
     let mut receiver = Client::connect(&relay, &certificate, 2).await?;
     let sent = encode(SEND_PACKET, &[&receiver.key, &PACKET]).repeat(BURST_PACKETS);
     let expected = encode(RECV_PACKET, &[&sender.key, &PACKET]).repeat(BURST_PACKETS);
-    let bursts = (0..BURSTS).map(|_| sender.encrypt(&sent));
-    let bursts = bursts.collect::<Result<Vec<_>>>()?;
+    let bursts = (0..BURSTS).map(|_| sender.encrypt(&sent)).collect::<Result<Vec<_>>>()?;
     let (from, to) = (sender.tcp.try_clone()?, receiver.tcp.try_clone()?);
     let burst_len = expected.len();
     let work = async {

@@ -15,8 +15,10 @@ pub(super) async fn totals(pids: &[u32]) -> Result<Vec<Vec<Figure>>> {
         let sent = |port: u16, label: &str| {
             let (owner, port) = (format!("pid={pid},"), format!(":{port} "));
             // The statistics after the owner have numbers that look like ports.
-            let all = sockets.lines().filter_map(|line| line.split_once(&owner));
-            let all = all.filter(|(addresses, _)| addresses.contains(&port));
+            let all = sockets
+                .lines()
+                .filter_map(|line| line.split_once(&owner))
+                .filter(|(addresses, _)| addresses.contains(&port));
             all.filter_map(|(_, statistics)| number_after(statistics, label)).sum()
         };
         Ok(vec![

@@ -72,8 +72,9 @@ impl Probes {
         let text = String::from_utf8(perf.wait_with_output().await?.stderr)?;
         let sum = |group: &str| {
             let lines = text.lines().filter_map(|line| line.split_once(",,"));
-            let counts = lines.filter(|(_, event)| event.starts_with(group));
-            let counts = counts.filter_map(|(count, _)| count.parse::<f64>().ok());
+            let counts = lines
+                .filter(|(_, event)| event.starts_with(group))
+                .filter_map(|(count, _)| count.parse::<f64>().ok());
             counts
                 .reduce(|a, b| a + b)
                 .with_context(|| format!("perf stat has not counted {group}: {text}"))

@@ -79,8 +79,10 @@ pub(super) fn kind(node: usize, nodes: usize) -> Kind {
 pub(super) fn policy(nodes: usize, moved: Option<usize>) -> String {
     let mut text = String::from("{\"groups\": {\n");
     for group in 0..GROUPS {
-        let members = (0..users(nodes)).filter(|user| groups_of(*user).contains(&group));
-        let members: Vec<String> = members.map(|user| format!("\"u{user}@\"")).collect();
+        let members: Vec<String> = (0..users(nodes))
+            .filter(|user| groups_of(*user).contains(&group))
+            .map(|user| format!("\"u{user}@\""))
+            .collect();
         let _ = writeln!(text, "\"group:g{group}\": [{}],", members.join(","));
     }
     text.push_str("},\n\"tagOwners\": {");

@@ -90,8 +90,8 @@ async fn check_count(member: usize, acknowledged: usize) -> Result<()> {
     let to = Etcd::endpoint(member);
     let answer = post(&to, "/v3/kv/range", COUNT_ALL, COUNT_LIMIT).await?;
     let answer: Value = serde_json::from_str(&answer.body)?;
-    let count = answer["count"].as_str();
-    let count: usize = count.with_context(|| format!("no count in {answer}"))?.parse()?;
+    let count: usize =
+        answer["count"].as_str().with_context(|| format!("no count in {answer}"))?.parse()?;
     ensure!(
         count == acknowledged,
         "etcd member {member} has {count} keys, but {acknowledged} were acknowledged"

@@ -33,11 +33,13 @@ const Y_MARGIN: f64 = 2.0;
 
 /// Returns the SVG, with the panels of those workloads that have results.
 pub(super) fn build(workloads: &BTreeMap<String, Metrics>) -> Result<String> {
-    let panels = PANELS.iter().filter_map(|(workload, metric, size)| {
-        let series = workloads.get(*workload)?.get(*metric)?;
-        Some((format!("{workload}: {metric}"), *size, series))
-    });
-    let panels: Vec<_> = panels.collect();
+    let panels: Vec<_> = PANELS
+        .iter()
+        .filter_map(|(workload, metric, size)| {
+            let series = workloads.get(*workload)?.get(*metric)?;
+            Some((format!("{workload}: {metric}"), *size, series))
+        })
+        .collect();
     let rows = panels.len().div_ceil(COLUMNS).max(1);
     let width = PANEL_SIZE.0 * u32::try_from(COLUMNS)?;
     let height = PANEL_SIZE.1 * u32::try_from(rows)?;

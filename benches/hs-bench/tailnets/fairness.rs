@@ -87,8 +87,7 @@ async fn observe(cluster: &Cluster, key: &str) -> Result<(Revoker, [Prober; 2])>
     let made = rest.ok("POST", "/user", json!({ "name": "probe" })).await?;
     let user = made["user"]["id"].as_str().context("no user")?.to_owned();
     let rename = move || format!("/user/{user}/rename/u{:x}", rand::random::<u64>());
-    let auth_key = rest.user_with_key("witness", json!({ "reusable": true }));
-    let auth_key = auth_key.await?;
+    let auth_key = rest.user_with_key("witness", json!({ "reusable": true })).await?;
     let revoker = Revoker::with_client(cluster, rest, auth_key).await?;
     let reader = client(cluster, key).await?;
     let writer = client(cluster, key).await?;

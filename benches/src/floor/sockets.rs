@@ -55,8 +55,10 @@ fn write_rounds(readers: ChildStdout, sockets: usize, bytes: usize) -> Result<Wr
         let socket = TcpStream::connect(address)?;
         socket.set_nodelay(true).map(|()| socket)
     };
-    let sockets: io::Result<Vec<TcpStream>> = (0..sockets).map(connect).collect();
-    let mut sockets = sockets.context("connect to the readers")?;
+    let mut sockets = (0..sockets)
+        .map(connect)
+        .collect::<io::Result<Vec<TcpStream>>>()
+        .context("connect to the readers")?;
 
     let payload = vec![7; bytes];
     let mut cpu = Vec::new();

@@ -64,11 +64,15 @@ impl Packets {
         let (number, body) = packet.split_first_chunk().context("packet is truncated")?;
         let number = u64::from_be_bytes(*number);
         ensure!(body == self.body(number), "packet {number} was changed");
-        let lost = number.checked_sub(self.oldest);
-        let lost = lost.with_context(|| format!("packet {number} is duplicated or reordered"))?;
+        let lost = number
+            .checked_sub(self.oldest)
+            .with_context(|| format!("packet {number} is duplicated or reordered"))?;
         let index = usize::try_from(lost)?;
-        let sent = self.in_flight.get(index).copied();
-        let sent = sent.with_context(|| format!("packet {number} was never sent"))?;
+        let sent = self
+            .in_flight
+            .get(index)
+            .copied()
+            .with_context(|| format!("packet {number} was never sent"))?;
         self.in_flight.drain(..=index);
         self.oldest = number + 1;
         Ok(Arrival { latency: now.saturating_duration_since(sent), lost })

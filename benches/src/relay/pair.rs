@@ -95,8 +95,8 @@ impl Pair {
         if frame.kind != *kind {
             return Ok(());
         }
-        let packet = frame.payload.strip_prefix(key);
-        let packet = packet.context("packet has the key of another node")?;
+        let packet =
+            frame.payload.strip_prefix(key).context("packet has the key of another node")?;
         let arrival = self.packets.receive(packet, now)?;
         tally.latencies.push(arrival.latency);
         tally.lost += arrival.lost;

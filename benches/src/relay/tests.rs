@@ -73,8 +73,8 @@ async fn a_relay_that_dies_is_an_error() {
             let parts = [&key, &payload[32..]];
             receiver.send(RECV_PACKET, &parts).await.unwrap();
         }
-    });
-    let error = error.await;
+    })
+    .await;
     assert!(error.starts_with("connection to the relay lost"), "{error}");
 }
 

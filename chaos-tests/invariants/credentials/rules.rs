@@ -80,8 +80,7 @@ fn trust_of<'a>(state: &'a State, client_id: &str) -> Option<&'a Trust> {
 }
 
 fn tokens_of(state: &State, client_id: &str) -> impl Iterator<Item = Credential> {
-    let tokens = state.oauth_tokens();
-    let tokens = tokens.filter(move |token| token.client_id == client_id);
+    let tokens = state.oauth_tokens().filter(move |token| token.client_id == client_id);
     tokens.map(|token| Credential::OauthToken(token.prefix.clone()))
 }
 

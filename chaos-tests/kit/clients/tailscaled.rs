@@ -196,8 +196,9 @@ impl Tailscaled {
             .spawn()?;
         // `tailscale nc` ends with its input.
         let _open_input = child.stdin.take();
-        let done = timeout(limit, child.wait_with_output()).await;
-        let done = done.with_context(|| format!("{what} has not ended after {limit:?}"))??;
+        let done = timeout(limit, child.wait_with_output())
+            .await
+            .with_context(|| format!("{what} has not ended after {limit:?}"))??;
         let output = String::from_utf8_lossy(&done.stdout);
         let errors = String::from_utf8_lossy(&done.stderr);
         ensure!(done.status.success(), "{what} failed: {output}{errors}");

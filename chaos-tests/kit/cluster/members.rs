@@ -73,8 +73,8 @@ impl Cluster {
     pub async fn form(context: &Context, size: usize) -> Result<Self> {
         let options = Options { expect: Some(size), ..Options::default() };
         let mut cluster = Self::prepare(context, &Program::Server.path(), size, options)?;
-        let key = context.scratch().join(BOOTSTRAP_KEY);
-        let key = key.to_str().context("the path is not valid UTF-8")?;
+        let key_path = context.scratch().join(BOOTSTRAP_KEY);
+        let key = key_path.to_str().context("the path is not valid UTF-8")?;
         let words = ["generate", "sealing-key", "--file", key];
         cluster.replica(0)?.command(&words).await?;
         for index in 0..size {

@@ -363,8 +363,7 @@ impl Replica {
         let what = || format!("GET {path} on replica {}", self.name);
         let socket = self.socket();
         let path = format!("/api/v1{path}");
-        let answer = http::get_local(&socket, &path, REQUEST_LIMIT).await;
-        let answer = answer.with_context(what)?;
+        let answer = http::get_local(&socket, &path, REQUEST_LIMIT).await.with_context(what)?;
         ensure!(answer.status == 200, "{}: {answer:?}", what());
         serde_json::from_str(&answer.body).with_context(what)
     }
@@ -399,8 +398,9 @@ impl Replica {
         let pid = self.pid().context("the replica is not running")?;
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
         let line = status.lines().find(|line| line.starts_with(field));
-        let kib = line.and_then(|line| line.split_whitespace().nth(1));
-        let kib = kib.with_context(|| format!("no {field} in /proc/{pid}/status"))?;
+        let kib = line
+            .and_then(|line| line.split_whitespace().nth(1))
+            .with_context(|| format!("no {field} in /proc/{pid}/status"))?;
         Ok(kib.parse::<u64>()? * 1024)
     }
 

@@ -77,8 +77,9 @@ fn node_of(listed: &Value) -> Result<Node> {
         let value = listed[name].as_str();
         Ok(value.with_context(|| format!("no {name} in {listed}"))?.to_owned())
     };
-    let addresses = listed["ipAddresses"].as_array().context("a node has no ipAddresses")?;
-    let addresses: Result<Vec<IpAddr>> = addresses
+    let addresses: Result<Vec<IpAddr>> = listed["ipAddresses"]
+        .as_array()
+        .context("a node has no ipAddresses")?
         .iter()
         .map(|address| Ok(address.as_str().context("an address is not a string")?.parse()?))
         .collect();

@@ -24,8 +24,8 @@ pub async fn open<S: Transport>(mut io: S, address: SocketAddr, node: &Node) -> 
     let upgraded = upgrade(&mut io, address, UPGRADE).await;
     upgraded.context("the server does not speak DERP")?;
     let mut frames = Frames::new(io);
-    let relay_key = receive_server_key(&mut frames).await;
-    let relay_key = relay_key.context("the server does not speak DERP")?;
+    let relay_key =
+        receive_server_key(&mut frames).await.context("the server does not speak DERP")?;
     let info = node.client_info(relay_key, INFO);
     frames.send(CLIENT_INFO, &[&info]).await?;
     receive_server_info(&mut frames, node, relay_key).await?;
@@ -69,8 +69,8 @@ pub async fn receive_server_info(
     node: &Node,
     relay_key: [u8; 32],
 ) -> Result<Vec<u8>> {
-    let info = frames.receive().await;
-    let info = info.context("the relay refused the client; is its node registered?")?;
+    let info =
+        frames.receive().await.context("the relay refused the client; is its node registered?")?;
     let json = node.unseal(relay_key, &info.payload);
     json.filter(|_| info.kind == SERVER_INFO).context("the relay sent no valid server info")
 }

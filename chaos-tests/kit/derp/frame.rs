@@ -88,8 +88,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
                 return Ok(frame);
             }
             self.incoming.reserve(READ_BYTES);
-            let read = self.io.read_buf(&mut self.incoming).await;
-            let read = read.context("connection to the relay lost")?;
+            let read = self
+                .io
+                .read_buf(&mut self.incoming)
+                .await
+                .context("connection to the relay lost")?;
             ensure!(read > 0, "the relay closed the connection");
         }
     }

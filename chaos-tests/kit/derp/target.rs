@@ -49,8 +49,9 @@ impl Target {
     /// Opens a connection, with TLS if the scheme has it.
     pub async fn dial(self) -> Result<Box<dyn Transport>> {
         let address = self.address;
-        let tcp = TcpStream::connect(address).await;
-        let tcp = tcp.with_context(|| format!("cannot connect to {address}"))?;
+        let tcp = TcpStream::connect(address)
+            .await
+            .with_context(|| format!("cannot connect to {address}"))?;
         tcp.set_nodelay(true)?;
         let tcp = BufReader::with_capacity(READ_BYTES, tcp);
         if self.scheme == Scheme::Http {

@@ -235,8 +235,9 @@ impl Client {
     }
 
     async fn read(&self, stream: &mut MapStream) -> Result<()> {
-        let packed = within(SILENCE_LIMIT, stream.next_packed()).await?;
-        let packed = packed.context("the server ended the stream without an error")?;
+        let packed = within(SILENCE_LIMIT, stream.next_packed())
+            .await?
+            .context("the server ended the stream without an error")?;
         let now = Instant::now();
         if packed.len() >= LARGE_MESSAGE_BYTES {
             wait_for_decoder().await?;

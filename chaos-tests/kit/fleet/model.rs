@@ -34,9 +34,11 @@ impl Model {
         let mut owners = Vec::new();
         for (number, (node, prefixes)) in fleet.iter().enumerate() {
             ensure!(!prefixes.is_empty(), "node {number} has no address");
-            let parsed = prefixes.iter().map(|text| Ok(text.parse::<IpNet>()?.addr()));
-            let parsed: Result<Vec<IpAddr>> = parsed.collect();
-            let parsed = parsed.with_context(|| format!("addresses of node {number}"))?;
+            let parsed = prefixes
+                .iter()
+                .map(|text| Ok(text.parse::<IpNet>()?.addr()))
+                .collect::<Result<Vec<IpAddr>>>()
+                .with_context(|| format!("addresses of node {number}"))?;
             owners.extend(parsed.iter().map(|address| (*address, number)));
             addresses.push(parsed);
             nodes.push(as_peer(node, prefixes));
@@ -86,8 +88,8 @@ impl Model {
         let mut accepted = Vec::new();
         for range in netmap.sources() {
             let first = self.owners.partition_point(|(address, _)| address < range.start());
-            let inside = self.owners[first..].iter();
-            let inside = inside.take_while(|(address, _)| address <= range.end());
+            let inside =
+                self.owners[first..].iter().take_while(|(address, _)| address <= range.end());
             let others = inside.filter(|(_, owner)| *owner != viewer);
             accepted.extend(others.map(|(address, _)| *address));
         }

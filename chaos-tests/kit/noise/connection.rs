@@ -156,12 +156,13 @@ impl Connection {
             "" => text,
             key => text.replace(key, "<pre-auth key>"),
         };
-        let answer = self.post("/machine/register", &body).await;
-        let answer = answer.map_err(|error| match error.downcast() {
-            Ok(Overload { text, retry_after }) => {
-                Error::new(Overload { text: redact(text), retry_after })
+        let answer = self.post("/machine/register", &body).await.map_err(|error| {
+            match error.downcast() {
+                Ok(Overload { text, retry_after }) => {
+                    Error::new(Overload { text: redact(text), retry_after })
+                }
+                Err(error) => Error::msg(redact(format!("{error:#}"))),
             }
-            Err(error) => Error::msg(redact(format!("{error:#}"))),
         })?;
         let answer: Value = serde_json::from_slice(&answer)?;
         let text = |name: &str| answer[name].as_str().unwrap_or_default().to_owned();

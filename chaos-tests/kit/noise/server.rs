@@ -96,8 +96,7 @@ impl Server {
 
     /// Opens a connection.
     pub async fn connect(&self) -> Result<Box<dyn Wire>> {
-        let tcp = self.dial().await;
-        let tcp = tcp.with_context(|| format!("dial {}", self.address))?;
+        let tcp = self.dial().await.with_context(|| format!("dial {}", self.address))?;
         tcp.set_nodelay(true)?;
         let tcp = BufReader::with_capacity(READ_BYTES, tcp);
         let Some((connector, name)) = &self.tls else {

@@ -60,8 +60,7 @@ fn tiers(names: &str) -> Result<Vec<Tier>> {
 
 fn description(entry: &Entry) -> String {
     let scenario = &entry.scenario;
-    let needs = scenario.needs.iter();
-    let needs = needs.filter(|_| missing_input(scenario).is_none());
+    let needs = scenario.needs.iter().filter(|_| missing_input(scenario).is_none());
     let tools: Vec<_> = needs.filter_map(|program| program.tool()).collect();
     let skipped = skip_reason(scenario, is_ci()).unwrap_or_default();
     format!("{}\t{}\t{skipped}", entry.name(), tools.join(" "))

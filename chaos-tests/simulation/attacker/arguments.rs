@@ -153,8 +153,9 @@ impl World {
         let names = &self.oracle.names;
         let pooled = format!("{}{}", dice.of(&POOLS).1, dice.of(&[7, 8, 9]));
         let known = names.addresses(dice.chance(50));
-        let known = dice.pick(known.filter(|address| address.is_ipv4() == is_v4));
-        let known = known.filter(|_| !is_v4 || dice.chance(80));
+        let known = dice
+            .pick(known.filter(|address| address.is_ipv4() == is_v4))
+            .filter(|_| !is_v4 || dice.chance(80));
         known.unwrap_or_else(|| pooled.parse().unwrap())
     }
 

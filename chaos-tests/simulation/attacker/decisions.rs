@@ -70,8 +70,8 @@ impl Oracle {
             if holds(&decision, change) {
                 self.decisions.push(decision);
             } else if change.is_by_attacker() && !self.may_undo(&decision, change) {
-                let name = format!("{decision:?}").to_lowercase();
-                let name = name.split('(').next().unwrap_or_default();
+                let debug_text = format!("{decision:?}").to_lowercase();
+                let name = debug_text.split('(').next().unwrap_or_default();
                 return Err(format!("decision {name}: {decision:?} is undone"));
             }
         }

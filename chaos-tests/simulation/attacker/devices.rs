@@ -118,8 +118,7 @@ impl World {
             device.hostname = self.text("label");
         }
         device.tags = if dice.chance(30) { self.draw("tags") } else { json!([]) };
-        let key = dice.pick(self.attacker.secrets(&["hskey-auth-"]));
-        let key = key.filter(|_| dice.chance(80));
+        let key = dice.pick(self.attacker.secrets(&["hskey-auth-"])).filter(|_| dice.chance(80));
         let shown = key.map_or("no key", |key| &key[..23]);
         let text = format!("logs in as {} with {shown}, tags {}", device.hostname, device.tags);
         let fields =

@@ -47,11 +47,10 @@ const APPROVAL: &str = "its approval";
 
 /// Returns all rights of all nodes and clients.
 fn rights(state: &State) -> BTreeSet<Gift> {
-    let nodes = state.nodes();
-    let nodes = nodes.map(|node| (Entity::Node(node.id), rights_of_node(node, state)));
-    let clients = state.oauth_clients();
-    let clients =
-        clients.map(|client| (Entity::Client(client.id.clone()), rights_of_client(client)));
+    let nodes = state.nodes().map(|node| (Entity::Node(node.id), rights_of_node(node, state)));
+    let clients = state
+        .oauth_clients()
+        .map(|client| (Entity::Client(client.id.clone()), rights_of_client(client)));
     let pairs = |(holder, rights): (Entity, Vec<String>)| {
         rights.into_iter().map(move |right| (holder.clone(), right))
     };

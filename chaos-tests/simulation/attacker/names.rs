@@ -68,8 +68,8 @@ impl Names {
             }
             self.holders.insert(name, holder);
         }
-        let of_dns = network.dns_addresses().map(Name::Address);
-        let of_dns = of_dns.chain(network.dns_labels().map(Name::Label));
+        let of_dns =
+            network.dns_addresses().map(Name::Address).chain(network.dns_labels().map(Name::Label));
         self.referenced = of_dns.map(|name| (name, "dns")).collect();
         let policy = Policy::of(change.after);
         let of_policy = policy.addresses().map(|address| (Name::Address(address), "policy_file"));
@@ -165,8 +165,12 @@ fn held<'a>(state: &'a State, network: &'a Network) -> impl Iterator<Item = (Nam
             is_public: true,
             is_from_attacker: false,
         };
-        let names = service.addresses.iter().copied().map(Name::Address);
-        let names = names.chain([Name::Label(service.label().to_owned())]);
+        let names = service
+            .addresses
+            .iter()
+            .copied()
+            .map(Name::Address)
+            .chain([Name::Label(service.label().to_owned())]);
         names.map(move |name| (name, holder.clone()))
     });
     nodes.chain(services)

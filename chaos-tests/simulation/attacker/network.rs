@@ -92,9 +92,12 @@ impl Network {
 
     /// Returns the sources whose rules let packets from an address pass.
     fn rules(&self, address: IpAddr) -> impl Iterator<Item = &'static str> {
-        let rules = self.client.filters.values().flatten();
-        let rules =
-            rules.filter(move |rule| rule.src_ips.iter().any(|source| includes(source, address)));
+        let rules = self
+            .client
+            .filters
+            .values()
+            .flatten()
+            .filter(move |rule| rule.src_ips.iter().any(|source| includes(source, address)));
         let ports = rules.flat_map(|rule: &FilterRule| rule.dst_ports.iter().flatten());
         ports.flat_map(|destination| {
             let sources = (FIRST_PORT..).zip(SOURCES);

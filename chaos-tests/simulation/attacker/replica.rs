@@ -98,8 +98,9 @@ impl Replica {
             true => "application/json",
             false => "application/x-www-form-urlencoded",
         };
-        let request = Request::builder().method(method).uri(format!("/api{path}"));
-        let request = request
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("/api{path}"))
             .header("authorization", format!("Bearer {secret}"))
             .header("content-type", kind)
             .body(Body::from(body.to_owned()));
@@ -155,8 +156,9 @@ impl Replica {
         };
         self.cluster.propose(Op::StartSignIn(start)).await?;
         let state = self.state();
-        let user = state.user_by_provider_id(&profile.provider_id);
-        let user = user.map_or_else(User::default, |user| (**user).clone());
+        let user = state
+            .user_by_provider_id(&profile.provider_id)
+            .map_or_else(User::default, |user| (**user).clone());
         let decision = match auth_id {
             Some(auth_id) => Some(Decision::ApproveLogin(self.approval(&user, auth_id).await)),
             None => None,

@@ -33,8 +33,9 @@ impl Template {
 }
 
 static TEMPLATES: LazyLock<Vec<Template>> = LazyLock::new(|| {
-    let lines = include_str!("routes.txt").lines();
-    let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines = include_str!("routes.txt")
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     let template = |line: &'static str| {
         let (weight, rest) = line.split_once(' ').unwrap();
         let (scopes, request) = rest.split_once(' ').unwrap();
@@ -87,8 +88,8 @@ impl World {
         let valid = self.dice.pick(bearers().filter(is_valid));
         let any = self.dice.pick(bearers()).filter(|_| self.dice.chance(5));
         let client = self.dice.pick(self.attacker.secrets(&["hskey-client-"]));
-        let decision = self.dice.pick(0..self.oracle.decisions.len());
-        let decision = decision.filter(|_| self.dice.chance(12));
+        let decision =
+            self.dice.pick(0..self.oracle.decisions.len()).filter(|_| self.dice.chance(12));
         let person = self.oracle.given.person;
         let reversal = decision.and_then(|index| self.oracle.decisions[index].reversal(person));
         let (secret, request, scopes) = match (any.or(valid), client) {

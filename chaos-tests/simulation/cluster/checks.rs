@@ -78,8 +78,9 @@ pub(super) async fn recover(replicas: &Replicas) {
 async fn serves(one: Running) -> Result<(), &'static str> {
     let require = |holds: bool, lack| holds.then_some(()).ok_or(lack);
     let state = one.cluster.state();
-    let row = state.replica(ReplicaId(one.replica.id().0));
-    let row = row.filter(|row| row.incarnation == one.replica.incarnation());
+    let row = state
+        .replica(ReplicaId(one.replica.id().0))
+        .filter(|row| row.incarnation == one.replica.incarnation());
     require(row.is_some_and(|row| row.down_since.is_none()), "is not announced")?;
     require(is_name_recorded(&one.replica), "has an old name")?;
     require(one.cluster.has_caught_up(), "has not caught up")?;

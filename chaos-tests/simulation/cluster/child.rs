@@ -26,8 +26,9 @@ const STACK_BYTES: usize = 64 << 20;
 
 /// Runs the simulation of a plan.
 pub(super) fn simulate(plan: &Plan, planted: Option<Bug>) -> Report {
-    let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
-    let folder = folder.expect("a temporary folder can be created");
+    let folder = tempfile::tempdir_in("/dev/shm")
+        .or_else(|_| tempfile::tempdir())
+        .expect("a temporary folder can be created");
     let order = serde_json::to_string(&(plan, folder.path())).expect("a plan can be serialised");
     let program = std::env::current_exe().expect("path of the test program is known");
     let ran = Command::new(program)
@@ -38,8 +39,10 @@ pub(super) fn simulate(plan: &Plan, planted: Option<Bug>) -> Report {
         .output()
         .expect("test program can be started again");
     let printed = String::from_utf8_lossy(&ran.stdout);
-    let report = printed.lines().find_map(|line| line.split_once(MARK));
-    let report = report.and_then(|(_, report)| serde_json::from_str(report).ok());
+    let report = printed
+        .lines()
+        .find_map(|line| line.split_once(MARK))
+        .and_then(|(_, report)| serde_json::from_str(report).ok());
     report.unwrap_or_else(|| Report {
         seed: plan.seed,
         violations: vec![format!("end: the simulation ended with {}", ran.status)],

@@ -152,8 +152,10 @@ impl Ledger {
             level: ctx.level,
         };
         if index > self.newest().0 {
-            let op = pb::Command::decode(command).ok().and_then(|one| one.op);
-            let op = op.expect("the state machine has applied it");
+            let op = pb::Command::decode(command)
+                .ok()
+                .and_then(|one| one.op)
+                .expect("the state machine has applied it");
             // The tier `tailnets` checks these rows. Here they only have to be equal on all replicas.
             let further = effects.writes.iter().filter(|write| is_of_further_tailnet(write));
             self.commit(Entry { ctx, op }, tag, further.cloned().collect());
@@ -164,8 +166,7 @@ impl Ledger {
                 && first.outcome == effects.outcome
         });
         if !is_equal && !self.is_log_wrong {
-            let first = self.entries.get(&index);
-            let first = first.map(|first| (first.tag, first.entry.ctx));
+            let first = self.entries.get(&index).map(|first| (first.tag, first.entry.ctx));
             violation(format!(
                 "equal state at equal index: proposal {tag} with {ctx:?} differs from the first \
                  apply of this index, {first:?}, or has other effects"

@@ -39,16 +39,19 @@ pub(super) async fn check(replicas: &Replicas, seed: u64) {
     let Some(before) = settled_status(replicas).await else {
         return violation("liveness: the cluster does not settle without faults".to_owned());
     };
-    let voters = before.members.iter().filter(|member| member.voter);
-    let voters: Vec<u64> = voters.map(|voter| voter.id.0).collect();
+    let voters: Vec<u64> =
+        before.members.iter().filter(|member| member.voter).map(|voter| voter.id.0).collect();
     replicas.ledger.lock().begin_fault();
     let damage = Damage::inject(replicas, &voters, seed);
     check_patience(replicas, &damage).await;
     sleep(BOUND).await;
     let mut ids = replicas.ids();
     ids.retain(|id| !damage.stopped.contains(id));
-    let seen = join_all(ids.iter().map(|id| replicas.ask(*id, observe))).await;
-    let seen: Vec<Observation> = seen.into_iter().flatten().collect();
+    let seen: Vec<Observation> = join_all(ids.iter().map(|id| replicas.ask(*id, observe)))
+        .await
+        .into_iter()
+        .flatten()
+        .collect();
     // The promotion that ends an earlier fault may have been in flight.
     let has_other_voters = |observation: &Observation| {
         observation.status.members.iter().filter(|member| member.voter).count() != voters.len()

@@ -202,8 +202,9 @@ impl simulation::Network for Interface {
             let listener = network.state.lock().listeners.get(&to).cloned();
             network.travel((to, from), (from, to)).await;
             let refusal = ((from, to), Defect::Refuses);
-            let listener = listener.filter(|_| !network.state.lock().defects.contains(&refusal));
-            let listener = listener.ok_or(ErrorKind::ConnectionRefused)?;
+            let listener = listener
+                .filter(|_| !network.state.lock().defects.contains(&refusal))
+                .ok_or(ErrorKind::ConnectionRefused)?;
             note(&[5, from, to]);
             let (connection, [own, other]) = Wire::pair([from, to], &network.busy);
             let connection = Arc::downgrade(&connection);

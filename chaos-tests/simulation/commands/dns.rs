@@ -49,8 +49,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn delete_dns_records(&self) -> Drawn<v1::DeleteDnsRecords> {
-        let record = self.pick(self.state.added_dns_records());
-        let record = record.ok_or(Needs("AddDnsRecord"))?;
+        let record = self.pick(self.state.added_dns_records()).ok_or(Needs("AddDnsRecord"))?;
         Ok(v1::DeleteDnsRecords {
             name: self.or_unknown(&record.name),
             value: self.maybe(50, || record.value.clone()),

@@ -132,8 +132,9 @@ impl Draw<'_> {
 
     fn changed_node(&self) -> Drawn<Change> {
         let nodes = self.state.nodes();
-        let node = self.pick(nodes.filter(|node| self.state.origin_of(node).is_some()));
-        let node = node.ok_or(Needs("ImportRows"))?;
+        let node = self
+            .pick(nodes.filter(|node| self.state.origin_of(node).is_some()))
+            .ok_or(Needs("ImportRows"))?;
         let mut row = v1::NodeRow::from(&**node);
         match self.range(0..6) {
             0 => row.given_name = self.text(&["web", "db-1", "mine"]),

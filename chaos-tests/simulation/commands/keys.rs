@@ -24,8 +24,12 @@ impl Draw<'_> {
     /// Returns the prefix and the hash of a new secret. Rarely the prefix has been used before.
     pub(super) fn new_credential(&self, kind: SecretKind) -> (String, Bytes) {
         let secret = self.new_secret(kind);
-        let earlier = self.generator.secrets().iter().rfind(|issued| issued.kind() == kind);
-        let earlier = earlier.filter(|issued| self.state.has_secret(issued) && self.is_collision());
+        let earlier = self
+            .generator
+            .secrets()
+            .iter()
+            .rfind(|issued| issued.kind() == kind)
+            .filter(|issued| self.state.has_secret(issued) && self.is_collision());
         let prefix = earlier.unwrap_or(&secret).prefix();
         (prefix.to_owned(), self.hash(&secret))
     }

@@ -51,8 +51,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn enable_lock(&self) -> Drawn<v1::EnableLock> {
-        let pending = self.state.lock().pending();
-        let pending = pending.filter(|(_, by)| self.state.node(*by).is_some());
+        let pending = self.state.lock().pending().filter(|(_, by)| self.state.node(*by).is_some());
         let genesis_hash = bytes(&pending.ok_or(Needs("BeginLock"))?.0.head().0);
         let enable = v1::EnableLock { genesis_hash };
         let op = Op::EnableLock(enable.clone());

@@ -108,8 +108,9 @@ impl Draw<'_> {
     /// Returns the proof of a key; a wrong one if the generator does not know its secret.
     fn proof(&self, key: &PreAuthKey) -> v1::PreAuthKeyProof {
         let mut secrets = self.generator.secrets().iter();
-        let secret = secrets.rfind(|secret| secret.prefix() == key.prefix);
-        let secret = secret.filter(|_| !self.chance(self.mix.unknown));
+        let secret = secrets
+            .rfind(|secret| secret.prefix() == key.prefix)
+            .filter(|_| !self.chance(self.mix.unknown));
         v1::PreAuthKeyProof {
             prefix: self.or_unknown(&key.prefix),
             secret_hash: secret.map_or_else(|| self.bytes(), |secret| self.hash(secret)),

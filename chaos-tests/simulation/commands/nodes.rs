@@ -105,8 +105,9 @@ impl Draw<'_> {
     }
 
     pub(super) fn open_map_stream(&self) -> Drawn<v1::OpenMapStream> {
-        let successor = self.pick(self.state.nodes().filter(|node| node.has_predecessor));
-        let successor = successor.filter(|_| self.chance(50));
+        let successor = self
+            .pick(self.state.nodes().filter(|node| node.has_predecessor))
+            .filter(|_| self.chance(50));
         let node = successor.map_or_else(|| self.node(), Ok)?;
         let replica = self.replica()?;
         Ok(v1::OpenMapStream {

@@ -11,11 +11,11 @@ impl Draw<'_> {
     /// Returns a caller with any credential, often a limited one, or the local socket.
     pub(super) fn caller(&self) -> v1::Caller {
         let keys = self.state.api_keys().map(|key| Credential::ApiKeyId(key.id));
-        let tokens = self.state.oauth_tokens();
-        let tokens = tokens.map(|token| Credential::OauthToken(token.prefix.clone()));
+        let tokens =
+            self.state.oauth_tokens().map(|token| Credential::OauthToken(token.prefix.clone()));
         let users = self.state.users().map(|user| Credential::UserId(user.id.0));
-        let credential = self.pick(keys.chain(tokens).chain(users.take(1)));
-        let credential = credential.filter(|_| self.chance(80));
+        let credential =
+            self.pick(keys.chain(tokens).chain(users.take(1))).filter(|_| self.chance(80));
         let authority = Authority::of_caller(self.state, credential.as_ref());
         let grant = |_| v1::TagGrant {
             tags: self.texts(75, &TAGS),

@@ -175,8 +175,10 @@ impl Draw<'_> {
             }
             None => new,
         };
-        let imported = self.state.user_by_provider_id(&account(person));
-        let imported = imported.filter(|account| account.imported && user.name == email(person));
+        let imported = self
+            .state
+            .user_by_provider_id(&account(person))
+            .filter(|account| account.imported && user.name == email(person));
         let login = imported.map(|account| v1::ScimLoginRow {
             provider_id: account.provider_id.clone(),
             identity: Some(identity(person, person)),
@@ -190,8 +192,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn put_scim_group(&self) -> Drawn<v1::PutScimGroup> {
-        let old = self.pick(self.directory().groups());
-        let old = old.filter(|_| self.chance(70));
+        let old = self.pick(self.directory().groups()).filter(|_| self.chance(70));
         let users = || self.directory().users().map(|user| user.id);
         let text = self.text(&GROUPS);
         let name = v1::ScimName { lowercase: text.to_lowercase(), text };

@@ -83,8 +83,8 @@ fn regression_files_keep_the_invariants() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("log/regressions");
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        let log = file::read(&fs::read_to_string(&path).unwrap());
-        let log = log.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        let log = file::read(&fs::read_to_string(&path).unwrap())
+            .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         replay(&log).unwrap_or_else(|failure| panic!("{}: {failure}", path.display()));
     }
 }

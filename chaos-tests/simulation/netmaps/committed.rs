@@ -83,8 +83,7 @@ impl Committed {
                 Netmap::of(&basis, viewer, announced(state))
             })
         });
-        let committed = states.iter();
-        let committed = committed.map(move |(index, state)| self.netmap(*index, state, viewer));
+        let committed = states.iter().map(move |(index, state)| self.netmap(*index, state, viewer));
         committed.chain(ended)
     }
 

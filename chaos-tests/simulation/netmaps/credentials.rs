@@ -61,8 +61,9 @@ impl Credential {
         let Self::Secret(secret) = self else {
             return true;
         };
-        let key = state.pre_auth_key_by_prefix(secret.prefix());
-        let key = key.filter(|_| secret.kind() == SecretKind::PreAuthKey);
+        let key = state
+            .pre_auth_key_by_prefix(secret.prefix())
+            .filter(|_| secret.kind() == SecretKind::PreAuthKey);
         !key.is_some_and(|key| state.is_suspended(key.user_id))
     }
 

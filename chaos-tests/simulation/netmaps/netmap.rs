@@ -62,8 +62,7 @@ impl Netmap {
 
     /// Returns the full map of a viewer; `None` if the state lacks its node or its key.
     pub(super) fn of(basis: &Arc<Basis>, viewer: Viewer, now: Timestamp) -> Option<Self> {
-        let node = basis.state.node(viewer.id);
-        let node = node.filter(|node| node.node_key == viewer.node_key)?;
+        let node = basis.state.node(viewer.id).filter(|node| node.node_key == viewer.node_key)?;
         let builder = FullMapBuilder::new(Arc::clone(basis), now);
         let mut netmap = Self::new(viewer);
         netmap.take(match builder.is_expired(node) {

@@ -57,8 +57,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
 /// Returns the replica with the oldest state in half of the cases, and else any replica.
 fn choose_replica(shared: &Shared) -> u64 {
     let applied = |id: u64| Some((shared.replicas.running(id)?.cluster.applied_index(), id));
-    let oldest = shared.replicas.ids().into_iter().filter_map(applied).min();
-    let oldest = oldest.filter(|_| world::chance(50));
+    let oldest =
+        shared.replicas.ids().into_iter().filter_map(applied).min().filter(|_| world::chance(50));
     oldest.map_or_else(|| shared.any_replica(), |(_, id)| id)
 }
 
@@ -122,11 +122,12 @@ impl Probe {
         let (_, state) = self.shared.committed.newest();
         let query = if stale { "?consistency=stale" } else { "" };
         let bearer = format!("Bearer {}", secret.expose().as_str());
-        let request = Request::get(format!("/api/v2/tailnet/-/users{query}"));
-        let request = request.header(header::AUTHORIZATION, bearer);
+        let request = Request::get(format!("/api/v2/tailnet/-/users{query}"))
+            .header(header::AUTHORIZATION, bearer);
         let (status, _) = self.call(request.body(Body::empty()).ok()?).await?;
-        let key = state.api_key_by_prefix(secret.prefix());
-        let key = key.filter(|_| secret.kind() == SecretKind::ApiKey && state.has_secret(secret));
+        let key = state
+            .api_key_by_prefix(secret.prefix())
+            .filter(|_| secret.kind() == SecretKind::ApiKey && state.has_secret(secret));
         if let Some(user) = key.and_then(|key| key.user_id).filter(|_| status == StatusCode::OK) {
             let user = Credential::User(user);
             self.shared.uses.lock().add(user, started, stale);
@@ -136,8 +137,8 @@ impl Probe {
 
     async fn get_token(&self, secret: &SecretText) -> Option<()> {
         let form = Body::from(format!("client_secret={}", secret.expose().as_str()));
-        let request = Request::post("/api/v2/oauth/token");
-        let request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let request = Request::post("/api/v2/oauth/token")
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
         let (_, answer) = self.call(request.body(form).ok()?).await?;
         let token = SecretText::parse(SecretKind::OauthToken, answer["access_token"].as_str()?);
         self.tokens.lock().push(token.ok()?);

@@ -162,8 +162,12 @@ impl Churn {
         let user_id = Some(self.audited("user.create", Op::CreateUser(user))?);
         let (_, proof) = self.create_key(v1::CreatePreAuthKey { user_id, ..Default::default() })?;
         let node = self.connect("phone", proof, round)?.id;
-        let guests = self.state().users().filter(|user| user.provider.is_empty());
-        let guests: Vec<_> = guests.map(|user| user.id).collect();
+        let guests: Vec<_> = self
+            .state()
+            .users()
+            .filter(|user| user.provider.is_empty())
+            .map(|user| user.id)
+            .collect();
         if guests.len() > GUESTS {
             let nodes = self.state().nodes_by_user(guests[0]);
             for node_id in Vec::from_iter(nodes.map(|node| node.id.0)) {

@@ -86,8 +86,7 @@ fn seen(history: &History, key: &str) -> BTreeMap<u64, u64> {
             (_, _, _) => {}
         }
     }
-    let sightings = history.sightings.iter();
-    let sightings = sightings.filter(|one| watches.contains(&one.id));
+    let sightings = history.sightings.iter().filter(|one| watches.contains(&one.id));
     moments.extend(sightings.map(|one| (one.value, one.at)));
     let mut first: BTreeMap<u64, u64> = BTreeMap::new();
     for (value, at) in moments {

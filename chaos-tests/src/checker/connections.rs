@@ -90,8 +90,7 @@ pub fn longest(history: &History) -> Vec<Longest> {
     let ms = |time: Duration| nanos(time) / 1_000_000;
     let mut rows = BTreeMap::new();
     for one in samples(history) {
-        let row = rows.entry((one.nemesis, one.measure));
-        let row = row.or_insert_with(|| Longest {
+        let row = rows.entry((one.nemesis, one.measure)).or_insert_with(|| Longest {
             nemesis: one.nemesis.to_owned(),
             measure: one.measure,
             longest_ms: 0,
@@ -127,8 +126,11 @@ impl<'a> Sample<'a> {
         let faults = &history.faults[begun(at.start).saturating_sub(1)..begun(at.end)];
         let cause = faults.iter().max_by_key(|one| (limit(&one.nemesis), overlap(one)));
         // Direct connections need no replica.
-        let excused = faults.iter().filter(|one| one.takes_majority && measure != Measure::Direct);
-        let excused: u64 = excused.map(overlap).sum();
+        let excused: u64 = faults
+            .iter()
+            .filter(|one| one.takes_majority && measure != Measure::Direct)
+            .map(overlap)
+            .sum();
         let nemesis = cause.map_or(NO_FAULT, |one| &one.nemesis);
         Self {
             connection,

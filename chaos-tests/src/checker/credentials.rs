@@ -28,8 +28,10 @@ pub(super) fn steps(history: &History) -> impl Iterator<Item = (&Operation, &Ste
 /// to check if an action never succeeded: a credential that never works is also never used late.
 pub fn check(history: &History, kind: Kind) -> Verdict {
     let mut lives: BTreeMap<&str, Life<'_>> = BTreeMap::new();
-    let refused = steps(history).filter(|(one, _)| matches!(one.answer, Answer::Refused { .. }));
-    let refused: BTreeSet<_> = refused.map(|(_, step)| &step.credential).collect();
+    let refused: BTreeSet<_> = steps(history)
+        .filter(|(one, _)| matches!(one.answer, Answer::Refused { .. }))
+        .map(|(_, step)| &step.credential)
+        .collect();
     let mut tried = BTreeSet::new();
     let mut succeeded = BTreeSet::new();
     for (one, step) in steps(history).filter(|(_, step)| step.kind == kind) {

@@ -73,8 +73,11 @@ fn first_arrivals(history: &History) -> Result<BTreeMap<u64, &str>, String> {
         let Fact::Delivered { id, event } = fact else {
             continue;
         };
-        let number = id.rsplit('-').next().and_then(|digits| digits.parse().ok());
-        let number = number.ok_or_else(|| format!("the id {id:?} of an event has no number"))?;
+        let number = id
+            .rsplit('-')
+            .next()
+            .and_then(|digits| digits.parse().ok())
+            .ok_or_else(|| format!("the id {id:?} of an event has no number"))?;
         let is_newest = arrived.last_key_value().is_none_or(|last| *last.0 < number);
         match arrived.insert(number, event) {
             None if !is_newest => return Err(format!("event {id} arrived after a later one")),

@@ -183,8 +183,7 @@ impl<'a, M: Model> Searching<'a, M> {
             return false;
         };
         self.mark(index, true);
-        let visits = self.seen.entry((self.taken.clone(), state.clone()));
-        let visits = visits.or_default();
+        let visits = self.seen.entry((self.taken.clone(), state.clone())).or_default();
         if visits.iter().any(|open| open.is_subset(&self.taken_open)) {
             self.mark(index, false);
             return false;

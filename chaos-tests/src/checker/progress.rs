@@ -73,8 +73,8 @@ fn longest(mut moments: Vec<u64>) -> Option<u64> {
 
 /// Returns the times at which changes were acknowledged.
 fn acknowledged(history: &History) -> Vec<u64> {
-    let done = history.operations.iter();
-    let done = done.filter(|one| is_change(&one.op) && one.outcome == Outcome::Ok);
+    let done =
+        history.operations.iter().filter(|one| is_change(&one.op) && one.outcome == Outcome::Ok);
     done.filter_map(|one| one.end).collect()
 }
 

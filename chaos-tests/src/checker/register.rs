@@ -100,11 +100,13 @@ fn check_one(key: &str, done: &[(&Operation, Interval<Step>)], states_max: usize
             Verdict::GaveUp(format!("register {key}: no result after {states} states"))
         }
         Search::Impossible { placed, stuck } => {
-            let stuck = origins.get(stuck).and_then(|origin| done.get(*origin));
-            let stuck = stuck.map_or_else(String::new, |(operation, interval)| {
-                let Operation { id, process, .. } = operation;
-                format!("{:?} of process {process} (operation {id})", interval.step)
-            });
+            let stuck = origins.get(stuck).and_then(|origin| done.get(*origin)).map_or_else(
+                String::new,
+                |(operation, interval)| {
+                    let Operation { id, process, .. } = operation;
+                    format!("{:?} of process {process} (operation {id})", interval.step)
+                },
+            );
             Verdict::Violated(format!(
                 "register {key}: {stuck} fits no order; {placed} of {} operations can be ordered",
                 origins.len()
@@ -137,11 +139,14 @@ fn merge_values(
     mut unseen: Vec<(usize, Interval<Step>)>,
     others: &[(usize, Interval<Step>)],
 ) -> Vec<(usize, Interval<Step>)> {
-    let mentioned = others.iter().chain(&unseen).filter_map(|(_, one)| match one.step {
-        Step::Read(value) | Step::Swap(value, _) | Step::Mismatch(value) => Some(value),
-        Step::Write(_) => None,
-    });
-    let mentioned: BTreeSet<u64> = mentioned.collect();
+    let mentioned: BTreeSet<u64> = others
+        .iter()
+        .chain(&unseen)
+        .filter_map(|(_, one)| match one.step {
+            Step::Read(value) | Step::Swap(value, _) | Step::Mismatch(value) => Some(value),
+            Step::Write(_) => None,
+        })
+        .collect();
     let mut merged = None;
     for (_, one) in &mut unseen {
         if let Step::Write(value) | Step::Swap(_, value) = &mut one.step

@@ -334,8 +334,9 @@ impl Assembly {
         answer: Answer,
     ) -> Result<(), &'static str> {
         let place = self.open.remove(&id);
-        let operation = place.and_then(|place| self.history.operations.get_mut(place));
-        let operation = operation.ok_or("the operation was not invoked")?;
+        let operation = place
+            .and_then(|place| self.history.operations.get_mut(place))
+            .ok_or("the operation was not invoked")?;
         operation.outcome = outcome;
         operation.answer = answer;
         operation.end = match outcome {

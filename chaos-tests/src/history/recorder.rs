@@ -34,8 +34,11 @@ struct Inner {
 impl Recorder {
     /// Creates a history in a new file.
     pub fn create(path: &Path, run: &Run) -> Result<Self> {
-        let file = File::options().write(true).create_new(true).open(path);
-        let file = file.with_context(|| format!("create history file {}", path.display()))?;
+        let file = File::options()
+            .write(true)
+            .create_new(true)
+            .open(path)
+            .with_context(|| format!("create history file {}", path.display()))?;
         Ok(Self::to(Box::new(BufWriter::new(file)), run))
     }
 

@@ -125,8 +125,7 @@ impl Series {
             return Ok(Vec::new());
         }
         let text = fs::read_to_string(&state)?;
-        let lines = text.lines().map(serde_json::from_str);
-        let lines: Result<_, _> = lines.collect();
+        let lines: Result<_, _> = text.lines().map(serde_json::from_str).collect();
         lines.with_context(|| format!("read {}", state.display()))
     }
 
@@ -147,8 +146,7 @@ impl Series {
             .args(["--voters", &draw.voters.to_string(), "--history"])
             .arg(&history)
             .status()?;
-        let read = history::read(&history);
-        let read = read.with_context(|| {
+        let read = history::read(&history).with_context(|| {
             format!("read the history of the run with seed {} ({status})", draw.seed)
         })?;
         let summary = Summary::of(&read);

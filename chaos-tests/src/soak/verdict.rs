@@ -65,8 +65,7 @@ impl Series {
         name: &'static str,
         rule: Rule,
     ) -> &'a mut Self {
-        let place = all.iter().position(|one| one.name == name);
-        let place = place.unwrap_or_else(|| {
+        let place = all.iter().position(|one| one.name == name).unwrap_or_else(|| {
             let lines = Vec::new();
             all.push(Self { name, rule, lines });
             all.len() - 1
@@ -84,9 +83,12 @@ impl Series {
 
     /// Returns the levels of the worst line; `None` if there are too few samples, or only zeros.
     pub(super) fn level(&self) -> Option<Level> {
-        let levels: Option<Vec<Level>> =
-            self.lines.iter().map(|line| self.level_of(line)).collect();
-        let levels = levels?.into_iter();
+        let levels = self
+            .lines
+            .iter()
+            .map(|line| self.level_of(line))
+            .collect::<Option<Vec<Level>>>()?
+            .into_iter();
         levels.max_by(|one, two| one.excess().total_cmp(&two.excess()))
     }
 

@@ -128,9 +128,12 @@ fn versions_of(body: &Value, tags: &Tags) -> Result<Answer> {
                 .with_context(|| format!("no client sent the text of policy version {one}"))?,
         })
     };
-    let versions =
-        body["versions"].as_array().context("the response has no list of policy versions")?;
-    let versions: Result<Vec<Version>> = versions.iter().map(version).collect();
+    let versions: Result<Vec<Version>> = body["versions"]
+        .as_array()
+        .context("the response has no list of policy versions")?
+        .iter()
+        .map(version)
+        .collect();
     Ok(Answer::Versions { versions: versions? })
 }
 

@@ -147,8 +147,8 @@ async fn hold(
         let mut stream = connection.stream_offering(hostname, routes).await?;
         let first = stream.next().await?;
         anyhow::Ok((stream, first))
-    });
-    let opened = opened.await;
+    })
+    .await;
     if let Ok(Ok((mut stream, Some(_)))) = opened {
         client.recorder.sighting(id, 0);
         while !over(client) {

@@ -87,8 +87,9 @@ fn name(key: &str, value: u64) -> String {
 /// Returns the number in a name.
 pub(super) fn value_of(name: &Value, key: &str) -> Result<Answer> {
     let digits = name.as_str().and_then(|name| name.strip_prefix(key)?.strip_prefix("-v"));
-    let value = digits.and_then(|digits| digits.parse().ok());
-    let value = value.with_context(|| format!("{name} is not a valid name of register {key}"))?;
+    let value = digits
+        .and_then(|digits| digits.parse().ok())
+        .with_context(|| format!("{name} is not a valid name of register {key}"))?;
     Ok(Answer::Value { value })
 }
 

@@ -128,8 +128,7 @@ pub(crate) async fn differs_from_majority(context: Context) -> Result<()> {
     cluster.check_alive()?;
 
     cluster.kill(R1).await?;
-    let exit = try_start(&mut cluster, R1).await?;
-    let exit = exit.context("the halted replica starts again")?;
+    let exit = try_start(&mut cluster, R1).await?.context("the halted replica starts again")?;
     exit.check(Exit::NEEDS_OPERATOR, &[DIFFERS]).await?;
 
     context.step("the operator decides for the halted replica");

@@ -101,8 +101,7 @@ async fn join(tailnet: &Tailnet, hostname: &str) -> Result<Tailscaled> {
 async fn check_has_peer(client: &Tailscaled) -> Result<()> {
     let status = client.status().await?;
     let state = &status["BackendState"];
-    let peers = status["Peer"].as_object();
-    let peers = peers.into_iter().flat_map(|peers| peers.values());
+    let peers = status["Peer"].as_object().into_iter().flat_map(|peers| peers.values());
     let valid = peers.filter(|peer| peer["Expired"] != true).count();
     ensure!(
         state == "Running" && valid == 1,
@@ -126,8 +125,9 @@ async fn check_reported(cluster: &Cluster, wrong: usize, offset_ms: i64) -> Resu
         wait_status_time(cluster, index, 0).await?;
         eventually(async || {
             let member = member(cluster, index, wrong).await?;
-            let shown = member["clockOffsetMs"].as_i64();
-            let shown = shown.with_context(|| format!("no clock offset in {member}"))?;
+            let shown = member["clockOffsetMs"]
+                .as_i64()
+                .with_context(|| format!("no clock offset in {member}"))?;
             check_ahead("the clock in the status", shown, offset_ms)
         })
         .await?;

@@ -57,8 +57,9 @@ pub(crate) async fn not_ready(context: Context) -> Result<()> {
     replica.signal(Signal::Stop).await?;
     let begin = Instant::now();
     let closed = async { tokio::join!(early.read_u8(), late.read_u8()) };
-    let ends = timeout(CLOSE_LIMIT, closed).await;
-    let ends = ends.context("a connection of the frozen replica stays open")?;
+    let ends = timeout(CLOSE_LIMIT, closed)
+        .await
+        .context("a connection of the frozen replica stays open")?;
     ensure!(ends.0.is_err() && ends.1.is_err(), "unexpected data");
     let figure = format!("{:.1?}", begin.elapsed());
     context.measured("connections of a frozen replica are closed after", figure);

@@ -107,10 +107,13 @@ async fn join_pair(tailnet: &Tailnet, names: [&str; 2], home: usize) -> Result<[
 async fn longest_pause([from, to]: &[Tailscaled; 2]) -> Result<Duration> {
     let peer = peer(from, to.hostname()).await?;
     let address = peer["TailscaleIPs"][0].as_str().context("the peer is missing")?;
-    let pings = stream::repeat(()).then(|()| sleep(EVERY)).take_until(sleep(OBSERVATION));
-    let pings = pings.map(|()| from.ping(address, PING_LIMIT));
-    let answers = pings.buffer_unordered(PINGS_OPEN_MAX);
-    let answers = answers.filter_map(async |is_answered| is_answered.then(Instant::now));
+    let pings = stream::repeat(())
+        .then(|()| sleep(EVERY))
+        .take_until(sleep(OBSERVATION))
+        .map(|()| from.ping(address, PING_LIMIT));
+    let answers = pings
+        .buffer_unordered(PINGS_OPEN_MAX)
+        .filter_map(async |is_answered| is_answered.then(Instant::now));
     let mut times = vec![Instant::now()];
     times.extend(answers.collect::<Vec<_>>().await);
     times.push(Instant::now());

@@ -41,8 +41,7 @@ pub(super) async fn follow(context: Context) -> Result<()> {
 /// Checks the output of the guide's last command.
 fn expect_last(reader: &Reader, texts: &[&str]) -> Result<()> {
     let file = reader.history.last().map(|(_, file)| file);
-    let output = file.map(std::fs::read_to_string).transpose()?;
-    let output = output.unwrap_or_default();
+    let output = file.map(std::fs::read_to_string).transpose()?.unwrap_or_default();
     for text in texts {
         ensure!(output.contains(text), "no {text:?} in {output}");
     }

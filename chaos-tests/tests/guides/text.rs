@@ -88,17 +88,18 @@ fn commands(block: &str, steps: &mut Vec<Step>) {
 
 fn fenced(kind: &str, block: &[&str], steps: &mut Vec<Step>) -> Result<()> {
     if kind == "text" {
-        let line = match steps.last_mut() {
+        let last_line = match steps.last_mut() {
             Some(Step::Run(_, lines)) => lines.last_mut(),
             _ => None,
         };
-        let line = line.with_context(|| format!("output without a command: {block:?}"))?;
+        let line = last_line.with_context(|| format!("output without a command: {block:?}"))?;
         line.shown = block.iter().map(|text| (*text).to_owned()).collect();
         return Ok(());
     }
-    let header =
-        block.first().and_then(|line| line.strip_prefix("# ").or_else(|| line.strip_prefix("// ")));
-    let header = header.and_then(|header| header.split_once(" on "));
+    let header = block
+        .first()
+        .and_then(|line| line.strip_prefix("# ").or_else(|| line.strip_prefix("// ")))
+        .and_then(|header| header.split_once(" on "));
     let (path, names) =
         header.with_context(|| format!("a file must begin with `# PATH on HOSTS`: {block:?}"))?;
     steps.push(Step::Write(File {

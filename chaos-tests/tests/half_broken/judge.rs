@@ -143,8 +143,10 @@ impl Judge {
             self.note("readiness", check_ready(replica, commits).await);
             self.note("metric", check_metric(replica, commits).await);
         }
-        let refusal = command(cluster, asked, "cluster upgrade check").await.err();
-        let refusal = refusal.context("it allows a restart");
+        let refusal = command(cluster, asked, "cluster upgrade check")
+            .await
+            .err()
+            .context("it allows a restart");
         self.note("`upgrade check`", refusal.map(drop));
         self.note("`doctor`", check_doctor(site, cause).await);
         Ok(())
@@ -185,8 +187,9 @@ impl Judge {
         let acls = json!({"acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}]});
         let policy = json!({"policy": format!("// {comment}\n{acls}")}).to_string();
         let changes = async || {
-            let set = api.request(Method::PUT, "/api/v1/policy", ATTEMPT_LIMIT)?;
-            let set = set.header(CONTENT_TYPE, "application/json");
+            let set = api
+                .request(Method::PUT, "/api/v1/policy", ATTEMPT_LIMIT)?
+                .header(CONTENT_TYPE, "application/json");
             let set = http::send(set.body(policy.clone())).await?;
             ensure!(set.status == 200, "{set:?}");
             let deleted = http::send(api.request(Method::DELETE, &node, ATTEMPT_LIMIT)?).await?;

@@ -73,10 +73,15 @@ async fn call_all(context: &Context, cluster: &Cluster, key: &str, trusted: &str
         "headscale/v1/headscale.proto",
     ];
     python(context, &generate).await?;
-    let targets = cluster.running().flat_map(|(_, replica)| {
-        [format!("{}:{GRPC_PORT}", replica.ip()), format!("unix:{}", replica.socket().display())]
-    });
-    let targets: Vec<_> = targets.collect();
+    let targets: Vec<_> = cluster
+        .running()
+        .flat_map(|(_, replica)| {
+            [
+                format!("{}:{GRPC_PORT}", replica.ip()),
+                format!("unix:{}", replica.socket().display()),
+            ]
+        })
+        .collect();
     let mut arguments = vec!["-c", include_str!("grpc_client.py"), key, trusted, HOSTED_NAME];
     arguments.extend(targets.iter().map(String::as_str));
     python(context, &arguments).await

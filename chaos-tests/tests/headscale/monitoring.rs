@@ -31,8 +31,8 @@ async fn live(context: Context) -> Result<()> {
     promtool(&["check", "rules", "--lint-fatal", "alerts.yaml"]).await?;
     promtool(&["test", "rules", "alerts-test.yaml"]).await?;
     let mut queries = dashboard_queries(context.scratch()).await?;
-    let alerts = fs::read_to_string(Path::new(FOLDER).join("alerts.yaml"))?;
-    let alerts = alerts.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
+    let alert_rules = fs::read_to_string(Path::new(FOLDER).join("alerts.yaml"))?;
+    let alerts = alert_rules.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
     queries.extend(alerts.map(str::to_owned));
 
     let mut tailnet = Tailnet::start(&context).await?;

@@ -67,9 +67,12 @@ impl Walk {
     async fn help(&mut self) -> Result<()> {
         let step = self.guide.step("headscale help")?;
         self.host.run(&step.line).await?;
-        let listed = step.output.lines();
-        let listed = listed.skip_while(|line| *line != "Available Commands:");
-        let listed = listed.skip(1).take_while(|line| line.starts_with(' '));
+        let listed = step
+            .output
+            .lines()
+            .skip_while(|line| *line != "Available Commands:")
+            .skip(1)
+            .take_while(|line| line.starts_with(' '));
         let names: Vec<_> = listed.flat_map(|line| line.split_whitespace().next()).collect();
         ensure!(names.contains(&"routes"), "{names:?}");
         for name in names {
@@ -246,8 +249,9 @@ impl Walk {
 
     async fn start_client(&self, hostname: &str) -> Result<Tailscaled> {
         let mut lines = self.config.lines();
-        let url = lines.find_map(|line| line.strip_prefix("server_url: "));
-        let url = url.context("there is no server_url")?;
+        let url = lines
+            .find_map(|line| line.strip_prefix("server_url: "))
+            .context("there is no server_url")?;
         let options = ClientOptions::new(&self.context, hostname, url, "");
         Tailscaled::start(Program::Tailscale, &options).await
     }

@@ -128,8 +128,10 @@ impl Realm {
                 "grant_type=password&client_id=admin-cli&username=admin&password={PASSWORD}"
             ));
         let tokens: Value = login.send().await?.text().await?.parse()?;
-        let request = self.http.request(method, format!("{URL}/admin/realms{path}"));
-        let mut request = request.bearer_auth(tokens["access_token"].as_str().context("no token")?);
+        let mut request = self
+            .http
+            .request(method, format!("{URL}/admin/realms{path}"))
+            .bearer_auth(tokens["access_token"].as_str().context("no token")?);
         if !body.is_null() {
             request = request.header("content-type", "application/json").body(body.to_string());
         }

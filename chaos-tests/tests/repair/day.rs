@@ -107,8 +107,9 @@ pub(super) async fn whole(context: Context) -> Result<()> {
 /// Returns the number of repairs.
 async fn survive(context: &Context, faults: &[(usize, Fault)]) -> Result<usize> {
     let mut cluster = start(context).await?;
-    let writers = (0..SIZE).map(|index| start_writes_every(&cluster, index, 0, WRITE_INTERVAL));
-    let writers: Vec<Writer> = writers.collect::<Result<_>>()?;
+    let writers: Vec<Writer> = (0..SIZE)
+        .map(|index| start_writes_every(&cluster, index, 0, WRITE_INTERVAL))
+        .collect::<Result<_>>()?;
     for (number, (victim, fault)) in faults.iter().enumerate() {
         let begin = Instant::now();
         let name = cluster.replica(*victim)?.name().to_owned();
@@ -267,8 +268,8 @@ async fn check_writes(context: &Context, cluster: &Cluster, writers: Vec<Writer>
     context.measured("acknowledged writes", acknowledged.len());
     for replica in cluster.replicas() {
         let users = replica.get("/user").await?;
-        let names = items(&users["users"]).iter().map(|user| text(user, "name"));
-        let names: BTreeSet<&str> = names.collect::<Result<_>>()?;
+        let names: BTreeSet<&str> =
+            items(&users["users"]).iter().map(|user| text(user, "name")).collect::<Result<_>>()?;
         let lost = acknowledged.iter().find(|name| !names.contains(name.as_str()));
         ensure!(lost.is_none(), "replica {} lacks {lost:?}", replica.name());
     }
@@ -278,8 +279,10 @@ async fn check_writes(context: &Context, cluster: &Cluster, writers: Vec<Writer>
 /// Checks that each replaced replica has one record in the audit log. Returns the number of repairs.
 async fn check_audit(cluster: &Cluster) -> Result<usize> {
     let page = cluster.replica(0)?.get("/audit?action=replica.repair").await?;
-    let targets = items(&page["records"]).iter().map(|record| text(record, "target"));
-    let targets: Vec<&str> = targets.collect::<Result<_>>()?;
+    let targets: Vec<&str> = items(&page["records"])
+        .iter()
+        .map(|record| text(record, "target"))
+        .collect::<Result<_>>()?;
     ensure!(BTreeSet::from_iter(&targets).len() == targets.len(), "repeated records: {targets:?}");
     for removed in cluster.status(0).await?["removed"].as_array().context("no removed replicas")? {
         let is_about = |target: &&&str| {

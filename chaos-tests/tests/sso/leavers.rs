@@ -59,8 +59,7 @@ async fn suspension(context: &Context, tailnet: &mut Tailnet) -> Result<Tailscal
 async fn theft(context: &Context, tailnet: &mut Tailnet, server: &Tailscaled) -> Result<()> {
     context.step("a thief turns Carol's API key into another one, and that into a node");
     let made = as_carol(context, "apikeys create").await?;
-    let stolen = made.as_str().or_else(|| made["apiKey"].as_str());
-    let stolen = stolen.context("no key")?;
+    let stolen = made.as_str().or_else(|| made["apiKey"].as_str()).context("no key")?;
     let mut thief = Rest::new(&tailnet.cluster).await?;
     stolen.clone_into(&mut thief.key);
     let body = json!({"lifetimeMs": 3_600_000});

@@ -83,8 +83,11 @@ async fn fill_tailnet(sso: &mut Sso, next: &Provider) -> Result<(Tailscaled, Tai
 }
 
 async fn sign_in(account: &str) -> Result<()> {
-    let http = reqwest::Client::builder().no_proxy().tls_certs_only([]);
-    let http = http.redirect(reqwest::redirect::Policy::none()).build()?;
+    let http = reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([])
+        .redirect(reqwest::redirect::Policy::none())
+        .build()?;
     let link = Balancer::url() + "/cli/device";
     User::new(account.to_owned(), http).sign_in(&link).await.context(account.to_owned())
 }

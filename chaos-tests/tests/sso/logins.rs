@@ -35,8 +35,11 @@ pub(crate) async fn killed_replica(context: Context) -> Result<()> {
     let question = sso.browser.submit_login("carol").await?;
     question.expect(200, "laptop")?;
     question.expect(200, "carol@example.com")?;
-    let callback = question.visited.iter().find(|url| url.contains("/oidc/callback"));
-    let callback = callback.context("there was no callback")?;
+    let callback = question
+        .visited
+        .iter()
+        .find(|url| url.contains("/oidc/callback"))
+        .context("there was no callback")?;
     sso.tailnet.route_to_next().await?;
     sso.browser.open(callback).await?.expect(410, "already used")?;
     laptop.expect_state("NeedsLogin").await?;

@@ -73,8 +73,7 @@ pub(super) async fn get(cluster: &Cluster, path: &str, api_key: &str) -> Result<
 
 /// Checks that a step has failed with an error that contains `reason`.
 pub(super) fn check_refused<T>(result: Result<T>, reason: &str) -> Result<()> {
-    let error = result.err();
-    let error = error.with_context(|| format!("no refusal with {reason:?}"))?;
+    let error = result.err().with_context(|| format!("no refusal with {reason:?}"))?;
     ensure!(format!("{error:#}").contains(reason), "no {reason:?} in: {error:#}");
     Ok(())
 }

@@ -124,8 +124,8 @@ async fn wait_for_all_relays(client: &Tailscaled) -> Result<()> {
     wait::until_ok("all relays have returned", LIMIT, async || {
         let map: Value = client.run("debug derp-map").await?.parse()?;
         let regions = map["Regions"].as_object().context("no regions")?;
-        let first = regions.values().map(|region| &region["Nodes"][0]["HostName"]);
-        let first: HashSet<_> = first.collect();
+        let first: HashSet<_> =
+            regions.values().map(|region| &region["Nodes"][0]["HostName"]).collect();
         ensure!(first.len() == 3, "the regions start with {first:?}");
         Ok(())
     })

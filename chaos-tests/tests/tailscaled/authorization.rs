@@ -39,8 +39,11 @@ pub(crate) async fn suspension(context: Context) -> Result<()> {
     tailnet.administer("users suspend alice").await?;
     laptop.expect("status", "an administrator has suspended the account").await?;
     expect_cut_off(&laptop, &server).await?;
-    let refusal = tailnet.join("phone", "").await.err();
-    let refusal = refusal.context("the key of a suspended user was accepted")?;
+    let refusal = tailnet
+        .join("phone", "")
+        .await
+        .err()
+        .context("the key of a suspended user was accepted")?;
     ensure!(refusal.to_string().contains("suspended"), "{refusal}");
 
     tailnet.balancer.route_to(|_| true).await?;

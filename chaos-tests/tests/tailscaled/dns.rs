@@ -155,8 +155,9 @@ async fn aliases(tailnet: &mut Tailnet, laptop: &Tailscaled, app: &Tailscaled) -
         laptop.resolve(name, "100.64.7.7").await?;
     }
     let records = tailnet.administer("dns list").await?;
-    let address = records[2]["addresses"][0].as_str();
-    let address = address.with_context(|| format!("the service has no address: {records}"))?;
+    let address = records[2]["addresses"][0]
+        .as_str()
+        .with_context(|| format!("the service has no address: {records}"))?;
     laptop.resolve("buy.tail.test", address).await?;
 
     tailnet.administer(&format!("nodes tag -i {id} -t tag:lab")).await?;

@@ -279,9 +279,11 @@ impl Permit {
         // First, so that the connection does not evict itself or count twice.
         tables.ledger.close(self.id);
         self.is_authenticated.store(false, Ordering::Relaxed);
-        let evicted = tables.ledger.make_room(self.budget.0.limits, share, now);
         // It can no longer be evicted, so it must not stay.
-        let evicted = evicted.inspect_err(|_| self.close())?;
+        let evicted = tables
+            .ledger
+            .make_room(self.budget.0.limits, share, now)
+            .inspect_err(|_| self.close())?;
         tables.ledger.remove(self.id);
         let evict = self.evicted.clone();
         tables.ledger.insert(self.id, share, evict, now);

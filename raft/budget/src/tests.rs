@@ -107,8 +107,8 @@ async fn a_stolen_key_does_not_fill_the_budget() {
 #[tokio::test(start_paused = true)]
 async fn connections_that_do_not_close_stop_the_evictions() {
     let budget = budget(100, 8);
-    let held = (0..1000).filter_map(|number| budget.admit(public(number)).ok());
-    let held: Vec<Permit> = held.collect();
+    let held: Vec<Permit> =
+        (0..1000).filter_map(|number| budget.admit(public(number)).ok()).collect();
     assert_eq!(held.len(), 8 + Limits::CLOSING);
     drop(held);
     assert!(budget.is_empty());

@@ -150,8 +150,10 @@ pub fn recover(
         let kept = making.kept_as(&folder).map_err(io)?;
         folder.move_identity(&making, &kept).map_err(io)?;
     }
-    let made = making.identity().map_err(RecoverError::identity)?;
-    let made = made.ok_or_else(|| RecoverError::no_replica(&config.data_dir))?;
+    let made = making
+        .identity()
+        .map_err(RecoverError::identity)?
+        .ok_or_else(|| RecoverError::no_replica(&config.data_dir))?;
     let kept = making.kept_as(&folder).map_err(io)?;
     folder.exchange(&making, &kept).map_err(io)?;
     Ok(Recovered { cluster_id: made.cluster_id, replica: ReplicaId(made.replica_id), kept })
@@ -169,8 +171,10 @@ pub fn is_recovery_interrupted(config: &ReplicaConfig) -> Result<bool, RecoverEr
 }
 
 fn read_identity(folder: &Folder) -> Result<Identity, RecoverError> {
-    let identity = folder.identity().map_err(RecoverError::identity)?;
-    let identity = identity.ok_or_else(|| RecoverError::no_replica(folder.path()))?;
+    let identity = folder
+        .identity()
+        .map_err(RecoverError::identity)?
+        .ok_or_else(|| RecoverError::no_replica(folder.path()))?;
     if identity.removed {
         return Err(RecoverError::Removed { path: folder.path().to_owned() });
     }
@@ -246,8 +250,8 @@ fn lanes(
     identity: &Identity,
 ) -> Result<Lanes, RecoverError> {
     let credentials = folder.credentials().map_err(RecoverError::identity)?;
-    let tls = Tls::new(&credentials, Arc::new(DefaultTimeProvider));
-    let tls = tls.map_err(|error| RecoverError::failed(folder.path(), error))?;
+    let tls = Tls::new(&credentials, Arc::new(DefaultTimeProvider))
+        .map_err(|error| RecoverError::failed(folder.path(), error))?;
     let name = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
     let addresses = AddressBook::default();
     let dialer = Dialer::new(

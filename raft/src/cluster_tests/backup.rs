@@ -234,8 +234,8 @@ async fn a_recovery_that_is_refused_leaves_the_replica_as_it_was() {
     let machine: Arc<dyn StateMachine> = sums.clone();
     let refused = recover(&config, &machine, None, || {
         Err(format!("it would begin with {}", sums.get("k")).into())
-    });
-    let refused = refused.unwrap_err();
+    })
+    .unwrap_err();
     assert!(matches!(refused, RecoverError::Refused { .. }), "{refused:?}");
     let text = hydrascale_runtime::chain(&refused);
     assert!(text.ends_with("it would begin with 7"), "{text}");

@@ -121,7 +121,6 @@ async fn a_bootstrap_secret_without_a_key_is_reported_as_the_faulty_setting() {
     let mut cluster = apart(&["a"], 1);
     let bootstrap = cluster.replicas[0].config.bootstrap.as_mut().unwrap();
     bootstrap.secret = Arc::new(SealingKeys::default());
-    let refused = cluster.replicas[0].bootstrap().await.unwrap_err();
-    let refused = refused.to_string();
+    let refused = cluster.replicas[0].bootstrap().await.unwrap_err().to_string();
     assert!(refused.contains("bootstrap_secret_file"), "{refused}");
 }

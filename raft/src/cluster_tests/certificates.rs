@@ -141,8 +141,8 @@ async fn a_replacement_waits_for_stopped_members_and_is_completed_by_any_leader(
     let away = cluster.replicas[at].id();
     cluster.replicas[at].kill().await;
     let leader = cluster.leader().await;
-    let before = cluster.replicas[leader].replica().status().borrow().clone();
-    let before = before.authority.unwrap().sha256;
+    let before =
+        cluster.replicas[leader].replica().status().borrow().clone().authority.unwrap().sha256;
     cluster.replicas[leader].replica().rotate_authority(&before).await.unwrap();
     let waits = |now: &Status| {
         let state = now.authority.as_ref();

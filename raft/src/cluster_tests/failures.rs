@@ -58,8 +58,8 @@ async fn leadership_stays_when_it_is_to_go_to_a_replica_that_is_gone() {
     let id = cluster.replicas[gone].id();
     cluster.replicas[gone].kill().await;
     let leading = &cluster.replicas[leader];
-    let refused = leading.replica().transfer_leadership(Some(id), &[]).await;
-    let refused = refused.unwrap_err().to_string();
+    let refused =
+        leading.replica().transfer_leadership(Some(id), &[]).await.unwrap_err().to_string();
     assert!(refused.contains("does not respond"), "{refused}");
     assert!(leading.replica().status().borrow().is_leader());
 }

@@ -81,8 +81,8 @@ async fn a_used_folder_is_never_given_to_another_replica() {
     assert!(matches!(started, Err(StartError::NoIdentity { .. })), "{started:?}");
     // The store of one replica with the identity of another.
     cluster.replicas[0].stop().await;
-    let other = TestCluster::single().await;
-    let mut other = other.replicas.into_iter().next().unwrap();
+    let other_cluster = TestCluster::single().await;
+    let mut other = other_cluster.replicas.into_iter().next().unwrap();
     other.stop().await;
     std::fs::remove_dir_all(other.config.data_dir.join("db")).unwrap();
     std::fs::rename(own.data_dir.join("db"), other.config.data_dir.join("db")).unwrap();

@@ -109,8 +109,7 @@ async fn an_interrupted_membership_change_is_completed_by_the_leader() {
 async fn a_transfer_that_no_other_voter_can_take_has_no_unknown_outcome() {
     let configure = |config: &mut ReplicaConfig| config.request_timeout = Duration::from_secs(1);
     let cluster = TestCluster::single_with(configure).await;
-    let moved = cluster.replicas[0].replica().transfer_leadership(None, &[]);
-    let moved = moved.await;
+    let moved = cluster.replicas[0].replica().transfer_leadership(None, &[]).await;
     assert!(matches!(moved, Err(AdminError::Unavailable { .. })), "{moved:?}");
 }
 

@@ -64,23 +64,24 @@ async fn concurrent_writes_all_apply_once_and_reads_share_rounds() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_applies_twice_while_leadership_moves_round() {
     let cluster = Arc::new(TestCluster::three().await);
-    let writers = (0..3).map(|i| {
-        let cluster = Arc::clone(&cluster);
-        tokio::spawn(async move {
-            let replica = &cluster.replicas[i];
-            let mut certain = 0;
-            let mut doubtful = 0;
-            for _ in 0..60 {
-                match replica.replica().propose(add("k", 1)).await {
-                    Ok(_) => certain += 1,
-                    Err(error) if error.is_outcome_unknown() => doubtful += 1,
-                    Err(error) => assert!(error.is_retryable(), "{error}"),
+    let writers: Vec<_> = (0..3)
+        .map(|i| {
+            let cluster = Arc::clone(&cluster);
+            tokio::spawn(async move {
+                let replica = &cluster.replicas[i];
+                let mut certain = 0;
+                let mut doubtful = 0;
+                for _ in 0..60 {
+                    match replica.replica().propose(add("k", 1)).await {
+                        Ok(_) => certain += 1,
+                        Err(error) if error.is_outcome_unknown() => doubtful += 1,
+                        Err(error) => assert!(error.is_retryable(), "{error}"),
+                    }
                 }
-            }
-            (certain, doubtful)
+                (certain, doubtful)
+            })
         })
-    });
-    let writers: Vec<_> = writers.collect();
+        .collect();
     for round in 0..6 {
         cluster.lead(round % 3).await;
     }

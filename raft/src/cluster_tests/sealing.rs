@@ -114,8 +114,7 @@ async fn a_replica_that_loses_the_sealing_key_stops_and_names_it() {
     cluster.token().await;
     let first = &cluster.replicas[0];
     first.config.keyring.replace(KeyFile::new().read());
-    let fatal = timeout(TIMEOUT, first.replica().fatal()).await.unwrap();
-    let fatal = fatal.to_string();
+    let fatal = timeout(TIMEOUT, first.replica().fatal()).await.unwrap().to_string();
     assert!(fatal.contains(&file.current().unwrap().to_string()), "{fatal}");
 }
 

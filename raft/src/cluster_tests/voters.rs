@@ -100,8 +100,7 @@ async fn a_new_replica_takes_the_place_of_a_dead_one_and_its_name() {
     let tokens = cluster.replicas[0].replica().join_tokens().await.unwrap();
     let spent = tokens.iter().find(|known| known.id == token.id()).unwrap();
     assert_eq!((spent.used_by, spent.replaces), (Some(id), Some(dead)));
-    let late = cluster.replicas[0].replica();
-    let late = late.create_join_token(TIMEOUT, Some(dead)).await;
+    let late = cluster.replicas[0].replica().create_join_token(TIMEOUT, Some(dead)).await;
     assert!(matches!(late, Err(AdminError::Refused { .. })), "{late:?}");
 
     // After a restart the old replica learns of its removal, and remembers it.

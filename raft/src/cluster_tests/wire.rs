@@ -206,8 +206,12 @@ async fn a_client_without_a_certificate_may_only_join() {
         let status = called.unwrap_err();
         assert_eq!(status.code(), Code::FailedPrecondition, "{method}");
     }
-    let nonsense = JoinClient::new(channel).join(pb::JoinRequest::default()).await.unwrap();
-    let nonsense = nonsense.into_inner().result;
+    let nonsense = JoinClient::new(channel)
+        .join(pb::JoinRequest::default())
+        .await
+        .unwrap()
+        .into_inner()
+        .result;
     assert!(matches!(nonsense, Some(pb::join_reply::Result::Refused(_))), "{nonsense:?}");
 }
 

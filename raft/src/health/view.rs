@@ -97,8 +97,8 @@ impl View {
         if report.is_stuck || report.declines || !self.voters.contains(&leader) {
             return None;
         }
-        let times = self.voters.iter().map(|id| self.store_time(leader, *id));
-        let mut times: Vec<Duration> = times.flatten().collect();
+        let mut times: Vec<Duration> =
+            self.voters.iter().filter_map(|id| self.store_time(leader, *id)).collect();
         times.sort_unstable();
         Some(report.sync.max(*times.get(self.voters.len() / 2)?))
     }

@@ -87,8 +87,11 @@ impl Dedup {
         batch: &mut WriteBatch,
     ) {
         let oldest = now_ms.saturating_sub(UNUSED_MS);
-        let old = self.by_use.iter().take_while(|(used, _)| *used < oldest);
-        let old = old.filter(|(_, client)| Some(*client) != proposing);
+        let old = self
+            .by_use
+            .iter()
+            .take_while(|(used, _)| *used < oldest)
+            .filter(|(_, client)| Some(*client) != proposing);
         for client in old.map(|(_, client)| *client).collect::<Vec<_>>() {
             self.remove(client, batch);
         }

@@ -222,8 +222,11 @@ fn read(engine: &dyn Engine, prefix: &[u8]) -> Result<BTreeMap<u64, Progress>, M
     let mut rows = BTreeMap::new();
     for row in engine.rows(Table::Meta, range) {
         let (key, value) = row?;
-        let number = key.strip_prefix(prefix).unwrap_or_default().try_get_u64();
-        let number = number.or(Err(CodecError::Missing("number of a progress row")))?;
+        let number = key
+            .strip_prefix(prefix)
+            .unwrap_or_default()
+            .try_get_u64()
+            .or(Err(CodecError::Missing("number of a progress row")))?;
         rows.insert(number, Progress::decode(&value)?);
     }
     Ok(rows)

@@ -98,8 +98,7 @@ impl Core {
 
     /// Returns the current names and addresses of the `recorded` members.
     pub(crate) fn directory_of(&self, recorded: &Members) -> Directory {
-        let answers = self.probes.recent(self.timing.reachable_within());
-        let answers = answers.into_iter();
+        let answers = self.probes.recent(self.timing.reachable_within()).into_iter();
         let mut configured: Members =
             answers.map(|(id, answer)| (id, Member::clone(&answer.member))).collect();
         configured.insert(self.id(), self.configured_member());

@@ -53,8 +53,11 @@ pub(super) fn due_changes(records: &ClusterRecords, seen: &ClusterView) -> Vec<M
     let removed = others(&seen.members, &|id| records.is_removed(id));
     let demoted = others(&seen.voters, &|id| records.is_non_voting(id));
     let waits_for_place = |id: u64| records.replaces(id).any(|old| seen.members.contains(&old));
-    let promoted = seen.caught_up.iter().copied();
-    let promoted = promoted.filter(|id| !records.must_not_vote(*id) && !waits_for_place(*id));
+    let promoted = seen
+        .caught_up
+        .iter()
+        .copied()
+        .filter(|id| !records.must_not_vote(*id) && !waits_for_place(*id));
     swaps
         .chain(silent_first(removed).map(MembershipChange::Remove))
         .chain(silent_first(demoted).map(MembershipChange::Demote))

@@ -29,8 +29,10 @@ pub struct Lineage {
 pub async fn ask_introduction(addr: &str, question: Vec<u8>, timeout: Duration) -> Option<Bytes> {
     let asking = async {
         let name = PeerName::new("any", 0).to_string();
-        let client = join_client(addr.to_owned(), name, uncertified_client().ok()?, timeout);
-        let mut client = client.await.ok()?.max_decoding_message_size(JOIN_BYTES_MAX);
+        let mut client = join_client(addr.to_owned(), name, uncertified_client().ok()?, timeout)
+            .await
+            .ok()?
+            .max_decoding_message_size(JOIN_BYTES_MAX);
         let body = question.into();
         let answer = client.introduce(IntroductionMessage { body }).await;
         Some(answer.ok()?.into_inner().body)

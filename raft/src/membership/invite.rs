@@ -73,10 +73,12 @@ pub(crate) struct TokenData {
 /// # Errors
 /// The cluster is new and its authority is not recorded yet, or the replica stops.
 pub(crate) async fn token_data(core: &Core) -> Result<TokenData, AdminError> {
-    let ca_sha256 = timeout(core.config.request_timeout, authority_hash(core)).await;
-    let ca_sha256 = ca_sha256.map_err(|_| AdminError::Unavailable {
-        reason: "the certificate authority is not recorded yet".to_owned(),
-    })??;
+    let ca_sha256 =
+        timeout(core.config.request_timeout, authority_hash(core)).await.map_err(|_| {
+            AdminError::Unavailable {
+                reason: "the certificate authority is not recorded yet".to_owned(),
+            }
+        })??;
     let addrs = core.directory().members.into_values().map(|member| member.addr);
     Ok(TokenData {
         cluster_id: core.identity.cluster_id.clone(),

@@ -113,8 +113,8 @@ impl Core {
     fn member_levels(&self, since: Option<Instant>) -> Vec<MemberLevels> {
         let stored = self.effective_membership();
         let members = stored.membership().nodes().map(|(id, member)| {
-            let answer = self.probes.last(*id);
-            let answer = answer.filter(|answer| since.is_none_or(|since| answer.at >= since));
+            let answer =
+                self.probes.last(*id).filter(|answer| since.is_none_or(|since| answer.at >= since));
             let own = *id == self.id();
             MemberLevels {
                 id: *id,
@@ -149,8 +149,9 @@ fn compare_levels(active: u32, own: Levels, members: &[MemberLevels]) -> LevelCo
     let level = members.iter().filter_map(highest).min().unwrap_or(active);
     let top = members.iter().filter_map(highest).max().unwrap_or(own.max);
     if level <= active && top > active {
-        let old = members.iter().filter(|member| highest(member).is_some_and(|max| max <= active));
-        let old: Vec<String> = old
+        let old: Vec<String> = members
+            .iter()
+            .filter(|member| highest(member).is_some_and(|max| max <= active))
             .map(|member| {
                 let max = highest(member).unwrap_or(active);
                 format!("{} supports no feature level above {max}", named(member))

@@ -69,8 +69,8 @@ pub(crate) async fn rejoin(
     let addrs = addresses(config, identity.as_ref());
     check_possible(config, &addrs, certified.is_some())?;
     let key = next_key(&folder).await?;
-    let server = uncertified_server_with(&key, OffsetDateTime::now_utc());
-    let server = server.map_err(|error| InitError::Certificates(error.into()))?;
+    let server = uncertified_server_with(&key, OffsetDateTime::now_utc())
+        .map_err(|error| InitError::Certificates(error.into()))?;
     let asking = async {
         let mut logged = String::new();
         loop {
@@ -190,8 +190,9 @@ async fn ask_all(
         if addr.is_empty() || !asked.insert(addr.clone()) {
             continue;
         }
-        let reply = timeout(JOIN_TIMEOUT, ask(config, &addr, key, proof)).await;
-        let reply = reply.unwrap_or(Err(RequestError::TimedOut));
+        let reply = timeout(JOIN_TIMEOUT, ask(config, &addr, key, proof))
+            .await
+            .unwrap_or(Err(RequestError::TimedOut));
         let reason = match reply.map(|response| {
             (
                 response.reply.and_then(|inner| inner.result),
@@ -237,13 +238,13 @@ async fn ask(
         running: matches!(proof, Proof::Certificate { running: true, .. }),
         nonce: rand::random::<[u8; 16]>().to_vec().into(),
     };
-    let settings = match proof {
+    let built = match proof {
         Proof::Certificate { cluster_id, credentials, .. } => {
             rejoin_settings(cluster_id, credentials)
         }
         Proof::Secret(_) => uncertified_client(),
     };
-    let settings = settings.map_err(|error| RequestError::Seal(error.into()))?;
+    let settings = built.map_err(|error| RequestError::Seal(error.into()))?;
     let mut client = dial(config, addr, &settings).await?;
     let Proof::Secret(secret) = proof else {
         return Ok(client.rejoin(request).await?.into_inner());
@@ -273,8 +274,9 @@ async fn accept(
 async fn show_key(listener: &TcpListener, server: Arc<ServerConfig>, timing: Timing) -> Infallible {
     let acceptor = TlsAcceptor::from(server);
     loop {
-        let accepted = stream::repeat(()).then(|()| listener.accept());
-        let accepted = accepted.take_while(|connection| std::future::ready(connection.is_ok()));
+        let accepted = stream::repeat(())
+            .then(|()| listener.accept())
+            .take_while(|connection| std::future::ready(connection.is_ok()));
         accepted
             .for_each_concurrent(ADDRESSES_MAX, |connection| async {
                 if let Ok((stream, _)) = connection {

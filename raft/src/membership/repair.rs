@@ -128,9 +128,9 @@ impl Core {
 
     async fn record_settings(&self, records: &ClusterRecords) {
         let config = &self.config.repair;
-        let recorded = records.repair_settings(self.id());
-        let recorded =
-            recorded.map_or(("", false), |settings| (settings.zone.as_str(), settings.manual));
+        let recorded = records
+            .repair_settings(self.id())
+            .map_or(("", false), |settings| (settings.zone.as_str(), settings.manual));
         if recorded != (config.zone.as_str(), !config.enabled) {
             self.propose_repair(admin::Op::SetRepairSettings(RepairSettings {
                 replica_id: self.id(),

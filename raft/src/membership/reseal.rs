@@ -120,9 +120,8 @@ impl Core {
         let keys = self.config.keyring.keys();
         let resealed = keys
             .unseal(AUTHORITY_KEY, stored)
-            .and_then(|secret| keys.seal(key, AUTHORITY_KEY, &secret));
-        let resealed =
-            resealed.map_err(|error| AdminError::Refused { reason: error.to_string() })?;
+            .and_then(|secret| keys.seal(key, AUTHORITY_KEY, &secret))
+            .map_err(|error| AdminError::Refused { reason: error.to_string() })?;
         let op = admin::Op::ResealAuthority(ResealAuthority {
             ca_private_key: resealed.into(),
             replaces_sha256: Sha256::digest(stored).to_vec().into(),

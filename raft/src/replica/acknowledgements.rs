@@ -31,8 +31,8 @@ impl Acknowledgements {
 impl Replica {
     /// Returns the current acknowledgements; `None` unless this replica leads.
     pub fn acknowledgements(&self) -> Option<Acknowledgements> {
-        let metrics = self.inner.core.raft.metrics();
-        let metrics = metrics.borrow_watched();
+        let receiver = self.inner.core.raft.metrics();
+        let metrics = receiver.borrow_watched();
         if metrics.state != ServerState::Leader {
             return None;
         }
@@ -40,8 +40,7 @@ impl Replica {
             0 | 1 => Some(TokioInstant::now()),
             _ => metrics.last_quorum_acked.map(|at| *at),
         };
-        let members = metrics.heartbeat.iter().flatten();
-        let members = members.map(|(id, at)| (*id, at.map(|at| *at)));
+        let members = metrics.heartbeat.iter().flatten().map(|(id, at)| (*id, at.map(|at| *at)));
         Some(Acknowledgements {
             of_majority,
             of_members: members.chain([(metrics.id, of_majority)]).collect(),

@@ -195,8 +195,7 @@ impl Core {
             expiry: Timestamp::from_unix_ms(answer.certificate.expires_ms),
             renewing: answer.certificate.renewed_at < renewal,
         };
-        let reference_ms = self.time.majority_ms();
-        let reference_ms = reference_ms.unwrap_or_else(|| self.time.now_ms());
+        let reference_ms = self.time.majority_ms().unwrap_or_else(|| self.time.now_ms());
         let report = view.reports.get(&id);
         let silent = || Some(format!("replica {id} does not respond"));
         let disk = answer.and_then(|answer| answer.disk);

@@ -39,8 +39,7 @@ pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> 
 /// The folder belongs to no replica, or to a removed one.
 pub(super) fn read_identity(folder: &Folder) -> Result<Identity, StartError> {
     let read = |error| identity_error(folder, error);
-    let identity = folder.identity().map_err(read)?;
-    let identity = identity.ok_or_else(|| no_identity(folder))?;
+    let identity = folder.identity().map_err(read)?.ok_or_else(|| no_identity(folder))?;
     if identity.removed {
         return Err(StartError::Removed {
             path: folder.path().to_owned(),

@@ -122,8 +122,12 @@ impl Peer for PeerService {
         request: Request<pb::AppendRequest>,
     ) -> Result<Response<pb::AppendReply>, Status> {
         let append = self.open(request, append_from_proto)?;
-        let answer = self.core.raft.append_entries(append).await;
-        let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
+        let answer = self
+            .core
+            .raft
+            .append_entries(append)
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         note_contact(&self.core, &answer);
         Ok(Response::new(append_reply_to_proto(&answer)))
     }
@@ -134,8 +138,12 @@ impl Peer for PeerService {
     ) -> Result<Response<pb::VoteReply>, Status> {
         let own_vote = self.core.metrics().vote;
         let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
-        let answer = self.core.raft.vote(vote).await;
-        let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
+        let answer = self
+            .core
+            .raft
+            .vote(vote)
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         #[cfg(any(test, feature = "testing"))]
         if let Some(world) = crate::world::current().filter(|_| answer.vote_granted) {
             world.promised(self.core.id(), crate::world::Vote(answer.vote));
@@ -149,8 +157,12 @@ impl Peer for PeerService {
     ) -> Result<Response<pb::VoteReply>, Status> {
         let own_vote = self.core.metrics().vote;
         let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
-        let answer = self.core.raft.pre_vote(vote).await;
-        let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
+        let answer = self
+            .core
+            .raft
+            .pre_vote(vote)
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(vote_reply_to_proto(&answer)))
     }
 
@@ -159,8 +171,12 @@ impl Peer for PeerService {
         request: Request<pb::TransferLeaderRequest>,
     ) -> Result<Response<pb::TransferLeaderReply>, Status> {
         let transfer = self.open(request, transfer_from_proto)?;
-        let answer = self.core.raft.handle_transfer_leader(transfer).await;
-        let answer = answer.map_err(|fatal| unavailable(&fatal))?;
+        let answer = self
+            .core
+            .raft
+            .handle_transfer_leader(transfer)
+            .await
+            .map_err(|fatal| unavailable(&fatal))?;
         Ok(Response::new(transfer_reply_to_proto(&answer)))
     }
 
@@ -173,8 +189,11 @@ impl Peer for PeerService {
             self.core.counters.snapshots_refused.add_one();
             return Err(Status::resource_exhausted("another snapshot is being received"));
         };
-        let store = self.core.snapshots.load_full();
-        let store = store.ok_or_else(|| Status::unavailable("the replica is stopping"))?;
+        let store = self
+            .core
+            .snapshots
+            .load_full()
+            .ok_or_else(|| Status::unavailable("the replica is stopping"))?;
         let began = Instant::now();
         let received = snapshot::receive(&store, request.into_inner(), CHUNK_TIMEOUT);
         let (vote, file) = received.await.inspect_err(|status| {
@@ -185,8 +204,12 @@ impl Peer for PeerService {
         // Readers see the installed state before the call below returns.
         self.core.counters.snapshots_received.add_one();
         self.core.contact.renew();
-        let installed = self.core.raft.install_full_snapshot(vote, file.into_raft()).await;
-        let installed = installed.map_err(|fatal| unavailable(&fatal))?;
+        let installed = self
+            .core
+            .raft
+            .install_full_snapshot(vote, file.into_raft())
+            .await
+            .map_err(|fatal| unavailable(&fatal))?;
         Ok(Response::new(pb::SnapshotReply { vote: Some(vote_to_proto(&installed.vote)) }))
     }
 

@@ -63,8 +63,9 @@ pub(super) async fn start(
     let prepared = async {
         check_folder(&folder)?;
         Box::pin(prepare(config, machine, open, Storage::open)).await
-    };
-    let prepared = prepared.await.inspect_err(|error| remember_damage(&folder, error))?;
+    }
+    .await
+    .inspect_err(|error| remember_damage(&folder, error))?;
     serve(&prepared, listener);
     let engine = prepared.storage.weak_engine();
     let inner = run(prepared).await?;
@@ -199,8 +200,8 @@ fn build_network(
         addresses.set_listed(peer.replica_id, &peer.addr);
     }
     let name = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
-    let tls = Tls::new(credentials, storage.published().time.clone());
-    let tls = tls.map_err(|error| unreadable(parts.folder.path(), error))?;
+    let tls = Tls::new(credentials, storage.published().time.clone())
+        .map_err(|error| unreadable(parts.folder.path(), error))?;
     let transport = open(&name, &tls, &addresses);
     let starts = Arc::clone(&storage.published().starts);
     let incarnations = Incarnations::new(identity.replica_id, starts, parts.fatal.clone());

@@ -224,8 +224,8 @@ impl Core {
 
     /// Returns the time of the last proof of a working leader.
     pub(crate) fn leader_contact(&self) -> Instant {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
         if metrics.state != ServerState::Leader {
             return self.contact.last();
         }

@@ -51,9 +51,11 @@ impl Secrets {
         folder.claim().expect("folder is empty");
         let stored = folder.renew(&credentials);
         stored.expect("certificate can be stored");
-        let peers = ids.iter().filter(|peer| **peer != id);
-        let peers = peers.map(|peer| json!({"replica_id": peer, "addr": address(*peer)}));
-        let peers: Vec<_> = peers.collect();
+        let peers: Vec<_> = ids
+            .iter()
+            .filter(|peer| **peer != id)
+            .map(|peer| json!({"replica_id": peer, "addr": address(*peer)}))
+            .collect();
         let identity = json!({"cluster_id": CLUSTER, "replica_id": id, "peers": peers});
         let written = fs::write(path.join("identity.json"), identity.to_string());
         written.expect("identity can be written");

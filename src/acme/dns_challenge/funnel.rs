@@ -155,8 +155,7 @@ impl FunnelPublisher {
         if !self.cluster.leads() {
             return Err(SyncError::NotLeader);
         }
-        let wanted = is_wanted.then(|| self.names.addresses.clone());
-        let wanted = wanted.unwrap_or_default();
+        let wanted = if is_wanted { self.names.addresses.clone() } else { BTreeSet::new() };
         if !wanted.is_subset(&stored) {
             self.store(name, &(&stored | &wanted)).await?;
         }

@@ -84,8 +84,7 @@ impl Publisher {
     pub async fn names_for(&self, state: &State, node: &Node) -> Vec<String> {
         let mut labels = vec![node.given_name.as_str()];
         if state.services().report(node.id).is_some() {
-            let permissions = self.cluster.policy(state).await.permissions();
-            let permissions = permissions.unwrap_or_default();
+            let permissions = self.cluster.policy(state).await.permissions().unwrap_or_default();
             let services = state.services().advertised_by(node.id);
             let hosted =
                 services.filter(|service| permissions.host_approval(service, node).is_approved());

@@ -57,8 +57,10 @@ impl Rfc2136 {
         let verifier = request.finalize(key, (self.clock)().unix_ms().unsigned_abs() / 1000)?;
         let (response, bytes) = self.ask_primary(&request).await?;
         let problem = if response.response_code != ResponseCode::NoError {
-            let signature = response.signature().and_then(|tsig| tsig.data.error);
-            let signature = signature.map(|error| format!(", {error:?}"));
+            let signature = response
+                .signature()
+                .and_then(|tsig| tsig.data.error)
+                .map(|error| format!(", {error:?}"));
             format!("{:?}{}", response.response_code, signature.unwrap_or_default())
         } else if verifier.is_some_and(|mut verifier| verifier.verify(&bytes).is_ok()) {
             return Ok(());
@@ -76,8 +78,10 @@ impl Rfc2136 {
     async fn check(&self, record: TxtRecord<'_>) -> Result<(), ProviderError> {
         let record = to_record(record)?;
         let servers = self.authoritative_servers().await?;
-        let results = join_all(servers.iter().map(|server| wait_for(*server, &record))).await;
-        let results: Vec<bool> = results.into_iter().collect::<Result<_, _>>()?;
+        let results: Vec<bool> = join_all(servers.iter().map(|server| wait_for(*server, &record)))
+            .await
+            .into_iter()
+            .collect::<Result<_, _>>()?;
         if results.contains(&true) {
             return Ok(());
         }

@@ -92,8 +92,7 @@ impl<'a> Gap<'a> {
 
     /// Returns the comments and line breaks, with at most one empty line in a row.
     fn content(&self) -> String {
-        let text = self.text.replace("\r\n", "\n").replace("\n\r", "\n");
-        let text = text.replace('\r', " ");
+        let text = self.text.replace("\r\n", "\n").replace("\n\r", "\n").replace('\r', " ");
         let mut out = String::new();
         if self.needs_break && !text.contains('\n') {
             out.push('\n');

@@ -30,7 +30,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RequestableGroups>
         None => Some(stored.clone()),
     };
     let shown = |all: &[String]| all.iter().filter(|_| view.reads_all()).filter_map(name).collect();
-    let groups = state.requestable_groups().iter().map(|group| RequestableGroupJson {
+    let all_groups = state.requestable_groups().iter().map(|group| RequestableGroupJson {
         name: group.name.clone(),
         description: group.description.clone(),
         max_duration_ms: group.max_duration_ms,
@@ -41,7 +41,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RequestableGroups>
             &view.matched(&group.name, call.caller().person().ok()),
         ),
     });
-    let groups = groups
+    let groups = all_groups
         .filter(|group| group.can_request || view.reads_all() || view.is_approver(&group.name));
     Ok(RequestableGroups { groups: groups.collect() })
 }
@@ -52,8 +52,10 @@ async fn put(call: Call, [name]: Path<1>, body: GroupDeclaration) -> ApiResult<E
         return Err(ApiError::bad_request(obstacle).at("path.name"));
     }
     let stored = |parties: &[String], field: &str| {
-        let stored = parties.iter().map(|party| permissions.stored_party(party));
-        let stored = stored.collect::<Result<Vec<_>, _>>();
+        let stored = parties
+            .iter()
+            .map(|party| permissions.stored_party(party))
+            .collect::<Result<Vec<_>, _>>();
         stored.map_err(|error| ApiError::bad_request(error.to_string()).at(field))
     };
     let group = Some(RequestableGroup {

@@ -100,8 +100,7 @@ impl Exporter {
     /// Returns the stored position, or 0 if the log has another record there or ends before it, as
     /// after a restore from a backup.
     async fn read_position(&self) -> u64 {
-        let text = tokio::fs::read_to_string(&self.position_file).await;
-        let text = text.unwrap_or_default();
+        let text = tokio::fs::read_to_string(&self.position_file).await.unwrap_or_default();
         let (id, hash) = text.split_once(' ').unwrap_or_default();
         let id: u64 = id.parse().unwrap_or(0);
         while !self.cluster.has_caught_up() {
@@ -138,8 +137,10 @@ impl Socket {
         Ok(match address {
             SyslogAddress::Tcp(server) => Self::Tcp(TcpStream::connect(server.to_string()).await?),
             SyslogAddress::Udp(server) => {
-                let server = lookup_host(server.to_string()).await?.next();
-                let server = server.ok_or(io::ErrorKind::AddrNotAvailable)?;
+                let server = lookup_host(server.to_string())
+                    .await?
+                    .next()
+                    .ok_or(io::ErrorKind::AddrNotAvailable)?;
                 let socket = match server {
                     SocketAddr::V4(_) => UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?,
                     SocketAddr::V6(_) => UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).await?,

@@ -35,8 +35,8 @@ fn add_funnel_problems(report: &mut ClusterReport, basis: &Basis) {
     }
     for (problem, nodes) in by_problem {
         let names = nodes.iter().take(NODES_MAX);
-        let names = Vec::from_iter(names.map(|node| format!("{} ({})", node.given_name, node.id)));
-        let names = names.join(", ");
+        let names = Vec::from_iter(names.map(|node| format!("{} ({})", node.given_name, node.id)))
+            .join(", ");
         let count = nodes.len();
         let text = problem.text();
         let line = format!("Funnel does not work for {names}, {count} in total. {text}");

@@ -193,9 +193,9 @@ pub(super) fn load() -> Result<Vec<Case>> {
         let request = request.replace("AUTH", AUTH);
         cases.push(Case { name, seed, request, golden });
     }
-    let files = std::fs::read_dir(folder)?.flatten();
-    let files =
-        files.filter(|file| file.path().extension().is_some_and(|extension| extension == "json"));
+    let files = std::fs::read_dir(folder)?
+        .flatten()
+        .filter(|file| file.path().extension().is_some_and(|extension| extension == "json"));
     ensure!(files.count() == cases.len(), "a golden file has no case");
     Ok(cases)
 }

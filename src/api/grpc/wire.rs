@@ -47,8 +47,9 @@ pub(super) async fn read(kind: MessageDescriptor, body: Body) -> Result<Fields, 
 pub(super) fn encode(kind: MessageDescriptor, json: &[u8]) -> Result<Bytes, ApiError> {
     let options = DeserializeOptions::new().deny_unknown_fields(false);
     let mut json = serde_json::Deserializer::from_slice(json);
-    let message = DynamicMessage::deserialize_with_options(kind, &mut json, &options);
-    let message = message.map_err(internal)?.encode_to_vec();
+    let message = DynamicMessage::deserialize_with_options(kind, &mut json, &options)
+        .map_err(internal)?
+        .encode_to_vec();
     let length = u32::try_from(message.len()).map_err(internal)?;
     Ok([&[0][..], &length.to_be_bytes(), &message].concat().into())
 }

@@ -22,7 +22,8 @@ pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessR
 pub(super) async fn preview(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<Preview> {
     let state = call.state();
     let (text, warnings) = validate(Arc::clone(&state), body.policy).await?;
-    let changes = run_blocking(move || explain::access_changes(&text, &state)).await?;
-    let changes = changes.map_err(|errors| invalid_policy(&errors))?;
+    let changes = run_blocking(move || explain::access_changes(&text, &state))
+        .await?
+        .map_err(|errors| invalid_policy(&errors))?;
     Ok(Preview { gained: changes.gained, lost: changes.lost, warnings: warnings.lines() })
 }

@@ -193,8 +193,8 @@ async fn nodes_are_found_by_name_address_and_unapproved_routes() {
     for (query, count) in
         [("name=router", 1), ("name=100.64.0.2", 1), ("name=rout", 0), ("unapprovedRoutes=1", 1)]
     {
-        let nodes = tailnet.ok("GET", &format!("/node?{query}"), json!({})).await["nodes"].take();
-        let nodes = nodes.as_array().unwrap();
+        let listing = tailnet.ok("GET", &format!("/node?{query}"), json!({})).await["nodes"].take();
+        let nodes = listing.as_array().unwrap();
         assert!(nodes.len() == count && nodes.iter().all(|node| node["id"] == "2"), "{query}");
     }
 }

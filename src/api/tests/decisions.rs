@@ -61,8 +61,10 @@ async fn a_delayed_body_does_not_change_a_node_that_has_left_the_limit() {
         let moved = local.oneshot(request.unwrap()).await;
         moved.map(|_| r#"{"tags": ["tag:ci"]}"#)
     });
-    let request = tags().header("authorization", format!("Bearer {key}"));
-    let request = request.body(Body::from_stream(body)).unwrap();
+    let request = tags()
+        .header("authorization", format!("Bearer {key}"))
+        .body(Body::from_stream(body))
+        .unwrap();
     let response = tailnet.router(Access::ApiKey).oneshot(request).await;
     assert_eq!(response.unwrap().status(), 403);
 }

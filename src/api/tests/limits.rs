@@ -14,9 +14,10 @@ use crate::testing::TestTailnet;
 fn client(tailnet: &TestTailnet) -> impl AsyncFn(&str, &str) -> Response {
     let router = tailnet.router(Access::ApiKey);
     async move |path, key| {
-        let request =
-            Request::get(format!("/api/v1{path}")).header("authorization", format!("Bearer {key}"));
-        let request = request.body(Body::empty()).unwrap();
+        let request = Request::get(format!("/api/v1{path}"))
+            .header("authorization", format!("Bearer {key}"))
+            .body(Body::empty())
+            .unwrap();
         router.clone().oneshot(request).await.unwrap()
     }
 }

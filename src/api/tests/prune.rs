@@ -43,8 +43,7 @@ async fn only_nodes_of_the_preview_that_are_still_absent_are_deleted() {
     let answer = tailnet.ok("POST", "/node/prune", body).await;
     assert_eq!(answer, json!({"deleted": ["2"]}));
     assert_eq!(tailnet.cluster.state().node_count(), 3);
-    let page = tailnet.ok("GET", "/audit?action=node.delete", json!({}));
-    let page = page.await.to_string();
+    let page = tailnet.ok("GET", "/audit?action=node.delete", json!({})).await.to_string();
     assert!(page.contains("node 2 (bob)") && page.contains("local"), "{page}");
 }
 

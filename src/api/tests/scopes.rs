@@ -115,8 +115,10 @@ async fn a_request_whose_body_arrives_after_the_revocation_is_refused() {
         let revoked = cluster.propose(Op::DeleteApiKey(DeleteApiKey { key_id: 1 }));
         revoked.await.map(|_| "{}")
     });
-    let request = Request::post("/api/v1/apikey").header("authorization", bearer);
-    let request = request.body(Body::from_stream(body)).unwrap();
+    let request = Request::post("/api/v1/apikey")
+        .header("authorization", bearer)
+        .body(Body::from_stream(body))
+        .unwrap();
     let response = tailnet.router(Access::ApiKey).oneshot(request).await.unwrap();
     assert_eq!(response.status(), 401);
     assert_eq!(tailnet.cluster.state().api_keys().count(), 0);

@@ -219,8 +219,8 @@ pub(crate) fn parse_split<T: Into<Resolver>>(
 
 pub(crate) fn parse_search(list: List<String>) -> ApiResult<SearchDomains> {
     let texts = list.iter().flatten();
-    let domains = texts.map(|text| parse_domain(text, "body.searchPaths"));
-    let domains = domains.collect::<Result<_, _>>()?;
+    let domains =
+        texts.map(|text| parse_domain(text, "body.searchPaths")).collect::<Result<_, _>>()?;
     Ok(SearchDomains { domains })
 }
 

@@ -56,9 +56,9 @@ async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<KeysResponse> {
     if call.caller().rights().covers(Rights::read(AuthKeys)) {
         keys.extend(state.pre_auth_keys().map(|key| KeyJson::of_auth_key(key, now)));
     }
-    let clients = state.oauth_clients();
-    let clients =
-        clients.filter(|client| call.caller().rights().covers(Rights::read(area_of(client))));
+    let clients = state
+        .oauth_clients()
+        .filter(|client| call.caller().rights().covers(Rights::read(area_of(client))));
     keys.extend(clients.map(|client| {
         let last_used_ms = client.last_used_at_ms.filter(|_| has_details);
         KeyJson {
@@ -173,9 +173,9 @@ async fn create_client(
     body: KeyRequest,
 ) -> ApiResult<KeyJson> {
     let (secret, secret_hash) = new_secret(SecretKind::OauthClient, state)?;
-    let trust =
-        (area == FederatedKeys).then(|| trust::requested(call, secret.prefix(), &body, None));
-    let trust = trust.transpose()?;
+    let trust = (area == FederatedKeys)
+        .then(|| trust::requested(call, secret.prefix(), &body, None))
+        .transpose()?;
     let creator_id = body.creator_id.or_else(|| owner(call.caller()).ok());
     let client = checked_client(call, state, secret.prefix(), trust, body).await?;
     let op = Op::CreateOauthClient(CreateOauthClient {

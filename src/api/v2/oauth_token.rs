@@ -104,8 +104,9 @@ async fn issue(
         .inspect_err(|error| api.record_refusal(&extensions, error))?;
     api.cluster.linearizable().await.map_err(ApiError::from)?;
     let state = api.cluster.verify_imported(&secret).await.map_err(ApiError::from)?;
-    let client = state.oauth_client(secret.prefix()).filter(|_| state.has_secret(&secret));
-    let client = client
+    let client = state
+        .oauth_client(secret.prefix())
+        .filter(|_| state.has_secret(&secret))
         .ok_or_else(invalid_client)
         .inspect_err(|error| api.record_refusal(&extensions, error))?;
     grant(&api, &limiter, client, &form, None).await
@@ -228,9 +229,9 @@ async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError
     if !matches!(form.grant_type.as_str(), "" | "client_credentials") {
         return Err(refusal("unsupported_grant_type", "grant_type must be client_credentials"));
     }
-    let text = if form.client_secret.is_empty() { &password } else { &form.client_secret };
+    let presented = if form.client_secret.is_empty() { &password } else { &form.client_secret };
     // Options of `tailscale up` or the line break of a file may follow, percent-encoded in a password.
-    let text = text.trim().split(['?', '%']).next().unwrap_or_default();
+    let text = presented.trim().split(['?', '%']).next().unwrap_or_default();
     let secret = SecretText::parse(SecretKind::OauthClient, text).map_err(|_| invalid_client())?;
     Ok((form, secret))
 }

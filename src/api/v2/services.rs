@@ -90,8 +90,8 @@ fn find<'a>(state: &'a State, name: &str) -> ApiResult<&'a Service> {
 }
 
 fn definition(name: String, body: ServiceJson) -> ServiceDefinition {
-    let annotations = body.annotations.into_iter().flatten();
-    let annotations = annotations.map(|(key, value)| ServiceAnnotation { key, value });
+    let annotations =
+        body.annotations.into_iter().flatten().map(|(key, value)| ServiceAnnotation { key, value });
     ServiceDefinition {
         name,
         addresses: body.addrs.unwrap_or_default(),

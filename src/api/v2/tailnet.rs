@@ -15,9 +15,10 @@ pub(super) async fn check(
     mut request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
-    let parameters = request.extract_parts::<RawPathParams>().await;
-    let parameters =
-        parameters.map_err(|_| ApiError::bad_request("the path is not UTF-8").at("path"))?;
+    let parameters = request
+        .extract_parts::<RawPathParams>()
+        .await
+        .map_err(|_| ApiError::bad_request("the path is not UTF-8").at("path"))?;
     let config = api.streams.config();
     let id = api.cluster.state().id().to_string();
     let own = ["-", &id, &config.dns.base_domain, &config.tailnet_name];

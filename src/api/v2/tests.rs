@@ -64,8 +64,12 @@ async fn no_list_is_null() {
     }
     let reads = SERVED.iter().filter(|route| route.prefix == V2);
     for route in reads.filter(|route| route.method == Method::Get) {
-        let path = route.path.replace("{tailnet}", "-").replace("{id}", "1");
-        let path = path.replace("{name}", "svc:web").replace("{organization}", "-");
+        let path = route
+            .path
+            .replace("{tailnet}", "-")
+            .replace("{id}", "1")
+            .replace("{name}", "svc:web")
+            .replace("{organization}", "-");
         let body = api.ok(&format!("GET {path}?fields=all")).await;
         assert!(!has_null(&body), "{path}: {body}");
     }

@@ -35,8 +35,11 @@ async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<UsersResponse> {
             return Err(ApiError::bad_request("must be member, shared or all").at("query.type"));
         }
     };
-    let role = params.text("role").filter(|role| *role != "all");
-    let role = role.map(|role| parse_role(role, "query.role")).transpose()?;
+    let role = params
+        .text("role")
+        .filter(|role| *role != "all")
+        .map(|role| parse_role(role, "query.role"))
+        .transpose()?;
     let now = call.now();
     let build = move || {
         let users = state

@@ -42,9 +42,11 @@ pub(super) fn routes() -> Routes {
 
 async fn list(call: Call, _: Path<1>, _: NoBody) -> ApiResult<WebhooksResponse> {
     let state = call.state();
-    let webhooks = state.webhooks().iter();
-    let webhooks = webhooks.map(|webhook| render(&call, &state, webhook));
-    let webhooks = webhooks.collect::<Result<_, _>>()?;
+    let webhooks = state
+        .webhooks()
+        .iter()
+        .map(|webhook| render(&call, &state, webhook))
+        .collect::<Result<_, _>>()?;
     Ok(WebhooksResponse { webhooks })
 }
 

@@ -46,8 +46,7 @@ impl ApiClient {
         address: &Address,
         request: &ApiRequest<'_>,
     ) -> Result<Incoming, Attempt> {
-        let stream = self.connect(address).await;
-        let stream = stream.map_err(|error| match error {
+        let stream = self.connect(address).await.map_err(|error| match error {
             ConnectError::Tls(reason) => Attempt::Answered(Err(ClientError::Tls(reason))),
             ConnectError::Unreachable(reason) => Attempt::Next(reason),
         })?;
@@ -73,8 +72,7 @@ impl ApiClient {
         }
         let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX).collect();
         let body = tokio::time::timeout(self.timeout, body).await;
-        let bytes = body.ok().and_then(Result::ok);
-        let bytes = bytes.map(|body| body.to_bytes()).unwrap_or_default();
+        let bytes = body.ok().and_then(Result::ok).map(|body| body.to_bytes()).unwrap_or_default();
         Err(check_status(status, bytes))
     }
 }

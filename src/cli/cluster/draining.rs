@@ -18,8 +18,8 @@ pub(super) async fn drain(args: MemberArgs, context: &mut Context<'_, '_>) -> an
     let answer = change(context, DRAIN_REPLICA.call([&member.id]), &NoBody).await?;
     let finished = follow_member(context, &member, args.follow.wait, |report, now| {
         Some(format!("{}: {}", member.label, clients_left(report, now)?))
-    });
-    let finished = finished.await?;
+    })
+    .await?;
     let label = member.capitalized_label();
     let done = format!("{label} is drained; `cluster undrain` lets it accept clients again");
     let pending = format!("{label} is draining; some clients are still connected");

@@ -183,8 +183,8 @@ pub(super) async fn follow_member(
             removed.set(true);
             None
         }
-    });
-    let finished = finished.await?;
+    })
+    .await?;
     if removed.get() {
         bail!(
             "{} was removed from the cluster in the meantime: see `cluster status`",

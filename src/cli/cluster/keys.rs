@@ -57,12 +57,13 @@ pub(super) fn sealing_line(report: &ClusterReport) -> String {
     if members().all(|member| keys(member).is_empty()) {
         return String::new();
     }
-    let files = members().map(|member| match keys(member) {
-        _ if member.sealing_keys.is_none() => format!("{} not contacted yet", member.name),
-        keys if keys.is_empty() => format!("{} has none", member.name),
-        keys => format!("{} has {keys}", member.name),
-    });
-    let files: Vec<String> = files.collect();
+    let files: Vec<String> = members()
+        .map(|member| match keys(member) {
+            _ if member.sealing_keys.is_none() => format!("{} not contacted yet", member.name),
+            keys if keys.is_empty() => format!("{} has none", member.name),
+            keys => format!("{} has {keys}", member.name),
+        })
+        .collect();
     let sealed = match report.status.sealing_key {
         None => "not sealed".to_owned(),
         Some(key) => format!("sealed under key {key}"),
@@ -83,8 +84,8 @@ pub(super) async fn rotate_certificates(
     };
     let body = RenewCertificates { replica };
     let answer = change(context, RENEW_PEER_CERTIFICATES.call([]), &body).await?;
-    let finished = follow(context, args.follow.wait, |report| renewal_progress(report, replica));
-    let finished = finished.await?;
+    let finished =
+        follow(context, args.follow.wait, |report| renewal_progress(report, replica)).await?;
     print_result(
         context,
         finished,
@@ -127,8 +128,8 @@ pub(super) async fn rotate_authority(
     let authority = before.status.authority.clone().unwrap_or_default();
     let body = RotateAuthority { replaces: HEXLOWER.encode(&authority.sha256) };
     let answer = change(context, ROTATE_AUTHORITY.call([]), &body).await?;
-    let finished = follow(context, args.wait, |report| replacement_progress(&before, report));
-    let finished = finished.await?;
+    let finished =
+        follow(context, args.wait, |report| replacement_progress(&before, report)).await?;
     print_result(
         context,
         finished,
@@ -177,11 +178,12 @@ pub(super) fn certificate_lines(report: &ClusterReport) -> String {
     let members = || report.status.members.iter().map(|member| &member.status);
     let mut text = String::new();
     if members().any(|member| member.certificate.is_some()) {
-        let expiries = members().map(|member| match expiry_date(member) {
-            Some(date) => format!("{} until {date}", member.name),
-            None => format!("{} not contacted yet", member.name),
-        });
-        let expiries: Vec<String> = expiries.collect();
+        let expiries: Vec<String> = members()
+            .map(|member| match expiry_date(member) {
+                Some(date) => format!("{} until {date}", member.name),
+                None => format!("{} not contacted yet", member.name),
+            })
+            .collect();
         text = format!("\nCertificates: {}", expiries.join(", "));
     }
     if let Some(line) = authority_step(report) {

@@ -39,8 +39,8 @@ pub(super) async fn promote(args: MemberArgs, context: &mut Context<'_, '_>) -> 
     let answer = change(context, PROMOTE_REPLICA.call([&member.id]), &body).await?;
     let finished = follow_member(context, &member, args.follow.wait, |report, now| {
         (!now.status.voter).then(|| catch_up_progress(report, now, &member.label))
-    });
-    let finished = finished.await?;
+    })
+    .await?;
     let label = member.capitalized_label();
     let done = format!("{label} is a voter");
     let pending = format!("{label} becomes a voter once it has caught up");
@@ -82,8 +82,8 @@ pub(super) async fn demote(
         format!("demotion of {} to non-voting is recorded; {PENDING_NOTE}", member.label);
     let finished = follow_member(context, &member, args.follow.wait, |_, now| {
         now.status.voter.then(|| format!("the {recorded}"))
-    });
-    let finished = finished.await?;
+    })
+    .await?;
     let role = if spare { "a spare" } else { "non-voting" };
     let done = format!("{} is {role}", member.capitalized_label());
     let pending = format!("The {recorded}");
@@ -144,8 +144,8 @@ mod tests {
             member(4, 50, r#","leaving":true"#),
             member(5, 50, r#","announced":{"drained":true}"#),
             member(6, 50, r#","nonVoting":true"#),
-        ];
-        let unfit = unfit.join(",");
+        ]
+        .join(",");
         let fit = [member(2, 7, ""), member(3, 9, "")].join(",");
         let all = report(&format!("{leader},{fit},{unfit}"));
         assert_eq!(successor(&all), Some(ReplicaId(3)));

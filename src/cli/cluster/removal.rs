@@ -87,8 +87,8 @@ pub(super) async fn remove(args: RemoveArgs, context: &mut Context<'_, '_>) -> a
     let finished = follow(context, wait.saturating_sub(begin.elapsed()), |report| {
         let gone = report.member(member.id).is_none();
         (!gone).then(|| format!("the {recorded}"))
-    });
-    let finished = finished.await?;
+    })
+    .await?;
     let done = format!(
         "{} is removed and stops by itself if it is still running; delete its data folder. Its id \
          is not reused",
@@ -215,8 +215,8 @@ async fn replace_with_member(
     let finished = follow_member(context, with, left, |report, now| {
         report.member(member.id)?;
         Some(catch_up_progress(report, now, &with.label))
-    });
-    let finished = finished.await?;
+    })
+    .await?;
     let (old, new) = (&member.label, with.capitalized_label());
     let done = format!("{new} has replaced {old}");
     let pending = format!("{new} replaces {old} once it has caught up");

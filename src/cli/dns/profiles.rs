@@ -108,8 +108,8 @@ fn table(profiles: &[ProfileJson]) -> Table {
     let mut table =
         Table::new(&["Target", "Priority", "Name servers", "Split DNS", "Search domains"]);
     for profile in profiles {
-        let split = profile.split.iter();
-        let split = split.map(|(domain, servers)| format!("{domain}: {}", joined(servers)));
+        let split =
+            profile.split.iter().map(|(domain, servers)| format!("{domain}: {}", joined(servers)));
         let cells = [
             profile.target.clone(),
             profile.priority.to_string(),

@@ -38,8 +38,9 @@ pub(super) async fn log_in(
     environment: &Environment,
     out: &mut Output<'_>,
 ) -> anyhow::Result<String> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
-    let listener = listener.context("cannot listen on 127.0.0.1: use --device-code")?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+        .await
+        .context("cannot listen on 127.0.0.1: use --device-code")?;
     let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
     // The challenge is random, so the server also returns it as `state`.
     let state = challenge.as_str().to_owned();
@@ -80,14 +81,15 @@ async fn receive(listener: TcpListener, state: String) -> anyhow::Result<Callbac
     };
     let stop = CancellationToken::new();
     let router = Router::new().route("/callback", routing::get(handler));
-    let serving =
-        axum::serve(listener, router).with_graceful_shutdown(stop.clone().cancelled_owned());
-    let mut serving = serving.into_future();
-    let callback = tokio::select! {
+    let mut serving = axum::serve(listener, router)
+        .with_graceful_shutdown(stop.clone().cancelled_owned())
+        .into_future();
+    let received_callback = tokio::select! {
         callback = received.recv() => callback,
         _ = &mut serving => None,
     };
-    let callback = callback.context("the listener on 127.0.0.1 failed: use --device-code")?;
+    let callback =
+        received_callback.context("the listener on 127.0.0.1 failed: use --device-code")?;
     stop.cancel();
     let _ = timeout(SHUTDOWN_WAIT, serving).await;
     Ok(callback)

@@ -74,13 +74,18 @@ impl Server {
     ) -> anyhow::Result<Result<T, OauthError>> {
         let url = format!("{}{path}", self.tailnet_url);
         let form = Serializer::new(String::new()).extend_pairs(form).finish();
-        let request = self.http.post(&url).body(form);
-        let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let request = self
+            .http
+            .post(&url)
+            .body(form)
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let response = request.send().await?;
         let status = response.status();
-        let body = Limited::new(reqwest::Body::from(response), RESPONSE_BYTES_MAX);
-        let body = body.collect().await.map_err(|error| anyhow!(error))?;
-        let body = body.to_bytes();
+        let body = Limited::new(reqwest::Body::from(response), RESPONSE_BYTES_MAX)
+            .collect()
+            .await
+            .map_err(|error| anyhow!(error))?
+            .to_bytes();
         let unexpected =
             || format!("{url} answered {status}: check that the server has single sign-on");
         if status == StatusCode::OK {

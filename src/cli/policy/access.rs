@@ -86,8 +86,9 @@ fn condition(entry: &AccessEntry) -> String {
         Owners::Same => Some("only nodes of the same user".to_owned()),
         Owners::Other => Some("except nodes of the same user".to_owned()),
     };
-    let postures = Some(entry.postures.join(" or ")).filter(|names| !names.is_empty());
-    let postures = postures.map(|names| format!("only sources that meet {names}"));
+    let postures = Some(entry.postures.join(" or "))
+        .filter(|names| !names.is_empty())
+        .map(|names| format!("only sources that meet {names}"));
     Vec::from_iter(postures.into_iter().chain(owners)).join("; ")
 }
 

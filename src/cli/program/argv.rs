@@ -116,15 +116,19 @@ fn arity(command: &Command, arg: &str) -> Option<Arity> {
             (None, Some(short))
         }
     };
-    let own = command.get_arguments().filter(|flag| {
-        let longs = flag.get_long().into_iter().chain(flag.get_all_aliases().unwrap_or_default());
-        let shorts =
-            flag.get_short().into_iter().chain(flag.get_all_short_aliases().unwrap_or_default());
-        long.is_some_and(|name| longs.into_iter().any(|other| other == name))
-            || short.is_some_and(|letter| shorts.into_iter().any(|other| other == letter))
-    });
-    let own =
-        own.map(|flag| if flag.get_action().takes_values() { Arity::Value } else { Arity::Switch });
+    let own = command
+        .get_arguments()
+        .filter(|flag| {
+            let longs =
+                flag.get_long().into_iter().chain(flag.get_all_aliases().unwrap_or_default());
+            let shorts = flag
+                .get_short()
+                .into_iter()
+                .chain(flag.get_all_short_aliases().unwrap_or_default());
+            long.is_some_and(|name| longs.into_iter().any(|other| other == name))
+                || short.is_some_and(|letter| shorts.into_iter().any(|other| other == letter))
+        })
+        .map(|flag| if flag.get_action().takes_values() { Arity::Value } else { Arity::Switch });
     let below = command.get_subcommands().filter_map(|sub| arity(sub, arg));
     own.chain(below).reduce(|left, right| if left == right { left } else { Arity::Either })
 }

@@ -56,9 +56,9 @@ pub(super) fn answer(
     out: &mut Output<'_>,
 ) -> anyhow::Result<()> {
     let shells = Shells::builtins();
-    let completer = shells.completer(shell);
-    let completer =
-        completer.with_context(|| format!("{SHELL_VARIABLE} names no shell: {shell:?}"))?;
+    let completer = shells
+        .completer(shell)
+        .with_context(|| format!("{SHELL_VARIABLE} names no shell: {shell:?}"))?;
     let mut command = with_names(tree, &Source::of(words, environment));
     command.build();
     let words = words.iter().map(OsString::from).collect();

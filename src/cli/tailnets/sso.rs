@@ -98,12 +98,12 @@ async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()>
 
 /// Returns the rules of a provider in one line.
 pub(super) fn describe(provider: &str, rules: &ProviderRules) -> String {
-    let lists = [
+    let all_lists = [
         ("domains", &rules.allowed_domains),
         ("users", &rules.allowed_users),
         ("groups", &rules.allowed_groups),
     ];
-    let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
+    let lists = all_lists.into_iter().filter(|(_, list)| !list.is_empty());
     let mut parts = Vec::from_iter(lists.map(|(name, list)| format!("{name} {}", list.join(", "))));
     parts.extend(
         rules.roles.iter().map(|(role, groups)| format!("{role} for {}", groups.join(", "))),

@@ -166,8 +166,11 @@ impl Recorder {
     fn record(&mut self, status: &Status, load: &impl Load, now_ms: i64) {
         let quorum = status.quorum;
         let leader = self.leader(status);
-        let end_ms = self.samples.last().map(|sample| sample.to_ms);
-        let end_ms = end_ms.filter(|end_ms| !self.is_gap(*end_ms, now_ms));
+        let end_ms = self
+            .samples
+            .last()
+            .map(|sample| sample.to_ms)
+            .filter(|end_ms| !self.is_gap(*end_ms, now_ms));
         let unchanged = self.samples.last_mut().filter(|last| {
             let states = last.replicas.iter().map(|replica| (replica.id, replica.reachable));
             end_ms.is_some()

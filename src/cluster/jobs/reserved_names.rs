@@ -43,8 +43,8 @@ impl Places {
     /// Returns the names of these places, and of the relays and the federated identities in a state.
     fn names(&self, state: &State) -> ReserveNames {
         let dns = &self.dns;
-        let relays = state.derp_map().regions.unwrap_or_default();
-        let relays = relays.values().flat_map(|region| &region.nodes);
+        let regions = state.derp_map().regions.unwrap_or_default();
+        let relays = regions.values().flat_map(|region| &region.nodes);
         let trusts = state.oauth_clients().filter_map(|client| client.trust.as_ref());
         let with_address = dns.extra_records.iter().filter(|record| record.kind != ALIAS);
         let places = (self.hosts.iter().chain(&dns.global))
@@ -78,8 +78,7 @@ impl Places {
 /// Returns the aliases of `dns.extra_records`, or of the file `dns.extra_records_path`.
 fn aliases(dns: &DnsConfig, state: &State) -> Vec<pb::ExtraRecord> {
     let records = configured_records(dns, state).into_iter();
-    let aliases = records.filter(|record| record.r#type == ALIAS);
-    let aliases = aliases.map(|alias| pb::ExtraRecord {
+    let aliases = records.filter(|record| record.r#type == ALIAS).map(|alias| pb::ExtraRecord {
         name: alias.name,
         kind: alias.r#type,
         value: alias.value,

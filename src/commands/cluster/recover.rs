@@ -73,8 +73,7 @@ async fn finish(
     let Recovered { cluster_id, replica, kept } = recovering.await??;
     let replica = replica.to_string();
     let kept = kept.display().to_string();
-    let limit = before.map(|index| format!(" before index {index}"));
-    let limit = limit.unwrap_or_default();
+    let limit = before.map(|index| format!(" before index {index}")).unwrap_or_default();
     let sentence = format!(
         "Created cluster {cluster_id} as replica {replica} in {folder}, with all entries of the \
          log{limit}. The old store is in {kept}: delete it once you have checked that no data is missing. \

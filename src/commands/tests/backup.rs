@@ -131,8 +131,11 @@ fn call_at(folder: &Path, words: &[&str], is_terminal: bool) -> (u8, String, Str
     };
     fs::write(&config, format!("{text}{keys}")).unwrap();
     let config = config.display().to_string();
-    let argv = ["hydrascale", "-c", &config].into_iter().chain(words.iter().copied());
-    let argv: Vec<_> = argv.map(Into::into).collect();
+    let argv: Vec<_> = ["hydrascale", "-c", &config]
+        .into_iter()
+        .chain(words.iter().copied())
+        .map(Into::into)
+        .collect();
     let mut out = Vec::new();
     let mut err = Vec::new();
     let mut input: &[u8] = b"";

@@ -124,8 +124,8 @@ fn scripts_for_released_headscale_read_the_output_of_every_command() {
     }
     assert_eq!(replayed.lines().count(), recorded.lines().count());
 
-    let groups = tree::<crate::Command>("headscale");
-    let groups = groups.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
+    let root = tree::<crate::Command>("headscale");
+    let groups = root.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
     for group in groups.filter(|group| !ONE_FORM.contains(&group.get_name())) {
         for name in names(group) {
             let is_used = |line: &str| line == name || line.starts_with(&format!("{name} "));
@@ -183,8 +183,7 @@ fn a_script_that_expires_unseen_nodes_expires_no_others() {
 #[test]
 fn one_setting_overrides_the_name_of_the_program() {
     let mut replica = Replica::start(start_replica);
-    let socket = replica.environment.variable("HEADSCALE_UNIX_SOCKET");
-    let socket = socket.unwrap().to_owned();
+    let socket = replica.environment.variable("HEADSCALE_UNIX_SOCKET").unwrap().to_owned();
     for (form, id) in [("0.29", "\"id\":1,"), ("0.30", "\"id\":\"1\",")] {
         replica.environment = environment(&[
             ("HEADSCALE_UNIX_SOCKET", &socket),

@@ -251,11 +251,14 @@ fn a_dead_replicas_place_has_one_open_token_however_often_it_is_asked_for() {
     three.done("h cluster replace 3");
 
     let (listed, _) = three.done("h cluster join-token list");
-    let states = listed.lines().skip(1).map(|line| {
-        let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        (cells[0], cells[2], cells[3])
-    });
-    let states: Vec<_> = states.collect();
+    let states: Vec<_> = listed
+        .lines()
+        .skip(1)
+        .map(|line| {
+            let cells: Vec<&str> = line.split('|').map(str::trim).collect();
+            (cells[0], cells[2], cells[3])
+        })
+        .collect();
     let expected = [("token1", "revoked", "2"), ("token2", "open", "2"), ("token3", "open", "3")];
     assert_eq!(states, expected);
 }

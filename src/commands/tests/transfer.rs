@@ -43,8 +43,7 @@ fn a_transfer_repeated_after_a_lost_response_moves_leadership_once() {
                 }
             }
         };
-        let router = tailnet.router(Access::LocalTrust);
-        let router = router.layer(middleware::from_fn(lose_first));
+        let router = tailnet.router(Access::LocalTrust).layer(middleware::from_fn(lose_first));
         let cluster = tailnet.cluster.clone();
         serve_router(tailnet, router, &socket);
         cluster

@@ -70,13 +70,14 @@ pub fn init(
             (text_lines(output, colors_allowed, &REPLICA_ID), guard)
         }
     };
-    let provider = otlp.map(|config| {
-        traces::provider(config, replica_name).map_err(|source| TelemetryError::Exporter {
-            endpoint: config.endpoint.clone(),
-            source,
+    let provider = otlp
+        .map(|config| {
+            traces::provider(config, replica_name).map_err(|source| TelemetryError::Exporter {
+                endpoint: config.endpoint.clone(),
+                source,
+            })
         })
-    });
-    let provider = provider.transpose()?;
+        .transpose()?;
     let spans = provider.as_ref().map(own_spans);
     let (filter, handle) = reload::Layer::new(EnvFilter::new(directives(log.level)));
     tracing_subscriber::registry()

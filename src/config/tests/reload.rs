@@ -48,8 +48,9 @@ fn the_environment_still_overrides_the_file_after_a_reload() {
 
 #[test]
 fn a_change_that_is_valid_only_after_a_restart_is_refused() {
-    let text = MINIMAL.replace("hs.example.org", "hs.example.net");
-    let text = text.replace("net.example.com", "example.org");
+    let text = MINIMAL
+        .replace("hs.example.org", "hs.example.net")
+        .replace("net.example.com", "example.org");
     assert!(check(&text).is_ok());
     let error = reload(&check(MINIMAL).unwrap(), &text).unwrap_err();
     assert!(error.to_string().contains("covers the host"), "{error}");
@@ -90,8 +91,7 @@ fn the_dump_has_the_values_in_effect_and_no_credentials() {
 
 #[test]
 fn empty_prefixes_cannot_stop_a_running_replica() {
-    let text = MINIMAL.replace("100.64.0.0/10", "''");
-    let text = text.replace("fd7a:115c:a1e0::/48", "");
+    let text = MINIMAL.replace("100.64.0.0/10", "''").replace("fd7a:115c:a1e0::/48", "");
     let error = reload(&check(MINIMAL).unwrap(), &text).unwrap_err();
     assert!(error.to_string().contains("needs an address range"));
 }

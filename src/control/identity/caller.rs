@@ -22,9 +22,11 @@ pub(super) async fn authenticate(
     let control = &session.control;
     limit_rate(control, session.authenticate(key).await?.id)?;
     let state = current_state(control).await?;
-    let node = state.node_by_node_key(key).cloned();
-    let node = node.filter(|node| node.machine_key == session.peer.machine_key);
-    let node = node.ok_or_else(|| Reply::text(StatusCode::NOT_FOUND, "node not found"))?;
+    let node = state
+        .node_by_node_key(key)
+        .cloned()
+        .filter(|node| node.machine_key == session.peer.machine_key)
+        .ok_or_else(|| Reply::text(StatusCode::NOT_FOUND, "node not found"))?;
     if node.is_expired(state.effective_now(control.now())) {
         return Err(Reply::forbidden("the node key has expired: log in again"));
     }

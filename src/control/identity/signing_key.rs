@@ -16,8 +16,7 @@ pub(super) const ALGORITHM: Algorithm = Algorithm::RS256;
 /// Generates a key, which can take a second.
 pub(super) fn generate(noise_key: &MachinePrivateKey) -> Result<TokenKey, KeyError> {
     let pair = KeyPair::generate(KeySize::Rsa2048);
-    let pkcs8 = pair.and_then(|pair| pair.as_der());
-    let pkcs8 = pkcs8.map_err(|_| KeyError::Generate)?;
+    let pkcs8 = pair.and_then(|pair| pair.as_der()).map_err(|_| KeyError::Generate)?;
     let private = pkcs1(pkcs8.as_ref()).ok_or(KeyError::Generate)?;
     let mut jwk = Jwk::from_encoding_key(&EncodingKey::from_rsa_der(private), ALGORITHM)?;
     let id = jwk.thumbprint(ThumbprintHash::SHA256)?;

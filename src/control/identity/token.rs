@@ -47,8 +47,10 @@ pub(crate) async fn handle(session: &Session, body: RecvStream) -> Result<Reply,
     let noise_key = control.noise_key().map_err(Reply::unavailable)?;
     let jti = Uuid::new_v4().to_string();
     let claims = claims(control, &state, &node, &audience, &jti);
-    let token = spawn_blocking(move || signing_key::sign(&noise_key, &key, &claims)).await;
-    let token = token.map_err(Reply::unavailable)?.map_err(Reply::unavailable)?;
+    let token = spawn_blocking(move || signing_key::sign(&noise_key, &key, &claims))
+        .await
+        .map_err(Reply::unavailable)?
+        .map_err(Reply::unavailable)?;
     tracing::info!(?audience, jti, "identity token issued");
     Ok(Reply::json(&json!({ "id_token": token })))
 }

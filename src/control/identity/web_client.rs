@@ -107,8 +107,11 @@ impl SignIn<'_> {
     async fn authorize(&self) -> Result<Arc<Basis>, Reply> {
         let control = &self.session.control;
         let (index, _) = control.cluster().changed();
-        let basis = control.streams().basis_at(index).await;
-        let basis = basis.ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
+        let basis = control
+            .streams()
+            .basis_at(index)
+            .await
+            .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
         let now = basis.state.effective_now(control.now());
         let node = |id| {
             let node = basis.state.node(id);

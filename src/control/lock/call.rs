@@ -27,8 +27,12 @@ impl Call<'_> {
     /// Returns the policy engine for the state of the request, or a later one.
     pub(super) async fn engine(&self) -> Result<Arc<Engine>, Reply> {
         let (index, _) = self.control.cluster().changed();
-        let basis = self.control.streams().basis_at(index).await;
-        let basis = basis.ok_or_else(|| Reply::unavailable("this replica is shutting down"))?;
+        let basis = self
+            .control
+            .streams()
+            .basis_at(index)
+            .await
+            .ok_or_else(|| Reply::unavailable("this replica is shutting down"))?;
         Ok(Arc::clone(&basis.engine))
     }
 

@@ -50,8 +50,8 @@ pub(super) async fn sign(call: &Call<'_>, request: &TkaRequest) -> Result<TkaRes
 /// Lists all signatures of a key or fails: the client would lock out the nodes that are missing.
 pub(super) async fn affected(call: &Call<'_>, request: &TkaRequest) -> Result<TkaResponse, Reply> {
     call.authority()?;
-    let key = LockKey::from_slice(&request.key_id.0);
-    let key = key.ok_or_else(|| Reply::bad_field("KeyID", "must have 32 bytes"))?;
+    let key = LockKey::from_slice(&request.key_id.0)
+        .ok_or_else(|| Reply::bad_field("KeyID", "must have 32 bytes"))?;
     let engine = call.engine().await?;
     let mut signatures = Vec::new();
     let mut json_bytes = 0;

@@ -64,8 +64,12 @@ pub(super) async fn send(call: &Call<'_>, request: TkaRequest) -> Result<TkaResp
         let state = Arc::clone(&call.state);
         let may_fork = !request.interactive;
         let verify = move || Ok(new_updates(&state, &request.missing_aums));
-        let updates = call.control.lock_limiter().compute(verify).await?;
-        let updates = updates.map_err(|error| refusal(call, error))?;
+        let updates = call
+            .control
+            .lock_limiter()
+            .compute(verify)
+            .await?
+            .map_err(|error| refusal(call, error))?;
         if !updates.is_empty() {
             let op = pb::UpdateLock { updates, may_fork };
             call.propose(Op::UpdateLock(op)).await?;

@@ -14,8 +14,10 @@ pub(super) async fn bootstrap_dns(
 ) -> Response {
     let asked = query
         .as_deref()
-        .and_then(|query| query.split('&').find_map(|pair| pair.strip_prefix("q=")));
-    let asked = asked.unwrap_or_default().trim_end_matches('.').to_ascii_lowercase();
+        .and_then(|query| query.split('&').find_map(|pair| pair.strip_prefix("q=")))
+        .unwrap_or_default()
+        .trim_end_matches('.')
+        .to_ascii_lowercase();
     let mut names = (control.options().bootstrap_names)();
     if names.contains_key(&asked) {
         names.retain(|name, _| *name == asked);

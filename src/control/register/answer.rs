@@ -8,8 +8,8 @@ use hydrascale_types::tailcfg::{Login, RegisterResponse, User, plain};
 /// Returns the response for an admitted node.
 pub(super) fn authorized(state: &State, node: &Node) -> RegisterResponse {
     let owner = node.user_id.filter(|_| !node.is_tagged());
-    let profile = hydrascale_netmap::user_profile(state, hydrascale_netmap::owner(node));
-    let profile = profile.unwrap_or_default();
+    let profile =
+        hydrascale_netmap::user_profile(state, hydrascale_netmap::owner(node)).unwrap_or_default();
     let user = owner.and_then(|id| state.user(id));
     RegisterResponse {
         user: User {

@@ -29,8 +29,13 @@ impl Registration {
         if !self.can_resign() {
             return Ok(None);
         }
-        let state = self.session.control.cluster().linearizable().await;
-        let state = state.map_err(|error| Reply::unavailable(error.to_string()))?;
+        let state = self
+            .session
+            .control
+            .cluster()
+            .linearizable()
+            .await
+            .map_err(|error| Reply::unavailable(error.to_string()))?;
         let is_new = state.node_by_node_key(&self.request.node_key).is_none();
         Ok(self.resign(&state).filter(|_| is_new))
     }

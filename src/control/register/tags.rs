@@ -33,8 +33,7 @@ impl<'a> RequestedTags<'a> {
             Some(user) => Owner::User(user),
             None => Owner::Tags(&key.tags),
         };
-        let permissions = cluster.policy(state).await.permissions();
-        let permissions = permissions.unwrap_or_else(|errors| {
+        let permissions = cluster.policy(state).await.permissions().unwrap_or_else(|errors| {
             tracing::error!(error = %errors, "cannot parse the policy in force");
             Permissions::default()
         });

@@ -55,8 +55,11 @@ pub(crate) async fn notify(session: &Session, body: RecvStream) -> Result<Reply,
     let report: Notification = session.read_message(body).await?;
     let node = session.authenticate(&report.node_key).await?;
     let (index, _) = control.cluster().changed();
-    let basis = control.streams().basis_at(index).await;
-    let basis = basis.ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
+    let basis = control
+        .streams()
+        .basis_at(index)
+        .await
+        .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
     let (src, user) = (report.src_node, &report.ssh_user);
     let decision = basis.engine.decide_login(src, node.id, user);
     if !matches!(decision, LoginDecision::Allowed { action, .. } if !action.recorders.is_empty()) {

@@ -15,8 +15,10 @@ async fn a_refused_map_request_is_logged_with_its_session_its_node_and_the_reaso
     let (status, reason) = session.post("/machine/map", &client.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let text = lines.text();
-    let refusal = text.lines().find(|line| line.contains("request refused"));
-    let refusal = refusal.expect("the refusal must be logged");
+    let refusal = text
+        .lines()
+        .find(|line| line.contains("request refused"))
+        .expect("the refusal must be logged");
     for part in ["session.id=", "node.id=1", "request=\"map\"", &reason] {
         assert!(refusal.contains(part), "{part} is missing: {refusal}");
     }

@@ -95,8 +95,8 @@ async fn a_node_that_was_deleted_meanwhile_is_told_so_instead_of_an_empty_answer
     let (server, key) = server_with_key().await;
     let behind = server.lagging_sibling().await;
     let (client, session) = join(&behind, &key, 1).await;
-    let node = behind.cluster.state();
-    let node = node.node_by_node_key(&client.node_key).unwrap();
+    let lagging_state = behind.cluster.state();
+    let node = lagging_state.node_by_node_key(&client.node_key).unwrap();
     server.cluster.ok(op::delete_node(node.id.0)).await;
     let request = client.map_request(json!({}));
     let (status, text) = session.post("/machine/map", &request).await;

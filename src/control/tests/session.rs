@@ -186,8 +186,9 @@ async fn a_client_in_a_browser_speaks_noise_inside_a_websocket() {
     let server = TestServer::start().await;
     let client = TestClient::new(1);
     let noise = client.initiator();
-    let socket = client.upgrade_websocket(&server, Some(&noise.initiation)).await;
-    let socket = socket
+    let socket = client
+        .upgrade_websocket(&server, Some(&noise.initiation))
+        .await
         .with(|message: Message| ready(Ok::<_, WsError>(Ws::Binary(message.into_data()))))
         .map(|message| message.map(|message| Message::Binary(message.into_data())));
     // This variant has no early payload.

@@ -109,8 +109,12 @@ impl Connectors {
         if self.0.is_empty() || self.contains(viewer) {
             return routes;
         }
-        let usable = self.0.iter().filter(|(id, _)| engine.may_query(viewer, **id));
-        let mut usable: Vec<&Connector> = usable.map(|(_, connector)| connector).collect();
+        let mut usable: Vec<&Connector> = self
+            .0
+            .iter()
+            .filter(|(id, _)| engine.may_query(viewer, **id))
+            .map(|(_, connector)| connector)
+            .collect();
         usable.sort_by_key(|connector| connector.availability);
         let refuses = |connector: &Connector| connector.availability == Availability::ShieldsUp;
         for app in applications(&engine.attributes(viewer)) {

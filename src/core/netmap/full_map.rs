@@ -116,26 +116,26 @@ impl FullMapBuilder {
         let is_host = |node: &&Node| self.basis.services.has_host(node.id);
         let has_routes =
             |node: &&Node| self.routers.binary_search(&node.id).is_ok() || is_host(node);
-        let pages = peers.chunk_by(|one, next| number(one) == number(next));
-        let pages = pages.zip(0..).map(|(nodes, position)| {
-            let page = Page {
-                route_class: nodes.iter().any(has_routes).then_some(class),
-                placement: nodes.iter().any(is_host).then_some(placement),
-                encoding,
-                is_first: position == 0,
-                nodes: nodes.iter().map(|node| node.id).collect(),
-            };
-            let is_own = nodes.iter().any(|node| number(node) == number(viewer));
-            (page, !is_own)
-        });
+        let pages = peers.chunk_by(|one, next| number(one) == number(next)).zip(0..).map(
+            |(nodes, position)| {
+                let page = Page {
+                    route_class: nodes.iter().any(has_routes).then_some(class),
+                    placement: nodes.iter().any(is_host).then_some(placement),
+                    encoding,
+                    is_first: position == 0,
+                    nodes: nodes.iter().map(|node| node.id).collect(),
+                };
+                let is_own = nodes.iter().any(|node| number(node) == number(viewer));
+                (page, !is_own)
+            },
+        );
         pages.collect()
     }
 
     /// Encodes a page; the bytes are equal for `viewer` and all others with the same page.
     pub fn page(&self, config: &NetmapConfig, viewer: NodeId, page: &Page) -> Bytes {
         let context = self.context(config);
-        let nodes = page.nodes.iter();
-        let nodes = nodes.filter_map(|id| self.basis.state.node(*id));
+        let nodes = page.nodes.iter().filter_map(|id| self.basis.state.node(*id));
         let mut text = Vec::new();
         for (number, node) in nodes.enumerate() {
             if number > 0 || !page.is_first {
@@ -177,8 +177,7 @@ fn viewer_fields(
     let state = &basis.state;
     let attributes = basis.engine.attributes(viewer.id);
     let asking = (viewer, &attributes);
-    let owners = peers.iter().map(|node| basis.owner_for_peers(node));
-    let mut owners: BTreeSet<_> = owners.collect();
+    let mut owners: BTreeSet<_> = peers.iter().map(|node| basis.owner_for_peers(node)).collect();
     owners.insert(owner(viewer));
     MapResponse {
         node: Some(context.own(viewer)),
@@ -230,8 +229,10 @@ mod tests {
     ) -> MapResponse {
         let viewer = builder.basis.state.node(NodeId(viewer)).unwrap();
         let (message, peers) = builder.message(&net.config, viewer);
-        let pages = builder.pages(viewer, &peers, encoding).into_iter();
-        let pages = pages.map(|(page, _)| builder.page(&net.config, viewer.id, &page));
+        let pages = builder
+            .pages(viewer, &peers, encoding)
+            .into_iter()
+            .map(|(page, _)| builder.page(&net.config, viewer.id, &page));
         let frame = FullMapBuilder::frame(&message, pages.collect(), encoding);
         let (len, payload) = frame.split_at(4);
         assert_eq!(u32::from_le_bytes(len.try_into().unwrap()) as usize, payload.len());

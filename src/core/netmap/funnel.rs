@@ -127,8 +127,8 @@ impl Basis {
     /// policy allows it, and they are authorized and not expired at the time of the state.
     pub fn funnel_nodes(&self) -> impl Iterator<Item = &Node> {
         let now = self.state.effective_now(Timestamp::default());
-        let nodes = self.engine.funnel_nodes();
-        let nodes = nodes.filter_map(|id| self.state.node(id).map(|node| &**node));
+        let nodes =
+            self.engine.funnel_nodes().filter_map(|id| self.state.node(id).map(|node| &**node));
         nodes.filter(move |node| node.has_access(now))
     }
 

@@ -21,8 +21,8 @@ impl Basis {
 
     /// Returns the services that a node of a user may use, by name.
     pub fn services_reached_by(&self, user: UserId, now: Timestamp) -> Vec<&Service> {
-        let services = self.sources(user, now);
-        let services = services.flat_map(|source| self.engine.services_known_to(source.id));
+        let services =
+            self.sources(user, now).flat_map(|source| self.engine.services_known_to(source.id));
         let by_name = BTreeMap::from_iter(services.map(|service| (&service.name, service)));
         by_name.into_values().collect()
     }

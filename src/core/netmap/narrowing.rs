@@ -26,8 +26,9 @@ fn is_kept(old: &FilterRule, filter: &[FilterRule]) -> bool {
         new.ip_proto == old.ip_proto && includes_sources(&new.src_ips, &old.src_ips)
     };
     let wider: Vec<&FilterRule> = filter.iter().filter(is_wider).collect();
-    let open = wider.iter().flat_map(|rule| rule.dst_ports.iter().flatten());
-    let open: BTreeSet<_> = open
+    let open: BTreeSet<_> = wider
+        .iter()
+        .flat_map(|rule| rule.dst_ports.iter().flatten())
         .map(|destination| {
             (destination.ip.as_str(), destination.ports.first, destination.ports.last)
         })

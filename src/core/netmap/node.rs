@@ -79,8 +79,7 @@ impl NodeContext<'_> {
     }
 
     fn node(&self, node: &Node, routes: BTreeSet<IpNet>) -> tailcfg::Node {
-        let primary = self.basis.primary(node.id).iter();
-        let primary = primary.filter(|route| routes.contains(route));
+        let primary = self.basis.primary(node.id).iter().filter(|route| routes.contains(route));
         let mut sent = tailcfg::Node {
             primary_routes: primary.copied().collect(),
             ..describe(self.config, &self.basis.state, node, routes, self.now)

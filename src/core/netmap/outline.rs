@@ -53,9 +53,9 @@ impl Outline {
         viewer: NodeId,
         now: Timestamp,
     ) -> Self {
-        let visible =
-            difference.map(|difference| VisiblePeersDiff::of(before, after, difference, viewer));
-        let mut visible = visible.unwrap_or_default();
+        let mut visible = difference
+            .map(|difference| VisiblePeersDiff::of(before, after, difference, viewer))
+            .unwrap_or_default();
         visible.changed.extend(before.moved_hosts(after, viewer));
         let is_new = |id: &&NodeId| change.nodes.get(*id).is_some_and(|change| change.added);
         let new = visible.added.iter().filter(is_new).count();

@@ -59,8 +59,9 @@ impl Basis {
             false => self.nodes_with_one_address(),
         };
         clients.into_iter().filter_map(move |viewer| {
-            let mut known = with_one_address.iter();
-            let known = known.find(|(id, _)| *id == viewer.id || self.engine.sees(viewer.id, *id));
+            let known = with_one_address
+                .iter()
+                .find(|(id, _)| *id == viewer.id || self.engine.sees(viewer.id, *id));
             let value = known.map(|(_, value)| value.clone());
             Some((viewer, value.or_else(|| self.refused_resolver(config, viewer))?))
         })

@@ -38,10 +38,9 @@ pub(super) fn endpoints(node: &Node) -> Vec<SocketAddr> {
 pub(super) fn hostinfo(node: &Node) -> Hostinfo {
     let reported = &node.hostinfo;
     let mut protocols = BTreeSet::new();
-    let services = reported.peer_api.iter();
-    let services = services.filter(|service| protocols.insert(service.proto.as_str()));
-    let keys = reported.ssh_host_keys.iter();
-    let keys = keys.filter(|key| key.len() <= SSH_KEY_BYTES_MAX);
+    let services =
+        reported.peer_api.iter().filter(|service| protocols.insert(service.proto.as_str()));
+    let keys = reported.ssh_host_keys.iter().filter(|key| key.len() <= SSH_KEY_BYTES_MAX);
     Hostinfo {
         os: shortened(&reported.os, NAME_BYTES_MAX),
         hostname: shortened(&reported.hostname, HOSTNAME_BYTES_MAX),

@@ -82,8 +82,7 @@ impl ServiceRoutes {
             || change.policy
             || change.signatures
             || change.nodes.keys().any(advertises);
-        let next = may_differ.then(|| Self::of(state, engine));
-        let next = next.filter(|next| *next != **self);
+        let next = may_differ.then(|| Self::of(state, engine)).filter(|next| *next != **self);
         next.map_or_else(|| Arc::clone(self), Arc::new)
     }
 
@@ -115,8 +114,10 @@ fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candida
         })
     };
     let ready = || hosts.iter().filter(is_ready).copied();
-    let best = ready().map(|id| state.availability(id)).min();
-    let best = best.filter(|best| *best != Availability::Expired);
+    let best = ready()
+        .map(|id| state.availability(id))
+        .min()
+        .filter(|best| *best != Availability::Expired);
     let chosen = ready().filter(|id| Some(state.availability(*id)) == best);
     let [a, b, c, d, e, f, g, h, ..] = *blake3::hash(service.name.as_bytes()).as_bytes();
     let of_service = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
@@ -176,8 +177,11 @@ impl Basis {
 
     /// Returns the host of a service for a viewer, and the addresses of the service.
     fn service_route(&self, viewer: NodeId, name: &str) -> Option<(NodeId, &[IpNet])> {
-        let service = self.services.services.get(name);
-        let service = service.filter(|_| self.engine.may_use_service(viewer, name))?;
+        let service = self
+            .services
+            .services
+            .get(name)
+            .filter(|_| self.engine.may_use_service(viewer, name))?;
         // A host that gets connections also answers its own.
         let service = Some(service)
             .filter(|offered| offered.candidates.iter().all(|host| host.id != viewer))?;

@@ -28,8 +28,10 @@ pub fn full_map_frame(
     let builder = FullMapBuilder::new(Arc::clone(basis), now);
     let viewer = basis.state.node(viewer).unwrap();
     let (message, peers) = builder.message(config, viewer);
-    let pages = builder.pages(viewer, &peers, encoding).into_iter();
-    let pages = pages.map(|(page, _)| builder.page(config, viewer.id, &page));
+    let pages = builder
+        .pages(viewer, &peers, encoding)
+        .into_iter()
+        .map(|(page, _)| builder.page(config, viewer.id, &page));
     FullMapBuilder::frame(&message, pages.collect(), encoding)
 }
 

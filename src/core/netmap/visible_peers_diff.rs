@@ -36,8 +36,8 @@ impl VisiblePeersDiff {
         let routes = difference.may_change_routes(old, new, viewer);
         let routers = old.nodes_with_routes().chain(new.nodes_with_routes()).filter(|_| routes);
         let others = difference.changed_for_peers().iter().copied();
-        let known = routers.chain(others);
-        let known = known.filter(|id| old.sees(viewer, *id) && new.sees(viewer, *id));
+        let known =
+            routers.chain(others).filter(|id| old.sees(viewer, *id) && new.sees(viewer, *id));
         let changed = known
             .filter(|id| PeerView::of(before, viewer, *id) != PeerView::of(after, viewer, *id));
         Self { changed: changed.collect(), added, removed }

@@ -63,8 +63,8 @@ impl AddressScope {
         let mut single = Vec::new();
         let named = table.with_address_in(&self.addresses);
         for index in named.intersection(allowed).iter() {
-            let addresses = table.node(index).map(|node| &node.addresses);
-            let addresses = addresses.into_iter().flatten().copied();
+            let addresses =
+                table.node(index).map(|node| &node.addresses).into_iter().flatten().copied();
             let (inside, outside): (Vec<_>, Vec<_>) =
                 addresses.partition(|address| self.addresses.contains(*address));
             if outside.is_empty() {
@@ -86,8 +86,8 @@ impl AddressScope {
     pub(super) fn prefixes(&self, table: &NodeTable) -> Vec<IpNet> {
         let mut prefixes = self.addresses.prefixes();
         for node in table.nodes_at(&self.nodes) {
-            let outside = node.addresses.iter().copied();
-            let outside = outside.filter(|address| !self.addresses.contains(*address));
+            let outside =
+                node.addresses.iter().copied().filter(|address| !self.addresses.contains(*address));
             prefixes.extend(outside.map(IpNet::from));
         }
         prefixes.sort_unstable();
@@ -112,8 +112,7 @@ pub(super) fn filter_entries(direct: &AddressSet, of_nodes: &AddressSet) -> Vec<
 /// Returns the addresses, except the addresses of nodes that are not in `allowed`.
 fn without_others(addresses: &AddressSet, table: &NodeTable, allowed: &NodeSet) -> AddressSet {
     let others = table.with_address_in(addresses).without(allowed);
-    let others = table.nodes_at(&others);
-    let others = others.flat_map(|node| node.addresses.iter().copied());
+    let others = table.nodes_at(&others).flat_map(|node| node.addresses.iter().copied());
     addresses.minus(&AddressSet::of(others.map(IpNet::from)))
 }
 

@@ -287,13 +287,13 @@ mod tests {
         let sets: Vec<AddressSet> = (0..1_u32 << texts.len())
             .step_by(7)
             .map(|mask| {
-                let chosen = texts.iter().enumerate();
-                let chosen = chosen.filter(|(bit, _)| mask >> bit & 1 == 1);
+                let chosen = texts.iter().enumerate().filter(|(bit, _)| mask >> bit & 1 == 1);
                 AddressSet::of(chosen.map(|(_, text)| text.parse().unwrap()))
             })
             .collect();
-        let v4 = (0..16).chain([u32::MAX - 0x0a00_0000]);
-        let v4 = v4.map(|last| IpAddr::from(Ipv4Addr::from_bits(0x0a00_0000 + last)));
+        let v4 = (0..16)
+            .chain([u32::MAX - 0x0a00_0000])
+            .map(|last| IpAddr::from(Ipv4Addr::from_bits(0x0a00_0000 + last)));
         let v6 = (0..6).map(|last| IpAddr::from(Ipv6Addr::from_bits(last)));
         let all: Vec<IpAddr> = v4.chain(v6).collect();
         for (one, other) in sets.iter().flat_map(|a| sets.iter().map(move |b| (a, b))) {

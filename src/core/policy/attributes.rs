@@ -162,8 +162,7 @@ pub(super) fn has_attribute(
 /// Returns true if all peers get [`DISABLE_HYBRID_HANDSHAKES`]. Clients read it only on peers, so
 /// two nodes would choose different handshakes if just one of them had it.
 pub(super) fn disables_hybrid_handshakes(document: &Document) -> bool {
-    let entries = document.node_attrs.iter();
-    let entries = entries.filter(|attr| names_hybrid_handshakes(attr));
+    let entries = document.node_attrs.iter().filter(|attr| names_hybrid_handshakes(attr));
     let mut targets = entries.flat_map(|attr| &attr.target);
     targets.any(|target| target.selector == Selector::Any)
 }

@@ -265,8 +265,7 @@ fn name_warnings(document: &Document, users: &PolicyUsers) -> Vec<PolicyError> {
         match selector {
             Selector::User(token) => warnings.extend(name_warning(users, *at, token)),
             Selector::Group(name) => {
-                let group = document.names.provider_group(name);
-                let group = group.filter(|_| users.is_known());
+                let group = document.names.provider_group(name).filter(|_| users.is_known());
                 if group.is_some_and(|group| users.of_group(group).next().is_none()) {
                     let message = format!("{name:?} has no members yet: see `users list`");
                     warnings.push(PolicyError { at: *at, message });
@@ -347,16 +346,16 @@ fn effect_warnings(document: &Document) -> Vec<PolicyError> {
 /// Returns all selectors outside groups and tests.
 fn selectors(document: &Document) -> impl Iterator<Item = &LocatedSelector> {
     let owners = document.names.tag_owners.values().flatten();
-    let acls = document.acls.iter().flatten();
-    let acls =
-        acls.flat_map(|acl| acl.src.iter().chain(acl.dst.iter().map(|(located, _)| located)));
-    let grants = document.grants.iter().flatten();
-    let grants = grants.flat_map(|grant| grant.src.iter().chain(&grant.dst));
-    let ssh = document.ssh.iter().flatten();
-    let ssh = ssh.flat_map(|rule| rule.src.iter().chain(&rule.dst));
-    let approvers = &document.auto_approvers;
-    let approvers =
-        approvers.routes.iter().flat_map(|(_, selectors)| selectors).chain(&approvers.exit_node);
+    let acls = document
+        .acls
+        .iter()
+        .flatten()
+        .flat_map(|acl| acl.src.iter().chain(acl.dst.iter().map(|(located, _)| located)));
+    let grants =
+        document.grants.iter().flatten().flat_map(|grant| grant.src.iter().chain(&grant.dst));
+    let ssh = document.ssh.iter().flatten().flat_map(|rule| rule.src.iter().chain(&rule.dst));
+    let auto = &document.auto_approvers;
+    let approvers = auto.routes.iter().flat_map(|(_, selectors)| selectors).chain(&auto.exit_node);
     let attrs = document.node_attrs.iter().flat_map(|attr| &attr.target);
     owners.chain(acls).chain(grants).chain(ssh).chain(approvers).chain(attrs)
 }

@@ -104,8 +104,11 @@ impl Document {
 
     /// Returns [`Self::selectors`] with their positions.
     pub(super) fn located_selectors(&self) -> impl Iterator<Item = &LocatedSelector> {
-        let acls = self.acls.iter().flatten();
-        let acls = acls.flat_map(|acl| acl.src.iter().chain(acl.dst.iter().map(|(dst, _)| dst)));
+        let acls = self
+            .acls
+            .iter()
+            .flatten()
+            .flat_map(|acl| acl.src.iter().chain(acl.dst.iter().map(|(dst, _)| dst)));
         let grants = self.grants.iter().flatten();
         let ssh = self.ssh.iter().flatten();
         let approvers = &self.auto_approvers;

@@ -134,11 +134,11 @@ impl Engine {
     /// different engines cannot be compared.
     pub fn class(&self, viewer: NodeId) -> u64 {
         let class = self.route_class(viewer);
-        let index = self.table.index(viewer);
         // Routers and unknown nodes have a class of their own already.
-        let index = index.filter(|_| class & u64::from(u32::MAX) == 0);
-        let owner = index.and_then(|index| self.table.node(index)?.owner);
-        let owner = owner.filter(|_| !self.plan.self_sources.is_empty());
+        let index = self.table.index(viewer).filter(|_| class & u64::from(u32::MAX) == 0);
+        let owner = index
+            .and_then(|index| self.table.node(index)?.owner)
+            .filter(|_| !self.plan.self_sources.is_empty());
         let first = owner.and_then(|owner| self.table.owned(owner).first());
         let class = first.map_or(class, |first| class | (*first as u64 + 1));
         self.funnel.class(viewer, class)
@@ -170,8 +170,11 @@ impl Engine {
         let index = self.table.index(viewer);
         let peers = index.map(|index| self.peers_at(index)).unwrap_or_default();
         let ids = self.table.ids();
-        let peers = peers.iter().filter_map(|index| ids.get(index).copied());
-        let mut peers: Vec<NodeId> = peers.chain(self.funnel.peers(viewer)).collect();
+        let mut peers: Vec<NodeId> = peers
+            .iter()
+            .filter_map(|index| ids.get(index).copied())
+            .chain(self.funnel.peers(viewer))
+            .collect();
         peers.sort();
         peers.into_iter()
     }

@@ -87,8 +87,7 @@ impl FilterBuilder<'_> {
                 }
             }
             Rule::Caps { source, targets, caps } => {
-                let grants = targets.iter();
-                let grants = grants.filter_map(|terms| subject.grant(terms, caps));
+                let grants = targets.iter().filter_map(|terms| subject.grant(terms, caps));
                 self.grant(number, FilterSource::List(*source), grants);
             }
             Rule::SelfCaps { source, caps } => {
@@ -140,11 +139,11 @@ impl FilterBuilder<'_> {
         if ports.is_empty() {
             return;
         }
-        let first = match &from {
+        let first_rule = match &from {
             FilterSource::List(source) => self.input.sources.first(*source, connections.protocol),
             FilterSource::Nodes(_) => None,
         };
-        let first = first.unwrap_or(number);
+        let first = first_rule.unwrap_or(number);
         let key = (from, connections.protocol);
         let entry = self.merged.entry(key).or_insert((first, Vec::new()));
         entry.0 = entry.0.min(number);
@@ -175,15 +174,15 @@ impl FilterBuilder<'_> {
                 filter_entries(&AddressSet::default(), &addresses)
             }
         };
-        let merged = self.merged.into_iter();
-        let merged = merged.map(|((from, protocol), (number, ports))| {
+        let merged = self.merged.into_iter().map(|((from, protocol), (number, ports))| {
             let mut rule = FilterRule::ports(texts(from), ports);
             rule.ip_proto = protocol.map(i32::from).into_iter().collect();
             (number, rule)
         });
-        let grants = self.grants.into_iter();
-        let grants =
-            grants.map(|(number, (from, grants))| (number, FilterRule::grant(texts(from), grants)));
+        let grants = self
+            .grants
+            .into_iter()
+            .map(|(number, (from, grants))| (number, FilterRule::grant(texts(from), grants)));
         let mut all: Vec<_> = merged.chain(grants).collect();
         all.sort_by_key(|(number, _)| *number);
         all.into_iter().map(|(_, rule)| rule).collect()
@@ -226,8 +225,8 @@ impl Subject<'_> {
         let texts = match target {
             Target::Any => vec!["*".to_owned()],
             Target::Term(term) => {
-                let resolved = self.input.terms.resolved(*term);
-                let resolved = resolved.filter(|resolved| self.may_concern(resolved));
+                let resolved =
+                    self.input.terms.resolved(*term).filter(|resolved| self.may_concern(resolved));
                 resolved.map(|resolved| self.relevant_entries(&resolved.scope)).unwrap_or_default()
             }
         };
@@ -242,9 +241,11 @@ impl Subject<'_> {
     /// Returns the part of a destination that concerns the node: its own addresses, ranges that its
     /// subnet routes overlap, and the internet on an exit node.
     fn relevant_entries(&self, scope: &AddressScope) -> Vec<String> {
-        let ranges = scope.addresses.ranges();
-        let ranges = ranges.filter(|range| concerns(self.node, scope, range));
-        let ranges = ranges.map(Range::text);
+        let ranges = scope
+            .addresses
+            .ranges()
+            .filter(|range| concerns(self.node, scope, range))
+            .map(Range::text);
         let own = self.named_addresses(scope);
         ranges.chain(own.iter().map(prefix_text)).collect()
     }
@@ -260,8 +261,7 @@ impl Subject<'_> {
     fn via_ports(&self, target: &ResolvedTerm, connections: &Connections) -> Vec<NetPortRange> {
         let scope = &target.scope;
         let exits = !self.node.exits.is_empty() && scope.is_internet;
-        let ranges = scope.addresses.ranges();
-        let ranges = ranges.filter(|range| routes_to(self.node, range) || exits);
+        let ranges = scope.addresses.ranges().filter(|range| routes_to(self.node, range) || exits);
         port_ranges(ranges.map(Range::text), connections).collect()
     }
 

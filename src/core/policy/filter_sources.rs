@@ -49,8 +49,12 @@ fn parse(text: &str) -> Option<AddressSet> {
     if text == "*" {
         return Some(everything().clone());
     }
-    let prefix = text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse());
-    let prefix = prefix.ok().map(|prefix| AddressSet::of([prefix]));
+    let prefix = text
+        .parse::<IpAddr>()
+        .map(IpNet::from)
+        .or_else(|_| text.parse())
+        .ok()
+        .map(|prefix| AddressSet::of([prefix]));
     prefix.or_else(|| AddressSet::parse_range(text))
 }
 

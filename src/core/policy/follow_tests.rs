@@ -69,8 +69,8 @@ fn check_classes(engine: &Engine, state: &State) {
     let mut routes_by_class: BTreeMap<u64, Vec<BTreeSet<ipnet::IpNet>>> = BTreeMap::new();
     for node in state.nodes() {
         let peers = state.nodes().map(|peer| peer.id);
-        let routes = peers.map(|peer| engine.routes(node.id, peer, &routes_of(state, peer)));
-        let routes: Vec<BTreeSet<ipnet::IpNet>> = routes.collect();
+        let routes: Vec<BTreeSet<ipnet::IpNet>> =
+            peers.map(|peer| engine.routes(node.id, peer, &routes_of(state, peer))).collect();
         let of_class =
             routes_by_class.entry(engine.route_class(node.id)).or_insert_with(|| routes.clone());
         assert_eq!(*of_class, routes, "routes of {:?}", node.id);

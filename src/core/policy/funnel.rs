@@ -44,8 +44,7 @@ pub(super) struct IngressTags(Arc<BTreeSet<String>>);
 
 impl IngressTags {
     pub(super) fn of(document: &Document) -> Self {
-        let entries = document.node_attrs.iter();
-        let entries = entries.filter(|entry| names(entry, FUNNEL_INGRESS));
+        let entries = document.node_attrs.iter().filter(|entry| names(entry, FUNNEL_INGRESS));
         Self(Arc::new(entries.flat_map(tags).cloned().collect()))
     }
 

@@ -61,8 +61,10 @@ pub(super) fn policy(
     let Some(node) = table.node(index) else {
         return SshPolicy::default();
     };
-    let rules = rules.iter().filter(|rule| rule.concerns(terms, index, node));
-    let rules = rules.filter_map(|rule| ResolvedRule::of(rule, terms, table));
+    let rules = rules
+        .iter()
+        .filter(|rule| rule.concerns(terms, index, node))
+        .filter_map(|rule| ResolvedRule::of(rule, terms, table));
     SshPolicy { rules: rules.flat_map(|rule| rule.rules_for(index, node)).collect() }
 }
 
@@ -113,11 +115,9 @@ pub(super) fn policy_key(
     if rules.iter().any(LoginRule::has_localparts) {
         return None;
     }
-    let matching = rules.iter().enumerate();
-    let matching = matching.filter(|(_, rule)| terms.any_match(&rule.dst, index));
+    let matching = rules.iter().enumerate().filter(|(_, rule)| terms.any_match(&rule.dst, index));
     let matching = NodeSet::of(matching.map(|(number, _)| number));
-    let owner = table.node(index)?.owner;
-    let owner = owner.filter(|_| rules.iter().any(|rule| rule.is_self));
+    let owner = table.node(index)?.owner.filter(|_| rules.iter().any(|rule| rule.is_self));
     Some((matching, owner))
 }
 

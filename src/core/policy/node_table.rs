@@ -138,9 +138,9 @@ impl NodeTable {
         self.all = NodeSet::of(self.iter().map(|(index, _)| index));
         let owners = self.iter().filter_map(|(index, node)| Some((node.owner?, index)));
         self.owned = NodeLists::of(owners);
-        let tags = self.iter();
-        let tags =
-            tags.flat_map(|(index, node)| node.tags.iter().map(move |tag| (tag.clone(), index)));
+        let tags = self
+            .iter()
+            .flat_map(|(index, node)| node.tags.iter().map(move |tag| (tag.clone(), index)));
         self.tagged = NodeLists::of(tags);
         let nodes_with_routes = self.iter().filter(|(_, node)| node.has_routes());
         let nodes_with_routes = NodeSet::of(nodes_with_routes.map(|(index, _)| index));
@@ -186,11 +186,13 @@ impl NodeTable {
 
     /// Updates a node from the state; returns `None` if it has not changed.
     fn update(&mut self, id: NodeId, state: &State) -> Result<Option<ChangedNode>, OutOfOrder> {
-        let new = state.node(id).filter(|node| node.is_authorized());
-        let new = new.filter(|node| !self.ingress_tags.matches(node));
-        let new = new.map(|node| {
-            Arc::new(PolicyNode::of(node, state, self.needs_hostinfo, &self.recorder_tags))
-        });
+        let new = state
+            .node(id)
+            .filter(|node| node.is_authorized())
+            .filter(|node| !self.ingress_tags.matches(node))
+            .map(|node| {
+                Arc::new(PolicyNode::of(node, state, self.needs_hostinfo, &self.recorder_tags))
+            });
         let size = self.size();
         let index = match self.index_of(id) {
             Some(index) => index,

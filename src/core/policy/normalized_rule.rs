@@ -46,8 +46,8 @@ fn for_recorder(rule: &SshRule) -> Option<NormalizedRule<'_>> {
     }
     let own = Selector::Auto(Autogroup::SelfNodes);
     let is_own = rule.dst.iter().any(|located| located.selector == own);
-    let servers = rule.dst.iter().chain(rule.src.iter().filter(|_| is_own));
-    let servers = servers.map(|located| &located.selector);
+    let servers =
+        rule.dst.iter().chain(rule.src.iter().filter(|_| is_own)).map(|located| &located.selector);
     let port = PortRange { first: RECORDER_PORT, last: RECORDER_PORT };
     Some(NormalizedRule {
         src: servers.filter(|server| **server != own).collect(),

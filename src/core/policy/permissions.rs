@@ -59,13 +59,12 @@ impl Permissions {
     /// Returns the ranges for the IPv4 address of a new node: those of the first entry of
     /// `nodeAttrs` that has an `ipPool` and targets the owner. `None` if the policy has no pools.
     pub fn address_pools(&self, owner: Owner<'_>) -> Option<AddressPools> {
-        let entries = self.document.node_attrs.iter();
-        let mut entries = entries.filter(|attr| !attr.ip_pool.is_empty());
+        let mut entries = self.document.node_attrs.iter().filter(|attr| !attr.ip_pool.is_empty());
         let all: BTreeSet<&IpNet> = entries.clone().flat_map(|attr| &attr.ip_pool).collect();
         let is_any = |located: &LocatedSelector| located.selector == Selector::Any;
         let own = entries
-            .find(|entry| entry.target.iter().any(is_any) || self.names(owner, &entry.target));
-        let own = own.map_or(&[][..], |attr| &attr.ip_pool);
+            .find(|entry| entry.target.iter().any(is_any) || self.names(owner, &entry.target))
+            .map_or(&[][..], |attr| &attr.ip_pool);
         let others = all.iter().filter(|pool| !own.contains(pool));
         (!all.is_empty()).then(|| AddressPools {
             own: own.iter().map(ToString::to_string).collect(),
@@ -162,10 +161,13 @@ impl Permissions {
         loop {
             let is_owned = |selector: &Selector| matches!(selector, Selector::Tag(tag) if owned.contains(tag.as_str()));
             let through = |located: &LocatedSelector| is_owned(&located.selector);
-            let more = tag_owners.iter().filter(|(tag, selectors)| {
-                !owned.contains(tag.as_str()) && selectors.iter().any(through)
-            });
-            let more: Vec<&str> = more.map(|(tag, _)| tag.as_str()).collect();
+            let more: Vec<&str> = tag_owners
+                .iter()
+                .filter(|(tag, selectors)| {
+                    !owned.contains(tag.as_str()) && selectors.iter().any(through)
+                })
+                .map(|(tag, _)| tag.as_str())
+                .collect();
             if more.is_empty() {
                 return owned;
             }
@@ -188,8 +190,9 @@ impl Permissions {
     pub fn open_routes(&self, state: &State, node: &Node) -> Vec<IpNet> {
         let advertised = &node.hostinfo.routable_ips;
         let served = self.served_by(state, node);
-        let open = advertised.iter().copied();
-        let open: Vec<IpNet> = open
+        let open: Vec<IpNet> = advertised
+            .iter()
+            .copied()
             .filter(|route| *route == route.trunc() && !node.approved_routes.contains(route))
             .filter(|route| !state.carried_by(*route).is_empty())
             .filter(|route| !served.has_ended(node, route))

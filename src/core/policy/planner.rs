@@ -67,14 +67,16 @@ impl Planner<'_> {
             links.sort_unstable();
             links.dedup();
         }
-        let linked = plan.links.iter().enumerate();
-        let linked = linked.filter(|(_, links)| !links.is_empty());
+        let linked = plan.links.iter().enumerate().filter(|(_, links)| !links.is_empty());
         let mut signature_terms = NodeSet::of(linked.map(|(term, _)| term));
         let via_links = plan.via_links.iter().flat_map(|link| link.from.iter().chain(&link.to));
         signature_terms.add(&NodeSet::of(via_links.copied()));
         let via_routing = plan.via_routing.iter().map(|routing| &routing.from);
-        let sources = plan.self_sources.iter().chain(via_routing);
-        let sources = sources.filter_map(|source| plan.sources.get(*source));
+        let sources = plan
+            .self_sources
+            .iter()
+            .chain(via_routing)
+            .filter_map(|source| plan.sources.get(*source));
         let terms = sources.flat_map(|source| source.terms.iter().copied());
         signature_terms.add(&NodeSet::of(terms));
         plan.signature_terms = signature_terms;
@@ -233,8 +235,8 @@ impl Planner<'_> {
     fn with_exits(&mut self, mut terms: Vec<TermNo>) -> Vec<TermNo> {
         let cover_together = || {
             let named = terms.iter().filter_map(|term| self.plan.terms.get(*term));
-            let addresses = named.filter_map(|term| fixed_addresses(term, self.names));
-            let addresses: Vec<AddressSet> = addresses.collect();
+            let addresses: Vec<AddressSet> =
+                named.filter_map(|term| fixed_addresses(term, self.names)).collect();
             covers_internet(&AddressSet::union_of(&addresses))
         };
         if self.has_internet(&terms) || (terms.len() > 1 && cover_together()) {
@@ -352,8 +354,8 @@ fn companions(app: &Caps) -> impl Iterator<Item = Caps> {
 
 /// Returns the SSH rules of a document, those with a check first.
 fn login_rules(document: &Document, planner: &mut Planner<'_>) -> Vec<LoginRule> {
-    let rules = document.ssh.iter().flatten();
-    let mut rules: Vec<LoginRule> = rules.map(|rule| LoginRule::of(rule, planner)).collect();
+    let mut rules: Vec<LoginRule> =
+        document.ssh.iter().flatten().map(|rule| LoginRule::of(rule, planner)).collect();
     rules.sort_by_key(|rule| rule.check_period.is_none());
     rules
 }

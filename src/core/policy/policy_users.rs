@@ -74,8 +74,8 @@ impl PolicyUsers {
 
     /// Returns the users for whom [`Role::is_of`] is true.
     pub(super) fn of_role(&self, role: Role) -> impl Iterator<Item = &User> {
-        let roles = std::iter::once(role.user_role());
-        let roles = roles.chain((role == Role::Admin).then_some(UserRole::Owner));
+        let roles = std::iter::once(role.user_role())
+            .chain((role == Role::Admin).then_some(UserRole::Owner));
         roles.flat_map(|role| self.find(UserKey::Role(role)))
     }
 

@@ -184,8 +184,10 @@ impl ResolvedTerms {
                 return Arc::clone(known);
             }
             let named = named_scope(term, definition, names, table);
-            let allowed = definition.postures.as_ref();
-            let allowed = allowed.map(|all| postures.conforming((term, all), &named, table));
+            let allowed = definition
+                .postures
+                .as_ref()
+                .map(|all| postures.conforming((term, all), &named, table));
             Arc::new(resolve_term(term, named, allowed, table))
         });
         Self { resolved_terms: resolved_terms.collect(), definitions: Arc::clone(&definitions) }
@@ -341,8 +343,8 @@ fn resolve_term(
             allowed.map(|allowed| named.restricted_to(table, allowed)).unwrap_or(named)
         }
         Term::Subnets => {
-            let routes = approved_routes.subnet_routes().map(|route| AddressSet::of([*route]));
-            let routes: Vec<AddressSet> = routes.collect();
+            let routes: Vec<AddressSet> =
+                approved_routes.subnet_routes().map(|route| AddressSet::of([*route])).collect();
             // Each route is a separate entry.
             shown = routes.iter().flat_map(AddressSet::texts).collect();
             let prefixes = routes.iter().flat_map(AddressSet::prefixes);

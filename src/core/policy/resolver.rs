@@ -80,8 +80,7 @@ impl<'a> Resolver<'a> {
             return Some(Arc::clone(known));
         }
         let named = &self.engine.document().names.postures;
-        let named = postures.iter().filter_map(|name| named.get(name).cloned());
-        let named: Vec<_> = named.collect();
+        let named: Vec<_> = postures.iter().filter_map(|name| named.get(name).cloned()).collect();
         let conforming = Arc::new(self.table().conforming(&self.table().all(), &named));
         let known = self.conforming.entry(postures.to_vec());
         Some(Arc::clone(known.or_insert(conforming)))

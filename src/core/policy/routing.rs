@@ -112,8 +112,11 @@ fn matching_routes(
 /// Returns the router that is used for a subnet route. Of the routers with a tag of the grant, it is the
 /// first with the best rank.
 fn selected_router(grant: &ViaRouting, table: &NodeTable, route: &IpNet) -> Option<usize> {
-    let nodes = table.approved_routes.nodes_with(route).iter();
-    let nodes = nodes.filter_map(|index| Some((*index, table.node(*index)?)));
+    let nodes = table
+        .approved_routes
+        .nodes_with(route)
+        .iter()
+        .filter_map(|index| Some((*index, table.node(*index)?)));
     let candidates = nodes.filter(|(_, node)| node.has_tag(&grant.via));
     let best = candidates.min_by_key(|(index, node)| (node.rank, *index));
     best.map(|(index, _)| index)

@@ -126,8 +126,7 @@ fn run_plan(
 fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
     let document = runner.document;
     let tests = document.tests.iter().map(|test| (&test.attributes, test.at));
-    let ssh_tests = document.ssh_tests.iter();
-    let ssh_tests = ssh_tests.map(|test| (&test.attributes, test.at));
+    let ssh_tests = document.ssh_tests.iter().map(|test| (&test.attributes, test.at));
     let mut distinct: Vec<&Attributes> = Vec::new();
     for (attributes, at) in tests.chain(ssh_tests) {
         if distinct.contains(&attributes) {
@@ -170,8 +169,7 @@ fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
 
 /// Returns the number of connections and logins in all tests.
 fn count_checks(document: &Document) -> usize {
-    let tests = document.tests.iter();
-    let tests = tests.map(|test| 1 + test.accept.len() + test.deny.len());
+    let tests = document.tests.iter().map(|test| 1 + test.accept.len() + test.deny.len());
     let logins = document.ssh_tests.iter().map(|test| {
         let users = test.accept.len() + test.deny.len() + test.check.len();
         1 + test.dst.len().saturating_mul(users)

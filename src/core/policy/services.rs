@@ -67,8 +67,11 @@ impl HostApproval {
 fn approves(document: &Document, service: &Service, node: &Node) -> bool {
     let owner = Owner::Tags(&node.tags);
     let no_users = PolicyUsers::default();
-    let entries = document.auto_approvers.services.iter();
-    let entries = entries.filter(|(key, _)| *key == service.name || service.tags.contains(key));
+    let entries = document
+        .auto_approvers
+        .services
+        .iter()
+        .filter(|(key, _)| *key == service.name || service.tags.contains(key));
     let mut approvers = entries.flat_map(|(_, approvers)| approvers);
     approvers.any(|approver| owner.matches(&approver.selector, &document.names, &no_users))
 }

@@ -110,8 +110,10 @@ impl<'a> Size<'a> {
             if self.terms.insert((&located.text, postures)) {
                 let members = self.names.groups.get(&located.text).map_or(0, Vec::len);
                 let named = postures.iter().filter_map(|name| self.names.postures.get(name));
-                let conditions = named.flat_map(|posture| &posture.conditions);
-                let conditions = conditions.map(condition_entries).take(ENTRIES_MAX);
+                let conditions = named
+                    .flat_map(|posture| &posture.conditions)
+                    .map(condition_entries)
+                    .take(ENTRIES_MAX);
                 let entries = self.ranges(located) + members + conditions.sum::<usize>();
                 self.term_entries += entries;
                 self.add(entries, 1)?;
@@ -150,7 +152,7 @@ impl<'a> Size<'a> {
 }
 
 fn condition_entries(condition: &Condition) -> usize {
-    let operands = match &condition.comparison {
+    let literals = match &condition.comparison {
         Comparison::In(all) | Comparison::NotIn(all) => all.as_slice(),
         Comparison::Is(one)
         | Comparison::IsNot(one)
@@ -160,7 +162,7 @@ fn condition_entries(condition: &Condition) -> usize {
         | Comparison::AtLeast(one) => std::slice::from_ref(one),
         Comparison::IsSet | Comparison::NotSet => &[],
     };
-    let operands = operands.iter().map(|operand| match operand {
+    let operands = literals.iter().map(|operand| match operand {
         Literal::Text(text) => 1 + text.len() / ENTRY_BYTES,
         Literal::Number(_) | Literal::Bool(_) => 1,
     });

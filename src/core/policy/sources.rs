@@ -119,8 +119,7 @@ impl Sources {
     ) -> Option<SourceNo> {
         let wanted = SourceContent::Nodes(nodes.clone());
         let hash = content_hash(&wanted);
-        let alike = self.hashes.iter().enumerate();
-        let mut alike = alike.filter(|(_, other)| **other == hash);
+        let mut alike = self.hashes.iter().enumerate().filter(|(_, other)| **other == hash);
         let found = alike.find(|(number, _)| {
             let source = plan.sources.get(*number);
             source.is_some_and(|source| content(source, terms, table) == wanted)

@@ -21,8 +21,8 @@ pub(super) fn closest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) 
 }
 
 fn letters(name: &str) -> String {
-    let name = name.split_once("://").map_or(name, |(_, rest)| rest);
-    let name = name.strip_prefix("tailscale.com/cap/").unwrap_or(name);
+    let without_scheme = name.split_once("://").map_or(name, |(_, rest)| rest);
+    let name = without_scheme.strip_prefix("tailscale.com/cap/").unwrap_or(without_scheme);
     let letters = name.chars().filter(char::is_ascii_alphanumeric);
     letters.map(|letter| letter.to_ascii_lowercase()).collect()
 }

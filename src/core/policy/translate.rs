@@ -45,8 +45,7 @@ impl Translation {
     pub fn remove_newer_sections(&mut self) -> Vec<String> {
         let is_old =
             |name: &str| OLD_SECTIONS.iter().any(|section| section.eq_ignore_ascii_case(name));
-        let newer = self.sections().filter(|name| !is_old(name));
-        let newer = newer.cloned().collect();
+        let newer = self.sections().filter(|name| !is_old(name)).cloned().collect();
         self.0.retain(|name, _| is_old(name));
         newer
     }
@@ -74,8 +73,9 @@ impl Translation {
     /// Appends `@` to the names of users, lists all tags in `tagOwners`, and quotes protocol numbers.
     pub fn modernize(&mut self) -> bool {
         let before = self.0.clone();
-        let hosts = member(&mut self.0, "hosts").and_then(|section| section.as_object().cloned());
-        let hosts = hosts.unwrap_or_default();
+        let hosts = member(&mut self.0, "hosts")
+            .and_then(|section| section.as_object().cloned())
+            .unwrap_or_default();
         let no_hosts = Map::new();
         let mut tags = BTreeSet::new();
         for section in ["groups", "tagOwners", "autoApprovers"] {

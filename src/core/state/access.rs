@@ -33,8 +33,7 @@ pub(super) fn close(request: &mut AccessRequest, state: AccessState, at: Timesta
 impl User {
     /// Returns the groups of the policy in which the user is for a limited time.
     pub fn temporary_groups(&self) -> impl Iterator<Item = &str> {
-        let active = self.access.iter();
-        let active = active.filter(|request| request.state() == AccessState::Active);
+        let active = self.access.iter().filter(|request| request.state() == AccessState::Active);
         active.map(|request| request.group.as_str())
     }
 

@@ -209,10 +209,10 @@ impl State {
     /// Returns true if a pre-auth key admits no node at present because of a user. A key without
     /// tags acts as its user, so it also stops while the identity provider does not confirm the user.
     pub fn is_key_stopped(&self, key: &PreAuthKey) -> bool {
-        let person = self.person_of(&Entity::AuthKey(key.id));
-        let person = person.filter(|_| !is_planted(Bug::TaggedKeysOfLeaver));
-        let user = key.user_id.filter(|_| !key.is_tagged());
-        let user = user.and_then(|id| self.user(id));
+        let person = self
+            .person_of(&Entity::AuthKey(key.id))
+            .filter(|_| !is_planted(Bug::TaggedKeysOfLeaver));
+        let user = key.user_id.filter(|_| !key.is_tagged()).and_then(|id| self.user(id));
         user.is_some_and(|user| !user.is_confirmed())
             || person.into_iter().chain(key.user_id).any(|user_id| self.has_left(user_id))
     }

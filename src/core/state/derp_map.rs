@@ -49,8 +49,12 @@ impl State {
             Some((region, score(replica)))
         });
         // These scores have no effect. Dropping them later makes clients measure again.
-        let removed = self.derp_sources.row.removed_regions.iter();
-        let removed = removed.filter_map(|id| Some((RegionId(u16::try_from(*id).ok()?), SCORE_UP)));
+        let removed = self
+            .derp_sources
+            .row
+            .removed_regions
+            .iter()
+            .filter_map(|id| Some((RegionId(u16::try_from(*id).ok()?), SCORE_UP)));
         let scores = removed.chain(scores).collect();
         self.add_outside_regions(&mut regions);
         DerpMap {

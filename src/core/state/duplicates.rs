@@ -74,8 +74,8 @@ impl State {
 
     /// Returns the nodes with whose keys several clients run, in ID order.
     pub fn duplicated_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
-        let streams = self.map_streams.values();
-        let streams = streams.filter(|stream| stream.processes.duplicated_until.is_some());
+        let streams =
+            self.map_streams.values().filter(|stream| stream.processes.duplicated_until.is_some());
         streams.filter_map(|stream| self.node(stream.node_id))
     }
 }

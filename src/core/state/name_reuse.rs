@@ -20,8 +20,10 @@ impl State {
             open.map(|stream| stream.opened_at).min()
         });
         let nodes = self.reuses_names().then(|| self.nodes().rev());
-        let due = nodes.into_iter().flatten();
-        let due = due.filter(move |node| self.is_due_successor(node, || *reachable_since, now));
+        let due = nodes
+            .into_iter()
+            .flatten()
+            .filter(move |node| self.is_due_successor(node, || *reachable_since, now));
         due.map(|node| node.id)
     }
 

@@ -42,8 +42,8 @@ fn sanitized(hostname: &str) -> String {
     for suffix in [".local", ".localdomain", ".lan"] {
         name = name.strip_suffix(suffix).unwrap_or(name);
     }
-    let bytes = name.as_bytes();
-    let bytes = bytes.get(..MAX_LABEL_BYTES).unwrap_or(bytes);
+    let all_bytes = name.as_bytes();
+    let bytes = all_bytes.get(..MAX_LABEL_BYTES).unwrap_or(all_bytes);
     let start = bytes.iter().position(u8::is_ascii_alphanumeric);
     let end = bytes.iter().rposition(u8::is_ascii_alphanumeric);
     let inner = start.zip(end).and_then(|(start, end)| bytes.get(start..=end)).unwrap_or_default();

@@ -355,8 +355,7 @@ impl State {
     pub fn reserved_because(&self, label: &str) -> Option<names::Reserved> {
         let is_published = self.references_to(&Name::Host(label.to_owned())).dns;
         let published = is_published.then_some(names::Reserved::Record);
-        let service = self.services.with_label(label);
-        let service = service.map(|_| names::Reserved::Service);
+        let service = self.services.with_label(label).map(|_| names::Reserved::Service);
         names::reserved_because(label).or(published).or(service)
     }
 

@@ -243,18 +243,20 @@ impl State {
         let split = dns.split.into_iter().flat_map(|split| split.domains);
         let servers = dns.global.into_iter().flat_map(|global| global.servers);
         let servers = Vec::from_iter(servers.chain(split.flat_map(|domain| domain.servers)));
-        let places = records.flat_map(|record| {
-            let address = (record.r#type != ALIAS).then_some(&record.value);
-            address.into_iter().chain([&record.name])
-        });
-        let places =
-            places.chain(servers.iter().map(|server| &server.address)).chain(hosts).chain(&search);
-        let places = places.chain(self.dns_profiles().iter().flat_map(|profile| {
-            let split = profile.split.iter().flat_map(|split| &split.servers);
-            let servers = profile.servers.iter().chain(split);
-            servers.map(|server| &server.address).chain(&profile.search)
-        }));
-        let places = places.chain(extra.iter().flat_map(|row| &row.reserved_addresses));
+        let places = records
+            .flat_map(|record| {
+                let address = (record.r#type != ALIAS).then_some(&record.value);
+                address.into_iter().chain([&record.name])
+            })
+            .chain(servers.iter().map(|server| &server.address))
+            .chain(hosts)
+            .chain(&search)
+            .chain(self.dns_profiles().iter().flat_map(|profile| {
+                let split = profile.split.iter().flat_map(|split| &split.servers);
+                let servers = profile.servers.iter().chain(split);
+                servers.map(|server| &server.address).chain(&profile.search)
+            }))
+            .chain(extra.iter().flat_map(|row| &row.reserved_addresses));
         let labels = extra.iter().flat_map(|row| &row.reserved_labels);
         let found = places.filter_map(|place| Name::in_place(place, self.base_domain()));
         found.chain(labels.cloned().map(Name::Host)).collect()
@@ -265,8 +267,11 @@ impl Name {
     /// Returns the name of the tailnet on which a URL, a DNS name or an address depends, each with or
     /// without a port. `login.corp.BASE` depends on the label `corp`, whose node can answer for it.
     pub fn in_place(place: &str, base_domain: &str) -> Option<Self> {
-        let authority = place.split_once("://").map_or(place, |(_, rest)| rest);
-        let authority = authority.split(['/', '?', '#']).next()?;
+        let authority = place
+            .split_once("://")
+            .map_or(place, |(_, rest)| rest)
+            .split(['/', '?', '#'])
+            .next()?;
         let host = match authority.strip_prefix('[') {
             Some(rest) => rest.split(']').next()?,
             None if authority.matches(':').count() > 1 => authority,

@@ -121,7 +121,7 @@ impl Rights {
 
     /// Returns the rights of a role.
     pub fn of_role(role: UserRole) -> Self {
-        let writes: &[Area] = match role {
+        let areas: &[Area] = match role {
             UserRole::Owner => return Self::UNLIMITED,
             UserRole::Admin => return Self::ALL,
             UserRole::NetworkAdmin => &[Policy, Dns, Routes, AuthKeys, ApiKeys, Webhooks, Services],
@@ -129,7 +129,7 @@ impl Rights {
             UserRole::Auditor | UserRole::BillingAdmin => &[],
             UserRole::Member => return Self::NONE,
         };
-        let writes = writes.iter().copied().map(Self::write);
+        let writes = areas.iter().copied().map(Self::write);
         writes.fold(Self::ALL.read_only(), Self::with)
     }
 

@@ -204,8 +204,8 @@ impl Directory {
 /// Returns the names of a group in [`super::User::groups`]. Tokens of Entra ID name a group by the
 /// value of its `externalId`.
 pub(super) fn policy_names(group: &ScimGroupRow) -> Vec<String> {
-    let names = [&group.display_name, &group.external_id].into_iter();
-    let names = names.filter(|name| !name.is_empty());
+    let names =
+        [&group.display_name, &group.external_id].into_iter().filter(|name| !name.is_empty());
     names.map(|name| provider_group(name, &group.provider)).collect()
 }
 

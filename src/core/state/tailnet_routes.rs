@@ -134,8 +134,7 @@ impl State {
         if routers.len() == 0 {
             return BTreeSet::new();
         }
-        let changed = change.nodes.iter();
-        let changed = changed.filter(|(_, node_change)| {
+        let changed = change.nodes.iter().filter(|(_, node_change)| {
             node_change.added || node_change.removed || node_change.full
         });
         let versions =

@@ -123,8 +123,7 @@ pub fn admits_strangers(trust: &Trust) -> Option<String> {
     if is_private(host) || DEDICATED.iter().any(is_dedicated) {
         return None;
     }
-    let claims = trust.claims.iter();
-    let claims = claims.map(|rule| (rule.name.as_str(), rule.pattern.as_str()));
+    let claims = trust.claims.iter().map(|rule| (rule.name.as_str(), rule.pattern.as_str()));
     let mut rules = claims.chain([("sub", trust.subject.as_str())]);
     let Some((_, pins)) = SHARED.iter().find(|(domain, _)| is_in(host, domain)) else {
         let has_text = rules.any(|(_, pattern)| pattern.contains(char::is_alphanumeric));
@@ -142,8 +141,7 @@ pub fn admits_strangers(trust: &Trust) -> Option<String> {
 
 /// Splits a URL into its host, without a user, a port and a final dot, and its path.
 fn host_and_path(url: &str) -> (&str, &str) {
-    let rest = url.split_once(':').map_or(url, |(_, rest)| rest);
-    let rest = rest.trim_start_matches(['/', '\\']);
+    let rest = url.split_once(':').map_or(url, |(_, rest)| rest).trim_start_matches(['/', '\\']);
     let (authority, path) = rest.split_once(['/', '\\']).unwrap_or((rest, ""));
     let host = authority.rsplit('@').next().unwrap_or_default();
     let host = match host.strip_prefix('[') {

@@ -99,8 +99,10 @@ impl Users {
         let rows = changed.iter().flat_map(|id| [earlier.get(*id), self.get(*id)]);
         let names = rows.flatten().flat_map(|row| [&row.name, &row.email, &row.provider_id]);
         let names = BTreeSet::from_iter(names.filter(|name| !name.is_empty()));
-        let keys = names.into_iter().cloned();
-        let keys = keys.flat_map(|name| [UserKey::Name(name.clone()), UserKey::Identity(name)]);
+        let keys = names
+            .into_iter()
+            .cloned()
+            .flat_map(|name| [UserKey::Name(name.clone()), UserKey::Identity(name)]);
         let namesakes = keys.flat_map(|key| self.by_key.get(key));
         namesakes.chain(&changed).copied().collect()
     }

@@ -19,8 +19,7 @@ const DEPTH_MAX: usize = 32;
 /// key. All other texts are HuJSON, so that a stray line before `{` is reported at that line.
 pub fn begins(text: &str) -> bool {
     let mut lines = text.lines().map(str::trim);
-    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
-    let first = first.unwrap_or_default();
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#')).unwrap_or_default();
     if first.starts_with("---") || first.starts_with("%YAML") {
         return true;
     }

@@ -12,8 +12,8 @@ impl Release {
     /// Parses `1.102`, `1.102.5`, or a reported version such as `1.102.5-t0a1b2c3d4`. Returns `None`
     /// for other texts, and for versions below 1.0, which other implementations report.
     pub fn parse(text: &str) -> Option<Self> {
-        let numbers = text.split('-').next()?;
-        let mut numbers = numbers.split('.').map(|number| number.parse::<u16>().ok());
+        let mut numbers =
+            text.split('-').next()?.split('.').map(|number| number.parse::<u16>().ok());
         let major = numbers.next()??;
         let minor = numbers.next()??;
         let patch = numbers.next().unwrap_or(Some(0))?;

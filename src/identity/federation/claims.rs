@@ -45,8 +45,8 @@ pub(super) fn check(claims: &Claims, trust: &Trust, now: Timestamp) -> Result<Wo
 /// Returns the time from which the token is refused.
 fn check_times(claims: &Claims, now: Timestamp) -> Result<Timestamp, Refusal> {
     let time = |name| {
-        let seconds = claims.get(name).and_then(Value::as_f64);
-        let seconds = seconds.ok_or(Refusal::TimeMalformed(name))?;
+        let seconds =
+            claims.get(name).and_then(Value::as_f64).ok_or(Refusal::TimeMalformed(name))?;
         Ok(Timestamp::from_unix_ms((seconds * 1000.0) as i64))
     };
     let end = time("exp")?;

@@ -167,8 +167,9 @@ impl Issuers {
         entry.fetch = JoinSet::new();
         entry.fetch.spawn(async move {
             let started = Instant::now();
-            let fetched = timeout(FETCH_TIMEOUT, fetch(&*transport, &issuer)).await;
-            let fetched = fetched.unwrap_or(Err(FetchError::Timeout));
+            let fetched = timeout(FETCH_TIMEOUT, fetch(&*transport, &issuer))
+                .await
+                .unwrap_or(Err(FetchError::Timeout));
             let result = if fetched.is_ok() { "ok" } else { "error" };
             fetches.inc(result);
             if let Err(error) = &fetched {
@@ -190,8 +191,7 @@ async fn fetch(transport: &dyn Transport, issuer: &str) -> Result<Vec<Key>, Fetc
     let base = issuer.trim_end_matches('/');
     let url = format!("{base}/.well-known/openid-configuration");
     let discovery = get_json(transport, &url, "discovery document").await?;
-    let url = discovery["jwks_uri"].as_str();
-    let url = url.filter(|_| discovery["issuer"] == issuer);
+    let url = discovery["jwks_uri"].as_str().filter(|_| discovery["issuer"] == issuer);
     let set = get_json(transport, url.ok_or(FetchError::Discovery)?, "key set").await?;
     let keys = read_keys(&set);
     if keys.is_empty() {
@@ -207,8 +207,10 @@ async fn get_json(
     url: &str,
     document: &'static str,
 ) -> Result<Value, FetchError> {
-    let body = transport.get(url, DOCUMENT_BYTES_MAX).await;
-    let body = body.map_err(|error| FetchError::Request { document, cause: error.to_string() })?;
+    let body = transport
+        .get(url, DOCUMENT_BYTES_MAX)
+        .await
+        .map_err(|error| FetchError::Request { document, cause: error.to_string() })?;
     Ok(serde_json::from_slice(&body).unwrap_or_default())
 }
 

@@ -77,9 +77,10 @@ impl Visit {
         let session: Session = session.ok_or_else(forged)?;
         let state = self.sso.cluster.linearizable().await?;
         self.open(&state, &Purpose::Admin(session.task))?;
-        let user = state.user(UserId(session.user_id));
-        let user = user.filter(|_| self.sso.now() < session.expires_at);
-        let user = user.ok_or_else(|| Reason::Expired.because("the session has ended"))?;
+        let user = state
+            .user(UserId(session.user_id))
+            .filter(|_| self.sso.now() < session.expires_at)
+            .ok_or_else(|| Reason::Expired.because("the session has ended"))?;
         self.event.actor = user.audit_name();
         if user.is_suspended() {
             return Err(Reason::Suspended.because("the user is suspended"));

@@ -94,8 +94,10 @@ impl Visit {
     }
 
     fn open_ticket(&mut self, state: &State, ticket: &str) -> Result<(Verified, Preview), Failure> {
-        let row = state.sign_in(&row_id(ticket)).filter(|row| !row.details.is_empty());
-        let row = row.ok_or_else(|| Reason::Expired.because("the ticket is unknown or used"))?;
+        let row = state
+            .sign_in(&row_id(ticket))
+            .filter(|row| !row.details.is_empty())
+            .ok_or_else(|| Reason::Expired.because("the ticket is unknown or used"))?;
         let verified = self.sso.decrypt(&self.label(ticket), &row.details)?;
         let foreign = || Reason::OtherBrowser.because("the ticket is of another browser");
         let verified = verified.ok_or_else(foreign)?;

@@ -91,8 +91,11 @@ impl Sso {
 
     pub(super) fn provider(&self, name: &str) -> Result<Arc<Provider>, Failure> {
         let providers = self.providers();
-        let found = providers.iter().find(|provider| provider.config.name == name);
-        let found = found.filter(|_| self.is_on()).cloned();
+        let found = providers
+            .iter()
+            .find(|provider| provider.config.name == name)
+            .filter(|_| self.is_on())
+            .cloned();
         found.ok_or_else(|| Reason::Malformed.because("this identity provider is not configured"))
     }
 
@@ -134,8 +137,9 @@ impl Preview {
         let ctx = ApplyContext { index: 0, now: Timestamp::default(), level: FEATURE_LEVELS.min };
         let op = Some(Op::SyncUser(profile.clone()));
         let applied = copy.apply(&ctx, &Command { op });
-        let user = copy.user_by_provider_id(&profile.provider_id);
-        let user = user.ok_or_else(|| Reason::InvalidToken.because("the subject is not usable"))?;
+        let user = copy
+            .user_by_provider_id(&profile.provider_id)
+            .ok_or_else(|| Reason::InvalidToken.because("the subject is not usable"))?;
         Ok(Self {
             user: User::clone(user),
             changes_state: applied.is_ok_and(|applied| !applied.writes.is_empty()),

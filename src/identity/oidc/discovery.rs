@@ -119,8 +119,9 @@ impl Discovery {
                 http = Http::new(&config.issuer).await;
             }
             let started = Instant::now();
-            let result = async { Discovered::fetch(&config.issuer, http.clone()?).await };
-            let result = result.await.map(Arc::new);
+            let result = async { Discovered::fetch(&config.issuer, http.clone()?).await }
+                .await
+                .map(Arc::new);
             let pause = if result.is_ok() { INTERVAL } else { RETRY_INTERVAL };
             self.cached.send_modify(|cached| {
                 match &result {

@@ -62,8 +62,11 @@ impl Http {
         basic: Option<[&str; 2]>,
     ) -> Result<HttpResponse, Failure> {
         let body = Serializer::new(String::new()).extend_pairs(form).finish();
-        let request = self.client.post(url).body(body);
-        let mut request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let mut request = self
+            .client
+            .post(url)
+            .body(body)
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         if let Some(basic) = basic {
             let [user, password] =
                 basic.map(|part| String::from_iter(byte_serialize(part.as_bytes())));

@@ -30,8 +30,9 @@ impl Signed {
         token: &str,
         verifier: CoreIdTokenVerifier<'_>,
     ) -> Result<Self, ClaimsVerificationError> {
-        let token = token.parse::<Token>();
-        let token = token.map_err(|error| ClaimsVerificationError::Other(error.to_string()))?;
+        let token = token
+            .parse::<Token>()
+            .map_err(|error| ClaimsVerificationError::Other(error.to_string()))?;
         // The methods below check further audiences, the times and the nonce.
         let verifier = verifier
             .set_other_audience_verifier_fn(|_| true)

@@ -124,8 +124,8 @@ async fn authorize(
     if param(&request, "client_id") != shared.settings.client_id {
         return Err(refusal(StatusCode::UNAUTHORIZED, "invalid_client"));
     }
-    let url = Url::parse(param(&request, "redirect_uri"));
-    let mut url = url.map_err(|_| refusal(StatusCode::BAD_REQUEST, "invalid_request"))?;
+    let mut url = Url::parse(param(&request, "redirect_uri"))
+        .map_err(|_| refusal(StatusCode::BAD_REQUEST, "invalid_request"))?;
     let code = random_text();
     url.query_pairs_mut().append_pair("code", &code).append_pair("state", param(&request, "state"));
     let user = shared.next_users.lock().pop_front();
@@ -152,8 +152,10 @@ async fn token(
         return Err(refusal(StatusCode::UNAUTHORIZED, "invalid_client"));
     }
     let mut sessions = shared.sessions.lock();
-    let session = sessions.iter_mut().find(|session| session.is_granted_by(&form));
-    let session = session.ok_or_else(|| refusal(StatusCode::BAD_REQUEST, "invalid_grant"))?;
+    let session = sessions
+        .iter_mut()
+        .find(|session| session.is_granted_by(&form))
+        .ok_or_else(|| refusal(StatusCode::BAD_REQUEST, "invalid_grant"))?;
     let now = settings.now();
     let lifetime = settings.lifetime.as_secs();
     session.code = None;

@@ -266,8 +266,10 @@ impl Provider {
     /// Returns true if the provider says that a refresh token is not valid (RFC 7662). Unlike a
     /// refresh, this does not rotate the token, so every replica can ask.
     pub(super) async fn is_token_inactive(&self, token: &RefreshToken) -> bool {
-        let answer = self.send_token(token, |endpoints| &endpoints.introspection_endpoint).await;
-        let answer = answer.and_then(|body| serde_json::from_slice::<Value>(&body).ok());
+        let answer = self
+            .send_token(token, |endpoints| &endpoints.introspection_endpoint)
+            .await
+            .and_then(|body| serde_json::from_slice::<Value>(&body).ok());
         answer.is_some_and(|answer| answer["active"] == false)
     }
 
@@ -349,8 +351,9 @@ impl Provider {
 
     async fn client(&self, found: &Discovered) -> Result<Box<Client>, Failure> {
         // A public client has no secret, so it accepts no token that is signed with one.
-        let secret = Some(client_secret(&self.config).await?).filter(|secret| !secret.is_empty());
-        let secret = secret.map(openidconnect::ClientSecret::new);
+        let secret = Some(client_secret(&self.config).await?)
+            .filter(|secret| !secret.is_empty())
+            .map(openidconnect::ClientSecret::new);
         let id = ClientId::new(self.config.client_id.clone());
         let redirect = RedirectUrl::new(self.redirect_url.clone())
             .map_err(|error| Reason::ProviderError.because(format!("server_url: {error}")))?;

@@ -30,8 +30,7 @@ pub(super) enum Purpose {
 impl Purpose {
     /// Returns the purpose of the link `/KIND/ID`.
     pub(super) fn of_link(kind: &str, id: &str) -> Option<Self> {
-        let auth_id = id.parse::<AuthId>();
-        let auth_id = auth_id.ok().map(|id| id.to_string());
+        let auth_id = id.parse::<AuthId>().ok().map(|id| id.to_string());
         match kind {
             "register" => auth_id.map(Self::Node),
             "auth" => auth_id.map(Self::Check),
@@ -264,7 +263,10 @@ async fn tag_grant(
     if wanted.is_empty() {
         return Ok(None);
     }
-    let permissions = cluster.policy(&preview.state).await.permissions();
-    let permissions = permissions.map_err(|_| Reason::Refused.because("the policy is invalid"))?;
+    let permissions = cluster
+        .policy(&preview.state)
+        .await
+        .permissions()
+        .map_err(|_| Reason::Refused.because("the policy is invalid"))?;
     Ok(Some(permissions.grant(Owner::User(&preview.user), wanted)))
 }

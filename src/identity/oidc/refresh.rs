@@ -151,8 +151,7 @@ impl Refresh<'_> {
     async fn claims(&self, tokens: &CoreTokenResponse) -> Result<Option<Claims>, Failure> {
         let Self { sso, provider, grant, .. } = self;
         let signed = provider.id_token(tokens).await?;
-        let of_token = signed.map(|token| token.claims(&provider.config, sso.now()));
-        let of_token = of_token.transpose()?;
+        let of_token = signed.map(|token| token.claims(&provider.config, sso.now())).transpose()?;
         if of_token.as_ref().is_some_and(|claims| claims.sub != grant.subject) {
             return Err(Reason::InvalidToken.because("the ID token has another subject"));
         }

@@ -65,8 +65,9 @@ async fn limit_time(visit: Visit, request: Request, next: Next) -> Response {
 
 async fn offer(mut visit: Visit, request: Request, next: Next) -> Response {
     let link = request.uri().path().trim_start_matches('/').split_once('/');
-    let purpose = link.and_then(|(kind, id)| Purpose::of_link(kind, id));
-    let purpose = purpose.filter(|_| request.method() == Method::GET && visit.sso.is_on());
+    let purpose = link
+        .and_then(|(kind, id)| Purpose::of_link(kind, id))
+        .filter(|_| request.method() == Method::GET && visit.sso.is_on());
     let other_account = request.uri().query() == Some(OTHER_ACCOUNT);
     if let Some(purpose) = purpose {
         match visit.offer(&purpose, other_account).await {

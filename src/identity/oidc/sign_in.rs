@@ -54,11 +54,10 @@ impl Visit {
         let pending = self.open(&state, purpose)?;
         let server = &self.sso.server_url;
         let link = purpose.link();
-        let query = other_account.then(|| format!("?{OTHER_ACCOUNT}"));
-        let query = query.unwrap_or_default();
-        let providers = self.sso.providers();
+        let query = if other_account { format!("?{OTHER_ACCOUNT}") } else { String::new() };
+        let configured = self.sso.providers();
         let providers: Vec<_> =
-            providers.iter().filter(|provider| pending.accepts(&state, provider)).collect();
+            configured.iter().filter(|provider| pending.accepts(&state, provider)).collect();
         let page = providers.iter().fold(pending.first_page(), |page, provider| {
             let url = format!("{server}/oidc/start/{}{link}{query}", provider.config.name);
             page.button(format!("Sign in with {}", provider.config.display_name), url)

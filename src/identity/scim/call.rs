@@ -90,8 +90,8 @@ impl Call {
 
     /// Responds with the wanted attributes of a complete resource.
     pub(super) fn respond(&self, status: StatusCode, resource: Value) -> Response {
-        let location = resource["meta"]["location"].as_str();
-        let location = location.and_then(|url| HeaderValue::from_str(url).ok());
+        let location =
+            resource["meta"]["location"].as_str().and_then(|url| HeaderValue::from_str(url).ok());
         let mut response = respond(status, &self.query.select(resource));
         let headers = response.headers_mut();
         headers.extend(location.map(|url| (header::LOCATION, url)));

@@ -79,14 +79,15 @@ impl Filter {
             steps.push(value);
             last = value;
         }
-        let operand = last.canonical(&match operand {
-            CompValue::Null => Value::Null,
-            CompValue::False => false.into(),
-            CompValue::True => true.into(),
-            CompValue::Number(number) => number.clone().into(),
-            CompValue::Str(text) => text.as_str().into(),
-        });
-        let operand = operand.map_err(|error| ScimError::Filter(error.to_string()))?;
+        let operand = last
+            .canonical(&match operand {
+                CompValue::Null => Value::Null,
+                CompValue::False => false.into(),
+                CompValue::True => true.into(),
+                CompValue::Number(number) => number.clone().into(),
+                CompValue::Str(text) => text.as_str().into(),
+            })
+            .map_err(|error| ScimError::Filter(error.to_string()))?;
         Ok(Self::Compare(last.kind, op.clone(), operand).at(&steps))
     }
 

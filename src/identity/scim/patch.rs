@@ -64,8 +64,7 @@ fn entries(body: &Map<String, Value>) -> Result<&[Value], ScimError> {
 
 /// Returns the verb, path and value of each change in one entry of `Operations`.
 fn changes(entry: &Value) -> Result<Vec<(Verb, &str, &Value)>, ScimError> {
-    let entry = entry.as_object();
-    let entry = entry.ok_or_else(|| syntax("an operation must be an object"))?;
+    let entry = entry.as_object().ok_or_else(|| syntax("an operation must be an object"))?;
     let text = |name| member(entry, name).and_then(Value::as_str).unwrap_or("");
     let verb = match text("op").to_ascii_lowercase().as_str() {
         "add" => Verb::Add,

@@ -32,8 +32,10 @@ impl Query {
         params: &Map<String, Value>,
     ) -> Result<Self, ScimError> {
         let number = |name| {
-            let parsed = text(params, name).map(|raw| raw.parse::<isize>()).transpose();
-            let parsed = parsed.map_err(|_| ScimError::Value(format!("{name} must be an integer")));
+            let parsed = text(params, name)
+                .map(|raw| raw.parse::<isize>())
+                .transpose()
+                .map_err(|_| ScimError::Value(format!("{name} must be an integer")));
             parsed.map(|number| number.map(|number| number.max(0).unsigned_abs()))
         };
         let list = |name| text(params, name).map(|raw| paths(resource, name, &raw));

@@ -190,8 +190,8 @@ impl Service {
         let (method, id, query) = if head.method == Method::POST && id == ".search" {
             ("GET", "", Query::parse(resource, &body)?)
         } else {
-            let params = extract::Query::<Map<String, Value>>::try_from_uri(&head.uri);
-            let params = params.map_err(|error| ScimError::Syntax(error.body_text()))?;
+            let params = extract::Query::<Map<String, Value>>::try_from_uri(&head.uri)
+                .map_err(|error| ScimError::Syntax(error.body_text()))?;
             (head.method.as_str(), id, Query::parse(resource, &params)?)
         };
         let providers = self.providers.get();

@@ -143,8 +143,10 @@ async fn store(call: &Call, user: &ScimUserRow, action: &str) -> Result<(), Prop
 fn imported(call: &Call, state: &State, user: &ScimUserRow) -> Vec<ScimLoginRow> {
     let prefix = provider_id(&call.provider.issuer, "");
     let exact = provider_id(&call.provider.issuer, &user.external_id);
-    let by_subject = state.user_by_provider_id(&exact).map(|account| account.id);
-    let by_subject = by_subject.or_else(|| Some(state.imported_user(&exact, &user.name)?.id));
+    let by_subject = state
+        .user_by_provider_id(&exact)
+        .map(|account| account.id)
+        .or_else(|| Some(state.imported_user(&exact, &user.name)?.id));
     // The issuer of another provider can start with this one.
     let is_own = |id: &str| {
         let issuers = call.issuers.iter().map(|issuer| provider_id(issuer, ""));

@@ -120,8 +120,7 @@ impl ServiceReporter {
     /// Records the services that a node has begun to advertise and may not host.
     async fn audit_refusals(&self, node: &Node, before: &State) {
         let state = self.cluster.state();
-        let permissions = self.cluster.policy(&state).await.permissions();
-        let permissions = permissions.unwrap_or_default();
+        let permissions = self.cluster.policy(&state).await.permissions().unwrap_or_default();
         let advertised = state.services().report(node.id).into_iter();
         let names = advertised.flat_map(|report| &report.services).map(|service| &service.name);
         let new = names.filter(|name| before.services().advertised(node.id, name).is_none());
@@ -153,8 +152,7 @@ fn changed_nodes(change: &AppliedChange) -> Option<Vec<NodeId>> {
     let AppliedChange::Change(change) = change else {
         return None;
     };
-    let nodes = change.nodes.iter();
-    let nodes = nodes.filter(|(_, node_change)| {
+    let nodes = change.nodes.iter().filter(|(_, node_change)| {
         node_change.hostinfo || node_change.online || node_change.routes
     });
     Some(nodes.map(|(id, _)| *id).collect())

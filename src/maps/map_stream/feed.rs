@@ -112,8 +112,8 @@ impl Feed {
 
     /// Waits for a basis of this log index or a later one; `None` if no more will follow.
     pub(super) async fn basis_at(&self, index: u64) -> Option<Arc<Basis>> {
-        let mut basis = self.basis.clone();
-        let basis = basis.wait_for(|basis| basis.index >= index).await;
+        let mut receiver = self.basis.clone();
+        let basis = receiver.wait_for(|basis| basis.index >= index).await;
         basis.ok().map(|basis| Arc::clone(&basis))
     }
 
@@ -179,8 +179,11 @@ impl Batcher {
         let mut check_at = coarse_deadline(TIME_CHECK_INTERVAL);
         loop {
             let announce_at = self.joins.as_ref().map(|joins| joins.deadline);
-            let access_ends_in = self.basis.state.next_access_change();
-            let access_ends_in = access_ends_in.map(|at| at.saturating_since(self.clock.now()));
+            let access_ends_in = self
+                .basis
+                .state
+                .next_access_change()
+                .map(|at| at.saturating_since(self.clock.now()));
             tokio::select! {
                 biased;
                 () = sleep_until(announce_at.unwrap_or(check_at)), if announce_at.is_some() => {
@@ -369,8 +372,8 @@ fn compute_delta(
     mut reset: bool,
     now: Timestamp,
 ) -> (SharedDelta, bool) {
-    let reported = old_reports.iter().chain(reports.iter());
-    let reported: Vec<NodeId> = reported.map(|report| NodeId(report.node_id)).collect();
+    let reported: Vec<NodeId> =
+        old_reports.iter().chain(reports.iter()).map(|report| NodeId(report.node_id)).collect();
     if !reported.is_empty() {
         state = Arc::new(state.with_paths(reports));
         state.add_changes(&before.state, &reported, &mut change);

@@ -291,8 +291,11 @@ impl SharedFullMap {
         peers: &[&Node],
         encoding: Encoding,
     ) -> Bytes {
-        let pages = self.builder.pages(viewer, peers, encoding).into_iter();
-        let pages = pages.map(|(page, is_shared)| self.page(viewer.id, page, is_shared));
+        let pages = self
+            .builder
+            .pages(viewer, peers, encoding)
+            .into_iter()
+            .map(|(page, is_shared)| self.page(viewer.id, page, is_shared));
         FullMapBuilder::frame(message, pages.collect(), encoding)
     }
 

@@ -64,10 +64,12 @@ impl Notices {
         let warning = settings.expiry_warning.min(longest.unwrap_or(Duration::MAX));
         // The message about the account already asks for a login, and clients report an expired key.
         let valid = state.node(node).filter(|stored| !stored.is_expired(state.effective_now(now)));
-        let expiry = valid.and_then(|stored| stored.expires_at);
-        let expiry = expiry.filter(|_| account.is_none() && !warning.is_zero());
-        let wait = expiry.map(|at| at.saturating_since(now).saturating_sub(warning));
-        let wait = wait.filter(|wait| !wait.is_zero());
+        let expiry = valid
+            .and_then(|stored| stored.expires_at)
+            .filter(|_| account.is_none() && !warning.is_zero());
+        let wait = expiry
+            .map(|at| at.saturating_since(now).saturating_sub(warning))
+            .filter(|wait| !wait.is_zero());
         let notices = Self {
             account,
             version: required.or(recommended),

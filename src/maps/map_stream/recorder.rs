@@ -232,8 +232,7 @@ impl Recorder {
     fn handle_check(&mut self, result: &CheckResult) {
         self.checked.remove(&result.node);
         self.compared = None;
-        let stream = self.registry.stream(result.node);
-        let stream = stream.filter(|stream| {
+        let stream = self.registry.stream(result.node).filter(|stream| {
             result.is_running && stream.number == result.stream && !stream.opening
         });
         if let Some(stream) = stream {

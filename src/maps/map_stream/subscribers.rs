@@ -120,8 +120,10 @@ impl Subscribers {
                 queues.values().filter(push).count()
             }
             Audience::Nodes(nodes) => {
-                let entries = nodes.iter().map(|id| (*id, 0)..=(*id, u64::MAX));
-                let entries = entries.flat_map(|keys| queues.range(keys));
+                let entries = nodes
+                    .iter()
+                    .map(|id| (*id, 0)..=(*id, u64::MAX))
+                    .flat_map(|keys| queues.range(keys));
                 entries.map(|(_, queue)| queue).filter(push).count()
             }
         };

@@ -31,8 +31,11 @@ pub(super) fn nodes(
     if table == "nodes" && tables.has_rows("machines") {
         report.note("table machines", "left over from an upgrade", "ignored");
     }
-    let keys = tables.rows("pre_auth_keys").into_iter();
-    let keys: BTreeMap<_, _> = keys.filter_map(|row| Some((row.id().ok()?, row))).collect();
+    let keys: BTreeMap<_, _> = tables
+        .rows("pre_auth_keys")
+        .into_iter()
+        .filter_map(|row| Some((row.id().ok()?, row)))
+        .collect();
     let mut nodes =
         convert_rows(tables.rows(table), Kind::Nodes, report, |row, subject, report| {
             let mut node = node(row)?;
@@ -163,8 +166,7 @@ fn add_routes(nodes: &mut [Node], tables: &Tables, version: Version, report: &mu
         }
         let id = row.reference(column)?.unwrap_or_default();
         let at = nodes.binary_search_by_key(&id, |node| node.id).ok();
-        let node = at.and_then(|at| nodes.get_mut(at));
-        let node = node.ok_or(RowError::UnknownNode(id))?;
+        let node = at.and_then(|at| nodes.get_mut(at)).ok_or(RowError::UnknownNode(id))?;
         let prefix: IpNet =
             row.blob("prefix").parse().map_err(|_| RowError::Unreadable("prefix"))?;
         if row.flag("enabled")? {

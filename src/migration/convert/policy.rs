@@ -80,8 +80,9 @@ fn old_user_name(member: &str, users: &BTreeSet<&str>) -> Option<String> {
     }
     let member = member.to_lowercase().replace('\'', "");
     let is_invalid = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '.';
-    let names = [member.replace('@', "."), member.split('@').next()?.to_owned()];
-    let mut names = names.into_iter().map(|name| name.replace(is_invalid, "-"));
+    let mut names = [member.replace('@', "."), member.split('@').next()?.to_owned()]
+        .into_iter()
+        .map(|name| name.replace(is_invalid, "-"));
     names.find(|name| users.contains(name.as_str()))
 }
 

@@ -30,8 +30,8 @@ impl Planner<'_> {
                     .map(|client| origin_name(Kind::OauthClients, &client.id)),
             )
             .collect();
-        let missing = self.state.origins().filter(|origin| !wanted.contains(&origin.name));
-        let missing: Vec<_> = missing.cloned().collect();
+        let missing: Vec<_> =
+            self.state.origins().filter(|origin| !wanted.contains(&origin.name)).cloned().collect();
         for kind in [Kind::Nodes, Kind::PreAuthKeys, Kind::ApiKeys, Kind::OauthClients, Kind::Users]
         {
             for origin in &missing {

@@ -41,8 +41,11 @@ impl Planner<'_> {
                 self.pass.note(&format!("OAuth token {}", token.prefix), problem, "skipped");
             }
         }
-        let ends = document.pre_auth_keys.iter().map(|key| key.revoked_at.or(key.expires_at));
-        let ends = ends.chain(document.api_keys.iter().map(|key| key.expires_at));
+        let ends = document
+            .pre_auth_keys
+            .iter()
+            .map(|key| key.revoked_at.or(key.expires_at))
+            .chain(document.api_keys.iter().map(|key| key.expires_at));
         let invalid = ends.flatten().filter(|at| *at <= self.now).count();
         if invalid > 0 {
             self.pass.note(

@@ -61,9 +61,10 @@ impl Planner<'_> {
     fn merge_node(&mut self, node: &Node, names: &BTreeSet<&str>) -> Result<u64, MergeError> {
         let name = origin_of(node);
         let origin = self.state.origin(&name);
-        let old =
-            origin.map(|origin| self.state.node(NodeId(origin.id)).ok_or(MergeError::DeletedHere));
-        let old = old.transpose()?.map(|old| NodeRow::from(&**old));
+        let old = origin
+            .map(|origin| self.state.node(NodeId(origin.id)).ok_or(MergeError::DeletedHere))
+            .transpose()?
+            .map(|old| NodeRow::from(&**old));
         let mut row = old.clone().unwrap_or_else(|| NodeRow {
             id: self.state.imported_id(node.id, self.state.last_ids().node),
             machine_key: node.machine_key.as_bytes().to_vec().into(),

@@ -35,11 +35,11 @@ impl Planner<'_> {
                 .state
                 .user(UserId(user.id))
                 .filter(|stored| stored.created_at == user.created_at);
-            let same = match user.provider_id.as_str() {
+            let matching = match user.provider_id.as_str() {
                 "" => self.local_user(&user.name),
                 id => self.state.user_by_provider_id(id).map(|stored| stored.id),
             };
-            let same = same.filter(|id| !linked.contains_key(&id.0));
+            let same = matching.filter(|id| !linked.contains_key(&id.0));
             let Some(UserId(id)) = exported.map(|stored| stored.id).or(same) else {
                 continue;
             };
@@ -72,10 +72,11 @@ impl Planner<'_> {
     fn merge_user(&mut self, user: &User) -> Result<u64, MergeError> {
         let name = user_origin(user);
         let origin = self.state.origin(&name);
-        let old = origin.map(|origin| {
-            self.state.user(UserId(origin.id)).cloned().ok_or(MergeError::DeletedHere)
-        });
-        let old = old.transpose()?;
+        let old = origin
+            .map(|origin| {
+                self.state.user(UserId(origin.id)).cloned().ok_or(MergeError::DeletedHere)
+            })
+            .transpose()?;
         let mut new = old.as_deref().cloned().unwrap_or_else(|| hydrascale_state::User {
             id: UserId(self.state.imported_id(user.id, self.state.last_ids().user)),
             created_at: user.created_at,

@@ -27,9 +27,9 @@ pub(crate) fn read_plain(input: impl BufRead) -> io::Result<Tables> {
     let mut block: Option<(String, Table)> = None;
     for line in input.split(b'\n') {
         let line = line?;
-        let line = String::from_utf8_lossy(&line);
+        let decoded = String::from_utf8_lossy(&line);
         // `docker exec -t` adds carriage returns.
-        let line = line.trim_end_matches('\r');
+        let line = decoded.trim_end_matches('\r');
         if let Some((name, table)) = block.take_if(|_| line == "\\.") {
             if Tables::names().any(|known| known == name) && tables.0.insert(name, table).is_some()
             {

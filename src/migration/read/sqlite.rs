@@ -13,9 +13,9 @@ const WRITE_VERSION_AT: usize = 18;
 
 pub(super) fn read(path: &Path, header: &[u8]) -> rusqlite::Result<Tables> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
-    let mut database = Connection::open_with_flags(uri(path, header), flags)?;
+    let mut connection = Connection::open_with_flags(uri(path, header), flags)?;
     // headscale may be running: all tables must be of one moment.
-    let database = database.transaction()?;
+    let database = connection.transaction()?;
     let exists = "SELECT EXISTS (SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?1)";
     let mut tables = Tables::default();
     for name in Tables::names() {
@@ -35,8 +35,8 @@ fn table(database: &Connection, name: &str) -> rusqlite::Result<Table> {
     let mut select = database.prepare(&format!("SELECT * FROM {name}"))?;
     let columns: Vec<_> = select.column_names().map(String::from).collect();
     let rows = select
-        .query_map([], |row| (0..columns.len()).map(|at| row.get_ref(at).map(text)).collect())?;
-    let rows = rows.collect::<Result<_, _>>()?;
+        .query_map([], |row| (0..columns.len()).map(|at| row.get_ref(at).map(text)).collect())?
+        .collect::<Result<_, _>>()?;
     Ok(Table { columns, rows })
 }
 

@@ -123,9 +123,10 @@ async fn connect(
 ) -> Result<(), ConnectError> {
     let (counted, progress) = counting(stream);
     let accept = relay.tls_acceptor().accept(Intercepted::new(counted, ReadBuffer::default()));
-    let io = timeout(TLS_HANDSHAKE_TIMEOUT, accept).await;
-    let io = io.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    let mut io = io.map_err(ConnectError::Tls)?;
+    let mut io = timeout(TLS_HANDSHAKE_TIMEOUT, accept)
+        .await
+        .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        .map_err(ConnectError::Tls)?;
     let upgraded = UpgradedConnection { relay, id, connection, progress };
     match http::serve(&mut io, &relay.route_context()).await? {
         Outcome::Done => {

@@ -86,13 +86,15 @@ pub(super) fn streams(view: &View) -> Rendered {
 
 /// Shows the first message that a new map stream of the node would get.
 pub(super) fn full_map(view: &View) -> Rendered {
-    let node = view.selection.find(&view.basis.state)?;
-    let node = node.ok_or_else(|| needs_node("this page shows the full map of one node"))?;
+    let node = view
+        .selection
+        .find(&view.basis.state)?
+        .ok_or_else(|| needs_node("this page shows the full map of one node"))?;
     let config = view.config.netmap();
     let builder = FullMapBuilder::new(Arc::clone(&view.basis), view.now);
     let (message, peers) = builder.message(&config, node);
-    let pages = builder.pages(node, &peers, Encoding::Raw);
-    let pages = pages.iter().map(|(page, _)| builder.page(&config, node.id, page));
+    let layout = builder.pages(node, &peers, Encoding::Raw);
+    let pages = layout.iter().map(|(page, _)| builder.page(&config, node.id, page));
     let frame = FullMapBuilder::frame(&message, pages.collect(), Encoding::Raw);
     // A frame starts with its length.
     let map = String::from_utf8_lossy(&frame[size_of::<u32>()..]);

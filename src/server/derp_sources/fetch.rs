@@ -29,8 +29,7 @@ pub(super) async fn fetch(
             DerpLocation::File(path) => Ok(read_text(path, TEXT_BYTES_MAX).await?),
         }
     };
-    let text = timeout(READ_TIMEOUT, read).await;
-    let text = text.map_err(|_| FetchError::Timeout)??;
+    let text = timeout(READ_TIMEOUT, read).await.map_err(|_| FetchError::Timeout)??;
     let parsed = spawn_blocking(move || parse_derp_source(&text)).await?;
     let (regions, invalid) = parsed.map_err(FetchError::Invalid)?;
     if matches!(location, DerpLocation::File(_)) && !invalid.is_empty() {

@@ -50,8 +50,7 @@ impl Webhook {
             requests: AtomicU64::new(1),
             has_test_event: AtomicBool::new(false),
         });
-        let router = Router::new().route("/", post(receive));
-        let router = router.with_state(Arc::clone(&endpoint));
+        let router = Router::new().route("/", post(receive)).with_state(Arc::clone(&endpoint));
         let listener = TcpListener::bind(ADDRESS).await?;
         tasks.spawn(async {
             let _ = axum::serve(listener, router).await;

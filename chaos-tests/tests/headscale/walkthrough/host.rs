@@ -72,8 +72,10 @@ pub(super) fn headers(table: &str) -> Vec<&str> {
 
 /// Returns the first line of each row in a column of a table.
 pub(super) fn column<'a>(table: &'a str, header: &str) -> Result<Vec<&'a str>> {
-    let index = headers(table).iter().position(|title| *title == header);
-    let index = index.with_context(|| format!("there is no column {header:?} in\n{table}"))?;
+    let index = headers(table)
+        .iter()
+        .position(|title| *title == header)
+        .with_context(|| format!("there is no column {header:?} in\n{table}"))?;
     let rows = table.lines().skip(1).filter(|row| !row.starts_with(' '));
     let cell = |row: &'a str| row.split('|').nth(index).unwrap_or_default().trim();
     Ok(rows.map(cell).collect())

@@ -114,8 +114,8 @@ impl Site {
             let answer = explanation.answers.pop().context("no answer")?;
             ensure!(problems(&answer) == expected, "{:?}", answer.steps);
             Ok(answer)
-        });
-        let answer = answer.await?;
+        })
+        .await?;
         let what = format!("packets agree with the verdict {:?}", answer.verdict);
         let agrees = async || (self.connects(&answer).await == answer.allowed).then_some(());
         wait::until(&what, LIMIT, agrees).await?;

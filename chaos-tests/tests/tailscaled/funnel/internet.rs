@@ -44,8 +44,8 @@ impl Internet {
 
     /// Runs `curl` with the words of `line` and returns its output. It trusts Pebble.
     pub(super) async fn curl(&self, line: &str) -> Result<String> {
-        let curl = Program::Curl.path();
-        let curl = curl.display();
+        let curl_path = Program::Curl.path();
+        let curl = curl_path.display();
         let trusted = self.trusted.display();
         let options = format!("-q -fsS --noproxy * --max-time 30 --cacert {trusted}");
         self.run(&format!("{curl} {options} {line}")).await

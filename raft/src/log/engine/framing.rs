@@ -147,8 +147,11 @@ impl Drop for CutCopy {
 /// RocksDB takes its own lock too late for the check, and not at all to read.
 pub(super) fn lock(folder: &Path) -> Result<File, EngineError> {
     const STEP: &str = "lock the database";
-    let file = File::options().append(true).create(true).open(folder.join(FILE));
-    let file = file.map_err(|error| EngineError::new(STEP, error))?;
+    let file = File::options()
+        .append(true)
+        .create(true)
+        .open(folder.join(FILE))
+        .map_err(|error| EngineError::new(STEP, error))?;
     file.try_lock().map_err(|error| match error {
         TryLockError::Error(error) => EngineError::new(STEP, error),
         TryLockError::WouldBlock => EngineError::new(STEP, InUse),

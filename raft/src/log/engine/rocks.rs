@@ -54,8 +54,10 @@ impl RocksEngine {
         read: impl FnOnce(&dyn Read) -> T,
     ) -> Result<T, EngineError> {
         let (_lock, synced, tears) = lock_and_check(path)?;
-        let copy = (!tears.is_empty()).then(|| CutCopy::new(path, &tears));
-        let copy = copy.transpose().map_err(framing::failed)?;
+        let copy = (!tears.is_empty())
+            .then(|| CutCopy::new(path, &tears))
+            .transpose()
+            .map_err(framing::failed)?;
         let db = open_read_only(copy.as_ref().map_or(path, CutCopy::path), tables)?;
         synced.check(db.latest_sequence_number())?;
         Ok(read(&db))

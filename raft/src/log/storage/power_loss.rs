@@ -91,8 +91,8 @@ impl History {
             Step::Overwrite(entries) => self.overwrite(opened, entries).await,
             Step::Vote => self.vote(opened).await,
             Step::Apply => {
-                let entries = self.log.iter().filter(|e| e.log_id.index() > self.applied);
-                let entries: Vec<Entry> = entries.cloned().collect();
+                let entries: Vec<Entry> =
+                    self.log.iter().filter(|e| e.log_id.index() > self.applied).cloned().collect();
                 self.applied = self.log.len() as u64;
                 let items = entries.into_iter().map(|entry| Ok((entry, None)));
                 opened.machine.apply(futures::stream::iter(items)).await.unwrap();
@@ -213,9 +213,10 @@ async fn a_log_that_lost_what_was_synced_is_refused_and_stays_so() {
         copy_folder(&database, &copied);
         damage.apply(&wal(&copied), length - 40);
         for _ in 0..2 {
-            let refused =
-                RocksEngine::open(&copied).err().map(|error| hydrascale_runtime::chain(&error));
-            let refused = refused.unwrap();
+            let refused = RocksEngine::open(&copied)
+                .err()
+                .map(|error| hydrascale_runtime::chain(&error))
+                .unwrap();
             assert!(refused.contains("replace this replica"), "{refused}");
         }
     }

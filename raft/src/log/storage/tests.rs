@@ -146,8 +146,7 @@ async fn a_log_with_a_hole_or_a_lost_tail_is_refused() {
     assert!(matches!(error, OpenError::LogShort { last: 8, known: 9, what: "committed" }));
 
     let (engine, dir) = with_log(1..=9).await;
-    let row = engine.value(Table::RaftLog, &codec::log_key(4)).unwrap().unwrap();
-    let mut row = row.to_vec();
+    let mut row = engine.value(Table::RaftLog, &codec::log_key(4)).unwrap().unwrap().to_vec();
     row[0] ^= 1;
     let mut batch = WriteBatch::new();
     batch.put(Table::RaftLog, codec::log_key(4), row);

@@ -42,16 +42,15 @@ pub(crate) async fn bootstrap(
 ) -> Result<BootstrapOutcome, BootstrapError> {
     let invalid =
         |field: &'static str, reason: &str| InitError::Config { field, reason: reason.to_owned() };
-    let bootstrap = config.bootstrap.as_ref();
-    let bootstrap = bootstrap.ok_or_else(|| invalid("cluster.bootstrap_expect", "not set"))?;
+    let bootstrap =
+        config.bootstrap.as_ref().ok_or_else(|| invalid("cluster.bootstrap_expect", "not set"))?;
     // Before other replicas learn that this one is ready to be part of a cluster.
     Folder::new(&config.data_dir).claim()?;
     let certificates = |error: TlsError| InitError::Certificates(error.into());
     let server = uncertified_server(OffsetDateTime::now_utc()).map_err(certificates)?;
     let client = uncertified_client().map_err(certificates)?;
-    let formation = Formation::new(config, bootstrap, client);
-    let formation =
-        formation.ok_or_else(|| invalid("cluster.bootstrap_secret_file", "contains no key"))?;
+    let formation = Formation::new(config, bootstrap, client)
+        .ok_or_else(|| invalid("cluster.bootstrap_secret_file", "contains no key"))?;
     let service = GreetingService {
         own: formation.own.clone(),
         secret: Arc::clone(&bootstrap.secret),
@@ -180,8 +179,9 @@ impl<'a> Formation<'a> {
             .collect();
         let greetings = reachable.into_iter().map(|addr| async move {
             let claim = claims.get(&addr).cloned().unwrap_or_default();
-            let greeted = timeout(GREETING_LIMIT, self.greet(&addr, claim)).await;
-            let greeted = greeted.unwrap_or(Err(RequestError::TimedOut));
+            let greeted = timeout(GREETING_LIMIT, self.greet(&addr, claim))
+                .await
+                .unwrap_or(Err(RequestError::TimedOut));
             let answer = greeted
                 .unwrap_or_else(|reason| GreetingResult::Unclear(format!("{addr}: {reason}")));
             (addr, Some(answer))
@@ -222,8 +222,8 @@ impl<'a> Formation<'a> {
             token_id: self.token_id.clone(),
             secret_hash: JoinToken::secret_hash(&self.secret),
         };
-        let sealed = seal_greeting(&self.bootstrap.secret, &greeting);
-        let sealed = sealed.map_err(|error| RequestError::Seal(error.into()))?;
+        let sealed = seal_greeting(&self.bootstrap.secret, &greeting)
+            .map_err(|error| RequestError::Seal(error.into()))?;
         let answer = self.send(addr, sealed).await?;
         let state = open_answer(&self.bootstrap.secret, &greeting, &answer);
         Ok(match state.map_err(|error| RequestError::Seal(error.into()))? {

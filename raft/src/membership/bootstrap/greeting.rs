@@ -81,8 +81,8 @@ pub(super) fn open_answer(
     greeting: &pb::Greeting,
     message: &pb::SealedMessage,
 ) -> Result<pb::greeting_answer::State, GreetingError> {
-    let answer = pb::GreetingAnswer::decode(open(secret, ANSWER, message)?.as_slice());
-    let answer = answer.map_err(|_| GreetingError::Malformed)?;
+    let answer = pb::GreetingAnswer::decode(open(secret, ANSWER, message)?.as_slice())
+        .map_err(|_| GreetingError::Malformed)?;
     if !bool::from(answer.nonce.ct_eq(&greeting.nonce)) {
         return Err(GreetingError::OtherGreeting);
     }

@@ -162,10 +162,10 @@ impl Join for GreetingService {
         &self,
         request: Request<pb::SealedMessage>,
     ) -> Result<Response<pb::SealedMessage>, Status> {
-        let greeting = open_greeting(&self.secret, &request.into_inner());
-        let greeting = greeting.map_err(|error| self.refuse(error))?;
-        let answer = seal_answer(&self.secret, &greeting, self.state(&greeting));
-        let answer = answer.map_err(|error| self.refuse(error))?;
+        let greeting = open_greeting(&self.secret, &request.into_inner())
+            .map_err(|error| self.refuse(error))?;
+        let answer = seal_answer(&self.secret, &greeting, self.state(&greeting))
+            .map_err(|error| self.refuse(error))?;
         Ok(Response::new(answer))
     }
 }

@@ -100,8 +100,7 @@ impl<'a> BootstrapResponder<'a> {
         let stored = self.core.effective_membership();
         let members = stored.membership().nodes().count();
         let records = self.core.records.load();
-        let invited = records.tokens();
-        let invited = invited.filter(|token| token.id.starts_with(TOKEN_PREFIX));
+        let invited = records.tokens().filter(|token| token.id.starts_with(TOKEN_PREFIX));
         // The replica that created the cluster needed no token.
         let given = members.max(invited.count() + 1);
         if greeting.token_id.starts_with(TOKEN_PREFIX)

@@ -63,8 +63,7 @@ impl JoinService {
     /// Checks that the sender can run in this cluster. Returns the authority that signs for it.
     fn check_request(&self, request: &pb::JoinRequest) -> Result<Authority, Denied> {
         check_name(&request.name)?;
-        let cluster = self.core.records.load().cluster().cloned();
-        let cluster = cluster.ok_or_else(|| {
+        let cluster = self.core.records.load().cluster().cloned().ok_or_else(|| {
             Denied::Unavailable("the certificate authority is not recorded yet".to_owned())
         })?;
         if is_replaced(&cluster) {
@@ -184,15 +183,19 @@ impl JoinService {
     /// Describes the member whose name or address would keep the joining replica from being
     /// admitted. Only the holder of a token learns of it.
     fn clash(&self, records: &ClusterRecords, join: &UseJoinToken, addr: &str) -> Option<String> {
-        let token = records.tokens().find(|token| token.id == join.id);
-        let token = token.filter(|token| token.secret_hash == join.secret_hash)?;
+        let token = records
+            .tokens()
+            .find(|token| token.id == join.id)
+            .filter(|token| token.secret_hash == join.secret_hash)?;
         let stored = self.core.effective_membership();
         let stays = |id: u64| id != token.replaces && !records.is_removed(id);
         let members = || stored.membership().nodes().filter(|(id, _)| stays(**id));
-        let name = members().find(|(_, member)| member.name == join.name);
-        let name = name.map(|(id, member)| (id, "name", &member.name, "replica_name"));
-        let addr = members().find(|(_, member)| member.addr.eq_ignore_ascii_case(addr));
-        let addr = addr.map(|(id, member)| (id, "address", &member.addr, "peer_advertise_addr"));
+        let name = members()
+            .find(|(_, member)| member.name == join.name)
+            .map(|(id, member)| (id, "name", &member.name, "replica_name"));
+        let addr = members()
+            .find(|(_, member)| member.addr.eq_ignore_ascii_case(addr))
+            .map(|(id, member)| (id, "address", &member.addr, "peer_advertise_addr"));
         let (id, what, value, key) = name.or(addr)?;
         Some(format!(
             "replica {id} has the {what} {value} and is still a member; if it lost its data, run \
@@ -202,11 +205,8 @@ impl JoinService {
     }
 
     fn peers(&self) -> Vec<pb::Member> {
-        let members = self.core.directory().members.into_iter();
-        let members = members.map(|(replica_id, member)| pb::Member {
-            replica_id,
-            name: member.name,
-            addr: member.addr,
+        let members = self.core.directory().members.into_iter().map(|(replica_id, member)| {
+            pb::Member { replica_id, name: member.name, addr: member.addr }
         });
         members.collect()
     }
@@ -243,8 +243,9 @@ impl Join for JoinService {
         request: Request<pb::IntroductionMessage>,
     ) -> Result<Response<pb::IntroductionMessage>, Status> {
         let introducer = self.core.introducer.get();
-        let body = introducer.and_then(|answer| answer(&request.get_ref().body));
-        let body = body.ok_or_else(|| Status::unavailable("no introduction"))?;
+        let body = introducer
+            .and_then(|answer| answer(&request.get_ref().body))
+            .ok_or_else(|| Status::unavailable("no introduction"))?;
         Ok(Response::new(pb::IntroductionMessage { body: body.into() }))
     }
 
@@ -255,8 +256,10 @@ impl Join for JoinService {
         let _slot = self.slot()?;
         let responder = BootstrapResponder::of(&self.core)
             .ok_or_else(|| Status::failed_precondition("this replica has no bootstrap secret"))?;
-        let answer = responder.answer(&request.into_inner()).await;
-        let answer = answer.map_err(|error| Status::permission_denied(error.to_string()))?;
+        let answer = responder
+            .answer(&request.into_inner())
+            .await
+            .map_err(|error| Status::permission_denied(error.to_string()))?;
         Ok(Response::new(answer))
     }
 }

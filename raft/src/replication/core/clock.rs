@@ -33,11 +33,11 @@ impl Core {
             let time = answer.time_at(now);
             evidence.times.extend(time);
             // The only voter judges its clock itself, and its learners follow the result.
-            let clock_ms = match voters.len() {
+            let reported_ms = match voters.len() {
                 1 => time.map(|time| time.ms),
                 _ => Some(answer.clock.ms_at(now)),
             };
-            let clock_ms = clock_ms.filter(|_| voters.contains(&id));
+            let clock_ms = reported_ms.filter(|_| voters.contains(&id));
             evidence.clocks.extend(clock_ms);
         }
         self.time.compare(&evidence);

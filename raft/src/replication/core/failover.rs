@@ -182,8 +182,7 @@ impl Core {
     /// Returns the last log index of `voter` if it confirms that `suspect` is not running.
     async fn confirms_stopped(&self, voter: u64, suspect: u64) -> Option<u64> {
         let request = IdentifyRequest { suspect, ..IdentifyRequest::default() };
-        let reply = self.lanes.identify(voter, self.timing.answer(), request);
-        let reply = reply.await.ok()?;
+        let reply = self.lanes.identify(voter, self.timing.answer(), request).await.ok()?;
         reply.suspect_is_gone.then_some(reply.last_log_index)
     }
 

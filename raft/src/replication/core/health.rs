@@ -253,8 +253,7 @@ impl Core {
         let leader = self.leader().filter(|_| self.lacks_leader().is_none());
         let health = &mut *self.health.lock();
         let before = health.advanced_at.replace(now).unwrap_or(now);
-        let passed = now.saturating_duration_since(before);
-        let passed = passed.min(self.timing.idle_check());
+        let passed = now.saturating_duration_since(before).min(self.timing.idle_check());
         let steps = health.links.values_mut().chain([&mut health.disk]);
         steps.for_each(|step| step.advance(passed));
         let committed = metrics.local_committed.map_or(0, |log| log.index());

@@ -230,8 +230,8 @@ impl Core {
 
     async fn snapshot_if_grown(&self) {
         let grown = {
-            let metrics = self.raft.data_metrics();
-            let metrics = metrics.borrow_watched();
+            let receiver = self.raft.data_metrics();
+            let metrics = receiver.borrow_watched();
             metrics.last_applied > metrics.snapshot
         };
         if grown && let Err(fatal) = self.raft.trigger().snapshot().await {

@@ -160,8 +160,10 @@ impl RaftNetworkV2<C> for PeerNetwork {
             self.factory.snapshot_failed.notify_one();
         }
         let reply = sent.map_err(|error| self.rpc_error(&error, RPCTypes::InstallSnapshot))?;
-        let vote = reply.vote.ok_or(CodecError::Missing("snapshot_reply.vote"));
-        let vote = vote.map_err(|error| StreamingError::from(malformed(&error)))?;
+        let vote = reply
+            .vote
+            .ok_or(CodecError::Missing("snapshot_reply.vote"))
+            .map_err(|error| StreamingError::from(malformed(&error)))?;
         self.factory.counters.snapshots_sent.add_one();
         Ok(SnapshotResponse::new(vote_from_proto(vote)))
     }

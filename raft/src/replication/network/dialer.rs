@@ -59,8 +59,7 @@ impl Dialer {
         if target == self.own.replica_id {
             return Err(DialError::OwnId);
         }
-        let addr = self.addresses.find(target);
-        let addr = addr.ok_or(DialError::NoAddress { target })?;
+        let addr = self.addresses.find(target).ok_or(DialError::NoAddress { target })?;
         let connected = self.dial_known(target, &addr).await;
         match &connected {
             Err(error @ (DialError::Stranger { .. } | DialError::OtherReplica { .. }))

@@ -111,9 +111,11 @@ fn chunks(file: File, progress: Arc<Progress>) -> impl Stream<Item = pb::Snapsho
             let length = file.read(&mut chunk)?;
             chunk.truncate(length);
             Ok((chunk, file))
-        });
-        let read = read.await.map_err(io::Error::other).flatten();
-        let read = read.inspect_err(|error| {
+        })
+        .await
+        .map_err(io::Error::other)
+        .flatten()
+        .inspect_err(|error| {
             tracing::warn!(%error, "cannot read the snapshot \
                 to send")
         });
@@ -176,8 +178,7 @@ async fn next(
 async fn on_disk<T: Send + 'static>(
     step: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
 ) -> Result<T, Status> {
-    let done = blocking::run(step).await;
-    let done = done.map_err(|error| Status::internal(error.to_string()))?;
+    let done = blocking::run(step).await.map_err(|error| Status::internal(error.to_string()))?;
     done.map_err(|error| Status::internal(chain(&error)))
 }
 

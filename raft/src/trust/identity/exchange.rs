@@ -38,8 +38,8 @@ impl Folder {
     /// No name was recorded, or it is not a valid folder name.
     pub(crate) fn kept_as(&self, beside: &Self) -> io::Result<PathBuf> {
         let note = self.path.join(KEPT_AS);
-        let name = fs::read_to_string(&note)?;
-        let name = name.trim();
+        let contents = fs::read_to_string(&note)?;
+        let name = contents.trim();
         let is_name = Path::new(name).file_name() == Some(OsStr::new(name));
         if !is_name || PARTS.contains(&name) || beside.path.join(name) == self.path {
             let reason = format!(

@@ -20,8 +20,7 @@ pub(super) fn requested(
     let issuer = given(&body.issuer).ok_or_else(|| missing("body.issuer"))?;
     check_issuer(call, &issuer).map_err(|error| error.at("body.issuer"))?;
     let audience = given(&body.audience).or_else(|| old.map(|old| old.audience.clone()));
-    let rules = body.custom_claim_rules.clone().unwrap_or_default();
-    let rules = rules.into_iter();
+    let rules = body.custom_claim_rules.clone().unwrap_or_default().into_iter();
     Ok(Trust {
         issuer,
         audience: audience.unwrap_or_else(|| default_audience(call, id)),
@@ -42,8 +41,11 @@ pub(super) fn require_none(body: &KeyRequest) -> ApiResult<()> {
 }
 
 fn check_issuer(call: &Call, issuer: &str) -> ApiResult<()> {
-    let url = call.webhooks().destinations.parse(issuer);
-    let url = url.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    let url = call
+        .webhooks()
+        .destinations
+        .parse(issuer)
+        .map_err(|error| ApiError::bad_request(error.to_string()))?;
     let has_user = !url.username().is_empty() || url.password().is_some();
     if has_user || issuer.contains(['?', '#', ' ']) {
         let detail = "must be a URL without a user, a query, a fragment or spaces";

@@ -89,9 +89,10 @@ impl Delta {
     /// services, or other DNS routes.
     fn nodes_that_differ_for_peers(&self) -> BTreeSet<NodeId> {
         let (before, after, change) = (&self.before, &self.after, &self.change);
-        let changed = change.nodes.iter();
-        let changed =
-            changed.filter(|(id, node_change)| is_shown(node_change, after.state.is_online(**id)));
+        let changed = change
+            .nodes
+            .iter()
+            .filter(|(id, node_change)| is_shown(node_change, after.state.is_online(**id)));
         let mut nodes = BTreeSet::from_iter(changed.map(|(id, _)| *id));
         if !is_planted(Bug::UserViewersOmitted) {
             nodes.extend(self.nodes_of(&change.users));

@@ -72,8 +72,7 @@ impl Aliases {
             || change.services
             || nodes
                 .any(|node_change| node_change.added || node_change.removed || node_change.full);
-        let next = may_differ.then(|| Self::of(state));
-        let next = next.filter(|next| *next != **self);
+        let next = may_differ.then(|| Self::of(state)).filter(|next| *next != **self);
         next.map_or_else(|| Arc::clone(self), Arc::new)
     }
 

@@ -57,8 +57,8 @@ impl<'a> NextDns<'a> {
             None => (path.to_owned(), query),
         };
         let kept = query.split('&').filter(|pair| !pair.is_empty());
-        let device = self.tells_device.then(|| self.device());
-        let device: Vec<(&str, String)> = device.into_iter().flatten().collect();
+        let device: Vec<(&str, String)> =
+            self.tells_device.then(|| self.device()).into_iter().flatten().collect();
         let is_device = |pair: &&str| {
             let name = pair.split_once('=').map_or(*pair, |(name, _)| name);
             device.iter().any(|(own, _)| *own == name)
@@ -74,8 +74,11 @@ impl<'a> NextDns<'a> {
     fn device(&self) -> impl Iterator<Item = (&'static str, String)> {
         let node = self.viewer;
         let v6 = || node.ipv6.map(IpAddr::from);
-        let ip = node.ipv4.map(IpAddr::from).or_else(v6);
-        let ip = ip.map(|ip| ("device_ip", escaped(&ip.to_string())));
+        let ip = node
+            .ipv4
+            .map(IpAddr::from)
+            .or_else(v6)
+            .map(|ip| ("device_ip", escaped(&ip.to_string())));
         ip.into_iter().chain([
             ("device_model", escaped(&node.hostinfo.os)),
             ("device_name", escaped(&node.hostname)),
@@ -105,8 +108,8 @@ mod tests {
     fn client_view(addr: &str, attributes: &[&str]) -> String {
         let mut viewer = node(1);
         viewer.hostname = "Ann's laptop".to_owned();
-        let attributes = attributes.iter().map(|name| ((*name).to_owned(), vec![]));
-        let attributes: CapMap = attributes.collect();
+        let attributes: CapMap =
+            attributes.iter().map(|name| ((*name).to_owned(), vec![])).collect();
         let nextdns = NextDns::of(&viewer, &attributes);
         let server = Nameserver { address: addr.to_owned(), use_with_exit_node: false };
         nextdns.resolvers(&[server]).remove(0).addr

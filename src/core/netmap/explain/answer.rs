@@ -142,7 +142,7 @@ fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
     let only = |is_family: fn(&IpAddr) -> bool| {
         is_dual && matches!(way.reached.as_slice(), [one] if is_family(one))
     };
-    let notes = [
+    let all_notes = [
         (only(IpAddr::is_ipv4), "only over IPv4"),
         (only(IpAddr::is_ipv6), "only over IPv6"),
         (
@@ -175,9 +175,9 @@ fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
             "clients accept ICMP from every source that may connect to any port of the address",
         ),
     ];
-    let notes = notes.into_iter().filter(|(applies, _)| *applies);
-    let offline = sender.into_iter().chain(receiver);
-    let offline = offline.filter(|node| is_only && !state.is_online(node.id));
+    let notes = all_notes.into_iter().filter(|(applies, _)| *applies);
+    let offline =
+        sender.into_iter().chain(receiver).filter(|node| is_only && !state.is_online(node.id));
     let seen = offline.map(|node| match node.last_seen {
         Some(at) => format!("{} was last online at {at}", node.given_name),
         None => format!("{} has never been online", node.given_name),

@@ -64,8 +64,8 @@ impl<'a> NodeContext<'a> {
                 route.contains(&address) && (route.prefix_len() > 0 || exit_node == Some(node.id))
             };
             // Most peers have no route, and are not worth being built.
-            let is_owner = [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)];
-            let is_owner = is_owner.contains(&Some(address));
+            let is_owner =
+                [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)].contains(&Some(address));
             if !is_owner && !basis.routes(viewer.id, node.id).iter().any(leads) {
                 return None;
             }
@@ -124,9 +124,9 @@ impl<'a> NodeContext<'a> {
     ) -> Option<String> {
         let served = &self.basis.state.services().advertised(host.id, service)?.ports;
         let port = connection.port?;
-        let protocols = connection.protocol_name();
+        let protocol_name = connection.protocol_name();
         let protocols =
-            protocols.as_deref().map_or_else(|| vec!["tcp", "udp"], |protocol| vec![protocol]);
+            protocol_name.as_deref().map_or_else(|| vec!["tcp", "udp"], |protocol| vec![protocol]);
         let ports = Vec::from_iter(protocols.iter().map(|protocol| format!("{protocol}:{port}")));
         let is_open = ports.iter().any(|port| is_served(port, served));
         ports.into_iter().next().filter(|_| !is_open)

@@ -47,8 +47,7 @@ fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     if let Some(service) = service_by_name(state, name, &config.base_domain) {
         return [service.name.clone()].into();
     }
-    let records = extra_records(config, state).into_iter();
-    let records = records.filter(|record| record.name == name);
+    let records = extra_records(config, state).into_iter().filter(|record| record.name == name);
     let aliases = state.dns_aliases().filter(|alias| alias.name == name);
     let aliased = aliases.filter_map(|alias| match state.alias_target(&alias.value)? {
         AliasTarget::Node(node) => Some(node.id.to_string()),

@@ -146,8 +146,9 @@ impl Remedy {
     fn command(&self, state: &State, node: Option<&Node>) -> Option<String> {
         Some(match self {
             Self::RestoreUser => {
-                let user = state.user(node?.user_id?);
-                let user = user.filter(|user| user.suspended_by.contains(&SuspendedBy::Admin))?;
+                let user = state
+                    .user(node?.user_id?)
+                    .filter(|user| user.suspended_by.contains(&SuspendedBy::Admin))?;
                 format!("hydrascale users restore -i {}", user.id)
             }
             Self::ApproveNode => format!("hydrascale nodes approve -i {}", node?.id),

@@ -135,8 +135,8 @@ impl<'a> Way<'a> {
     fn send(&mut self) -> Option<Hop<'a>> {
         let sender = self.sender.node()?;
         let best_exit_node = || self.offers.iter().find(|offer| offer.is_exit());
-        let exit_node = reported_exit_node(sender);
-        let exit_node = exit_node.unwrap_or_else(|| best_exit_node().map(|offer| offer.node.id));
+        let exit_node = reported_exit_node(sender)
+            .unwrap_or_else(|| best_exit_node().map(|offer| offer.node.id));
         let sources = &self.src.addresses;
         let connection = self.connection;
         let mut used = None;
@@ -179,8 +179,9 @@ impl<'a> Way<'a> {
         let basis = self.context.basis;
         let services = basis.state.services();
         let sender = self.sender.node();
-        let others = services.advertisers(&service.name);
-        let others = others.filter(|id| sender.is_none_or(|sender| sender.id != *id));
+        let others = services
+            .advertisers(&service.name)
+            .filter(|id| sender.is_none_or(|sender| sender.id != *id));
         let nodes = others.filter_map(|id| basis.state.node(id).map(|node| &**node));
         nodes.min_by_key(|node| {
             let advertised = services.advertised(node.id, &service.name);

@@ -220,8 +220,7 @@ impl Case {
         }
         let net = self.build();
         let address: std::net::IpAddr = self.src.name().parse().unwrap();
-        let routes = net.state.subnets().into_iter();
-        let routes = routes.filter(|route| route.contains(&address));
+        let routes = net.state.subnets().into_iter().filter(|route| route.contains(&address));
         let route = routes.max_by_key(IpNet::prefix_len).unwrap();
         usize::try_from(net.state.primary_router(route).unwrap().0).unwrap() - 1
     }

@@ -32,8 +32,7 @@ fn suggestions(net: &mut Netmaps, client: &mut Client) -> (Vec<u64>, bool) {
     if let DeltaFrames::Frames(frames) = frames_for(net, &delta, VIEWER, Encoding::Raw) {
         client.take_frames(&frames);
     }
-    let peers = client.peers.values();
-    let peers = peers.filter(|peer| peer.cap_map.contains_key("suggest-exit-node"));
+    let peers = client.peers.values().filter(|peer| peer.cap_map.contains_key("suggest-exit-node"));
     let own = &client.node.as_ref().unwrap().cap_map;
     let is_shown = own.contains_key("suggest-exit-node-ui");
     (peers.map(|peer| peer.id.0).collect(), is_shown)

@@ -294,7 +294,10 @@ fn a_renamed_user_is_told_to_those_alone_who_see_nodes_of_theirs() {
     let delta = net.take_delta();
     assert_eq!(frames_for(&net, &delta, BOB), DeltaFrames::Empty);
     let told = messages(frames_for(&net, &delta, ALICE));
-    let names = told.iter().flat_map(|message| &message.user_profiles);
-    let names: Vec<&str> = names.map(|profile| &*profile.login_name).collect();
+    let names: Vec<&str> = told
+        .iter()
+        .flat_map(|message| &message.user_profiles)
+        .map(|profile| &*profile.login_name)
+        .collect();
     assert!(names.contains(&"alina"), "{names:?}");
 }

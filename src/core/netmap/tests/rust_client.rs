@@ -26,9 +26,8 @@ const RUST_CLIENT: &str = r#"{"App": "tailscale-rs"}"#;
 fn decode(mut frames: &[u8], viewer: NodeId) -> Result<(), String> {
     while let Some((len, rest)) = frames.split_first_chunk() {
         let (json, rest) = rest.split_at(u32::from_le_bytes(*len) as usize);
-        let message = serde_json::from_slice::<ts_control_serde::MapResponse<'_>>(json);
-        let message =
-            message.map_err(|error| format!("{error}: {}", String::from_utf8_lossy(json)))?;
+        let message = serde_json::from_slice::<ts_control_serde::MapResponse<'_>>(json)
+            .map_err(|error| format!("{error}: {}", String::from_utf8_lossy(json)))?;
         let removed = message.peers_removed.unwrap_or_default();
         assert!(!removed.contains(&viewer.0.cast_signed()), "{removed:?}");
         frames = rest;

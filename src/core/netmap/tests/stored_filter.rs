@@ -28,8 +28,7 @@ fn tailnet(policy: &Value) -> Netmaps {
 fn rebuilds(net: &mut Netmaps) -> bool {
     let delta = net.take_delta();
     let server = delta.basis().state.node(SERVER).unwrap();
-    let message = delta.message(&net.config, server, &delta.outline(SERVER));
-    let message = message.unwrap();
+    let message = delta.message(&net.config, server, &delta.outline(SERVER)).unwrap();
     assert!(!message.packet_filters.is_empty());
     message.collect_services.is_some()
 }

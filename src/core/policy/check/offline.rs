@@ -56,8 +56,8 @@ pub fn check_offline(text: &str) -> Result<OfflineCheck, PolicyErrors> {
 /// Returns an error for each name without `@` that the policy does not define. A server accepts it
 /// only if a user has that name, and a misspelt host is more likely.
 fn undefined_hosts(document: &Document) -> PolicyErrors {
-    let members = document.names.groups.values().flatten();
-    let members: BTreeSet<&String> = members.map(|member| &member.text).collect();
+    let members: BTreeSet<&String> =
+        document.names.groups.values().flatten().map(|member| &member.text).collect();
     let mut errors = PolicyErrors::default();
     for LocatedSelector { at, selector, .. } in document.located_selectors() {
         if let Selector::User(name) = selector
@@ -94,13 +94,13 @@ fn unknown_names(document: &Document) -> Vec<String> {
             | Selector::Prefix(_) => continue,
         };
     }
-    let kinds = [
+    let all_kinds = [
         ("whether these users exist", users),
         ("whether users have addresses at these domains", domains),
         ("whether these groups have members", groups),
         ("whether these services exist", services),
     ];
-    let kinds = kinds.into_iter().filter(|(_, names)| !names.is_empty());
+    let kinds = all_kinds.into_iter().filter(|(_, names)| !names.is_empty());
     let lines = kinds.map(|(question, names)| format!("{question}: {}", listed(names)));
     lines.collect()
 }

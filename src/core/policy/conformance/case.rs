@@ -50,14 +50,14 @@ struct Input {
 impl Case {
     pub(super) fn read(kind: &'static str, path: &Path) -> Self {
         let text = std::fs::read_to_string(path).unwrap();
-        let raw: Policy = serde_json::from_str(&text).unwrap();
-        let raw = raw.input.full_policy.get();
+        let parsed: Policy = serde_json::from_str(&text).unwrap();
+        let raw = parsed.input.full_policy.get();
         let policy = serde_json::from_str::<String>(raw).unwrap_or_else(|_| raw.to_owned());
         let whole: Value = serde_json::from_str(&text).unwrap();
         let input = &whole["input"];
         let refused = input["api_response_code"] != 200;
-        let captures = whole["captures"].as_object().unwrap();
-        let captures: BTreeMap<String, Value> = captures.clone().into_iter().collect();
+        let captures: BTreeMap<String, Value> =
+            whole["captures"].as_object().unwrap().clone().into_iter().collect();
         let users = users(&whole);
         Self {
             kind,
@@ -108,8 +108,7 @@ impl Case {
 
 fn users(whole: &Value) -> PolicyUsers {
     let tailnet = whole["tailnet"].as_str().unwrap();
-    let users = whole["topology"]["users"].as_array().unwrap();
-    let users = users.iter().map(|user| {
+    let users = whole["topology"]["users"].as_array().unwrap().iter().map(|user| {
         let email = user["email"].as_str().unwrap();
         // The tailnet is named after its owner; the other users are administrators.
         let role = if email == tailnet { UserRole::Owner } else { UserRole::Admin };
@@ -160,15 +159,16 @@ fn node(id: NodeId, captured: &Value, users: &PolicyUsers) -> PolicyNode {
     };
     let advertised = prefixes(&captured["routable_ips"]);
     let approved = prefixes(&captured["approved_routes"]);
-    let routes = approved.into_iter();
-    let routes = routes.filter(|route| advertised.contains(route));
+    let routes = approved.into_iter().filter(|route| advertised.contains(route));
     let (exits, subnets) = routes.partition(|route| route.prefix_len() == 0);
-    let owner = captured["user"].as_str().filter(|user| !user.is_empty());
-    let owner = owner.map(|name| users.named(name)[0].id);
+    let owner = captured["user"]
+        .as_str()
+        .filter(|user| !user.is_empty())
+        .map(|name| users.named(name)[0].id);
     let mut tags = texts(&captured["tags"]);
     tags.sort();
-    let addresses = [&captured["ipv4"], &captured["ipv6"]];
-    let addresses = addresses.map(|address| address.as_str().unwrap().parse().unwrap());
+    let addresses = [&captured["ipv4"], &captured["ipv6"]]
+        .map(|address| address.as_str().unwrap().parse().unwrap());
     PolicyNode {
         id,
         owner: owner.filter(|_| tags.is_empty()),

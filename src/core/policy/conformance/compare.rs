@@ -116,10 +116,8 @@ fn filters(case: &Case, engine: &Engine, found: &mut Vec<String>) {
 
 /// Sorts lists whose order has no meaning, and adds optional fields that are missing.
 fn normal_filter(rules: &Value) -> Value {
-    let rules = rules.as_array().into_iter().flatten();
-    let rules = rules.map(|rule| {
-        let grants = rule["CapGrant"].as_array().into_iter().flatten();
-        let grants = grants.map(|grant| {
+    let rules = rules.as_array().into_iter().flatten().map(|rule| {
+        let grants = rule["CapGrant"].as_array().into_iter().flatten().map(|grant| {
             json!({"Dsts": sorted(&grant["Dsts"]), "CapMap": normal_caps(&grant["CapMap"])})
         });
         json!({
@@ -139,8 +137,7 @@ fn sorted(list: &Value) -> Value {
 }
 
 fn normal_caps(caps: &Value) -> Value {
-    let caps = caps.as_object().into_iter().flatten();
-    let caps = caps.map(|(name, values)| {
+    let caps = caps.as_object().into_iter().flatten().map(|(name, values)| {
         let values = values.as_array().cloned().unwrap_or_default();
         (name.clone(), Value::Array(values))
     });
@@ -196,8 +193,10 @@ impl<'a> ApprovedTailnet<'a> {
             let primary = self.primaries.get(&peer_id).map_or(&[][..], Vec::as_slice);
             let routes = self.engine.routes(id, peer_id, primary);
             let addresses = prefixes(&captured["Addresses"]);
-            let allowed = prefixes(&captured["AllowedIPs"]).into_iter();
-            let allowed: BTreeSet<IpNet> = allowed.filter(|p| !addresses.contains(p)).collect();
+            let allowed: BTreeSet<IpNet> = prefixes(&captured["AllowedIPs"])
+                .into_iter()
+                .filter(|p| !addresses.contains(p))
+                .collect();
             let what = format!("{name} routes of {peer}");
             compare(&mut found, &what, &json!(routes), &json!(allowed));
             if routes.iter().any(|route| route.prefix_len() == 0) {
@@ -243,8 +242,7 @@ fn logins(case: &Case, engine: &Engine, found: &mut Vec<String>) {
 }
 
 fn normal_logins(rules: &Value) -> Value {
-    let rules = rules.as_array().into_iter().flatten();
-    let rules = rules.map(|rule| {
+    let rules = rules.as_array().into_iter().flatten().map(|rule| {
         json!({
             "principals": sorted(&rule["principals"]),
             "sshUsers": rule["sshUsers"],

@@ -48,8 +48,7 @@ impl EngineComparison<'_> {
     fn has_other_special_links(&self) -> bool {
         let self_terms = |engine: &Engine| {
             let plan = &engine.plan;
-            let sources = plan.self_sources.iter();
-            let sources = sources.filter_map(|source| plan.sources.get(*source));
+            let sources = plan.self_sources.iter().filter_map(|source| plan.sources.get(*source));
             let terms = sources.flat_map(|source| &source.terms);
             BTreeSet::from_iter(terms.filter_map(|term| plan.terms.get(*term).cloned()))
         };

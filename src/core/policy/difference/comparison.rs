@@ -54,8 +54,7 @@ impl<'a> EngineComparison<'a> {
 
     /// Returns true if a term of the earlier plan resolves to the same in both engines.
     pub(super) fn is_same(&self, term: TermNo) -> bool {
-        let later = self.later(term);
-        let later = later.and_then(|later| self.after.terms.resolved(later));
+        let later = self.later(term).and_then(|later| self.after.terms.resolved(later));
         let earlier = self.before.terms.resolved(term);
         earlier.zip(later).is_some_and(|(one, other)| Arc::ptr_eq(one, other))
     }
@@ -66,8 +65,7 @@ impl<'a> EngineComparison<'a> {
 
     /// Returns true if a term matches nothing in one of the engines, and something in the other.
     pub(super) fn changes_emptiness(&self, term: TermNo) -> bool {
-        let later = self.later(term);
-        let later = later.and_then(|later| self.after.terms.resolved(later));
+        let later = self.later(term).and_then(|later| self.after.terms.resolved(later));
         let earlier = self.before.terms.resolved(term);
         let both = earlier.zip(later);
         both.is_none_or(|(one, other)| one.scope.is_empty() != other.scope.is_empty())
@@ -76,8 +74,7 @@ impl<'a> EngineComparison<'a> {
     /// Returns true if a term names other addresses. A filter contains the whole range around its
     /// node, so it can differ although the node matches the term in both engines.
     pub(super) fn changes_addresses(&self, term: TermNo) -> bool {
-        let later = self.later(term);
-        let later = later.and_then(|later| self.after.terms.resolved(later));
+        let later = self.later(term).and_then(|later| self.after.terms.resolved(later));
         let both = self.before.terms.resolved(term).zip(later);
         both.is_none_or(|(one, other)| one.scope.addresses != other.scope.addresses)
     }
@@ -138,8 +135,7 @@ impl<'a> EngineComparison<'a> {
     /// alike in both engines. Each new node matches `*`, but is not listed.
     pub(super) fn writes_same_wildcard(&self, rule: &Rule) -> bool {
         let has_same_texts = |term: &TermNo| {
-            let later = self.later(*term);
-            let later = later.and_then(|later| self.after.terms.resolved(later));
+            let later = self.later(*term).and_then(|later| self.after.terms.resolved(later));
             let both = self.before.terms.resolved(*term).zip(later);
             !self.changes_emptiness(*term)
                 && both.is_some_and(|(old, new)| {

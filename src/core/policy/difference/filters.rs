@@ -79,8 +79,11 @@ impl<'a> FilterComparison<'a> {
     fn compare_terms(&mut self, rule: &Rule, later: &Rule) {
         let comparison = self.comparison;
         let plan = &comparison.before.plan;
-        let source = plan.sources.get(rule.source());
-        let source = source.map(|source| source.terms.as_slice()).unwrap_or_default();
+        let source = plan
+            .sources
+            .get(rule.source())
+            .map(|source| source.terms.as_slice())
+            .unwrap_or_default();
         let terms = rule.terms();
         // If `*` is among the sources, each route is a separate entry.
         let shows_same = comparison.has_same_routes || !comparison.lists_routes(rule);
@@ -156,8 +159,9 @@ fn self_rule_nodes(engine: &Engine, source: SourceNo) -> NodeSet {
     let matched = engine.terms.matched_nodes(terms.unwrap_or_default());
     let mut owners = engine.table.nodes_at(&matched).map(|node| node.owner);
     let owner = owners.next().flatten();
-    let owned = owner.filter(|owner| owners.all(|other| other == Some(*owner)));
-    let owned = owned.map_or(&[][..], |owner| engine.table.owned(owner));
+    let owned = owner
+        .filter(|owner| owners.all(|other| other == Some(*owner)))
+        .map_or(&[][..], |owner| engine.table.owned(owner));
     NodeSet::of(owned.iter().copied())
 }
 

@@ -84,9 +84,11 @@ impl Decoder<'_> {
         if target.is_empty() {
             self.warn(value.at, "the entry has no effect: it needs a \"target\"");
         }
-        let with_values = fields.get("app").into_iter().flat_map(|field| field.members());
-        let with_values =
-            with_values.map(|Member { at, key, .. }| Text { at: *at, text: key.clone() });
+        let with_values = fields
+            .get("app")
+            .into_iter()
+            .flat_map(|field| field.members())
+            .map(|Member { at, key, .. }| Text { at: *at, text: key.clone() });
         Some(NodeAttr {
             target: self.selectors(target, SelectorContext::Target),
             attr: attr.iter().map(|name| name.text.clone()).collect(),

@@ -73,8 +73,7 @@ impl Decoder<'_> {
         let Some(path) = name.strip_prefix("tailscale.com/") else {
             return;
         };
-        let product = path.strip_prefix("cap/");
-        let product = product.and_then(|rest| rest.split('/').next());
+        let product = path.strip_prefix("cap/").and_then(|rest| rest.split('/').next());
         match product.filter(|product| !RESERVED_CAPS.contains(product)) {
             None => self.error(at, "capability name must not be in the tailscale.com domain"),
             Some(product) if DOCUMENTED_CAPS.contains(&product) => {}

@@ -69,8 +69,7 @@ impl Decoder<'_> {
         if written.is_empty() {
             self.invalid(value.at, &format!("region {id} has no nodes"));
         }
-        let nodes = written.iter().filter_map(|node| self.relay(id, node, names));
-        let nodes = nodes.collect();
+        let nodes = written.iter().filter_map(|node| self.relay(id, node, names)).collect();
         DerpRegion {
             region_id: id,
             region_code: self.label(&fields, "RegionCode"),
@@ -166,11 +165,11 @@ impl Decoder<'_> {
     /// Decodes a whole number from `least` to 65535.
     fn integer(&mut self, fields: &Fields<'_>, name: &str, least: i32) -> Option<i32> {
         let value = fields.get(name)?;
-        let number = match &value.kind {
+        let parsed = match &value.kind {
             Kind::Number(text) => text.parse().ok(),
             Kind::Null | Kind::Bool(_) | Kind::String(_) | Kind::Array(_) | Kind::Object(_) => None,
         };
-        let number = number.filter(|number| (least..=i32::from(u16::MAX)).contains(number));
+        let number = parsed.filter(|number| (least..=i32::from(u16::MAX)).contains(number));
         if number.is_none() {
             let message = format!("{name} must be a number from {least} to 65535");
             self.invalid(value.at, &message);
@@ -182,11 +181,11 @@ impl Decoder<'_> {
         let Some(value) = fields.get(name) else {
             return 0.0;
         };
-        let number = match &value.kind {
+        let parsed = match &value.kind {
             Kind::Number(text) => text.parse::<f64>().ok(),
             Kind::Null | Kind::Bool(_) | Kind::String(_) | Kind::Array(_) | Kind::Object(_) => None,
         };
-        let number = number.filter(|number| number.abs() <= most);
+        let number = parsed.filter(|number| number.abs() <= most);
         if number.is_none() {
             let message = format!("{name} must be a number from -{most} to {most}");
             self.invalid(value.at, &message);

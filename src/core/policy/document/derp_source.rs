@@ -18,11 +18,14 @@ pub fn parse_derp_source(text: &str) -> Result<(SourceRegions, PolicyErrors), Po
     let value = if yaml::begins(text) { yaml::parse(text)? } else { hujson::parse(text)? };
     let users = PolicyUsers::default();
     let mut decoder = Decoder { is_derp_source: true, ..Decoder::legacy(&users) };
-    let value = value.filter(|value| !decoder.fields(value, &["Regions"]).is_empty());
-    let value = value.ok_or_else(|| PolicyError {
-        at: Position::default(),
-        message: "not a DERP map: the key \"regions\" is missing or has no value".to_owned(),
-    })?;
+    let value =
+        value.filter(|value| !decoder.fields(value, &["Regions"]).is_empty()).ok_or_else(|| {
+            PolicyError {
+                at: Position::default(),
+                message: "not a DERP map: the key \"regions\" is missing or has no value"
+                    .to_owned(),
+            }
+        })?;
     let regions = decoder.derp_map(&value).regions;
     let json = serde_json::to_string(&regions).unwrap_or_default();
     if json.len() > DERP_SOURCE_BYTES_MAX {

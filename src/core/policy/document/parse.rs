@@ -38,15 +38,12 @@ impl Document {
     /// determines the cost of compiling.
     pub(super) fn pairs(&self) -> usize {
         let pairs = |one: usize, other: usize| one.saturating_mul(other);
-        let acls = self.acls.iter().flatten();
-        let acls = acls.map(|acl| pairs(acl.src.len(), acl.dst.len()));
-        let grants = self.grants.iter().flatten();
-        let grants = grants.map(|grant| {
+        let acls = self.acls.iter().flatten().map(|acl| pairs(acl.src.len(), acl.dst.len()));
+        let grants = self.grants.iter().flatten().map(|grant| {
             let dst = grant.dst.len();
             pairs(grant.src.len(), dst).saturating_add(pairs(grant.ip.len(), dst))
         });
-        let ssh = self.ssh.iter().flatten();
-        let ssh = ssh.map(|rule| pairs(rule.src.len(), rule.dst.len()));
+        let ssh = self.ssh.iter().flatten().map(|rule| pairs(rule.src.len(), rule.dst.len()));
         let all = acls.chain(grants).chain(ssh);
         all.fold(0, usize::saturating_add)
     }

@@ -16,8 +16,7 @@ impl Decoder<'_> {
                 self.error(member.at, message);
             }
             let list = self.assertions(&member.value);
-            let conditions = list.map(|list| self.each(list, Self::condition));
-            let conditions = conditions.unwrap_or_default();
+            let conditions = list.map(|list| self.each(list, Self::condition)).unwrap_or_default();
             if list.is_none_or(|list| list.items().is_empty()) {
                 let message = format!("postures[{name:?}]: at least one condition is required");
                 self.error(member.at, message);

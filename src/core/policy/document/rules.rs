@@ -113,8 +113,7 @@ impl Decoder<'_> {
             Some(value) => self.each(value, Self::ip_entry),
             None => Vec::new(),
         };
-        let app = fields.get("app").map(|value| self.app(value));
-        let app = app.unwrap_or_default();
+        let app = fields.get("app").map(|value| self.app(value)).unwrap_or_default();
         let via = self.via(&fields);
         let has_ip = fields.get("ip").is_some_and(|value| !value.is_empty());
         let has_app = fields.get("app").is_some_and(|value| !value.is_empty());

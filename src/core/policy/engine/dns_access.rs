@@ -48,9 +48,10 @@ impl Engine {
     /// Returns the filter rule that admits these queries. They arrive at the peer API, where the
     /// client checks its filter for TCP to `0.0.0.0:53`.
     pub fn query_rule(&self, connector: NodeId) -> Option<FilterRule> {
-        let sources = self.dns_sources(connector);
-        let sources: BTreeSet<String> =
-            sources.flat_map(|source| texts(source, &self.terms, &self.table)).collect();
+        let sources: BTreeSet<String> = self
+            .dns_sources(connector)
+            .flat_map(|source| texts(source, &self.terms, &self.table))
+            .collect();
         let port = NetPortRange {
             ip: "0.0.0.0".to_owned(),
             ports: PortRange { first: DNS_PORT, last: DNS_PORT },

@@ -37,9 +37,10 @@ impl Engine {
 
     /// Returns the services that a node may use or hosts.
     pub fn services_known_to(&self, node: NodeId) -> impl Iterator<Item = &Service> {
-        let known = self.plan.services.iter();
-        let known = known
-            .filter(move |planned| self.may_use(node, planned) || planned.hosted.has_host(node));
+        let known =
+            self.plan.services.iter().filter(move |planned| {
+                self.may_use(node, planned) || planned.hosted.has_host(node)
+            });
         known.map(|planned| &*planned.hosted.service)
     }
 
@@ -107,9 +108,10 @@ impl Engine {
             let name = format!("{SERVICE_DETAILS}{}", service.label());
             attributes.insert(name, vec![details(service)]);
         }
-        let hosted = self.services_hosted_by(node);
-        let hosted: Map<String, Value> =
-            hosted.map(|service| (service.name.clone(), json!(service.addresses))).collect();
+        let hosted: Map<String, Value> = self
+            .services_hosted_by(node)
+            .map(|service| (service.name.clone(), json!(service.addresses)))
+            .collect();
         // With more than one value, client 1.102 serves none of the services.
         if !hosted.is_empty() {
             attributes.insert(SERVICE_HOST.to_owned(), vec![hosted.into()]);

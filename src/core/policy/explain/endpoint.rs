@@ -165,8 +165,11 @@ impl EndpointResolver<'_> {
     }
 
     fn service(&self, name: &str) -> Result<Endpoint, ExplainErrorReason> {
-        let service = self.state.services().get(name);
-        let service = service.ok_or_else(|| ExplainErrorReason::NoService(name.to_owned()))?;
+        let service = self
+            .state
+            .services()
+            .get(name)
+            .ok_or_else(|| ExplainErrorReason::NoService(name.to_owned()))?;
         Ok(Endpoint {
             node: None,
             addresses: service.addresses.clone(),
@@ -183,8 +186,7 @@ impl EndpointResolver<'_> {
         let index = node.and_then(|node| self.table.index(node.id));
         let node = index.map(|index| Endpoint::of_node(self.table, index));
         let is_own = |host: &IpNet| node.iter().any(|known| known.addresses.contains(&host.addr()));
-        let host = self.document.names.hosts.get(name).copied();
-        let host = host.filter(|host| !is_own(host));
+        let host = self.document.names.hosts.get(name).copied().filter(|host| !is_own(host));
         let is_user = !self.table.users.named(name).is_empty();
         let remedies = [
             node.as_ref().and_then(|node| node.node).map(|id| format!("{id} (the node)")),

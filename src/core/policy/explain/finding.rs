@@ -138,8 +138,8 @@ impl<'a> Rulebook<'a> {
         let evaluator = RuleEvaluator::new(table, &from, &to, any);
         self.rules.iter().find_map(|rule| {
             let outcome = evaluator.outcome(rule);
-            let reaches = [RuleMatch::Allows, RuleMatch::OnlyCapabilities];
-            let reaches = reaches.contains(&outcome.result);
+            let reaches =
+                [RuleMatch::Allows, RuleMatch::OnlyCapabilities].contains(&outcome.result);
             reaches.then(|| text::report(rule, outcome, any, &table.users))
         })
     }

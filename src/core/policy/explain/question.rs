@@ -183,11 +183,13 @@ impl Question {
     pub fn parse(src: &str, dst: &str, proto: Option<&str>) -> Result<Self, ExplainError> {
         let at = |part| move |reason| ExplainError { part, reason };
         let (dst, port) = split_port(dst.trim()).map_err(at(Part::Dst))?;
-        let protocol = proto.map(str::trim).filter(|proto| !proto.is_empty());
-        let protocol = protocol.map(|proto| parse_protocol(&proto.to_lowercase()));
-        let protocol =
-            protocol.transpose().map_err(|error| ExplainErrorReason::Protocol(error.to_string()));
-        let protocol = protocol.map_err(at(Part::Proto))?;
+        let protocol = proto
+            .map(str::trim)
+            .filter(|proto| !proto.is_empty())
+            .map(|proto| parse_protocol(&proto.to_lowercase()))
+            .transpose()
+            .map_err(|error| ExplainErrorReason::Protocol(error.to_string()))
+            .map_err(at(Part::Proto))?;
         let portless = protocol.filter(|protocol| ![TCP, UDP, SCTP].contains(protocol));
         if let Some(protocol) = portless.filter(|_| port.is_some()) {
             return Err(at(Part::Dst)(ExplainErrorReason::NoPorts(protocol_name(protocol))));

@@ -39,8 +39,8 @@ pub(super) struct Rule<'a> {
 impl Rule<'_> {
     /// Returns the number of comparisons that it takes to try the rule for one pair.
     pub(super) fn comparisons(&self) -> usize {
-        let ports = self.dst.iter().flat_map(|dst| &dst.open_ports);
-        let ports: usize = ports.map(|open| open.ports.len()).sum();
+        let ports: usize =
+            self.dst.iter().flat_map(|dst| &dst.open_ports).map(|open| open.ports.len()).sum();
         self.dst.len() * (1 + 2 * self.src.len()) + ports
     }
 }
@@ -179,9 +179,7 @@ fn allow_all<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> Rule<'a
 
 fn of_acl<'a>(index: usize, acl: &'a Acl, resolver: &mut Resolver<'_>) -> Rule<'a> {
     let postures = &acl.src_posture;
-    let src = acl.src.iter();
-    let src = src.map(|located| RuleSelector::of(located, postures, resolver));
-    let src = src.collect();
+    let src = acl.src.iter().map(|located| RuleSelector::of(located, postures, resolver)).collect();
     let dst = acl.dst.iter().map(|(located, ports)| Destination {
         named: RuleSelector::destination(located, resolver),
         open_ports: vec![OpenPorts { protocol: acl.protocol, ports }],
@@ -201,9 +199,8 @@ fn of_acl<'a>(index: usize, acl: &'a Acl, resolver: &mut Resolver<'_>) -> Rule<'
 
 fn of_grant<'a>(index: usize, grant: &'a Grant, resolver: &mut Resolver<'_>) -> Rule<'a> {
     let postures = &grant.src_posture;
-    let src = grant.src.iter();
-    let src = src.map(|located| RuleSelector::of(located, postures, resolver));
-    let src = src.collect();
+    let src =
+        grant.src.iter().map(|located| RuleSelector::of(located, postures, resolver)).collect();
     let dst = grant.dst.iter().map(|located| Destination {
         named: RuleSelector::destination(located, resolver),
         open_ports: grant
@@ -227,9 +224,13 @@ fn of_grant<'a>(index: usize, grant: &'a Grant, resolver: &mut Resolver<'_>) -> 
 
 fn of_recorder<'a>(index: usize, rule: &'a SshRule, resolver: &mut Resolver<'_>) -> Rule<'a> {
     let is_own = rule.dst.iter().any(is_self);
-    let servers = rule.dst.iter().chain(rule.src.iter().filter(|_| is_own));
-    let servers = servers.filter(|located| !is_self(located));
-    let servers = servers.map(|located| RuleSelector::of(located, &[], resolver)).collect();
+    let servers = rule
+        .dst
+        .iter()
+        .chain(rule.src.iter().filter(|_| is_own))
+        .filter(|located| !is_self(located))
+        .map(|located| RuleSelector::of(located, &[], resolver))
+        .collect();
     let recorders = rule.recorder.iter().map(|located| Destination {
         named: RuleSelector::destination(located, resolver),
         open_ports: vec![OpenPorts { protocol: Some(TCP), ports: &RECORDER_PORTS }],

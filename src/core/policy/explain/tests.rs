@@ -63,10 +63,8 @@ fn explain<'a>(
 ) -> Result<Vec<Finding<'a>>, String> {
     let question = Question::parse(src, dst, Some(proto)).map_err(|error| error.to_string())?;
     let mut rulebook = Rulebook::new(engine, &net.state);
-    let sources = rulebook.resolve(&question.src);
-    let sources = sources.map_err(|error| format!("src: {error}"))?;
-    let destinations = rulebook.resolve(&question.dst);
-    let destinations = destinations.map_err(|error| format!("dst: {error}"))?;
+    let sources = rulebook.resolve(&question.src).map_err(|error| format!("src: {error}"))?;
+    let destinations = rulebook.resolve(&question.dst).map_err(|error| format!("dst: {error}"))?;
     let mut findings = Vec::new();
     for src in &sources {
         let others = destinations.iter().filter(|dst| *dst != src);

@@ -60,8 +60,8 @@ fn check(period: Duration) -> String {
         return " with a check at every login".to_owned();
     }
     let seconds = period.as_secs();
-    let parts = [(seconds / 3600, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
-    let parts = parts.iter().filter(|(number, _)| *number > 0);
+    let units = [(seconds / 3600, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
+    let parts = units.iter().filter(|(number, _)| *number > 0);
     let text: String = parts.map(|(number, unit)| format!("{number}{unit}")).collect();
     match text.as_str() {
         "" => format!(" with a check every {period:?}"),
@@ -171,8 +171,8 @@ fn listed<'a>(
     users: &PolicyUsers,
 ) -> String {
     let mut text = items(names.clone().map(|named| named.text));
-    let reasons = names.filter_map(|named| no_match_reason(named, users));
-    let reasons: Vec<String> = reasons.take(REASONS_MAX).collect();
+    let reasons: Vec<String> =
+        names.filter_map(|named| no_match_reason(named, users)).take(REASONS_MAX).collect();
     if !reasons.is_empty() {
         text.push_str(" (");
         text.push_str(&reasons.join("; "));

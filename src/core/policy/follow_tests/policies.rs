@@ -131,8 +131,12 @@ impl EditedPolicy {
     /// Returns the text of the policy.
     pub(super) fn text(&self) -> String {
         let list = |key: &str| {
-            let rules = self.rules.iter().map(|rule| RULES[*rule]);
-            let rules = rules.filter(|(of, _)| *of == key).map(|(_, rule)| rule);
+            let rules = self
+                .rules
+                .iter()
+                .map(|rule| RULES[*rule])
+                .filter(|(of, _)| *of == key)
+                .map(|(_, rule)| rule);
             format!("\"{key}\":[{}]", rules.collect::<Vec<_>>().join(","))
         };
         let lists = ["acls", "grants", "ssh", "nodeAttrs"].map(list);

@@ -18,8 +18,10 @@ impl FunnelPorts {
     /// Returns the ports that these attributes list together; `None` if none of them is a list of
     /// ports. A malformed list allows no port.
     pub fn of<'a>(attributes: impl IntoIterator<Item = &'a String>) -> Option<Self> {
-        let lists = attributes.into_iter().filter(|name| Self::is_attribute(name));
-        let lists = lists.map(|name| Self::parse(name).unwrap_or_default());
+        let lists = attributes
+            .into_iter()
+            .filter(|name| Self::is_attribute(name))
+            .map(|name| Self::parse(name).unwrap_or_default());
         lists.reduce(|all, list| Self(&all.0 | &list.0))
     }
 

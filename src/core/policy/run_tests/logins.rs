@@ -53,10 +53,13 @@ impl TestRunner<'_> {
         dst: &Text,
         test: &SshTest,
     ) -> Option<String> {
-        let expected = test.accept.iter().map(|user| (user, Expected::Accept));
-        let expected = expected.chain(test.check.iter().map(|user| (user, Expected::Check)));
-        let expected = expected.chain(test.deny.iter().map(|user| (user, Expected::Deny)));
-        let expected: Vec<_> = expected.collect();
+        let expected: Vec<_> = test
+            .accept
+            .iter()
+            .map(|user| (user, Expected::Accept))
+            .chain(test.check.iter().map(|user| (user, Expected::Check)))
+            .chain(test.deny.iter().map(|user| (user, Expected::Deny)))
+            .collect();
         let sources = source.scope.prefixes(self.table);
         self.effort.spend(sources.len(), RANGE_STEPS)?;
         let sources: Vec<String> = sources.iter().map(|p| p.addr().to_string()).collect();
@@ -144,8 +147,8 @@ impl Expected {
             Self::Accept | Self::Deny => login::permits(rule, user),
         };
         let matching = rules.iter().filter(matches);
-        let accepted = matching.flat_map(|rule| &rule.principals);
-        let accepted: BTreeSet<&str> = accepted.map(|from| from.node_ip.as_str()).collect();
+        let accepted: BTreeSet<&str> =
+            matching.flat_map(|rule| &rule.principals).map(|from| from.node_ip.as_str()).collect();
         let mut sources = sources.iter().map(|ip| accepted.contains(ip.as_str()));
         match self {
             Self::Accept | Self::Check => sources.all(|is_in| is_in),

@@ -67,8 +67,7 @@ fn has_node_addresses(addresses: &AddressSet) -> bool {
 impl TestRunner<'_> {
     /// Returns true if one end of a test is a service, or names addresses that nodes can have.
     pub(super) fn needs_tailnet(&self, ends: [&str; 2]) -> bool {
-        let selectors = ends.into_iter();
-        let mut selectors = selectors.filter_map(|end| self.names.parse_selector(end).ok());
+        let mut selectors = ends.into_iter().filter_map(|end| self.names.parse_selector(end).ok());
         selectors.any(|selector| {
             let addresses = &self.selectors.resolved(&selector).scope.addresses;
             matches!(selector, Selector::Service(_))

@@ -42,8 +42,8 @@ impl TestSelectors {
 /// Returns the sources and destinations of all tests, with their positions.
 pub(crate) fn tested(document: &Document) -> impl Iterator<Item = (Position, Selector)> {
     let tests = document.tests.iter().flat_map(|test| {
-        let ends = test.accept.iter().chain(&test.deny);
-        let ends = ends.filter_map(|end| Some(split_ports(end).ok()?.0));
+        let ends =
+            test.accept.iter().chain(&test.deny).filter_map(|end| Some(split_ports(end).ok()?.0));
         ends.chain([test.src.clone()]).map(|text| (test.at, text))
     });
     let logins = document.ssh_tests.iter().flat_map(|test| {

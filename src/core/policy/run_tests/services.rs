@@ -59,8 +59,7 @@ impl TestRunner<'_> {
         &self,
         dst: &ServiceDestination,
     ) -> impl Iterator<Item = &ServiceRule> {
-        let rules = self.plan.service(&dst.name).into_iter();
-        let rules = rules.flat_map(|service| &service.rules);
+        let rules = self.plan.service(&dst.name).into_iter().flat_map(|service| &service.rules);
         rules.filter(|rule| dst.address.is_none_or(|address| rule.addresses.contains(&address)))
     }
 }

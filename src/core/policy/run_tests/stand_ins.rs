@@ -34,18 +34,20 @@ pub(super) fn with_stand_ins(
     selectors: &TestSelectors,
 ) -> Option<(Names, NodeTable)> {
     let members = document.names.groups.values().flatten();
-    let named = document.selectors().filter_map(|selector| match selector {
-        Selector::User(token) | Selector::Tag(token) => Some(token),
-        Selector::Any
-        | Selector::Domain(_)
-        | Selector::Group(_)
-        | Selector::Auto(_)
-        | Selector::Service(_)
-        | Selector::IpSet(_)
-        | Selector::Host(_)
-        | Selector::Prefix(_) => None,
-    });
-    let named = named.chain(members.map(|member| &member.text));
+    let named = document
+        .selectors()
+        .filter_map(|selector| match selector {
+            Selector::User(token) | Selector::Tag(token) => Some(token),
+            Selector::Any
+            | Selector::Domain(_)
+            | Selector::Group(_)
+            | Selector::Auto(_)
+            | Selector::Service(_)
+            | Selector::IpSet(_)
+            | Selector::Host(_)
+            | Selector::Prefix(_) => None,
+        })
+        .chain(members.map(|member| &member.text));
     let mut stand_ins = StandIns {
         named: named.map(|token| local_name(token)).collect(),
         existing: &table.users,
@@ -166,9 +168,9 @@ impl StandIns<'_> {
         let owned = self.owners.iter().map(|owner| (Some(*owner), Vec::new()));
         let ranges = table.ipv4_prefix.into_iter().chain([SPARE_RANGE]);
         let mut taken = BTreeSet::new();
-        let free = ranges.flat_map(|range| range.hosts().rev());
-        let free =
-            free.filter(|ip| table.with_address((*ip).into()).is_none() && taken.insert(*ip));
+        let free = ranges
+            .flat_map(|range| range.hosts().rev())
+            .filter(|ip| table.with_address((*ip).into()).is_none() && taken.insert(*ip));
         let last = table.ids().last().map_or(0, |last| last.0);
         let all = tagged.chain(owned).take(STAND_INS_MAX).zip(free).zip(1..);
         let nodes = all.map(|(((owner, tags), ipv4), number)| {

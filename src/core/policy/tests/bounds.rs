@@ -104,8 +104,7 @@ fn a_policy_with_too_many_tests_is_refused() {
     let ends = vec![r#""u1@:22""#; 1_001].join(",");
     let test = format!(r#"{{"src":"u1@","accept":[{ends}]}}"#);
     let tests = vec![test; 100].join(",");
-    let why = tailnet.try_engine(&format!(r#"{{"tests":[{tests}]}}"#));
-    let why = why.map(drop).unwrap_err();
+    let why = tailnet.try_engine(&format!(r#"{{"tests":[{tests}]}}"#)).map(drop).unwrap_err();
     assert!(why.contains("more than 100000 connections and logins"), "{why}");
     assert_eq!(why.lines().count(), 1);
 }

@@ -198,8 +198,7 @@ fn a_replica_and_the_client_apply_the_same_rule() {
     for src in 1..=4 {
         for dst in 1..=4 {
             for user in ["root", "deploy", "guest", "ada.x", "bob.x", "other"] {
-                let result = result(&engine, (src, dst), user);
-                let result = result.replace("43200", "check");
+                let result = result(&engine, (src, dst), user).replace("43200", "check");
                 let wanted = as_the_client(&engine, src, dst, user);
                 assert_eq!(result, wanted, "{src} -> {dst} as {user}");
             }

@@ -43,8 +43,8 @@ fn read(path: &str) -> String {
 
 /// Returns the errors of a policy, or else its warnings.
 fn findings(policy: &Value) -> Result<Vec<PolicyError>, Vec<PolicyError>> {
-    let checked = check_offline(&policy.to_string());
-    let checked = checked.map_err(|errors| errors.iter().cloned().collect::<Vec<_>>())?;
+    let checked = check_offline(&policy.to_string())
+        .map_err(|errors| errors.iter().cloned().collect::<Vec<_>>())?;
     Ok(checked.warnings.iter().cloned().collect())
 }
 
@@ -168,8 +168,7 @@ fn evidence(name: &str, heading: &str, message: Option<&str>) -> String {
         _ => panic!("{name} has the unknown heading {kind}"),
     };
     assert!(list.contains(&declaration), "{name}: there is no test {test:?}");
-    let word = name.trim_end_matches("PROFILE").trim_end_matches("443");
-    let word = word.rsplit('.').next().unwrap();
+    let word = name.trim_end_matches("PROFILE").trim_end_matches("443").rsplit('.').next().unwrap();
     assert!(file.contains(word), "{test:?} does not use {name}");
     format!("{kind}: {test}")
 }
@@ -183,8 +182,8 @@ fn each_key_and_attribute_has_a_scenario_or_a_warning() {
         ("Attributes of `nodeAttrs`", attributes()),
         ("Capabilities in `app` of grants", capabilities()),
     ];
-    let names = sections.iter().flat_map(|(_, names)| names.keys());
-    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    let names: BTreeSet<&str> =
+        sections.iter().flat_map(|(_, names)| names.keys()).map(String::as_str).collect();
     let listed: BTreeSet<&str> = rows.keys().copied().collect();
     let differing: Vec<_> = names.symmetric_difference(&listed).collect();
     assert!(differing.is_empty(), "add or remove {differing:?} in effects.txt");
@@ -195,8 +194,11 @@ fn each_key_and_attribute_has_a_scenario_or_a_warning() {
         for (name, message) in names {
             let (heading, effect) = rows[name.as_str()];
             let evidence = evidence(name, heading, message.as_deref());
-            let caution = message.as_ref().filter(|message| **message != evidence);
-            let caution = caution.map(|caution| format!("; {caution}")).unwrap_or_default();
+            let caution = message
+                .as_ref()
+                .filter(|message| **message != evidence)
+                .map(|caution| format!("; {caution}"))
+                .unwrap_or_default();
             writeln!(page, "| `{name}` | {effect} | {evidence}{caution} |").unwrap();
         }
     }

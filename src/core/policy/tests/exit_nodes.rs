@@ -67,8 +67,8 @@ fn an_ipset_of_the_internet_without_a_range_offers_exit_nodes_and_closes_only_th
         for (via, expected) in [(&[][..], &[2, 3, 4][..]), (&["tag:exit"], &[2, 3])] {
             let engine = engine(ipset, &json!([grant("ipset:net", via)]));
             assert_eq!(offered(&engine), expected, "{ipset:?} via {via:?}");
-            let open = ["8.8.8.8", "203.0.112.255", "203.0.113.7", "203.0.114.0"];
-            let open = open.map(|address| forwards(&engine, address));
+            let open = ["8.8.8.8", "203.0.112.255", "203.0.113.7", "203.0.114.0"]
+                .map(|address| forwards(&engine, address));
             assert_eq!(open, [true, true, false, true], "{ipset:?} via {via:?}");
         }
     }

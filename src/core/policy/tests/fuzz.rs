@@ -72,8 +72,8 @@ impl RandomNumbers {
 
 fn corpus() -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/corpus");
-    let files = std::fs::read_dir(folder).unwrap();
-    let mut files: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    let mut files: Vec<_> =
+        std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()).collect();
     files.sort();
     let read = |path: std::path::PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
@@ -172,8 +172,9 @@ fn corpus_files_are_valid_unless_named_wrong() {
 
 #[test]
 fn mutated_texts_cause_no_panic_and_have_a_stable_canonical_form() {
-    let rounds = std::env::var("HYDRASCALE_FUZZ_ROUNDS").ok();
-    let rounds = rounds.map_or(ROUNDS, |rounds| rounds.parse().unwrap());
+    let rounds = std::env::var("HYDRASCALE_FUZZ_ROUNDS")
+        .ok()
+        .map_or(ROUNDS, |rounds| rounds.parse().unwrap());
     let tailnet = tailnet();
     let corpus = corpus();
     let mut accepted = 0;

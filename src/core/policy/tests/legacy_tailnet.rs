@@ -67,8 +67,9 @@ fn pairs(tailnet: &TestNodes, policy: &str) -> Vec<String> {
 /// Returns all pairs from the administrator's nodes, which every policy here allows.
 fn everything_from_default(tailnet: &TestNodes) -> Vec<String> {
     let ids = || tailnet.nodes.iter().map(|node| node.id.0);
-    let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
-    let pairs = pairs.filter(|(from, to)| from != to && DEFAULT.contains(from));
+    let pairs = ids()
+        .flat_map(|from| ids().map(move |to| (from, to)))
+        .filter(|(from, to)| from != to && DEFAULT.contains(from));
     pairs.map(|(from, to)| format!("{from}>{to}")).collect()
 }
 

@@ -78,8 +78,12 @@ fn names_that_only_a_server_knows_are_listed_and_cause_no_warning() {
         "src": ["bob@example.com", "group:ops@idp", "user:*@example.org"], "dst": ["svc:web"]}]}"#;
     let found = check_offline(policy).unwrap();
     assert_eq!(found.warnings.to_string(), "");
-    let names = found.not_checked.iter().filter_map(|reason| reason.split_once(": "));
-    let names: Vec<&str> = names.map(|(_, names)| names).collect();
+    let names: Vec<&str> = found
+        .not_checked
+        .iter()
+        .filter_map(|reason| reason.split_once(": "))
+        .map(|(_, names)| names)
+        .collect();
     let users = "ada@, bob@example.com";
     assert_eq!(names, [users, "example.org", "group:ops@idp", "svc:web"]);
 }

@@ -44,8 +44,7 @@ impl TestNodes {
 
     /// Adds a node of a user, or without an owner if no user has the name.
     pub(super) fn node(&mut self, id: u64, owner: &str) -> &mut PolicyNode {
-        let owner = self.users.iter().find(|user| user.name == owner);
-        let owner = owner.map(|user| user.id);
+        let owner = self.users.iter().find(|user| user.name == owner).map(|user| user.id);
         let index = self.nodes.partition_point(|node| node.id.0 < id);
         let node = PolicyNode {
             id: NodeId(id),

@@ -111,9 +111,11 @@ impl Classes {
         let is_in = |term: &TermNo| {
             input.terms.resolved(*term).is_some_and(|resolved| resolved.concerns(index))
         };
-        let routed = self.routers.iter().zip(input.plan.terms.len()..);
-        let routed =
-            routed.filter_map(|(routers, number)| routers.contains(index).then_some(number));
+        let routed = self
+            .routers
+            .iter()
+            .zip(input.plan.terms.len()..)
+            .filter_map(|(routers, number)| routers.contains(index).then_some(number));
         NodeSet::of(input.plan.signature_terms.iter().filter(is_in).chain(routed))
     }
 

@@ -25,9 +25,12 @@ impl Txn<'_> {
         let person = self.authority().person();
         let user = self.existing_user(person.ok_or_else(|| forbidden(reason::person_needed()))?)?;
         let matched = self.current(op.matched.as_ref())?;
-        let group = self.state.requestable_group(&op.group);
-        let group = group.filter(|group| is_listed(&group.requesters, &matched.of_caller));
-        let group = group.cloned().ok_or_else(|| not_requestable(&op.group))?;
+        let group = self
+            .state
+            .requestable_group(&op.group)
+            .filter(|group| is_listed(&group.requesters, &matched.of_caller))
+            .cloned()
+            .ok_or_else(|| not_requestable(&op.group))?;
         let is_same = |request: &AccessRequest| {
             request.group == op.group && request.state() == AccessState::Waiting
         };
@@ -42,8 +45,11 @@ impl Txn<'_> {
 
     pub(super) fn grant_access(&mut self, op: &GrantAccess) -> OpResult {
         let mut user = self.existing_user(UserId(op.user_id))?;
-        let group = self.state.requestable_group(&op.group).cloned();
-        let group = group.ok_or_else(|| not_requestable(&op.group))?;
+        let group = self
+            .state
+            .requestable_group(&op.group)
+            .cloned()
+            .ok_or_else(|| not_requestable(&op.group))?;
         // A user who has used up their requests does not stop an administrator.
         let oldest = user.access.iter().position(|request| !is_open(request));
         if let Some(oldest) = oldest.filter(|_| user.access.len() >= REQUESTS_MAX) {
@@ -88,8 +94,7 @@ impl Txn<'_> {
     ) -> Result<(User, AccessRequest, RequestableGroup), Refusal> {
         let missing = || refuse(RefusalCode::NotFound, reason::access_request_not_found(op.id));
         let (user, request) = self.state.access_request(op.id).ok_or_else(missing)?;
-        let group = self.state.requestable_group(&request.group);
-        let group = group.cloned().unwrap_or_default();
+        let group = self.state.requestable_group(&request.group).cloned().unwrap_or_default();
         let rights = self.authority().rights;
         let person = self.authority().person();
         let is_party = person

@@ -175,8 +175,10 @@ impl Txn<'_> {
         };
         let has_owner = has_owner(node, key, wanted);
         let gains_approval = node.awaits_approval && credential.approves(node);
-        let previous = node.pre_auth_key_id.and_then(|id| self.state.pre_auth_key(id));
-        let previous = previous.filter(|_| node.register_method == RegisterMethod::AuthKey);
+        let previous = node
+            .pre_auth_key_id
+            .and_then(|id| self.state.pre_auth_key(id))
+            .filter(|_| node.register_method == RegisterMethod::AuthKey);
         let is_successor = previous.is_some_and(|old| {
             let has_same_user = key.is_tagged() || old.user_id == key.user_id;
             old.tags == key.tags && has_same_user && wanted.iter().all(|tag| key.tags.contains(tag))
@@ -250,8 +252,8 @@ impl Txn<'_> {
         let is_withheld = credential.key.is_some_and(|key| key.requests_no_tags);
         let grant = registration.tag_grant.filter(|_| !is_withheld);
         let granted = grant.map_or(&[][..], |grant| &grant.tags);
-        let refused = beyond().filter(|tag| !granted.contains(tag));
-        let refused: Vec<&str> = refused.map(String::as_str).collect();
+        let refused: Vec<&str> =
+            beyond().filter(|tag| !granted.contains(tag)).map(String::as_str).collect();
         if !refused.is_empty() {
             let reason = match credential.tags() {
                 [] if is_withheld => reason::tags_withheld(refused.join(" ")),

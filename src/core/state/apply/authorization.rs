@@ -23,8 +23,10 @@ impl Txn<'_> {
             user.suspended_by.remove(&op.by());
         }
         let nodes = self.state.nodes_by_user(id);
-        let outdated = nodes.filter(|node| node.owner_suspended != user.is_suspended());
-        let outdated: Vec<Node> = outdated.map(|node| (**node).clone()).collect();
+        let outdated: Vec<Node> = nodes
+            .filter(|node| node.owner_suspended != user.is_suspended())
+            .map(|node| (**node).clone())
+            .collect();
         self.put_changed_user(user);
         for node in outdated {
             self.put_node(node);

@@ -88,8 +88,10 @@ impl Txn<'_> {
             Credential::UserId(id) => Entity::User(UserId(*id)),
             Credential::ApiKeyId(id) => Entity::ApiKey(*id),
             Credential::OauthToken(prefix) => {
-                let token = self.state.oauth_token(prefix);
-                let token = token.filter(|token| token.expires_at_ms > self.now().unix_ms())?;
+                let token = self
+                    .state
+                    .oauth_token(prefix)
+                    .filter(|token| token.expires_at_ms > self.now().unix_ms())?;
                 Entity::Client(token.client_id.clone())
             }
         };

@@ -195,8 +195,9 @@ impl Txn<'_> {
         }
         let (creator, person) = self.stated_creator(entity).unwrap_or_default();
         let person = person.filter(|id| self.state.user(*id).is_some());
-        let creator = creator.filter(|creator| self.state.name_of(creator).is_some());
-        let creator = creator.filter(|creator| !self.state.descends_from(creator, entity));
+        let creator = creator
+            .filter(|creator| self.state.name_of(creator).is_some())
+            .filter(|creator| !self.state.descends_from(creator, entity));
         self.record_creator(entity, creator.or_else(|| person.map(Entity::User)).as_ref(), person);
     }
 

@@ -15,8 +15,11 @@ const PROFILES_MAX: usize = 256;
 
 impl Txn<'_> {
     pub(super) fn put_dns_profile(&mut self, op: &PutDnsProfile) -> OpResult {
-        let profile = op.profile.as_ref().filter(|profile| !profile.target.is_empty());
-        let profile = profile.ok_or_else(|| invalid(reason::dns_profile_without_target()))?;
+        let profile = op
+            .profile
+            .as_ref()
+            .filter(|profile| !profile.target.is_empty())
+            .ok_or_else(|| invalid(reason::dns_profile_without_target()))?;
         let mut profiles = self.dns_profiles_without(&profile.target);
         profiles.push(profile.clone());
         if profiles.len() > PROFILES_MAX {

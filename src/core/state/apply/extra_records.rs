@@ -22,8 +22,7 @@ impl Txn<'_> {
         if op.replaces != version {
             return Err(refuse(RefusalCode::Precondition, reason::dns_records_changed(version)));
         }
-        let records = op.records.iter().cloned().map(record_from_proto);
-        let records: Vec<_> = records.collect();
+        let records: Vec<_> = op.records.iter().cloned().map(record_from_proto).collect();
         if current.is_some_and(|extra| extra.records == records) {
             return Ok(done(version));
         }

@@ -110,10 +110,10 @@ impl Txn<'_> {
 
     /// A name starts with a letter, so that it differs from every ID.
     fn free_name(&self, text: &str, own_id: u64) -> Result<String, Refusal> {
-        let name = names::chosen_label(text).ok();
-        let name = name.filter(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()));
-        let name =
-            name.ok_or_else(|| invalid(reason::tailnet_name_invalid(format_args!("{text:.64}"))))?;
+        let name = names::chosen_label(text)
+            .ok()
+            .filter(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()))
+            .ok_or_else(|| invalid(reason::tailnet_name_invalid(format_args!("{text:.64}"))))?;
         let holder = self.state.further_tailnets.find(&name);
         if name == FIRST_TAILNET_NAME || holder.is_some_and(|holder| holder.id != own_id) {
             return Err(refuse(RefusalCode::AlreadyExists, reason::tailnet_name_taken(name)));

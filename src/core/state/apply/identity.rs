@@ -10,8 +10,8 @@ use crate::Approval;
 impl Txn<'_> {
     pub(super) fn set_node_attributes(&mut self, op: &SetNodeAttributes) -> OpResult {
         let mut node = self.existing_node(NodeId(op.node_id))?;
-        let updated = node.attributes.updated(&op.updates);
-        let updated = updated.map_err(|error| invalid(error.reason()))?;
+        let updated =
+            node.attributes.updated(&op.updates).map_err(|error| invalid(error.reason()))?;
         let id = node.id;
         let is_changed = updated != node.attributes;
         node.attributes = updated;

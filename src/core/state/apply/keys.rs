@@ -49,8 +49,11 @@ impl Txn<'_> {
         if let Some(at) = expires_at {
             self.check_lifetime(SecretKind::PreAuthKey, Some(at.saturating_sub(tolerance)))?;
         }
-        let person = self.authority().user().filter(|user| Some(*user) != user_id);
-        let person = person.and_then(|id| self.state.user(id));
+        let person = self
+            .authority()
+            .user()
+            .filter(|user| Some(*user) != user_id)
+            .and_then(|id| self.state.user(id));
         let requests_no_tags =
             tags.is_empty() && person.is_some_and(|person| !person.owns_all_tags());
         if is_planted(Bug::IdReused) {
@@ -163,8 +166,11 @@ impl Txn<'_> {
     }
 
     pub(super) fn redeem_sign_in_link(&mut self, op: &RedeemSignInLink) -> OpResult {
-        let link = self.caller_key().filter(|key| key.is_link).cloned();
-        let link = link.ok_or_else(|| invalid(reason::link_needed()))?;
+        let link = self
+            .caller_key()
+            .filter(|key| key.is_link)
+            .cloned()
+            .ok_or_else(|| invalid(reason::link_needed()))?;
         let now = self.now();
         self.delete_api_keys(|key| {
             (key.is_link || key.is_session && key.user_id == link.user_id) && key.is_expired(now)

@@ -56,8 +56,11 @@ impl Txn<'_> {
     }
 
     fn known_credential(&self, text: &str) -> Result<Entity, Refusal> {
-        let entity = text.parse().ok().filter(Entity::is_credential);
-        let entity = entity.ok_or_else(|| invalid(reason::entity_invalid()))?;
+        let entity = text
+            .parse()
+            .ok()
+            .filter(Entity::is_credential)
+            .ok_or_else(|| invalid(reason::entity_invalid()))?;
         match self.state.creation(&entity) {
             Some(_) => Ok(entity),
             None => Err(refuse(RefusalCode::NotFound, reason::credential_not_found(entity.kind()))),

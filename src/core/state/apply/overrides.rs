@@ -28,8 +28,12 @@ impl Txn<'_> {
 
     pub(super) fn patch_split_dns(&mut self, op: &PatchSplitDns) -> OpResult {
         let mut dns = self.state.dns_overrides().cloned().unwrap_or_default();
-        let old = dns.split.as_ref().map_or(&op.configured, |split| &split.domains);
-        let old = old.iter().map(|route| (normal_domain(&route.domain), route));
+        let old = dns
+            .split
+            .as_ref()
+            .map_or(&op.configured, |split| &split.domains)
+            .iter()
+            .map(|route| (normal_domain(&route.domain), route));
         let mut domains: BTreeMap<_, _> = old.collect();
         for update in &op.updates {
             if update.servers.is_empty() {

@@ -15,8 +15,11 @@ pub(super) const PROVIDER_ID_BYTES_MAX: usize = 1024;
 
 impl Txn<'_> {
     pub(super) fn sync_user(&mut self, op: &SyncUser) -> OpResult {
-        let role = op.role.map(UserRole::try_from).transpose();
-        let role = role.map_err(|_| invalid(reason::role_unknown()))?;
+        let role = op
+            .role
+            .map(UserRole::try_from)
+            .transpose()
+            .map_err(|_| invalid(reason::role_unknown()))?;
         let old = match self.state.user_by_provider_id(&op.provider_id) {
             Some(user) => (**user).clone(),
             None => self.user_for_first_login(op)?,

@@ -38,8 +38,7 @@ impl Txn<'_> {
         let Some(rule) = rule else {
             return Ok(done(0));
         };
-        let actor = self.caller.as_ref().map_or(AUTOMATIC_ACTOR, |caller| &caller.actor);
-        let actor = actor.to_owned();
+        let actor = self.caller.as_ref().map_or(AUTOMATIC_ACTOR, |caller| &caller.actor).to_owned();
         let mut count = 0;
         for id in op.node_ids.iter().copied().map(NodeId) {
             let node = self.state.node(id).cloned();

@@ -137,11 +137,16 @@ impl Txn<'_> {
     }
 
     pub(super) fn decide_grace(&mut self, op: &DecideGrace) -> OpResult {
-        let users = self.state.users().filter(|user| match op.lift {
-            true => user.grace_until.is_some(),
-            false => user.must_log_in_by().is_some(),
-        });
-        let users: Vec<_> = users.take(DECIDED_USERS_MAX).cloned().collect();
+        let users: Vec<_> = self
+            .state
+            .users()
+            .filter(|user| match op.lift {
+                true => user.grace_until.is_some(),
+                false => user.must_log_in_by().is_some(),
+            })
+            .take(DECIDED_USERS_MAX)
+            .cloned()
+            .collect();
         for user in &users {
             if op.lift {
                 self.record_about(
@@ -176,9 +181,9 @@ impl Txn<'_> {
         (actor, action): (&str, &str),
         reason: &str,
     ) {
-        let target = format!("user {} ({} {}): {reason}", user.id, user.email, user.name);
         // Which other characters are visible depends on the version of Unicode.
-        let mut target = target.replace(|c| !matches!(c, ' '..='~'), "?");
+        let mut target = format!("user {} ({} {}): {reason}", user.id, user.email, user.name)
+            .replace(|c| !matches!(c, ' '..='~'), "?");
         target.truncate(AUDIT_TEXT_BYTES_MAX);
         let entries = vec![AuditEntry {
             actor: actor.to_owned(),

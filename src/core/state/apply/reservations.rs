@@ -247,8 +247,11 @@ impl Txn<'_> {
         let old = Arc::clone(&self.state.registry.policy);
         let defined: BTreeSet<&String> = references.tags.iter().collect();
         let former = old.references.iter().flat_map(|policy| &policy.tags);
-        let retired = old.retired_tags.iter().chain(former);
-        let retired = retired.filter(|tag| !references.defines_all_tags && !defined.contains(tag));
+        let retired = old
+            .retired_tags
+            .iter()
+            .chain(former)
+            .filter(|tag| !references.defines_all_tags && !defined.contains(tag));
         let mut retired_tags = Vec::from_iter(retired.cloned());
         retired_tags.drain(..retired_tags.len().saturating_sub(RETIRED_TAGS_MAX));
         let row = PolicyReferencesRow {

@@ -72,20 +72,20 @@ impl State {
             let name = &node.given_name;
             key(KeyKind::Node, node.id.0, name, node.expires_at, node.is_expired(now))
         });
-        let pre_auth = self.pre_auth_keys.values();
-        let pre_auth =
-            pre_auth.filter(|auth_key| !auth_key.revoked && (auth_key.reusable || !auth_key.used));
-        let pre_auth = pre_auth.map(move |auth_key| {
-            key(
-                KeyKind::PreAuth,
-                auth_key.id,
-                &auth_key.prefix,
-                auth_key.expires_at,
-                auth_key.is_expired(now),
-            )
-        });
-        let api = self.api_keys.values();
-        let api = api.map(move |api_key| {
+        let pre_auth = self
+            .pre_auth_keys
+            .values()
+            .filter(|auth_key| !auth_key.revoked && (auth_key.reusable || !auth_key.used))
+            .map(move |auth_key| {
+                key(
+                    KeyKind::PreAuth,
+                    auth_key.id,
+                    &auth_key.prefix,
+                    auth_key.expires_at,
+                    auth_key.is_expired(now),
+                )
+            });
+        let api = self.api_keys.values().map(move |api_key| {
             key(
                 KeyKind::Api,
                 api_key.id,

@@ -28,18 +28,22 @@ impl Txn<'_> {
     /// is the state without the change.
     pub(super) fn elect_primaries(&mut self, before: &State) {
         self.announce_locked_out(before);
-        let changed = self.change.nodes.iter();
-        let changed = changed.filter(|(id, node_change)| {
-            // A node that advertises services is a router only while it has tags.
-            let is_retagged = node_change.full && self.state.services.reports.contains_key(*id);
-            node_change.added
-                || node_change.removed
-                || node_change.routes
-                || node_change.online
-                || node_change.expiry
-                || is_retagged
-        });
-        let changed: Vec<NodeId> = changed.map(|(id, _)| *id).collect();
+        let changed: Vec<NodeId> = self
+            .change
+            .nodes
+            .iter()
+            .filter(|(id, node_change)| {
+                // A node that advertises services is a router only while it has tags.
+                let is_retagged = node_change.full && self.state.services.reports.contains_key(*id);
+                node_change.added
+                    || node_change.removed
+                    || node_change.routes
+                    || node_change.online
+                    || node_change.expiry
+                    || is_retagged
+            })
+            .map(|(id, _)| *id)
+            .collect();
         let mut subnets = BTreeSet::new();
         for id in changed {
             let versions = before.node(id).into_iter().chain(self.state.node(id));

@@ -31,8 +31,11 @@ const MEMBERSHIPS_MAX: usize = 1_000_000;
 impl Txn<'_> {
     pub(super) fn put_scim_user(&mut self, op: &PutScimUser) -> OpResult {
         let provider = check_provider(op.provider.as_ref())?;
-        let user = op.user.as_ref().filter(|user| user.id != 0);
-        let user = user.ok_or_else(|| invalid(reason::scim_user_without_id()))?;
+        let user = op
+            .user
+            .as_ref()
+            .filter(|user| user.id != 0)
+            .ok_or_else(|| invalid(reason::scim_user_without_id()))?;
         let user = self.next_scim_user(provider, user)?;
         if user.deleted {
             let groups = &self.state.scim.of(&provider.name).groups_by_user;

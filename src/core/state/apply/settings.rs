@@ -86,8 +86,8 @@ impl Txn<'_> {
             node.ipv4.is_some() != settings.ipv4_prefix.is_some()
                 || node.ipv6.is_some() != settings.ipv6_prefix.is_some()
         };
-        let nodes = self.state.nodes().filter(|node| amiss(node, &settings));
-        let nodes: Vec<NodeId> = nodes.map(|node| node.id).collect();
+        let nodes: Vec<NodeId> =
+            self.state.nodes().filter(|node| amiss(node, &settings)).map(|node| node.id).collect();
         let mut pools = BTreeMap::new();
         for group in &op.pools {
             pools.extend(group.node_ids.iter().zip(group.pools.iter().cycle()));

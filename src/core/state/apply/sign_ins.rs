@@ -73,8 +73,12 @@ impl Txn<'_> {
     }
 
     pub(super) fn finish_sign_in(&mut self, op: &FinishSignIn) -> OpResult {
-        let row = self.state.sign_in(&op.id).filter(|row| !row.details.is_empty());
-        let row = row.cloned().ok_or_else(used)?;
+        let row = self
+            .state
+            .sign_in(&op.id)
+            .filter(|row| !row.details.is_empty())
+            .cloned()
+            .ok_or_else(used)?;
         // An SSH check does not replace a refused token.
         let restores = !matches!(op.decision, Some(Decision::DecideSshCheck(_)));
         let user = op.user.as_ref().map(|user| self.accept_user(&row, user, restores));

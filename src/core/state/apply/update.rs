@@ -34,8 +34,8 @@ impl Txn<'_> {
     /// Copies the fields that a report sets to its node.
     pub(super) fn read_report(&self, node: &mut Node, op: &UpdateNode) -> Result<(), Refusal> {
         if !op.disco_key.is_empty() {
-            let key = DiscoKey::from_slice(&op.disco_key);
-            let key = key.ok_or_else(|| invalid(reason::disco_key_invalid()))?;
+            let key = DiscoKey::from_slice(&op.disco_key)
+                .ok_or_else(|| invalid(reason::disco_key_invalid()))?;
             node.disco_key = Some(key).filter(|key| !key.is_zero());
         }
         if let Some(endpoints) = &op.endpoints {

@@ -74,10 +74,15 @@ impl Txn<'_> {
         if let Some(node) = self.state.nodes_by_user(id).next() {
             return Err(refuse(RefusalCode::Precondition, reason::user_has_nodes(node.id)));
         }
-        let keys = self.state.pre_auth_keys().filter(|key| {
-            key.user_id == Some(id) || self.state.person_of(&Entity::AuthKey(key.id)) == Some(id)
-        });
-        let keys: Vec<u64> = keys.map(|key| key.id).collect();
+        let keys: Vec<u64> = self
+            .state
+            .pre_auth_keys()
+            .filter(|key| {
+                key.user_id == Some(id)
+                    || self.state.person_of(&Entity::AuthKey(key.id)) == Some(id)
+            })
+            .map(|key| key.id)
+            .collect();
         for key in keys {
             self.delete::<PreAuthKey>(key);
         }

@@ -177,8 +177,7 @@ fn tailnet(state: &State) -> Fields {
 }
 
 fn user(user: &User) -> Fields {
-    let suspended_by = user.suspended_by.iter();
-    let suspended_by = suspended_by.map(|by| word(by.as_str_name(), "SUSPENDED_BY_"));
+    let suspended_by = user.suspended_by.iter().map(|by| word(by.as_str_name(), "SUSPENDED_BY_"));
     let mut all = fields([
         ("name", user.name.clone()),
         ("display name", user.display_name.clone()),
@@ -238,13 +237,13 @@ fn api_key(key: &ApiKey) -> Fields {
 
 /// The prefix is left out: the prefix of an imported key can be a part of its secret.
 fn pre_auth_key(key: &PreAuthKey) -> Fields {
-    let flags = [
+    let all_flags = [
         (key.reusable, "reusable"),
         (key.ephemeral, "ephemeral"),
         (key.preapproved, "preapproved"),
         (key.revoked, "revoked"),
     ];
-    let flags = flags.into_iter().filter_map(|(is_set, name)| is_set.then_some(name));
+    let flags = all_flags.into_iter().filter_map(|(is_set, name)| is_set.then_some(name));
     fields([
         ("user", list(key.user_id)),
         ("tags", list(&key.tags)),

@@ -30,8 +30,8 @@ impl State {
             || self.replicas().filter_map(|replica| Some((&**replica, replica.relay.as_ref()?)));
         let is_own =
             |relay| relays().filter(|(_, other)| has_same_address(relay, other)).count() == 1;
-        let own = relays().filter(|(_, relay)| is_own(relay));
-        let own: Vec<_> = own.map(|(replica, _)| replica).collect();
+        let own: Vec<_> =
+            relays().filter(|(_, relay)| is_own(relay)).map(|(replica, _)| replica).collect();
         if own.len() < 2 { Vec::new() } else { own }
     }
 }
@@ -68,8 +68,8 @@ pub(super) fn nodes<'a>(
     first: &Relay,
     others: impl Iterator<Item = &'a Relay>,
 ) -> Vec<DerpNode> {
-    let others = others.map(|relay| DerpNode { stun_port: NO_STUN, ..node(region, relay) });
-    let others: Vec<_> = others.collect();
+    let others: Vec<_> =
+        others.map(|relay| DerpNode { stun_port: NO_STUN, ..node(region, relay) }).collect();
     let stun = DerpNode { stun_only: true, cert_name: String::new(), ..node(region, first) };
     let repeats = iter::repeat_n(stun, if others.is_empty() { 0 } else { STUN_REPEATS });
     let all = iter::once(node(region, first)).chain(repeats).chain(others);

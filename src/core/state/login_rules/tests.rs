@@ -106,9 +106,9 @@ fn observe(net: &mut Tailnet, login: Op, tags: &[&str]) -> Outcome {
 
 fn check_cell(node: NodeState, credential: CredentialKind, tags: RequestedTags) {
     let expected: Vec<Outcome> = matching(node, credential, tags).collect();
-    let entitled = [(tags == Permitted, "tag:granted"), (credential == TaggedKey, "tag:key")];
+    let candidates = [(tags == Permitted, "tag:granted"), (credential == TaggedKey, "tag:key")];
     let entitled: Vec<&str> =
-        entitled.iter().filter(|candidate| candidate.0).map(|candidate| candidate.1).collect();
+        candidates.iter().filter(|candidate| candidate.0).map(|candidate| candidate.1).collect();
     let mut methods = vec![v1::RegisterMethod::AuthKey];
     if node != Restarting && credential != TaggedKey {
         methods.extend([v1::RegisterMethod::Cli, v1::RegisterMethod::Oidc]);

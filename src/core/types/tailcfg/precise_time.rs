@@ -25,8 +25,8 @@ impl Serialize for PreciseTime {
         if self.nanos == 0 {
             return self.time.serialize(serializer);
         }
-        let text = self.time.to_string();
-        let text = text.trim_end_matches('Z');
+        let formatted = self.time.to_string();
+        let text = formatted.trim_end_matches('Z');
         let (seconds, millis) = text.split_once('.').unwrap_or((text, ""));
         serializer.collect_str(&format_args!("{seconds}.{millis:0<3}{:06}Z", self.nanos))
     }
@@ -37,8 +37,11 @@ impl<'de> Deserialize<'de> for PreciseTime {
         let text = String::deserialize(deserializer)?;
         let time = text.parse().map_err(serde::de::Error::custom)?;
         let (_, fraction) = text.split_once('.').unwrap_or_default();
-        let digits = fraction.chars().map_while(|character| character.to_digit(10));
-        let digits = digits.chain(std::iter::repeat(0)).take(9);
+        let digits = fraction
+            .chars()
+            .map_while(|character| character.to_digit(10))
+            .chain(std::iter::repeat(0))
+            .take(9);
         Ok(Self::new(time, digits.fold(0, |sum, digit| sum * 10 + digit)))
     }
 }

@@ -130,8 +130,12 @@ fn generate_204(challenge: &str) -> Response {
 
 /// Returns the addresses of one name, or of all names if it is unknown or missing.
 fn bootstrap_dns(query: &str, names: &dyn BootstrapDns) -> Response {
-    let asked = query.split('&').find_map(|pair| pair.strip_prefix("q=")).unwrap_or_default();
-    let asked = asked.trim_end_matches('.').to_ascii_lowercase();
+    let asked = query
+        .split('&')
+        .find_map(|pair| pair.strip_prefix("q="))
+        .unwrap_or_default()
+        .trim_end_matches('.')
+        .to_ascii_lowercase();
     let mut answer = names.addresses();
     if answer.contains_key(&asked) {
         answer.retain(|name, _| *name == asked);

@@ -20,9 +20,12 @@ impl JoinService {
         &self,
         request: Request<pb::RejoinRequest>,
     ) -> Result<pb::RejoinReply, Status> {
-        let name = request.extensions().get().and_then(PeerInfo::name);
-        let name = name.filter(|name| name.cluster_id == self.core.identity.cluster_id);
-        let name = name.ok_or_else(|| Status::unauthenticated("no certificate of this cluster"))?;
+        let name = request
+            .extensions()
+            .get()
+            .and_then(PeerInfo::name)
+            .filter(|name| name.cluster_id == self.core.identity.cluster_id)
+            .ok_or_else(|| Status::unauthenticated("no certificate of this cluster"))?;
         Ok(self.answer_rejoin(request.get_ref(), Some(name.replica_id)).await)
     }
 
@@ -179,8 +182,9 @@ impl JoinService {
         };
         let settings = uncertified_client().map_err(|error| unreachable(chain(&error)))?;
         let dialled = self.core.config.dial_overrides.resolve(addr);
-        let stream = connect(&dialled, "replica", settings, self.core.timing.connect()).await;
-        let stream = stream.map_err(|error| unreachable(chain(&error)))?;
+        let stream = connect(&dialled, "replica", settings, self.core.timing.connect())
+            .await
+            .map_err(|error| unreachable(chain(&error)))?;
         let (_, session) = stream.inner().get_ref();
         match session.peer_certificates().and_then(<[_]>::first) {
             Some(certificate) if has_key(certificate, public_key) => Ok(()),

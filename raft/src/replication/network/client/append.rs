@@ -56,8 +56,10 @@ impl PeerNetwork {
                 return Err(self.rpc_error(&error, RPCTypes::AppendEntries));
             }
         };
-        let start = self.lanes().start_of(self.target, &response);
-        let start = start.map_err(|error| self.rpc_error(&error, RPCTypes::AppendEntries))?;
+        let start = self
+            .lanes()
+            .start_of(self.target, &response)
+            .map_err(|error| self.rpc_error(&error, RPCTypes::AppendEntries))?;
         let answers = AppendResponses {
             network: self,
             replies: response.into_inner(),

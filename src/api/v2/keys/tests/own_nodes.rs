@@ -24,10 +24,10 @@ async fn no_route_changes_a_foreign_node() {
         "authorized": true, "name": "taken", "tags": ["tag:own"], "keyExpiryDisabled": false,
         "ipv4": "100.64.0.99", "routes": ["10.0.0.0/8"], "value": true,
     });
-    let routes = SERVED
+    let mut routes: Vec<_> = SERVED
         .iter()
-        .filter(|route| route.path.starts_with("/device/") && route.permission.has_effect());
-    let mut routes: Vec<_> = routes.collect();
+        .filter(|route| route.path.starts_with("/device/") && route.permission.has_effect())
+        .collect();
     routes.sort_by_key(|route| (route.action == "node.delete", route.path.ends_with("expire")));
     for Route { method, path, .. } in routes {
         for (id, status) in [("1", 403), ("2", 403), ("3", 200)] {

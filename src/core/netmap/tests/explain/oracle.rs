@@ -55,8 +55,12 @@ impl Client {
 
     /// Returns the length of the prefix by which packets from an address start at this client.
     fn sends_from(&self, address: IpAddr) -> Option<u8> {
-        let own = self.own().addresses.iter().chain(&self.own().primary_routes);
-        let own = own.filter(|prefix| prefix.contains(&address));
+        let own = self
+            .own()
+            .addresses
+            .iter()
+            .chain(&self.own().primary_routes)
+            .filter(|prefix| prefix.contains(&address));
         own.map(IpNet::prefix_len).max()
     }
 

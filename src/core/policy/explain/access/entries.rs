@@ -231,8 +231,10 @@ fn named_within(named: &RuleSelector<'_>, addresses: &AddressSet) -> AddressSet 
 
 /// Returns the addresses behind the routers with one of the tags; without tags, behind all routers.
 fn routed_by(table: &NodeTable, via: &[String]) -> AddressSet {
-    let routers = table.nodes_at(&table.approved_routes.nodes_with_routes);
-    let routers: Vec<_> = routers.filter(|node| via.is_empty() || node.has_tag(via)).collect();
+    let routers: Vec<_> = table
+        .nodes_at(&table.approved_routes.nodes_with_routes)
+        .filter(|node| via.is_empty() || node.has_tag(via))
+        .collect();
     let subnets = routers.iter().flat_map(|node| node.subnets.iter().copied());
     let subnets = AddressSet::of(subnets).minus(tailnet_addresses());
     if routers.iter().all(|node| node.exits.is_empty()) {

@@ -22,12 +22,13 @@ pub(super) fn access_events(before: &State, after: &State, id: UserId) -> Vec<Ev
     let deleted =
         old.iter().filter(|request| is_open(request) && state_in(new, request.id).is_none());
     let changed = changed.map(|request| (request, kind(request.state())));
-    let events = changed.chain(deleted.map(|request| (request, EventKind::AccessEnded)));
-    let events = events.map(|(request, kind)| EventRow {
-        name: user.login_name(),
-        access: Some(Box::new(request.clone())),
-        ..event(kind, request.id)
-    });
+    let events = changed.chain(deleted.map(|request| (request, EventKind::AccessEnded))).map(
+        |(request, kind)| EventRow {
+            name: user.login_name(),
+            access: Some(Box::new(request.clone())),
+            ..event(kind, request.id)
+        },
+    );
     events.collect()
 }
 

@@ -60,9 +60,9 @@ fn a_pod_that_joins_before_the_old_one_is_gone_gets_the_name_afterwards() {
     assert_eq!(holder_after(&mut net, 9), Some(OLD));
     assert_eq!(holder_after(&mut net, 1), Some(NEW));
     let records = net.state.audit_log().before(u64::MAX).take(2);
-    let changes = records.flat_map(|record| &record.changes);
-    let changes =
-        changes.map(|change| format!("{} {} {}", change.object, change.before, change.after));
+    let changes = records
+        .flat_map(|record| &record.changes)
+        .map(|change| format!("{} {} {}", change.object, change.before, change.after));
     let expected = ["node 3 pod-1 pod", "node 2 pod pod-2"];
     assert_eq!(Vec::from_iter(changes), expected);
     net.connect(OLD, 1);

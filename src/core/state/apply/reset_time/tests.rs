@@ -45,10 +45,13 @@ fn a_reset_revives_what_the_wrong_time_expired_and_nothing_that_was_revoked() {
     net.ok(ExpireApiKey { key_id: 2 });
     net.ok(ExpirePreAuthKey { key_id: pre_auth[1], revoke: false });
 
-    let listed = net.state.expiry_changes(net.now, real);
-    let listed =
-        listed.iter().filter(|key| key.kind != KeyKind::PreAuth || pre_auth.contains(&key.id));
-    let listed: Vec<_> = listed.map(|key| (key.kind, key.id, key.is_expired)).collect();
+    let listed: Vec<_> = net
+        .state
+        .expiry_changes(net.now, real)
+        .iter()
+        .filter(|key| key.kind != KeyKind::PreAuth || pre_auth.contains(&key.id))
+        .map(|key| (key.kind, key.id, key.is_expired))
+        .collect();
     let revived = [
         (KeyKind::Node, nodes[0].0, false),
         (KeyKind::PreAuth, pre_auth[0], false),

@@ -57,16 +57,17 @@ fn any_tags() -> impl Strategy<Value = Tags> {
 
 fn any_step() -> impl Strategy<Value = Step> {
     let key = proptest::option::weighted(0.7, any_tags());
-    let login = (1..3u8, 1..3u64, key, any_tags(), any::<[bool; 3]>());
-    let login = login.prop_map(|(device, user, key, wanted, flags)| Login {
-        device,
-        user,
-        key,
-        wanted,
-        repeats_key: flags[0],
-        preapproved: flags[1],
-        keeps_node_key: flags[2],
-    });
+    let login = (1..3u8, 1..3u64, key, any_tags(), any::<[bool; 3]>()).prop_map(
+        |(device, user, key, wanted, flags)| Login {
+            device,
+            user,
+            key,
+            wanted,
+            repeats_key: flags[0],
+            preapproved: flags[1],
+            keeps_node_key: flags[2],
+        },
+    );
     let change = prop_oneof![
         3 => any_tags().prop_map(Change::Tags),
         3 => Just(Change::Route),
