@@ -96,7 +96,7 @@ impl Run {
             return Ok(());
         }
         self.store.write(&applied.writes);
-        let checked = invariants::check(&self.tailnets, &after, (tailnet, &applied), &self.store);
+        let checked = invariants::check(&self.tailnets, &after, tailnet, &applied, &self.store);
         checked.map_err(|violation| {
             format!("{violation}; after command {index} in tailnet {tailnet}")
         })?;

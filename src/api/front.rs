@@ -105,7 +105,7 @@ impl Front {
             (Some(TailnetId::FIRST), Some(target))
                 if of_token.is_some() || !is_named(TailnetId::FIRST) =>
             {
-                self.pass_as_operator((target, name), request).await
+                self.pass_as_operator(target, name, request).await
             }
             (Some(id), _) if is_named(id) => self.pass(id, request).await,
             _ => self.pass(TailnetId::FIRST, request).await,
@@ -189,7 +189,8 @@ impl Front {
     /// also name if it has a `name`.
     async fn pass_as_operator(
         &self,
-        (target, name): (&str, Option<&str>),
+        target: &str,
+        name: Option<&str>,
         request: Request,
     ) -> Response {
         let api = &self.api;

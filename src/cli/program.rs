@@ -63,9 +63,9 @@ pub fn run<C: Subcommand>(
     execute: impl FnOnce(C, Invocation<'_, '_>) -> anyhow::Result<()>,
 ) -> anyhow::Result<u8> {
     let argv = Vec::from_iter(argv.iter().map(|arg| arg.to_string_lossy().into_owned()));
-    if let Some(request) = completion::request(&argv, environment) {
+    if let Some((shell, words)) = completion::request(&argv, environment) {
         let tree = tree::<C>("hydrascale");
-        return finish(completion::answer(tree, request, environment, out), out);
+        return finish(completion::answer(tree, shell, words, environment, out), out);
     }
     let mut tree = tree::<C>(name(argv.first().map_or("", String::as_str)));
     tree.build();

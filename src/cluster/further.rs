@@ -56,7 +56,7 @@ impl Cluster {
         let view = self.inner.further.as_ref()?.machine.view(id)?;
         let log = Arc::new(self.log_of(id)?);
         let replica = Arc::clone(&self.inner.replica);
-        Some(Self::of_tailnet((log, view), None, replica, JoinSet::new()))
+        Some(Self::of_tailnet(log, view, None, replica, JoinSet::new()))
     }
 
     /// Subscribes to the changes of all further tailnets, apart from those of the cluster's rows. A

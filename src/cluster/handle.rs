@@ -130,12 +130,13 @@ impl Cluster {
         tasks.spawn(Arc::clone(&replica).watch_leadership(Arc::clone(&consensus)));
         let view = Arc::clone(&machine.first);
         let further = Some(Further::new(machine));
-        Self::of_tailnet((consensus, view), further, replica, tasks)
+        Self::of_tailnet(consensus, view, further, replica, tasks)
     }
 
     /// Creates the handle that proposes to `consensus` and reads `view`, with queues of its own.
     pub(super) fn of_tailnet(
-        (consensus, view): (Arc<dyn Consensus>, Arc<View>),
+        consensus: Arc<dyn Consensus>,
+        view: Arc<View>,
         further: Option<Further>,
         replica: Arc<ThisReplica>,
         mut tasks: JoinSet<()>,

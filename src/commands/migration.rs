@@ -91,7 +91,7 @@ pub(super) async fn import(
         let Some(config) = first_start else {
             return Ok(());
         };
-        for warning in preflight((&document, &read), config, Clock::system().now())? {
+        for warning in preflight(&document, &read, config, Clock::system().now())? {
             context.out.note(&format!("warning: {warning}"));
         }
         // The first start knows only the files of the configuration.

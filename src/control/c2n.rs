@@ -9,7 +9,7 @@ use super::reply::Reply;
 use super::session::Session;
 
 pub(super) async fn handle(session: &Session, path: &str, body: RecvStream) -> Reply {
-    let Some(request) = parse(path) else {
+    let Some((replica, token)) = parse(path) else {
         let reason = "the path must be the path of PingRequest.URL: /machine/c2n/REPLICA/TOKEN";
         return Reply::text(StatusCode::BAD_REQUEST, reason);
     };
@@ -18,7 +18,7 @@ pub(super) async fn handle(session: &Session, path: &str, body: RecvStream) -> R
         Err(reply) => return reply,
     };
     let c2n = session.control.streams().c2n();
-    let Err(error) = c2n.answer(request, session.peer.machine_key, http).await else {
+    let Err(error) = c2n.answer(replica, token, session.peer.machine_key, http).await else {
         return Reply::empty(StatusCode::NO_CONTENT);
     };
     let reason = error.to_string();

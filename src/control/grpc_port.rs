@@ -23,7 +23,8 @@ use super::request_limit::limit_requests;
 /// Accepts connections until the replica drains. `transport` is the transport of the client port.
 pub async fn serve_grpc(
     control: Control,
-    listener: (TcpListener, Acceptor),
+    listener: TcpListener,
+    acceptor: Acceptor,
     transport: Transport,
     router: Router,
 ) {
@@ -32,7 +33,7 @@ pub async fn serve_grpc(
     let serve = move |tcp, connection| {
         serve_tcp(shared.clone(), tcp, transport.clone(), connection, router.clone())
     };
-    accept(&control, listener, serve).await;
+    accept(&control, listener, acceptor, serve).await;
 }
 
 async fn serve_tcp(

@@ -260,7 +260,7 @@ async fn handle(
         route = route.name(),
         node.id = tracing::field::Empty
     );
-    let responding = respond_to(&session, route, (&head, tailnet.as_deref()), body, respond);
+    let responding = respond_to(&session, route, &head, tailnet.as_deref(), body, respond);
     responding.instrument(span).await
 }
 
@@ -269,12 +269,13 @@ async fn handle(
 async fn respond_to(
     session: &Arc<Session>,
     route: Route,
-    head: (&request::Parts, Option<&str>),
+    head: &request::Parts,
+    tailnet: Option<&str>,
     body: RecvStream,
     mut respond: SendResponse<Bytes>,
 ) -> Event {
     let answer = tokio::select! {
-        answer = answer(session, route, head, body) => answer,
+        answer = answer(session, route, head, tailnet, body) => answer,
         // The client has reset the request: a waiting login must end.
         _ = poll_fn(|cx| respond.poll_reset(cx)) => return Event::Answered,
     };
@@ -325,7 +326,8 @@ enum Answer {
 async fn answer(
     session: &Arc<Session>,
     route: Route,
-    (head, tailnet): (&request::Parts, Option<&str>),
+    head: &request::Parts,
+    tailnet: Option<&str>,
     body: RecvStream,
 ) -> Answer {
     // These choose the tailnet by their bodies.

@@ -60,7 +60,8 @@ pub enum Transport {
 /// `router` is [`super::router`], merged with all other routes of the client port.
 pub async fn serve(
     control: Control,
-    (listener, acceptor): (TcpListener, Acceptor),
+    listener: TcpListener,
+    acceptor: Acceptor,
     mut transport: Transport,
     router: Router,
 ) {
@@ -72,14 +73,15 @@ pub async fn serve(
     let serve = move |tcp, connection| {
         serve_tcp(shared.clone(), tcp, transport.clone(), connection, router.clone())
     };
-    accept(&control, (listener, acceptor), serve).await;
+    accept(&control, listener, acceptor, serve).await;
 }
 
 /// Runs `serve` for each connection that `acceptor` admits. The port stays open during the drain: a
 /// load balancer would take a closed one for a dead replica, and cut all of its sessions at once.
 pub(super) async fn accept<F>(
     control: &Control,
-    (listener, acceptor): (TcpListener, Acceptor),
+    listener: TcpListener,
+    acceptor: Acceptor,
     serve: impl Fn(TcpStream, Connection) -> F + Send + Sync + 'static,
 ) where
     F: Future<Output = ()> + Send + 'static,
@@ -99,7 +101,7 @@ pub(super) async fn accept<F>(
                 let shared = Arc::clone(&shared);
                 control.tasks().spawn(async move {
                     let (control, acceptor, serve) = &*shared;
-                    identify_and_serve(control, acceptor, (tcp, connection), serve).await;
+                    identify_and_serve(control, acceptor, tcp, connection, serve).await;
                 });
             }
             Err(refusal) => control.metrics().limit_hit(refusal.into()),
@@ -110,7 +112,8 @@ pub(super) async fn accept<F>(
 async fn identify_and_serve<F: Future<Output = ()>>(
     control: &Control,
     acceptor: &Acceptor,
-    (mut tcp, connection): (TcpStream, Connection),
+    mut tcp: TcpStream,
+    connection: Connection,
     serve: impl Fn(TcpStream, Connection) -> F,
 ) {
     let connection = match acceptor.identify(connection, &mut tcp).await {

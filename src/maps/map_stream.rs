@@ -87,9 +87,12 @@ impl MapStreams {
     ) -> Self {
         let c2n = C2n::new(cluster.clone());
         Self::start(
-            (cluster, config),
+            cluster,
+            config,
             Clock::new(clock),
-            (c2n, MapMetrics::default(), Arc::default()),
+            c2n,
+            MapMetrics::default(),
+            Arc::default(),
             pending(),
         )
     }
@@ -102,18 +105,19 @@ impl MapStreams {
         config: Reloadable<NetmapConfig>,
         retired: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
-        let shared = (
-            self.c2n().for_tailnet(cluster.clone()),
-            self.metrics().clone(),
-            Arc::clone(&self.inner.registries),
-        );
-        Self::start((cluster, config), self.inner.context.clock.clone(), shared, retired)
+        let c2n = self.c2n().for_tailnet(cluster.clone());
+        let clock = self.inner.context.clock.clone();
+        let registries = Arc::clone(&self.inner.registries);
+        Self::start(cluster, config, clock, c2n, self.metrics().clone(), registries, retired)
     }
 
     fn start(
-        (cluster, config): (Cluster, Reloadable<NetmapConfig>),
+        cluster: Cluster,
+        config: Reloadable<NetmapConfig>,
         clock: Clock,
-        (c2n, metrics, registries): (C2n, MapMetrics, Registries),
+        c2n: C2n,
+        metrics: MapMetrics,
+        registries: Registries,
         retired: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
         let mut tasks = JoinSet::new();

@@ -22,7 +22,8 @@ const NAMES_MAX: usize = 5;
 /// # Errors
 /// The import would fail.
 pub fn preflight(
-    (document, read): (&Document, &Report),
+    document: &Document,
+    read: &Report,
     config: &Config,
     now: Timestamp,
 ) -> Result<Vec<String>, ImportError> {

@@ -223,7 +223,7 @@ impl History {
         let probes: Vec<F> = targets.keys().cloned().map(probe).collect();
         let answers = join_all(probes).await;
         for ((target, owners), answer) in targets.into_iter().zip(answers) {
-            let warning = judge(&target.address, &owners, &answer, (relays, server));
+            let warning = judge(&target.address, &owners, &answer, relays, server);
             let before = self.0.get(&target).map_or(0, |entry| entry.failures);
             let (pause, failures) = match warning {
                 Some(_) => (RETRY_INTERVAL, before.saturating_add(1)),

@@ -170,10 +170,10 @@ async fn listen(
         match TcpListener::bind(addr).await {
             Ok(listener) => {
                 errors.send_replace(String::new());
-                let listener = (listener, acceptor.clone());
                 let serving = hydrascale_control::serve(
                     control.clone(),
                     listener,
+                    acceptor.clone(),
                     Transport::Plain,
                     routes.clone(),
                 );

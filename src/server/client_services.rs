@@ -111,7 +111,8 @@ impl ClientServices {
         }
         tasks.spawn(hydrascale_control::serve(
             control.clone(),
-            (client_port, acceptors.client.clone()),
+            client_port,
+            acceptors.client.clone(),
             relay::share_port(config, relay, transport),
             router,
         ));

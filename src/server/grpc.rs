@@ -34,7 +34,7 @@ pub(super) async fn listen(
         bound = bind(addr).await;
     };
     tracing::info!(%addr, "listening for grpc");
-    serve_grpc(control, (listener, acceptor), transport, with_security_headers(router)).await;
+    serve_grpc(control, listener, acceptor, transport, with_security_headers(router)).await;
     // The replica drains.
     pending().await
 }

@@ -159,7 +159,7 @@ pub fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
     let Some(Ok(Some((document, report)))) = loaded else {
         return Ok(Vec::new());
     };
-    preflight((&document, &report), config, now())
+    preflight(&document, &report, config, now())
 }
 
 /// Checks the identity providers if this start would create a new cluster.

@@ -76,7 +76,7 @@ impl<'a> Workday<'a> {
             let text = text.replace(":*\"", [":1-1024\"", ":*\""][turn % 2]);
             set_policy(rest, &text.parse()?).await
         };
-        self.cost("cpu per change", (ROUNDS, self.n), narrow).await
+        self.cost("cpu per change", ROUNDS, self.n, narrow).await
     }
 
     /// Returns the CPU time of one of `count` changes without the idle work. Each must cause a message
@@ -84,7 +84,8 @@ impl<'a> Workday<'a> {
     async fn cost(
         &mut self,
         name: &'static str,
-        (count, receivers): (usize, usize),
+        count: usize,
+        receivers: usize,
         mut change: impl AsyncFnMut(&Rest, &Fleet, usize) -> Result<()>,
     ) -> Result<Figure> {
         let deltas = self.fleet.traffic().deltas;
@@ -122,9 +123,9 @@ impl<'a> Workday<'a> {
             set_policy(rest, &policy).await
         };
         Ok([
-            self.cost("cpu per user", (CHANGES, 0), user).await?,
-            self.cost("cpu per unused group", (CHANGES, 0), group).await?,
-            self.cost("cpu per rule", (CHANGES, 2 * NODES_PER_USER), rule).await?,
+            self.cost("cpu per user", CHANGES, 0, user).await?,
+            self.cost("cpu per unused group", CHANGES, 0, group).await?,
+            self.cost("cpu per rule", CHANGES, 2 * NODES_PER_USER, rule).await?,
         ])
     }
 
@@ -135,15 +136,15 @@ impl<'a> Workday<'a> {
             rest.ok("POST", &path, json!({})).await.map(drop)
         };
         let receivers = SERVERS + NODES_PER_USER;
-        self.cost("cpu per rename", (CHANGES, receivers), rename).await
+        self.cost("cpu per rename", CHANGES, receivers, rename).await
     }
 
     async fn join_and_leave(&mut self) -> Result<[Figure; 2]> {
         let mut nodes = Vec::from_iter(self.ci_nodes.drain(..CHANGES));
         let join = async |_: &Rest, _: &Fleet, turn: usize| nodes[turn].join().await;
-        let joins = self.cost("cpu per join", (CHANGES, SERVERS), join).await?;
+        let joins = self.cost("cpu per join", CHANGES, SERVERS, join).await?;
         let leave = async |rest: &Rest, _: &Fleet, turn: usize| nodes[turn].leave(rest).await;
-        Ok([joins, self.cost("cpu per leave", (CHANGES, SERVERS), leave).await?])
+        Ok([joins, self.cost("cpu per leave", CHANGES, SERVERS, leave).await?])
     }
 
     /// In each round of a second, ten laptops change, and two nodes join and leave again.
@@ -171,7 +172,7 @@ impl<'a> Workday<'a> {
             };
             tokio::try_join!(changes, visits).map(drop)
         };
-        self.cost("cpu per mixed second", (ROUNDS, SERVERS), round).await
+        self.cost("cpu per mixed second", ROUNDS, SERVERS, round).await
     }
 }
 

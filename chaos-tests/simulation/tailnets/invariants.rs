@@ -39,7 +39,8 @@ impl Store {
 pub(super) fn check(
     before: &Tailnets,
     after: &Tailnets,
-    (id, applied): (TailnetId, &Applied),
+    id: TailnetId,
+    applied: &Applied,
     store: &Store,
 ) -> Result<(), String> {
     require!(after.rows().eq(store.rows()), "rows: the stored rows differ from the states");

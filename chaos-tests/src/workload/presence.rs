@@ -63,7 +63,7 @@ pub(super) async fn spawn(
     client: &mut impl FnMut() -> Client,
     tasks: &mut JoinSet<Result<()>>,
 ) -> Result<()> {
-    let listed = spawn_nodes(client, tasks, ("holder", NODES), &[]).await?.0;
+    let listed = spawn_nodes(client, tasks, "holder", NODES, &[]).await?.0;
     tasks.spawn(look(client(), Vec::new(), listed));
     Ok(())
 }
@@ -73,7 +73,7 @@ pub(super) async fn spawn_routers(
     tasks: &mut JoinSet<Result<()>>,
 ) -> Result<()> {
     let routes = ROUTES.map(str::to_owned);
-    let (listed, keys) = spawn_nodes(client, tasks, ("router", ROUTERS), &routes).await?;
+    let (listed, keys) = spawn_nodes(client, tasks, "router", ROUTERS, &routes).await?;
     let mut looker = client();
     let nodes = list(&mut looker).await?.context("the replica did not answer the list request")?;
     let routers = nodes.into_iter().filter(|node| keys.contains(&node.node_key));
@@ -86,7 +86,8 @@ pub(super) async fn spawn_routers(
 async fn spawn_nodes(
     client: &mut impl FnMut() -> Client,
     tasks: &mut JoinSet<Result<()>>,
-    (hostname, count): (&'static str, usize),
+    hostname: &'static str,
+    count: usize,
     routes: &[String],
 ) -> Result<(Arc<AtomicBool>, Vec<String>)> {
     let mut first = client();

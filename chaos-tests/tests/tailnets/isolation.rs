@@ -67,8 +67,8 @@ async fn start_sides(
         start_host("10.77.0.8", laptop, &first).await?,
     ];
     Ok([
-        Side::start(tailnet, ("default", "tail.test"), (first, one), laptop).await?,
-        Side::start(tailnet, ("staging", "staging.ts.internal"), (further, other), laptop).await?,
+        Side::start(tailnet, "default", "tail.test", first, one, laptop).await?,
+        Side::start(tailnet, "staging", "staging.ts.internal", further, other, laptop).await?,
     ])
 }
 
@@ -105,8 +105,10 @@ impl Side {
     /// Joins the router and the laptop. Both profiles have the same URL and the same user name.
     async fn start(
         tailnet: &mut Tailnet,
-        (name, domain): (&'static str, &'static str),
-        (options, host): (ClientOptions, Host),
+        name: &'static str,
+        domain: &'static str,
+        options: ClientOptions,
+        host: Host,
         laptop: &Tailscaled,
     ) -> Result<Self> {
         let flags = format!("--advertise-routes={SUBNET}");

@@ -92,12 +92,12 @@ impl Budget {
             prepaid: AtomicU8::new(PREPAID_REQUESTS),
         };
         self.change(source, |tables, now| {
-            let share = (source, tables.charge(source, now)?);
-            let evicted = tables.ledger.make_room(self.0.limits, share, now)?;
+            let is_stranger = tables.charge(source, now)?;
+            let evicted = tables.ledger.make_room(self.0.limits, source, is_stranger, now)?;
             tables.last_id += 1;
             permit.id = tables.last_id;
             let evict = permit.evicted.clone();
-            tables.ledger.insert(permit.id, share, evict, now);
+            tables.ledger.insert(permit.id, source, is_stranger, evict, now);
             Ok(evicted)
         })?;
         Ok(permit)
@@ -249,8 +249,8 @@ impl Permit {
                 }
                 return Ok(None);
             }
-            let share = (source, tables.charge(source, now)?);
-            self.make_anonymous(tables, share, now)
+            let is_stranger = tables.charge(source, now)?;
+            self.make_anonymous(tables, source, is_stranger, now)
         })
     }
 
@@ -264,7 +264,7 @@ impl Permit {
             return;
         };
         let _ = self.budget.change(source, |tables, now| {
-            self.make_anonymous(tables, (source, tables.is_stranger(source)), now)
+            self.make_anonymous(tables, source, tables.is_stranger(source), now)
         });
     }
 
@@ -272,7 +272,8 @@ impl Permit {
     fn make_anonymous(
         &self,
         tables: &mut Tables,
-        share: (Source, bool),
+        source: Source,
+        is_stranger: bool,
         now: Instant,
     ) -> Result<Option<Source>, Refusal> {
         tables.ledger.source(self.id).ok_or(Refusal::Connections)?;
@@ -282,11 +283,11 @@ impl Permit {
         // It can no longer be evicted, so it must not stay.
         let evicted = tables
             .ledger
-            .make_room(self.budget.0.limits, share, now)
+            .make_room(self.budget.0.limits, source, is_stranger, now)
             .inspect_err(|_| self.close())?;
         tables.ledger.remove(self.id);
         let evict = self.evicted.clone();
-        tables.ledger.insert(self.id, share, evict, now);
+        tables.ledger.insert(self.id, source, is_stranger, evict, now);
         Ok(evicted)
     }
 

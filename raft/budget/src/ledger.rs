@@ -75,7 +75,8 @@ impl Ledger {
     pub(crate) fn make_room(
         &mut self,
         limits: Limits,
-        (source, is_stranger): (Source, bool),
+        source: Source,
+        is_stranger: bool,
         now: Instant,
     ) -> Result<Option<Source>, Refusal> {
         let connections = self.shares.get(&source).map_or(0, |share| share.connections.len());
@@ -110,7 +111,8 @@ impl Ledger {
     pub(crate) fn insert(
         &mut self,
         id: Id,
-        (source, is_stranger): (Source, bool),
+        source: Source,
+        is_stranger: bool,
         evict: CancellationToken,
         now: Instant,
     ) {

@@ -264,7 +264,8 @@ fn lanes(
     Ok(Lanes::new(
         name,
         config.advertise_addr.clone(),
-        (Arc::new(dialer), addresses),
+        Arc::new(dialer),
+        addresses,
         // Not a start of the folder: members that know it refuse the request, which shows that
         // they run.
         Incarnations::new(identity.replica_id, Arc::default(), FatalSlot::new()),

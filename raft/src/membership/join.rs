@@ -36,7 +36,7 @@ pub(crate) async fn join(
     let settings = join_settings(&token.cluster_id, token.ca_sha256)
         .map_err(|error| JoinError::Local(InitError::Certificates(error.into())))?;
     let granted = ask_all(config, token, &key, &settings).await?;
-    settle(&folder, (&token.cluster_id, token.ca_sha256), &key, granted, expect)
+    settle(&folder, &token.cluster_id, token.ca_sha256, &key, granted, expect)
 }
 
 async fn ask_all(
@@ -137,7 +137,8 @@ pub(super) fn has_key(certificate: &CertificateDer<'_>, public_key: &[u8]) -> bo
 /// Checks a granted join against the expected cluster and authority, and stores the identity.
 pub(super) fn settle(
     folder: &Folder,
-    (cluster_id, ca_sha256): (&str, [u8; 32]),
+    cluster_id: &str,
+    ca_sha256: [u8; 32],
     key: &ReplicaKey,
     granted: pb::JoinGranted,
     expect: usize,

@@ -265,7 +265,7 @@ async fn accept(
     on_disk(&folder, move |folder| {
         folder.discard_set_aside().map_err(|error| folder_error(folder, error))?;
         let ca_sha256 = sha256(&granted.ca_certificate.as_ref().into());
-        settle(&folder.next(), (&cluster_id, ca_sha256), &key, granted, 0)
+        settle(&folder.next(), &cluster_id, ca_sha256, &key, granted, 0)
     })
     .await
 }

@@ -208,7 +208,8 @@ fn build_network(
     let lanes = Lanes::new(
         name.clone(),
         config.advertise_addr.clone(),
-        (transport, addresses.clone()),
+        transport,
+        addresses.clone(),
         incarnations.clone(),
         parts.fatal.clone(),
         storage.records(),

@@ -51,7 +51,8 @@ impl NameServer {
     /// Starts the tasks that answer queries.
     pub fn spawn(
         self,
-        (cluster, funnel): (Cluster, FunnelNames),
+        cluster: Cluster,
+        funnel: FunnelNames,
         further: FurtherZones,
         metrics: DnsMetrics,
         tasks: &mut JoinSet<()>,

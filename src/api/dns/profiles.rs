@@ -106,8 +106,8 @@ async fn of_node(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<NodeDns> {
     let basis = call.basis().await?;
     let node = find(&basis.state, &id)?;
     let now = basis.state.effective_now(call.now());
-    let viewer = (node, &basis.engine.attributes(node.id));
-    let dns = basis.dns_config(&call.streams().config().dns, viewer, now);
+    let attributes = basis.engine.attributes(node.id);
+    let dns = basis.dns_config(&call.streams().config().dns, node, &attributes, now);
     let mut records: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for record in dns.extra_records {
         records.entry(record.name).or_default().push(record.value);

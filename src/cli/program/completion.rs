@@ -51,7 +51,8 @@ pub(super) fn request<'a>(
 /// Prints the candidates for a word of the line.
 pub(super) fn answer(
     tree: Command,
-    (shell, words): (&str, &[String]),
+    shell: &str,
+    words: &[String],
     environment: &Environment,
     out: &mut Output<'_>,
 ) -> anyhow::Result<()> {

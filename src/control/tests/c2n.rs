@@ -145,7 +145,7 @@ async fn a_machine_has_few_answers_on_their_way() {
     let (probes, [router, _]) = Probes::start().await;
     let c2n = c2n(&probes.second);
     let machine = router.client.machine.public();
-    let answer = |token| c2n.answer((ReplicaId(1), token), machine, Bytes::new());
+    let answer = |token| c2n.answer(ReplicaId(1), token, machine, Bytes::new());
     let results = futures::future::join_all((0..9).map(answer)).await;
     assert_eq!(results[8], Err(AnswerError::TooMany));
     assert_eq!(answer(9).await, Err(AnswerError::NotRequested));

@@ -109,11 +109,12 @@ impl Basis {
     pub fn dns_config(
         &self,
         config: &DnsConfig,
-        (viewer, attributes): (&Node, &CapMap),
+        viewer: &Node,
+        attributes: &CapMap,
         now: Timestamp,
     ) -> tailcfg::DnsConfig {
         let profiles = profiles_of(&self.state, &self.engine, viewer);
-        let mut dns = dns_config(config, &self.state, (viewer, attributes), &profiles, now);
+        let mut dns = dns_config(config, &self.state, viewer, attributes, &profiles, now);
         if let Some(routes) = &mut dns.routes {
             routes.extend(self.connectors.dns_routes(&self.engine, viewer.id));
         }
@@ -121,7 +122,7 @@ impl Basis {
             let known = self.engine.services_known_to(viewer.id);
             let hosted = self.engine.services_hosted_by(viewer.id);
             add_services(&mut dns, config, known, hosted);
-            let aliases = self.aliases.records(&self.engine, (viewer, attributes));
+            let aliases = self.aliases.records(&self.engine, viewer, attributes);
             dns.extra_records.extend(aliases);
         }
         dns

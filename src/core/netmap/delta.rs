@@ -411,7 +411,7 @@ impl Delta {
         }
         let dns = |basis: &Basis, attributes| {
             let viewer = basis.state.node(viewer.id).map_or(viewer, |node| &**node);
-            basis.dns_config(&config.dns, (viewer, attributes), self.now)
+            basis.dns_config(&config.dns, viewer, attributes, self.now)
         };
         let resolved = dns(&self.after, new);
         if dns(&self.before, old) != resolved {

@@ -107,7 +107,8 @@ pub(crate) fn add_services<'a>(
 pub fn dns_config(
     config: &DnsConfig,
     state: &State,
-    (viewer, attributes): (&Node, &CapMap),
+    viewer: &Node,
+    attributes: &CapMap,
     profiles: &[&DnsProfile],
     now: Timestamp,
 ) -> tailcfg::DnsConfig {
@@ -248,8 +249,8 @@ mod tests {
     }
 
     fn client_view(config: &DnsConfig) -> tailcfg::DnsConfig {
-        let viewer = (&node(1), &CapMap::new());
-        dns_config(config, &State::default(), viewer, &[], Timestamp::default())
+        let viewer = node(1);
+        dns_config(config, &State::default(), &viewer, &CapMap::new(), &[], Timestamp::default())
     }
 
     #[test]
@@ -317,9 +318,8 @@ mod tests {
         let config = DnsConfig { global: vec!["1.1.1.1".to_owned()], ..DnsConfig::default() };
         let mut viewer = node(1);
         viewer.expires_at = Some(Timestamp::from_unix_ms(5));
-        let viewer = (&viewer, &CapMap::new());
         let now = Timestamp::from_unix_ms(5);
-        let dns = dns_config(&config, &State::default(), viewer, &[], now);
+        let dns = dns_config(&config, &State::default(), &viewer, &CapMap::new(), &[], now);
         assert_eq!(dns, tailcfg::DnsConfig::default());
     }
 

@@ -59,8 +59,8 @@ pub fn explain(
     if let Some(name) = sources.iter().find_map(|source| source.service.clone()) {
         return Err(at(Part::Src)(ExplainErrorReason::ServiceAsSource(name)));
     }
-    let ends = (sources.as_slice(), destinations.as_slice());
-    let (answers, unjudged_pairs) = answer_pairs(context, &rulebook, question, ends);
+    let (answers, unjudged_pairs) =
+        answer_pairs(context, &rulebook, question, &sources, &destinations);
     if answers.is_empty() {
         return Err(at(Part::Dst)(ExplainErrorReason::Same));
     }
@@ -72,7 +72,8 @@ fn answer_pairs(
     context: NodeContext<'_>,
     rulebook: &Rulebook<'_>,
     question: &Question,
-    (sources, destinations): (&[Endpoint], &[Endpoint]),
+    sources: &[Endpoint],
+    destinations: &[Endpoint],
 ) -> (Vec<Answer>, usize) {
     let all = sources.len().saturating_mul(destinations.len());
     let effort = rulebook.comparisons() + NODE_EFFORT * context.basis.state.node_count();
@@ -81,7 +82,7 @@ fn answer_pairs(
     let pairs = sources.iter().flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
     let answers = pairs.take(tried).filter_map(|(src, dst)| {
         let finding = rulebook.find(src, dst, question.connection);
-        let way = Way::of(context, (src, dst), question.connection, &finding)?;
+        let way = Way::of(context, src, dst, question.connection, &finding)?;
         Some(Answer::of(&way, finding, all == 1))
     });
     (answers.collect(), all.saturating_sub(tried))

@@ -176,13 +176,12 @@ fn viewer_fields(
     let NodeContext { config, basis, now } = context;
     let state = &basis.state;
     let attributes = basis.engine.attributes(viewer.id);
-    let asking = (viewer, &attributes);
     let mut owners: BTreeSet<_> = peers.iter().map(|node| basis.owner_for_peers(node)).collect();
     owners.insert(owner(viewer));
     MapResponse {
         node: Some(context.own(viewer)),
         derp_map: Some(basis.derp_map()),
-        dns_config: Some(basis.dns_config(&config.dns, asking, now)),
+        dns_config: Some(basis.dns_config(&config.dns, viewer, &attributes, now)),
         domain: config.tailnet_name.clone(),
         collect_services: Some(false),
         packet_filters: [(BASE_FILTER.to_owned(), Some(basis.filter(viewer.id)))].into(),

@@ -67,8 +67,7 @@ impl MessageBuilder {
     /// Adds the DNS configuration of the viewer.
     fn add_dns(&mut self, context: NodeContext<'_>, viewer: &Node) {
         let attributes = context.basis.engine.attributes(viewer.id);
-        let asking = (viewer, &attributes);
-        let dns = context.basis.dns_config(&context.config.dns, asking, context.now);
+        let dns = context.basis.dns_config(&context.config.dns, viewer, &attributes, context.now);
         self.message.dns_config = Some(dns);
     }
 

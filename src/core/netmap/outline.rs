@@ -71,7 +71,7 @@ impl Outline {
         for (id, change) in candidates((before, after), change, viewer) {
             let known = before.engine.sees(viewer, *id);
             let as_patch = known && !visible.changed.contains(id);
-            outline.add(after, viewer, *id, change, (known, as_patch));
+            outline.add(after, viewer, *id, change, known, as_patch);
         }
         let is_other = |id: &&NodeId| !change.nodes.contains_key(*id);
         for id in visible.added.union(&visible.changed).filter(is_other) {
@@ -98,7 +98,8 @@ impl Outline {
         viewer: NodeId,
         id: NodeId,
         change: &NodeChange,
-        (known, as_patch): (bool, bool),
+        known: bool,
+        as_patch: bool,
     ) {
         if !after.engine.sees(viewer, id) || after.state.node(id).is_none() {
             self.removed.extend(known.then_some(id));

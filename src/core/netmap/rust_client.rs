@@ -81,7 +81,7 @@ impl Basis {
 
     fn refused_resolver(&self, config: &DnsConfig, viewer: &Node) -> Option<RefusedValue> {
         let now = self.state.effective_now(Timestamp::default());
-        let dns = self.dns_config(config, (viewer, &self.engine.attributes(viewer.id)), now);
+        let dns = self.dns_config(config, viewer, &self.engine.attributes(viewer.id), now);
         let split = dns.routes.into_iter().flatten().flat_map(|(_, resolvers)| resolvers);
         let all = dns.resolvers.into_iter().chain(dns.fallback_resolvers);
         let mut addresses = all.chain(split).map(|resolver| resolver.addr);

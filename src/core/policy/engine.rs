@@ -293,7 +293,7 @@ impl Engine {
     ) -> BTreeSet<IpNet> {
         let nothing = Class::default();
         let class = self.classes.class(viewer).map_or(&nothing, |class| class);
-        routing::routes_of(self.class_input(), (viewer, peer), primary, class)
+        routing::routes_of(self.class_input(), viewer, peer, primary, class)
     }
 
     /// Decides an SSH login from one node at another as this local user.

@@ -118,7 +118,7 @@ impl Permissions {
 
     /// Returns the requesters and approvers of a requestable group that match a user.
     pub fn matched_parties(&self, group: &RequestableGroup, user: &User) -> Vec<String> {
-        matched_parties((&self.document, &self.users), group, user)
+        matched_parties(&self.document, &self.users, group, user)
     }
 
     /// Returns the reason for which a group cannot be requestable under this policy.

@@ -61,7 +61,8 @@ pub fn user_of_party(stored: &str) -> Option<UserId> {
 
 /// Returns the requesters and approvers of a group that match a user. Access on request does not count.
 pub(super) fn matched_parties(
-    (document, users): (&Document, &PolicyUsers),
+    document: &Document,
+    users: &PolicyUsers,
     group: &RequestableGroup,
     user: &User,
 ) -> Vec<String> {

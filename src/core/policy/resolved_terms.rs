@@ -187,7 +187,7 @@ impl ResolvedTerms {
             let allowed = definition
                 .postures
                 .as_ref()
-                .map(|all| postures.conforming((term, all), &named, table));
+                .map(|all| postures.conforming(term, all, &named, table));
             Arc::new(resolve_term(term, named, allowed, table))
         });
         Self { resolved_terms: resolved_terms.collect(), definitions: Arc::clone(&definitions) }
@@ -198,7 +198,8 @@ impl ResolvedTerms {
     pub(super) fn after(
         &self,
         changed_nodes: &[ChangedNode],
-        (terms, names): (&[Term], &Names),
+        terms: &[Term],
+        names: &Names,
         table: &NodeTable,
     ) -> Option<Self> {
         let mut next = self.clone();
@@ -282,7 +283,8 @@ impl<'a> PostureResults<'a> {
     /// Returns nodes that meet the postures of a term, among them all such nodes of its scope.
     fn conforming(
         &mut self,
-        (term, postures): (&'a Term, &[Posture]),
+        term: &'a Term,
+        postures: &[Posture],
         named: &AddressScope,
         table: &NodeTable,
     ) -> &NodeSet {

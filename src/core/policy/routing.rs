@@ -15,7 +15,8 @@ use super::visibility::{Class, ClassInput};
 /// of the tailnet, `class` is the viewer's.
 pub(super) fn routes_of(
     input: ClassInput<'_>,
-    (viewer, peer): (usize, usize),
+    viewer: usize,
+    peer: usize,
     primary: &[IpNet],
     class: &Class,
 ) -> BTreeSet<IpNet> {

@@ -234,7 +234,7 @@ impl Txn<'_> {
         };
         let before = self.state.clone();
         let done = match &audited.caller {
-            Some(caller) => self.dispatch_as((caller, &entry.actor), op),
+            Some(caller) => self.dispatch_as(caller, &entry.actor, op),
             None => self.dispatch(op),
         }?;
         // `tailscale up --client-id` creates a key for each join.

@@ -149,7 +149,7 @@ impl Tailnets {
             || State::of_further_tailnet(&self.first, entry),
             |tailnet| State::clone(tailnet),
         );
-        let own = state.follow(ctx, (&self.first, entry), applied.set_time);
+        let own = state.follow(ctx, &self.first, entry, applied.set_time);
         if !own.writes.is_empty() || !own.change.is_empty() {
             applied.add(id, own.writes, own.change);
         }

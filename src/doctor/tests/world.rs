@@ -133,7 +133,7 @@ impl Replica {
         let control = Control::new(cluster.clone(), streams, options, ControlMetrics::default());
         let transport = self.certificate.map_or(Transport::Plain, Issued::transport);
         let routes = router(control.clone());
-        tokio::spawn(serve(control, (listener, acceptor), transport, routes));
+        tokio::spawn(serve(control, listener, acceptor, transport, routes));
     }
 }
 

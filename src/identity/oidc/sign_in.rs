@@ -146,7 +146,7 @@ impl Visit {
         let code = self.code(provider, attempt, query).await?;
         let (verified, issued) = redeem_within_limits(self, provider, attempt, code).await?;
         if let Some(id) = attempt.purpose.test() {
-            return self.test(id, (provider, attempt), &verified, issued).await;
+            return self.test(id, provider, attempt, &verified, issued).await;
         }
         let state = sso.cluster.state();
         let preview = self.authorize(&state, &verified);

@@ -90,7 +90,8 @@ impl Visit {
     pub(super) async fn test(
         &mut self,
         id: TestId,
-        (provider, attempt): (&Provider, &Attempt),
+        provider: &Provider,
+        attempt: &Attempt,
         verified: &Verified,
         issued: Option<Grant>,
     ) -> Result<Response, Failure> {

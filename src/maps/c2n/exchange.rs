@@ -186,7 +186,8 @@ impl C2n {
     /// See [`AnswerError`].
     pub async fn answer(
         &self,
-        (replica, token): (ReplicaId, u64),
+        replica: ReplicaId,
+        token: u64,
         machine: MachineKey,
         http: Bytes,
     ) -> Result<(), AnswerError> {

@@ -279,9 +279,9 @@ impl Batcher {
     /// Publishes the basis that results from the collected changes, and sends streams an item if it
     /// concerns any. Returns true if an item was sent; `None` when the replica stops.
     async fn publish(&mut self, reports: Reports) -> Option<bool> {
-        let committed = self.committed.clone();
+        let (index, state) = self.committed.clone();
         let now = self.clock.now();
-        let is_same = committed.0 == self.basis.index && Arc::ptr_eq(&reports, &self.reports);
+        let is_same = index == self.basis.index && Arc::ptr_eq(&reports, &self.reports);
         if is_same && !self.batch.reset && !has_ended_access(&self.basis, now) {
             return Some(false);
         }
@@ -293,7 +293,7 @@ impl Batcher {
         let nodes = change.nodes.len();
         let start = Instant::now();
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
-        let compute = move || compute_delta(before, committed, &reports, change, reset, now);
+        let compute = move || compute_delta(before, index, state, &reports, change, reset, now);
         let (delta, reset) = joined(self.cpu.spawn(compute).await)?;
         self.metrics.batch(nodes, start.elapsed());
         if reset || delta.changes_duplicates() {
@@ -366,7 +366,8 @@ async fn wake_on_change(mut service: watch::Receiver<ServiceState>, subscribers:
 /// full netmap instead of the delta.
 fn compute_delta(
     before: Arc<Basis>,
-    (index, mut state): (u64, Arc<State>),
+    index: u64,
+    mut state: Arc<State>,
     [old_reports, reports]: &[Reports; 2],
     mut change: Change,
     mut reset: bool,

@@ -50,7 +50,8 @@ impl Notices {
     pub(super) fn of(
         features: &FeatureConfig,
         basis: &Basis,
-        (node, release): (NodeId, Option<Release>),
+        node: NodeId,
+        release: Option<Release>,
         now: Timestamp,
     ) -> (Self, Option<Timestamp>) {
         let state = &basis.state;

@@ -247,8 +247,9 @@ impl MapStream {
     pub(super) fn update_notices(&mut self, config: &NetmapConfig, basis: &Basis, now: Timestamp) {
         let node = basis.state.node(self.request.node_id);
         self.has_funnel = node.is_some_and(|node| node.hostinfo.ingress_enabled);
-        let client = (self.request.node_id, self.request.release);
-        (self.notices, self.warn_at) = Notices::of(&config.features, basis, client, now);
+        let request = &self.request;
+        (self.notices, self.warn_at) =
+            Notices::of(&config.features, basis, request.node_id, request.release, now);
     }
 
     /// Returns the frames of a delta, and true if the client does not store their packet filter;

@@ -89,7 +89,7 @@ impl Planner<'_> {
             self.store_plaintext(text, &mut new)?;
         }
         let old = old.as_deref().map(Change::from);
-        self.put_key(Kind::PreAuthKeys, (&key.prefix, new.id), old, Change::from(&new))
+        self.put_key(Kind::PreAuthKeys, &key.prefix, new.id, old, Change::from(&new))
     }
 
     /// Stores the hash of a key, and an encrypted copy for an export.
@@ -123,7 +123,7 @@ impl Planner<'_> {
         });
         new.expires_at = new.expires_at.into_iter().chain(key.expires_at).min();
         let old = old.as_deref().map(Change::from);
-        self.put_key(Kind::ApiKeys, (&key.prefix, new.id), old, Change::from(&new))
+        self.put_key(Kind::ApiKeys, &key.prefix, new.id, old, Change::from(&new))
     }
 
     fn merge_oauth_client(&mut self, client: &OauthClient) -> Result<u64, MergeError> {
@@ -140,7 +140,7 @@ impl Planner<'_> {
             ..Default::default()
         });
         let old = old.map(Change::OauthClient);
-        self.put_key(Kind::OauthClients, (&client.id, 0), old, Change::OauthClient(new))
+        self.put_key(Kind::OauthClients, &client.id, 0, old, Change::OauthClient(new))
     }
 
     fn add_oauth_token(&mut self, token: &OauthToken) -> Result<(), MergeError> {
@@ -163,7 +163,8 @@ impl Planner<'_> {
     fn put_key(
         &mut self,
         kind: Kind,
-        (prefix, id): (&str, u64),
+        prefix: &str,
+        id: u64,
         old: Option<Change>,
         new: Change,
     ) -> Result<u64, MergeError> {

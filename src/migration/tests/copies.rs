@@ -130,7 +130,7 @@ fn what_users_would_notice_is_said_before_the_move() {
         );
         let config = Config::from_text(&Environment::default(), Path::new("/c"), &text).unwrap();
         let (document, report) = importer.source.load().unwrap().unwrap();
-        let warnings = preflight((&document, &report), &config, importer.now).unwrap();
+        let warnings = preflight(&document, &report, &config, importer.now).unwrap();
         warnings.join("\n")
     };
     let mut old = Importer::new(V22);

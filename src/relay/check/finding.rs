@@ -42,7 +42,8 @@ pub(super) fn judge(
     address: &Address,
     owners: &[&Announced],
     answer: &Answer,
-    (relays, server): (&[Announced], Server<'_>),
+    relays: &[Announced],
+    server: Server<'_>,
 ) -> Option<Finding> {
     let is_balanced = address.is_shared && (address.service == Service::Relay || owners.len() > 1);
     let (symptom, remedy) = match answer {

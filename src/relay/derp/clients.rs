@@ -175,7 +175,8 @@ impl Clients {
     pub(crate) fn forward(
         &self,
         link: &Link,
-        (tailnet, src): (TailnetId, &NodeKey),
+        tailnet: TailnetId,
+        src: &NodeKey,
         dst: &NodeKey,
         packet: &[u8],
     ) {

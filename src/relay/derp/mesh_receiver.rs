@@ -44,7 +44,7 @@ impl MeshReceiver {
             let dst = NodeKey::from_slice(&forwarded.dst);
             let tailnet = TailnetId(forwarded.tailnet_id).max(TailnetId::FIRST);
             match (src, dst) {
-                (Some(src), Some(dst)) => self.deliver((tailnet, &src), &dst, &forwarded.packet),
+                (Some(src), Some(dst)) => self.deliver(tailnet, &src, &dst, &forwarded.packet),
                 (None, _) | (_, None) => {
                     self.clients.metrics.mesh_malformed.inc();
                 }
@@ -54,7 +54,7 @@ impl MeshReceiver {
 
     /// Delivers a packet of `src`, a client of another relay, to the connection of `dst` here.
     /// The hub also passes it on to a third relay.
-    fn deliver(&self, (tailnet, src): (TailnetId, &NodeKey), dst: &NodeKey, packet: &[u8]) {
+    fn deliver(&self, tailnet: TailnetId, src: &NodeKey, dst: &NodeKey, packet: &[u8]) {
         let metrics = &self.clients.metrics;
         let Some(frame) = RecvPacket::new(src, packet) else {
             metrics.mesh_malformed.inc();
@@ -65,7 +65,7 @@ impl MeshReceiver {
         metrics.forwarded_in.add(kind, 1, len);
         let Some(client) = self.clients.active(dst) else {
             return match self.clients.mesh.link_onward(self.stream.from, dst) {
-                Some(link) => self.clients.forward(&link, (tailnet, src), dst, packet),
+                Some(link) => self.clients.forward(&link, tailnet, src, dst, packet),
                 None => metrics.drop_packet(DropReason::UnknownDestOnForward, kind, len),
             };
         };

@@ -43,8 +43,11 @@ async fn grow(context: Context) -> Result<()> {
     check_public_ports().await?;
     let key = servers[0].command("preauthkeys create -u 1 --reusable").await?;
     let url = format!("https://{CONTROL_NAME}:{CLIENT_PORT}");
-    let login = (url.as_str(), &*text(&key["key"]));
-    let (a, b) = tokio::try_join!(join(&context, "left", login), join(&context, "right", login))?;
+    let secret = text(&key["key"]);
+    let (a, b) = tokio::try_join!(
+        join(&context, "left", &url, &secret),
+        join(&context, "right", &url, &secret)
+    )?;
     let map: Value = serde_json::from_str(&a.run("debug derp-map").await?)?;
     let as_headscale = json!({
         "Name": "999a", "RegionID": 999, "HostName": CONTROL_NAME, "IPv4": first_ip,
@@ -94,7 +97,7 @@ async fn plain(context: Context) -> Result<()> {
     let mut clients = Vec::new();
     for (index, name) in ["left", "right"].into_iter().enumerate() {
         balancer.route_to(|replica| replica == index).await?;
-        clients.push(join(&context, name, (&url, &key)).await?);
+        clients.push(join(&context, name, &url, &key).await?);
         let replica = cluster.replica(index)?;
         let is_home = async || {
             let homes = replica.metric("derp_current_home_connections").await.ok()?;
@@ -190,7 +193,7 @@ fn start_stun(context: &Context) -> Result<Process> {
     Process::start("stun", command, &context.scratch().join("stun.log"))
 }
 
-async fn join(context: &Context, hostname: &str, (url, key): (&str, &str)) -> Result<Tailscaled> {
+async fn join(context: &Context, hostname: &str, url: &str, key: &str) -> Result<Tailscaled> {
     let options = ClientOptions::new(context, hostname, url, key);
     homes::allow_only_port(options.user, CLIENT_PORT)?;
     Tailscaled::join(&options).await

@@ -148,7 +148,8 @@ impl ClaimState {
     pub(super) fn accept_claim(
         &mut self,
         own: &pb::UnjoinedReplica,
-        (claimant, claim): (&pb::UnjoinedReplica, &Bytes),
+        claimant: &pb::UnjoinedReplica,
+        claim: &Bytes,
         next: Bytes,
         now: Instant,
     ) -> bool {
@@ -306,13 +307,13 @@ mod tests {
         let begin = Instant::now();
         let (a, b, c) = (unjoined("a", 3), unjoined("b", 3), unjoined("c", 3));
         let mut claims = ClaimState::new(FIRST);
-        assert!(claims.accept_claim(&c, (&b, &FIRST), SECOND, begin));
-        assert!(!claims.accept_claim(&c, (&a, &SECOND), FIRST, begin));
+        assert!(claims.accept_claim(&c, &b, &FIRST, SECOND, begin));
+        assert!(!claims.accept_claim(&c, &a, &SECOND, FIRST, begin));
         assert!(!claims.begin_claim(begin));
         let later = begin + CLAIM_TIME;
-        assert!(claims.accept_claim(&c, (&a, &SECOND), FIRST, later));
+        assert!(claims.accept_claim(&c, &a, &SECOND, FIRST, later));
         assert!(
-            !claims.accept_claim(&a, (&b, &FIRST), SECOND, later + CLAIM_TIME),
+            !claims.accept_claim(&a, &b, &FIRST, SECOND, later + CLAIM_TIME),
             "b is greater than a"
         );
     }
@@ -322,8 +323,8 @@ mod tests {
         let begin = Instant::now();
         let (a, b) = (unjoined("a", 3), unjoined("b", 3));
         let mut claims = ClaimState::new(FIRST);
-        assert!(claims.accept_claim(&b, (&a, &FIRST), SECOND, begin));
-        assert!(!claims.accept_claim(&b, (&a, &FIRST), SECOND, begin + CLAIM_TIME));
+        assert!(claims.accept_claim(&b, &a, &FIRST, SECOND, begin));
+        assert!(!claims.accept_claim(&b, &a, &FIRST, SECOND, begin + CLAIM_TIME));
     }
 
     #[test]
@@ -332,10 +333,10 @@ mod tests {
         let (a, b) = (unjoined("a", 3), unjoined("b", 3));
         let mut claims = ClaimState::new(FIRST);
         assert!(claims.begin_claim(begin));
-        assert!(!claims.accept_claim(&b, (&a, &FIRST), SECOND, begin));
+        assert!(!claims.accept_claim(&b, &a, &FIRST, SECOND, begin));
         claims.rest();
-        assert!(claims.accept_claim(&b, (&a, &FIRST), SECOND, begin));
+        assert!(claims.accept_claim(&b, &a, &FIRST, SECOND, begin));
         claims.settle();
-        assert!(!claims.accept_claim(&b, (&a, &SECOND), FIRST, begin));
+        assert!(!claims.accept_claim(&b, &a, &SECOND, FIRST, begin));
     }
 }

@@ -63,7 +63,7 @@ impl GreetingService {
         let mut claim_state = self.claim_state.lock();
         let claimant = greeting.from.as_ref().filter(|_| !greeting.claim.is_empty());
         let yields = claimant.is_some_and(|claimant| {
-            claim_state.accept_claim(&self.own, (claimant, &greeting.claim), random(), now)
+            claim_state.accept_claim(&self.own, claimant, &greeting.claim, random(), now)
         });
         if claim_state.is_settled() {
             return State::Unavailable(format!("{} is joining a cluster", self.own.name));

@@ -104,7 +104,8 @@ impl Lanes {
     pub(crate) fn new(
         own: PeerName,
         advertised: String,
-        (transport, addresses): (Arc<dyn Transport>, AddressBook),
+        transport: Arc<dyn Transport>,
+        addresses: AddressBook,
         incarnations: Incarnations,
         fatal: FatalSlot,
         records: Arc<ArcSwap<ClusterRecords>>,

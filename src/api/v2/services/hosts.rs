@@ -45,18 +45,19 @@ async fn get(call: Call, [_, name, id]: Path<3>, _: NoBody) -> ApiResult<Approva
 
 async fn set(mut call: Call, [_, name, id]: Path<3>, body: ApprovalRequest) -> ApiResult<Approval> {
     let state = call.state();
-    decide(&mut call, &state, (name, id), Some(body.approved)).await
+    decide(&mut call, &state, name, id, Some(body.approved)).await
 }
 
 async fn reset(mut call: Call, [_, name, id]: Path<3>, _: NoBody) -> ApiResult<Approval> {
     let state = call.state();
-    decide(&mut call, &state, (name, id), None).await
+    decide(&mut call, &state, name, id, None).await
 }
 
 async fn decide(
     call: &mut Call,
     state: &State,
-    (name, id): (String, String),
+    name: String,
+    id: String,
     approved: Option<bool>,
 ) -> ApiResult<Approval> {
     let node = c2n::find(state, &id)?;

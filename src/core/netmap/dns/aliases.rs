@@ -96,7 +96,8 @@ impl Aliases {
     pub(crate) fn records(
         &self,
         engine: &Engine,
-        (viewer, attributes): (&Node, &CapMap),
+        viewer: &Node,
+        attributes: &CapMap,
     ) -> Vec<DnsRecord> {
         let has_ipv4 = |id| !engine.hides_ipv4(id);
         let mut records = Vec::new();

@@ -49,7 +49,8 @@ impl<'a> Way<'a> {
     /// Follows a connection. Returns `None` if it does not leave the node that sends it.
     pub(super) fn of(
         context: NodeContext<'a>,
-        (src, dst): (&'a Endpoint, &'a Endpoint),
+        src: &'a Endpoint,
+        dst: &'a Endpoint,
         connection: Connection,
         finding: &Finding<'_>,
     ) -> Option<Self> {

@@ -85,7 +85,7 @@ impl Engine {
         let names = &self.document.names;
         let is_small = changed_nodes.len() <= INCREMENTAL_MAX
             && Arc::ptr_eq(&self.table.approved_routes, &table.approved_routes);
-        let updated = is_small.then(|| self.terms.after(&changed_nodes, (terms, names), &table));
+        let updated = is_small.then(|| self.terms.after(&changed_nodes, terms, names, &table));
         let terms = updated.flatten().unwrap_or_else(|| {
             let readdressed = changed_nodes.iter().filter(|node| node.is_readdressed());
             let readdressed = NodeSet::of(readdressed.map(|node| node.index));

@@ -105,13 +105,14 @@ impl<'a> Rulebook<'a> {
     fn requestable(&self, rules: &[(&Rule<'a>, Outcome)], src: &Endpoint) -> Option<&'a str> {
         let state = self.endpoints.state;
         let user = state.user(state.node(src.node?)?.user_id?)?;
-        let policy = (&**self.engine.document(), &self.engine.table().users);
+        let document = self.engine.document();
+        let users = &self.engine.table().users;
         let rules = rules.iter().filter(|(_, outcome)| outcome.result == RuleMatch::OtherSource);
         let mut sources = rules.flat_map(|(rule, _)| &rule.src).map(|source| source.text);
         sources.find(|name| {
             let group = state.requestable_group(name);
             group.is_some_and(|group| {
-                is_listed(&group.requesters, &matched_parties(policy, group, user))
+                is_listed(&group.requesters, &matched_parties(document, users, group, user))
             })
         })
     }

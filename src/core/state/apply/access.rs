@@ -191,7 +191,7 @@ impl Txn<'_> {
         let open = user.access.iter().filter(|request| is_open(request));
         for request in open.filter(|request| request.until_ms <= now.unix_ms()) {
             let note = format!("request {} for {}", request.id, request.group);
-            self.record_about(&user, ("time limit", "access.expire"), &note);
+            self.record_about(&user, "time limit", "access.expire", &note);
         }
         self.put_user_row(user.at(now));
     }

@@ -31,7 +31,7 @@ impl Txn<'_> {
         let usable = |range: &Ipv4Net| Some((*range, Pool::v4(prefix).within(*range)?));
         let found = own.iter().filter_map(usable).find_map(|(range, pool)| {
             let first = pool.random(entropy, &self.state.index.node_by_ip)?;
-            self.skip_pools((range, pool), first, &others)
+            self.skip_pools(range, pool, first, &others)
         });
         let reason = || match own.iter().find_map(usable) {
             Some(_) => reason::address_pools_exhausted(pools.own.join(", ")),
@@ -51,7 +51,7 @@ impl Txn<'_> {
         let Some(next) = self.next_ipv4(entropy)? else {
             return Ok(None);
         };
-        let Some(ip) = self.skip_pools((prefix, Pool::v4(prefix)), next.into(), pools) else {
+        let Some(ip) = self.skip_pools(prefix, Pool::v4(prefix), next.into(), pools) else {
             let reason = reason::addresses_outside_pools_exhausted(prefix);
             return Err(refuse(RefusalCode::AddressesExhausted, reason));
         };
@@ -65,7 +65,8 @@ impl Txn<'_> {
     /// of the smaller pools inside the range and is not kept for another holder.
     fn skip_pools(
         &self,
-        (range, addresses): (Ipv4Net, Pool),
+        range: Ipv4Net,
+        addresses: Pool,
         first: IpAddr,
         pools: &[Ipv4Net],
     ) -> Option<Ipv4Addr> {

@@ -33,11 +33,7 @@ pub(super) struct Caller {
 
 impl Txn<'_> {
     /// Runs an operation within the authority of its caller.
-    pub(super) fn dispatch_as(
-        &mut self,
-        (caller, actor): (&v1::Caller, &str),
-        op: &Op,
-    ) -> OpResult {
+    pub(super) fn dispatch_as(&mut self, caller: &v1::Caller, actor: &str, op: &Op) -> OpResult {
         let before = self.state.clone();
         let mut caller = self.identify(caller, actor)?;
         let right = Right::of(op, self.ctx.level);

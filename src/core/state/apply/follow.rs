@@ -18,7 +18,8 @@ impl State {
     pub fn follow(
         &mut self,
         ctx: &ApplyContext,
-        (first, entry): (&Self, &Arc<TailnetEntry>),
+        first: &Self,
+        entry: &Arc<TailnetEntry>,
         set_time: Option<Timestamp>,
     ) -> Applied {
         let mut txn = Txn::new(self.clone(), ctx);

@@ -128,7 +128,8 @@ impl Txn<'_> {
         if let Ok(user) = self.existing_user(id) {
             self.record_about(
                 &user,
-                (GRACE_ACTOR, "user.suspend"),
+                GRACE_ACTOR,
+                "user.suspend",
                 "no login before the end of the grace period",
             );
             // It fails only for an unknown user.
@@ -151,7 +152,8 @@ impl Txn<'_> {
             if op.lift {
                 self.record_about(
                     user,
-                    (GRACE_ACTOR, "user.restore"),
+                    GRACE_ACTOR,
+                    "user.restore",
                     "an administrator lifted the grace period",
                 );
                 self.restore_user(user.id)?;
@@ -175,12 +177,7 @@ impl Txn<'_> {
     }
 
     /// Writes an audit record for a user whom a deadline changes, or a command among many others.
-    pub(super) fn record_about(
-        &mut self,
-        user: &User,
-        (actor, action): (&str, &str),
-        reason: &str,
-    ) {
+    pub(super) fn record_about(&mut self, user: &User, actor: &str, action: &str, reason: &str) {
         // Which other characters are visible depends on the version of Unicode.
         let mut target = format!("user {} ({} {}): {reason}", user.id, user.email, user.name)
             .replace(|c| !matches!(c, ' '..='~'), "?");

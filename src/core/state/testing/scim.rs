@@ -35,7 +35,8 @@ pub(crate) enum Status {
 }
 
 pub(crate) fn user(
-    (id, version): (u64, u64),
+    id: u64,
+    version: u64,
     external_id: &str,
     name: &str,
     status: Status,

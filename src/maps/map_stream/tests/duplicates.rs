@@ -72,7 +72,7 @@ async fn a_stream_is_taken_back_from_another_replica_only_for_a_client_that_answ
     let url = next(&mut frames).await.ping_request.unwrap().url;
     let token = url.rsplit('/').next().unwrap().parse().unwrap();
     let machine = MachineKey::from_slice(&[1; 32]).unwrap();
-    c2n.answer((here, token), machine, Bytes::new()).await.unwrap();
+    c2n.answer(here, token, machine, Bytes::new()).await.unwrap();
     settle().await;
     assert_eq!(holder(), here);
     assert!(!replica.cluster.state().is_duplicated(NODE));

@@ -164,12 +164,13 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
 
     /// Forwards a packet whose destination is not connected here to another relay, if possible.
     fn forward(&mut self, dst: &NodeKey, kind: PacketKind, packet: &[u8]) {
-        let src = (self.client.tailnet(), &self.client.key);
+        let tailnet = self.client.tailnet();
+        let src = &self.client.key;
         if let Some(link) = self.clients.mesh.link_to(dst) {
-            return self.clients.forward(&link, src, dst, packet);
+            return self.clients.forward(&link, tailnet, src, dst, packet);
         }
         match self.clients.mesh.link_to_hub() {
-            Some(link) => self.clients.forward(&link, src, dst, packet),
+            Some(link) => self.clients.forward(&link, tailnet, src, dst, packet),
             None => self.metrics().drop_packet(DropReason::UnknownDest, kind, packet.len()),
         }
         // The hub reports nothing. If it has reached the peer, the client only falls back to the

@@ -176,7 +176,8 @@ mod tests {
             let lanes = Lanes::new(
                 PeerName::new("cluster", 1),
                 "one:7443".to_owned(),
-                (Arc::new(self.clone()), AddressBook::default()),
+                Arc::new(self.clone()),
+                AddressBook::default(),
                 Incarnations::new(1, Arc::default(), FatalSlot::new()),
                 FatalSlot::new(),
                 Arc::default(),

@@ -10,10 +10,10 @@ fn users_are_linked_by_subject_or_name_in_both_orders() {
         for status in [Inactive, Deleted] {
             let mut early = Tailnet::new();
             let mut late = Tailnet::new();
-            early.ok(user((1, 0), external_id, name, status));
+            early.ok(user(1, 0, external_id, name, status));
             early.ok(login("a", "ann", &[]));
             late.ok(login("a", "ann", &[]));
-            late.ok(user((1, 0), external_id, name, status));
+            late.ok(user(1, 0, external_id, name, status));
             assert_eq!([access(&early, "a"), access(&late, "a")], ["suspended"; 2]);
         }
     }
@@ -23,13 +23,13 @@ fn users_are_linked_by_subject_or_name_in_both_orders() {
 fn a_new_name_escapes_no_deactivation_and_gains_no_groups() {
     for status in [Inactive, Deleted] {
         let mut net = Tailnet::new();
-        net.ok(user((1, 0), "", "ann", Active));
-        net.ok(user((2, 0), "", "bob", Active));
+        net.ok(user(1, 0, "", "ann", Active));
+        net.ok(user(2, 0, "", "bob", Active));
         net.ok(new_group(1, "ops", &[2]));
         net.ok(login("a", "ann", &[]));
         net.ok(login("a", "bob", &[]));
         assert_eq!(access(&net, "a"), "Member");
-        net.ok(user((1, 1), "", "ann", status));
+        net.ok(user(1, 1, "", "ann", status));
         net.ok(DestroyUser { user_id: 1 });
         net.ok(login("a", "bob", &[]));
         assert_eq!(access(&net, "a"), "suspended");
@@ -43,8 +43,8 @@ fn a_new_name_escapes_no_deactivation_and_gains_no_groups() {
 #[test]
 fn a_subject_ends_links_by_name() {
     let mut net = Tailnet::new();
-    net.ok(user((1, 0), "a", "ann", Active));
-    net.ok(user((2, 0), "b", "bob", Active));
+    net.ok(user(1, 0, "a", "ann", Active));
+    net.ok(user(2, 0, "b", "bob", Active));
     net.ok(new_group(1, "ops", &[1, 2]));
     net.ok(login("m", "ann", &[]));
     net.ok(login("a", "", &[]));
@@ -57,8 +57,8 @@ fn a_subject_ends_links_by_name() {
 fn a_reused_name_restores_a_deleted_user_only_at_a_login() {
     let mut net = Tailnet::new();
     net.ok(login("a", "ann", &[]));
-    net.ok(user((1, 0), "ann", "ann", Deleted));
-    net.ok(user((2, 0), "ann", "ann", Active));
+    net.ok(user(1, 0, "ann", "ann", Deleted));
+    net.ok(user(2, 0, "ann", "ann", Active));
     assert_eq!(access(&net, "a"), "suspended");
     net.ok(login("a", "ann", &[]));
     assert_eq!(access(&net, "a"), "Member");
@@ -81,7 +81,7 @@ fn an_imported_user_is_deactivated_after_others_were_linked_by_oid() {
     let identity = bob.scim_identity.as_mut().unwrap();
     identity.subjects.push("oid-b".into());
     net.ok(bob);
-    net.ok(user((2, 0), "oid-b", "bob", Active));
+    net.ok(user(2, 0, "oid-b", "bob", Active));
     deactivate_imported(&mut net, "a", "oid-a");
     assert_eq!(access(&net, "a"), "suspended");
 }
@@ -93,7 +93,7 @@ fn a_user_waits_for_required_provisioning() {
     op.scim_provider.as_mut().unwrap().required = true;
     net.ok(op);
     assert_eq!(access(&net, "a"), "suspended");
-    net.ok(user((1, 0), "a", "ann", Active));
+    net.ok(user(1, 0, "a", "ann", Active));
     assert_eq!(access(&net, "a"), "Member");
 }
 
@@ -102,7 +102,7 @@ fn a_scim_group_overrides_the_claim_under_both_of_its_names() {
     let mut net = Tailnet::new();
     let claim = login("a", "ann", &["7f", "all", "ops"]);
     net.ok(claim.clone());
-    net.ok(user((1, 0), "a", "ann", Active));
+    net.ok(user(1, 0, "a", "ann", Active));
     let mut ops = new_group(1, "ops", &[1]);
     ops.external_id = Some("7f".into());
     net.ok(ops);
@@ -121,7 +121,7 @@ fn a_list_of_members_writes_only_its_difference() {
     let mut net = Tailnet::new();
     let ids: Vec<u64> = (1..=20).collect();
     for id in &ids {
-        net.ok(user((*id, 0), "", &id.to_string(), Active));
+        net.ok(user(*id, 0, "", &id.to_string(), Active));
     }
     net.ok(new_group(1, "all", &ids));
     assert!(net.ok(group(1, "all", &ids)).writes.is_empty());
@@ -131,9 +131,9 @@ fn a_list_of_members_writes_only_its_difference() {
 #[test]
 fn a_change_of_an_outdated_version_is_refused() {
     let mut net = Tailnet::new();
-    net.ok(user((1, 0), "", "ann", Active));
-    net.ok(user((1, 1), "", "ann", Inactive));
-    let late = net.apply(user((1, 1), "", "anne", Active));
+    net.ok(user(1, 0, "", "ann", Active));
+    net.ok(user(1, 1, "", "ann", Inactive));
+    let late = net.apply(user(1, 1, "", "anne", Active));
     assert_eq!(refusal(&late).0, RefusalCode::Precondition);
 }
 
@@ -145,7 +145,7 @@ fn deactivate_imported(net: &mut Tailnet, subject: &str, external_id: &str) {
         provider_id: former.provider_id.clone(),
         ..Default::default()
     });
-    let mut op = user((1, 0), external_id, "ann", Inactive);
+    let mut op = user(1, 0, external_id, "ann", Inactive);
     op.imported.push(ScimLoginRow {
         provider_id: former.provider_id,
         identity: former.scim_identity,
