@@ -86,6 +86,7 @@ test-ci: test-build
 check: setup-build
 	@.ci/tools python
 	@$(STAGE) format cargo fmt --all --check
+	@$(STAGE) names .ci/names
 	@$(STAGE) console deploy/build/console check
 	@$(STAGE) links python3 -B deploy/site/links.py
 	@$(STAGE) architecture .ci/architecture
