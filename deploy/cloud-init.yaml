@@ -5,7 +5,7 @@
 {% set package = "https://files.example.com/hydrascale.deb" %}  {# from `make packages` #}
 {% set package_sha256 = "CHECKSUM" %}
 {% set secret = "SECRET" %}  {# from `hydrascale generate sealing-key` #}
-{% set server_url = "https://hs.example.com" %}  {# a TCP balancer that ends TLS and sends the PROXY protocol #}
+{% set server_url = "https://hs.example.com" %}  {# a TCP balancer that terminates TLS and sends the PROXY protocol #}
 {% set balancer = "10.0.0.10" %}
 {# Private address and public name of each machine, by its host name. #}
 {% set replicas = {

@@ -103,7 +103,7 @@ func run(t *testing.T, name string, logout bool, home int) {
 		address(laptop)
 	}
 	setHome(server, home)
-	// Ends the connection to the old home, as the death of that relay would.
+	// Closes the connection to the old home, as the death of that relay would.
 	must.Do(server.DebugAction(ctx, "break-derp-conns"))
 	time.Sleep(3 * time.Second)
 	peer := must.Get(laptop.Status(ctx)).Peer[must.Get(server.Status(ctx)).Self.PublicKey]

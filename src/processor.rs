@@ -1,5 +1,5 @@
 //! Check of the processor. The program is compiled for x86-64-v2, and without the check an older
-//! processor would end it with an illegal instruction.
+//! processor would terminate it with an illegal instruction.
 
 #![expect(
     unsafe_code,

@@ -63,7 +63,7 @@ struct Control {
     pids: Vec<u32>,
     /// Reusable pre-auth key.
     auth_key: String,
-    /// Ends the processes when it is dropped.
+    /// Stops the processes when it is dropped.
     _processes: (Option<Cluster>, Option<Process>),
 }
 

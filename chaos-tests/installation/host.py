@@ -1,4 +1,4 @@
-"""Networks, containers and machines for the tests. They run as process 1 of a namespace, which ends all of them."""
+"""Networks, containers and machines for the tests. They run as process 1 of a namespace, which stops all of them."""
 
 import itertools
 import json
@@ -132,6 +132,6 @@ class Machine:
         return self.run("systemctl is-active basic.target", check=False)
 
     def run(self, line, **options):
-        # Unlike `!`, this function ends the script if the command succeeds.
+        # Unlike `!`, this function stops the script if the command succeeds.
         line = f'not() {{ ! "$@"; }}; {line}'
         return run("nsenter", f"--target={self.init}", "--all", "env", "-i", f"PATH={PATH}", "sh", "-ec", line, **options)

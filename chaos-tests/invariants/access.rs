@@ -76,7 +76,7 @@ fn problem(
     }
 }
 
-/// Checks that access whose time has passed has a record, unless a suspension has ended it first.
+/// Checks that access whose time has passed has a record, unless a suspension has revoked it first.
 fn check_expiries(operation: &Operation<'_>, found: &mut Vec<Violation>) {
     let added = operation
         .after

@@ -33,7 +33,7 @@ pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
             found,
             Revocation,
             !is_barred(old) || is_barred(new),
-            "a link has ended the suspension of user {}",
+            "a link has lifted the suspension of user {}",
             new.id
         );
     }

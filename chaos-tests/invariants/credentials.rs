@@ -13,7 +13,7 @@ use crate::operation::Operation;
 use crate::violation::require;
 use crate::{Invariant, Violation};
 
-/// Time at which nothing has expired. What a command has ended must not work at this time either.
+/// Time at which nothing has expired. What a command has revoked must not work at this time either.
 const EARLIEST: Timestamp = Timestamp::from_unix_ms(i64::MIN);
 
 const SUSPENDERS: [SuspendedBy; 3] = [SuspendedBy::Admin, SuspendedBy::Provider, SuspendedBy::Scim];
@@ -108,7 +108,7 @@ impl Credentials {
                 found,
                 credential.invariant(),
                 !works,
-                "{credential:?} still works after the command that ends it"
+                "{credential:?} still works after the command that revokes it"
             );
             if is_requested {
                 self.ended.insert(credential, end(true));

@@ -1,9 +1,9 @@
 //! Private network, mount and process namespace.
 //!
 //! The official clients contact servers on the internet; in the namespace there is no route out.
-//! The harness restarts itself with `unshare` and is process 1 of its namespace, so the kernel ends
-//! everything that it started when it ends, for whatever reason. For a user other than root, a user
-//! namespace provides the rights.
+//! The harness restarts itself with `unshare` and is process 1 of its namespace, so the kernel
+//! terminates everything that it started when it ends, for whatever reason. For a user other than
+//! root, a user namespace provides the rights.
 //!
 //! ```text
 //! lo   127.0.0.1                                   name server (does not answer)

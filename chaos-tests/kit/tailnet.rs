@@ -237,7 +237,7 @@ impl Tailnet {
         self.cluster.restore(0, &file).await
     }
 
-    /// Ends the balancer, so that clients reach only the relays.
+    /// Stops the balancer, so that clients reach only the relays.
     pub fn without_balancer(self) -> Cluster {
         self.cluster
     }

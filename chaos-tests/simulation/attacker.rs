@@ -34,7 +34,7 @@ use self::world::World;
 use crate::cluster::entropy;
 use crate::series::{Report, Series, Tier};
 
-/// Number of steps before the administrator ends the attacker's access.
+/// Number of steps before the administrator revokes the attacker's access.
 const STEPS: u64 = 120;
 /// Number of steps after that.
 const LATE_STEPS: u64 = 15;

@@ -125,7 +125,7 @@ impl Clients {
         Ok(())
     }
 
-    /// Ends the clients, and checks the uses of credentials.
+    /// Stops the clients, and checks the uses of credentials.
     pub(crate) fn finish(mut self) {
         while let Some(ended) = self.tasks.try_join_next() {
             world::violation(format!("a simulated client has ended: {ended:?}"));

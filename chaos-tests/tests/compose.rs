@@ -223,7 +223,7 @@ impl Container {
         Ok([key, users, address.to_string()])
     }
 
-    /// Ends the container. Its root folder is not used again.
+    /// Stops the container. Its root folder is not used again.
     async fn down(&mut self) -> Result<()> {
         let status = self.process.terminate(STEP_LIMIT).await?;
         ensure!(status.success(), "the container exited with {status}");

@@ -114,6 +114,6 @@ pub(crate) async fn doctor(replica: &Replica, args: &[&str]) -> Result<(i32, Str
     let done = command.kill_on_drop(true).output().await?;
     let report: Value = serde_json::from_slice(&done.stdout)
         .with_context(|| String::from_utf8_lossy(&done.stderr).into_owned())?;
-    let code = done.status.code().context("a signal has ended doctor")?;
+    let code = done.status.code().context("a signal has terminated doctor")?;
     Ok((code, report["findings"].to_string()))
 }

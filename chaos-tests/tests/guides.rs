@@ -42,7 +42,7 @@ pub(crate) fn group() -> Group {
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl, Ssh];
         "FIRST-CLUSTER.md leads to three sealed replicas with a certificate" => first_cluster,
         "HEADSCALE.md leads from headscale to three replicas and back" => from_headscale,
-        "OFFBOARDING.md ends what a person and a stolen key leave behind" => offboarding::follow,
+        "OFFBOARDING.md revokes what a person and a stolen key leave behind" => offboarding::follow,
         "RECORDING.md leads to a recorded and to a refused session" => recording,
     };
     // The hosts change their copies of /etc and /usr, whose files belong to the real root.

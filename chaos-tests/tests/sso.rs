@@ -45,7 +45,7 @@ fn short_scenarios() -> Vec<Scenario> {
         LIMIT, NEEDS;
         "an administrator's command line follows the role" => administrators::browser_login,
         "an administrator approves a device on the page" => administrators::approval_page,
-        "keys stop with their creator, and a stolen key ends with its nodes" => leavers::suspension_and_theft,
+        "keys stop with their creator, and a stolen key is revoked with its nodes" => leavers::suspension_and_theft,
         "an SSH check needs a fresh login of the owner" => ssh::check,
         "the token refresh follows the provider across leaders" => refresh::follows,
         "signing out all users starts a grace period that an administrator ends or lifts" => refresh::grace,
@@ -53,7 +53,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "access on request ends on time without a quorum" => access::ends_without_quorum,
         "SIGHUP applies a changed configuration" => reload::changes,
         #[alone = "asserts that connections end within 1 s"]
-        "SCIM ends open connections on every replica within a second" => scim::cuts,
+        "SCIM closes open connections on every replica within a second" => scim::cuts,
         "groups and profile follow the provider at each login" => logins::groups_and_profile,
         "refused accounts and invalid callbacks are audited and change nothing" => refusals::not_allowed,
         "logins continue after a key rotation and an outage of the provider" => providers::outage_and_rotation,

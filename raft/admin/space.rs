@@ -23,8 +23,8 @@ impl FreeSpace {
         self.available < self.low_mark()
     }
 
-    /// Returns true if the space is too low to continue. A write that fails would end the process
-    /// anyway.
+    /// Returns true if the space is too low to continue. A write that fails would terminate the
+    /// process anyway.
     pub fn is_critical(self) -> bool {
         self.available < self.low_mark() / CRITICAL_DIVISOR
     }

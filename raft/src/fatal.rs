@@ -16,7 +16,7 @@ pub const EXIT_IO_ERROR: u8 = 74;
 /// Hook called once with the failed step and the error's chain; does not return in production.
 pub(crate) type IoErrorHook = Arc<dyn Fn(&str, &str) + Send + Sync>;
 
-/// Handler of IO errors, which ends the process; shared by all code that writes.
+/// Handler of IO errors, which terminates the process; shared by all code that writes.
 #[derive(Clone)]
 pub(crate) struct IoErrorHandler {
     failed: Arc<AtomicBool>,
@@ -30,12 +30,12 @@ impl fmt::Debug for IoErrorHandler {
 }
 
 impl IoErrorHandler {
-    /// Creates a handler that ends the process through `hook`.
+    /// Creates a handler that terminates the process through `hook`.
     pub(crate) fn new(hook: IoErrorHook) -> Self {
         Self { failed: Arc::new(AtomicBool::new(false)), hook }
     }
 
-    /// Returns the hook that ends the process with [`EXIT_IO_ERROR`].
+    /// Returns the hook that terminates the process with [`EXIT_IO_ERROR`].
     pub(crate) fn exit() -> IoErrorHook {
         Arc::new(|_, _| exit_process())
     }

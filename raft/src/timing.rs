@@ -106,7 +106,7 @@ impl Timing {
         self.ms(400)
     }
 
-    /// Time that each voter has to take over from an ended leader before the next one tries.
+    /// Time that each voter has to take over from a stopped leader before the next one tries.
     pub(crate) fn failover_turn(self) -> Duration {
         self.ms(150)
     }

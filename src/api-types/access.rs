@@ -31,7 +31,7 @@ pub const DELETE_REQUESTABLE_GROUP: Endpoint<NoBody, Empty, 1> =
         .sentence("stopped", "stop requests for a group")
         .openapi(
             "deleteRequestableGroup",
-            "End all requests for a group, and accept no further ones",
+            "Revoke all requests for a group, and accept no further ones",
         )
         .parameters(&[GROUP]);
 
@@ -63,10 +63,10 @@ pub const DENY_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
         .openapi("denyAccess", "Deny a request")
         .parameters(&[REQUEST_ID]);
 
-pub const END_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
+pub const REVOKE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/end", WriteOwn(Some(Policy)), "access.end")
-        .sentence("ended", "end the access of %")
-        .openapi("endAccess", "Withdraw a request, or end its access now")
+        .sentence("revoked", "revoke the access of %")
+        .openapi("endAccess", "Withdraw a request, or revoke its access now")
         .parameters(&[REQUEST_ID]);
 
 pub const GRANT_ACCESS: Endpoint<NewGrant, AccessRequestJson> =
@@ -162,7 +162,7 @@ pub struct AccessRequestJson {
     pub decided_by: String,
     /// True if it is the caller's own request.
     pub is_own: bool,
-    /// True if the caller can approve or deny it, and end its access.
+    /// True if the caller can approve or deny it, and revoke its access.
     pub can_decide: bool,
     /// Only for who can decide, and not in lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

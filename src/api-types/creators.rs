@@ -19,10 +19,10 @@ pub const GET_LINEAGE: Endpoint<NoBody, LineageResponse, 1> =
         .parameters(&[path("entity", Text, ENTITY)])
         .expensive();
 
-pub const REVOKE_STOLEN: Endpoint<RevokeRequest, EndedResponse, 1> =
+pub const REVOKE_STOLEN: Endpoint<RevokeRequest, RevokeResponse, 1> =
     Endpoint::v1(Post, "/credential/{entity}/revoke", Write(AuthKeys), "credential.revoke_stolen")
         .sentence("revoked", "revoke % as stolen")
-        .openapi("revokeStolenCredential", "End a credential and all that descends from it")
+        .openapi("revokeStolenCredential", "Revoke a credential and all that descends from it")
         .parameters(&[path("entity", Text, ENTITY)]);
 
 pub const CONFIRM_SECRET: Endpoint<NoBody, Empty, 1> =
@@ -34,7 +34,10 @@ pub const CONFIRM_SECRET: Endpoint<NoBody, Empty, 1> =
 pub const ROTATE_CLIENT_SECRET: Endpoint<NoBody, SecretResponse, 1> =
     Endpoint::v1(Post, "/oauth-client/{id}/rotate", Write(OauthKeys), "client.rotate")
         .sentence("replaced", "replace the secret of %")
-        .openapi("rotateClientSecret", "Replace the secret of an OAuth client, and end its tokens")
+        .openapi(
+            "rotateClientSecret",
+            "Replace the secret of an OAuth client, and revoke its tokens",
+        )
         .parameters(&[path("id", Text, "")]);
 
 pub const LIST_LEFTOVERS: Endpoint<NoBody, LeftoversResponse, 1> =
@@ -48,7 +51,7 @@ pub const OFFBOARD_USER: Endpoint<OffboardRequest, OffboardResponse, 1> =
         .sentence("completed", "complete the off-boarding of %")
         .openapi(
             "offboardUser",
-            "Suspend a user, and end or hand over all that the user leaves behind",
+            "Suspend a user, and revoke or hand over all that the user leaves behind",
         )
         .parameters(&[path("id", Id, "")]);
 
@@ -91,7 +94,7 @@ pub struct RevokeRequest {
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
-pub struct EndedResponse {
+pub struct RevokeResponse {
     pub ended: Vec<EntityJson>,
     /// Nodes and approvals that descend from the credential, and stay.
     pub remaining: Vec<EntityJson>,
@@ -114,9 +117,10 @@ pub struct LeftoversResponse {
 #[schema(as = Leftover)]
 pub struct LeftoverJson {
     pub entity: EntityJson,
-    /// True if it acts as the user. It ends in any case, and needs no decision.
+    /// True if it acts as the user. It is always revoked, and needs no decision.
     pub personal: bool,
-    /// Id of the user's client from which it descends. It needs a decision only if that client ends.
+    /// Id of the user's client from which it descends. It needs a decision only if that client is
+    /// revoked.
     pub through: Option<String>,
 }
 

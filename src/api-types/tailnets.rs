@@ -60,7 +60,7 @@ pub const DELETE_TAILNET_PROVIDER: Endpoint<NoBody, Empty, 2> = Endpoint::v1(
     "tailnet.delete_provider",
 )
 .sentence("turned", "turn off single sign-on for %")
-.openapi("deleteTailnetProvider", "End the sign-ins to a tailnet at an identity provider")
+.openapi("deleteTailnetProvider", "Disable sign-in to a tailnet at an identity provider")
 .parameters(&[NAME, PROVIDER]);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -40,7 +40,7 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::GET_ACCESS_REQUEST, get)
         .serve(endpoints::APPROVE_ACCESS, decide::<{ AccessState::Active as i32 }>)
         .serve(endpoints::DENY_ACCESS, decide::<{ AccessState::Denied as i32 }>)
-        .serve(endpoints::END_ACCESS, decide::<{ AccessState::Ended as i32 }>)
+        .serve(endpoints::REVOKE_ACCESS, decide::<{ AccessState::Ended as i32 }>)
         .serve(endpoints::GRANT_ACCESS, grant)
 }
 
@@ -114,7 +114,7 @@ impl<'a> View<'a> {
 /// Returns a state without the access whose time has passed, which a stale read may still have.
 fn at_present(call: &Call) -> Arc<State> {
     let state = call.state();
-    state.without_ended_access(call.now()).map_or(state, Arc::new)
+    state.without_expired_access(call.now()).map_or(state, Arc::new)
 }
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessRequests> {

@@ -1,8 +1,8 @@
-//! Routes that show what a credential or a person has created, and that end it.
+//! Routes that show what a credential or a person has created, and that revoke it.
 
 use hydrascale_api_types::creators::{
-    self as endpoints, EndedResponse, EntityJson, LeftoverJson, LeftoversResponse, LineageResponse,
-    OffboardRequest, OffboardResponse, RevokeRequest, SecretResponse,
+    self as endpoints, EntityJson, LeftoverJson, LeftoversResponse, LineageResponse,
+    OffboardRequest, OffboardResponse, RevokeRequest, RevokeResponse, SecretResponse,
 };
 use hydrascale_api_types::{Empty, NoBody, Warnings};
 use hydrascale_proto::state::v1::{ConfirmSecret, OffboardUser, RevokeStolen, RotateClientSecret};
@@ -53,7 +53,7 @@ async fn revoke_stolen(
     mut call: Call,
     [entity]: Path<1>,
     RevokeRequest { with_nodes }: RevokeRequest,
-) -> ApiResult<EndedResponse> {
+) -> ApiResult<RevokeResponse> {
     let before = call.newest_state();
     let now = call.now();
     let entity = find(&before, &entity)?;
@@ -65,7 +65,7 @@ async fn revoke_stolen(
         Vec::from_iter(Some(entity.clone()).filter(|candidate| before.is_active(candidate, now)));
     all.extend(active_descendants(&before, &entity, now));
     let (remaining, ended) = outcome(&call, &before, &all);
-    Ok(EndedResponse { ended, remaining })
+    Ok(RevokeResponse { ended, remaining })
 }
 
 /// Splits entities of an earlier state into those that are still active, and those that have ended.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::access::{
-    APPROVE_ACCESS, AccessRequestJson, DENY_ACCESS, END_ACCESS, GET_ACCESS_REQUEST, GRANT_ACCESS,
+    APPROVE_ACCESS, AccessRequestJson, DENY_ACCESS, GET_ACCESS_REQUEST, GRANT_ACCESS,
     LIST_ACCESS_REQUESTS, LIST_REQUESTABLE_GROUPS, NewGrant, NewRequest, REQUEST_ACCESS,
-    RequestState,
+    REVOKE_ACCESS, RequestState,
 };
 use hydrascale_config::parse_prometheus_duration;
 
@@ -135,7 +135,7 @@ pub async fn run(command: AccessCommand, context: &mut Context<'_, '_>) -> anyho
         }
         AccessCommand::End(which) => {
             let id = which.find(api, &[Waiting, Active]).await?.id;
-            api.call(END_ACCESS.call([&id])).await?
+            api.call(REVOKE_ACCESS.call([&id])).await?
         }
         AccessCommand::Grant { user, terms } => {
             let body = NewGrant {

@@ -75,11 +75,11 @@ async fn revoke(
         id.clone_from(&lineage.entity.id);
         let question = format!("Do you want to revoke {} as stolen?", lineage.entity.name);
         let all = [lineage.entity].into_iter().chain(lineage.descendants);
-        let (staying, ending): (Vec<_>, Vec<_>) =
+        let (staying, revoked): (Vec<_>, Vec<_>) =
             all.filter(|descendant| descendant.active).partition(|descendant| {
                 !with_nodes && matches!(descendant.kind.as_str(), "node" | "approval")
             });
-        context.out.note(&section("Will end", &ending));
+        context.out.note(&section("Will revoke", &revoked));
         if !staying.is_empty() {
             context.out.note(&section(STAYING, &staying));
         }
@@ -90,7 +90,7 @@ async fn revoke(
     let call = REVOKE_STOLEN.call([&id]);
     let body = RevokeRequest { with_nodes };
     let answer = context.api()?.send(call, &body).await?;
-    let mut sections = vec![section("Ended", &answer.ended)];
+    let mut sections = vec![section("Revoked", &answer.ended)];
     if !answer.remaining.is_empty() {
         sections.push(section(STAYING, &answer.remaining));
     }
@@ -98,8 +98,8 @@ async fn revoke(
 }
 
 fn describe(entity: &EntityJson) -> String {
-    let ended = if entity.active { "" } else { "ended" };
-    let parts = [entity.id.as_str(), &entity.details, ended];
+    let status = if entity.active { "" } else { "inactive" };
+    let parts = [entity.id.as_str(), &entity.details, status];
     let parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
     format!("{} [{}]", entity.name, parts.join("; "))
 }

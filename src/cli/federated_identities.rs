@@ -30,7 +30,7 @@ pub enum FederatedIdentitiesCommand {
     /// List federated identities
     #[command(visible_aliases = ["ls", "show"])]
     List,
-    /// Replace the given settings of a federated identity; new rules end its access tokens
+    /// Replace the given settings of a federated identity; new rules revoke its access tokens
     Update {
         /// Client id of the identity
         #[arg(short, long)]

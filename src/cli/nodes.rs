@@ -79,7 +79,7 @@ pub enum NodesCommand {
         /// New name, which must be a DNS label
         new_name: String,
     },
-    /// Set the IPv4 address of a node; its open connections over IPv4 end
+    /// Set the IPv4 address of a node; this closes its open IPv4 connections
     #[command(allow_missing_positional = true)]
     SetIp {
         /// Node to change.

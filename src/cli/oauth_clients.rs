@@ -52,7 +52,8 @@ pub enum OauthClientsCommand {
         #[command(flatten)]
         changes: Changes,
     },
-    /// Replace the secret of an OAuth client and end its tokens; the new secret is shown only once
+    /// Replace the secret of an OAuth client and revoke its tokens; the new secret is shown only
+    /// once
     Rotate {
         /// Id of the client
         id: String,

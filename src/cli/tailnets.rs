@@ -40,12 +40,12 @@ pub enum TailnetsCommand {
     /// Choose who can sign in to a tailnet by single sign-on
     #[command(subcommand)]
     Sso(SsoCommand),
-    /// End the access of all nodes and credentials of a tailnet, until `tailnets restore`
+    /// Revoke the access of all nodes and credentials of a tailnet, until `tailnets restore`
     Suspend {
         /// Name of the tailnet
         name: String,
     },
-    /// End a suspension, or bring a deleted tailnet back
+    /// Lift a suspension, or bring a deleted tailnet back
     Restore {
         /// Name of the tailnet
         name: String,
@@ -227,7 +227,8 @@ async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow:
     };
     if !context.is_forced() {
         let question = format!(
-            "This ends the access of all nodes of {name} ({nodes}). {effect}. Type its name to delete it:"
+            "This revokes the access of all nodes of {name} ({nodes}). {effect}. Type its name to \
+             delete it:"
         );
         ensure!(
             context.out.ask(&question)? == *name,

@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_stop_or_an_ended_process_does_not_make_other_clients_reconnect() {
+    fn a_planned_stop_or_an_exited_process_does_not_make_other_clients_reconnect() {
         let mut leader = Leader::new(1);
         leader.rounds.note_end(THIRD);
         assert_eq!(leader.until_command(false, 100), None);

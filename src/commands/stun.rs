@@ -1,4 +1,4 @@
-//! `stun`: runs a STUN server without a replica, until a signal ends the process.
+//! `stun`: runs a STUN server without a replica, until a signal stops the process.
 
 use std::net::SocketAddr;
 

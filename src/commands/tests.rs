@@ -208,7 +208,7 @@ fn the_program_answers_to_both_names() {
 }
 
 #[test]
-fn a_closed_pipe_ends_a_command_without_a_message() {
+fn a_closed_pipe_stops_a_command_without_a_message() {
     let (reader, mut pipe) = std::io::pipe().unwrap();
     drop(reader);
     let mut err = Vec::new();

@@ -1,6 +1,6 @@
 //! `hydrascale demo`: a small cluster on this host with a user, a pre-auth key and a live status
 //! view. Each replica is a separate process with its own data folder; one TCP port distributes
-//! clients over them. Ctrl-C drains the replicas and ends the demo.
+//! clients over them. Ctrl-C drains the replicas and stops the demo.
 
 mod actions;
 mod cluster;

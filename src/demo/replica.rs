@@ -114,7 +114,7 @@ impl DemoReplica {
         }
     }
 
-    /// Ends the process with SIGKILL, as a crash would.
+    /// Kills the process with SIGKILL, as a crash would.
     pub(super) async fn kill(&mut self) -> io::Result<()> {
         match &mut self.process {
             Some(child) => child.kill().await,
@@ -128,7 +128,7 @@ impl DemoReplica {
         let sent = Command::new("kill")
             .arg("-TERM")
             .arg(pid.to_string())
-            // A second Ctrl-C must not end the `kill` command.
+            // A second Ctrl-C must not terminate the `kill` command.
             .process_group(0)
             .status()
             .await;

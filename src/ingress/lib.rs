@@ -4,8 +4,8 @@
 //! client -- TCP --> ingress -- local API --> tailscaled == WireGuard ==> peer API of the node
 //! ```
 //!
-//! The ingress has no keys and never ends TLS. It learns the nodes from the `tailscaled` beside it,
-//! and talks to no replica. Invariants and decisions: `DESIGN.md`.
+//! The ingress has no keys and never terminates TLS. It learns the nodes from the `tailscaled`
+//! beside it, and talks to no replica. Invariants and decisions: `DESIGN.md`.
 
 mod args;
 mod connection;

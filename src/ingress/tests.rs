@@ -202,7 +202,7 @@ async fn an_ingress_is_healthy_without_a_lock_or_with_a_signature() {
 }
 
 #[tokio::test]
-async fn every_kind_of_withdrawal_ends_open_connections_and_other_changes_do_not() {
+async fn every_kind_of_withdrawal_closes_open_connections_and_other_changes_do_not() {
     for (pointer, value, problem) in [
         ("/Peer", Value::Null, ""),
         ("/Peer/web/CapMap", json!({format!("{PORTS}8443"): []}), ""),

@@ -1,4 +1,4 @@
-//! Errors that end an import, and errors that only leave out a row or an object.
+//! Errors that abort an import, and errors that only leave out a row or an object.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use hydrascale_cluster::{ProposeError, ReadError};
 use hydrascale_state::ApplyError;
 use hydrascale_state::secret::SecretParseError;
 
-/// Error that ends an import. Only [`Self::Cluster`] can occur after something was written.
+/// Error that aborts an import. Only [`Self::Cluster`] can occur after something was written.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     /// A database or a file cannot be read.

@@ -167,7 +167,7 @@ mod tests {
     async fn read_all(mut io: DuplexStream) -> (usize, Duration) {
         let start = Instant::now();
         let mut read = Vec::new();
-        // A reset also ends the connection.
+        // A reset also closes the connection.
         let _ = io.read_to_end(&mut read).await;
         (read.len(), start.elapsed())
     }

@@ -61,7 +61,7 @@ async fn maintain_streams(
             )
         });
         if status.changed().await.is_err() {
-            // The replica has stopped, which also ends this task.
+            // The replica has stopped, which also stops this task.
             return std::future::pending().await;
         }
     }

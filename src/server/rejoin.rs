@@ -59,7 +59,7 @@ pub(super) async fn after_damage(config: &ClusterConfig, damage: StartError) -> 
     };
     tracing::error!(error = chain(&damage), "data folder is damaged; trying to rejoin");
     let waiting = async {
-        // systemd would end a start that waits for long.
+        // systemd would stop a start that waits for long.
         tokio::time::sleep(Duration::from_secs(5)).await;
         systemd::notify_ready("damaged; waiting for a quorum of the other replicas");
         std::future::pending().await

@@ -1,4 +1,4 @@
-//! Running replica: its parts, the reasons that end it, and its shutdown.
+//! Running replica: its parts, the reasons that stop it, and its shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -184,7 +184,7 @@ impl RunningReplica {
     /// Waits until `stop` is cancelled or a part of the replica fails.
     ///
     /// # Errors
-    /// The failure that ended the replica.
+    /// The failure that stopped the replica.
     pub(super) async fn run(&mut self, stop: &CancellationToken) -> Result<(), ServeError> {
         tokio::select! {
             // In this order, a specific error wins over the end of the task that reported it.
@@ -259,7 +259,8 @@ async fn announcement_error(
 
 /// Starts the tasks that read files again: the additional DNS records and the certificates at an
 /// interval, and on request the configuration, then the sealing keys, then the certificates, the
-/// policy file and the parts in `then`. The returned channels report the errors that end the replica.
+/// policy file and the parts in `then`. The returned channels report the errors that stop the
+/// replica.
 fn spawn_reload_tasks(
     mut reloader: Reloader,
     reload: Reload,

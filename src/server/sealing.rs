@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns a source that unseals the Noise key for each handshake, so that the plain key is in
 /// memory only for that time. It does not log why unsealing fails: the task of [`spawn`] reports
-/// that, and ends the replica.
+/// that, and stops the replica.
 pub(super) fn noise_key_source(keyring: Keyring) -> NoiseKeySource {
     Arc::new(move |state| match unseal_noise_key(&keyring.keys(), state) {
         Ok(Some(key)) => Ok(key),

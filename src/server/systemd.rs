@@ -14,7 +14,7 @@ pub(super) fn notify_stopping() {
 }
 
 /// Feeds the watchdog of the unit, if it has one, for as long as the runtime runs tasks. The loss of
-/// the quorum does not count as a failure: a restart would not help, and would end the relay.
+/// the quorum does not count as a failure: a restart would not help, and would stop the relay.
 pub(super) fn feed_watchdog() -> Option<AbortOnDropHandle<()>> {
     let limit = sd_notify::watchdog_enabled()?;
     Some(AbortOnDropHandle::new(tokio::spawn(async move {

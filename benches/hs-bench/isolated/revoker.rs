@@ -28,7 +28,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 
 /// Nodes of one user: a witness with a stream on each selected replica, and peers to delete.
 pub(crate) struct Revoker {
-    /// A value starts the revocations, and a drop ends them.
+    /// A value starts the revocations, and a drop stops them.
     running: watch::Sender<()>,
     thread: JoinHandle<Result<Vec<Duration>>>,
 }

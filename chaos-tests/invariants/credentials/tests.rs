@@ -33,7 +33,7 @@ fn tailnet() -> Monitored {
     ops.into_iter().fold(Monitored::new(), Monitored::with)
 }
 
-/// Returns commands that end a credential of [`tailnet`].
+/// Returns commands that revoke a credential of [`tailnet`].
 fn ends() -> Vec<(Op, Invariant)> {
     let expiry = v1::SetNodeExpiry { node_id: 1, expires_at_ms: Some(0), renewable: false };
     let redeem = v1::RedeemCliLogin {
@@ -59,7 +59,7 @@ fn ends() -> Vec<(Op, Invariant)> {
 }
 
 #[test]
-fn a_credential_that_survives_its_end_is_reported() {
+fn a_credential_that_survives_its_revocation_is_reported() {
     for (end, invariant) in ends() {
         let found = tailnet().pretend(end.clone(), op::tick());
         assert!(found.contains(&invariant), "{end:?}: {found:?}");
@@ -78,7 +78,7 @@ fn a_credential_that_returns_later_is_reported() {
 }
 
 #[test]
-fn a_node_that_an_ended_credential_admits_is_reported() {
+fn a_node_that_a_revoked_credential_admits_is_reported() {
     let approval = Op::ApproveLogin(v1::ApproveLogin {
         auth_id: AUTH_ID.into(),
         user_id: 1,
@@ -109,7 +109,7 @@ fn a_node_that_an_ended_credential_admits_is_reported() {
 }
 
 #[test]
-fn only_the_source_of_a_suspension_ends_it() {
+fn only_the_source_of_a_suspension_lifts_it() {
     let mut net = Monitored::new().with(suspension(v1::SuspendedBy::Admin, true));
     let [by_admin, by_scim] =
         [v1::SuspendedBy::Admin, v1::SuspendedBy::Scim].map(|by| suspension(by, false));

@@ -33,7 +33,7 @@ const LOG_LIMIT: Duration = Duration::from_secs(5);
 /// End of a replica's process that has exited by itself.
 #[derive(Debug)]
 pub struct Exit {
-    /// Exit code; `None` if a signal ended the process.
+    /// Exit code; `None` if a signal terminated the process.
     pub code: Option<i32>,
     /// Log of the process.
     pub log: Log,

@@ -107,7 +107,7 @@ impl Modes {
     }
 }
 
-/// Reason to end both directions of a connection with a TCP reset.
+/// Reason to close both directions of a connection with a TCP reset.
 #[derive(Debug)]
 pub(super) struct ResetConnection;
 

@@ -108,7 +108,7 @@ fn run_process(name: &str) -> Result<()> {
     let seed = seed()?;
     let scratch = new_scratch()?;
     let place = format!("{SEED}={seed}, logs in {}", scratch.path().display());
-    // Printed first, because Ctrl-C ends this process and leaves the folder.
+    // Printed first, because Ctrl-C stops this process and leaves the folder.
     println!("{place}");
     let mut command = netns::command_inside()?;
     command.env(SCENARIO, name).env(SCRATCH, scratch.path());

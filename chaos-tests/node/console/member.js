@@ -14,7 +14,7 @@ const POLICY = `{
   ],
 }`;
 const ACCESS_MS = 10_000;
-/** Time that a loaded machine may need to end a connection. */
+/** Time that a loaded machine may need to close a connection. */
 const TOLERANCE_MS = 5000;
 
 /** Waits for the end of the open connection, and returns the time of its last byte. */

@@ -183,15 +183,15 @@ async function offboard(admin) {
   await admin.goTo('Users');
   await choose(admin, 'leaver', 'Off-board');
   const choice = admin.field(`pre-auth key ${preAuthKey.id}`);
-  assert.equal(await choice.inputValue(), '', 'nothing ends without a choice');
-  await choice.selectOption('end');
+  assert.equal(await choice.inputValue(), '', 'nothing is revoked without a choice');
+  await choice.selectOption('revoke');
   const machine = admin.page.getByLabel(/^node \d+ \(leftover\)/);
   assert.equal(await machine.inputValue(), 'handOver', 'a node with tags stays by default');
-  await machine.selectOption('end');
+  await machine.selectOption('revoke');
   await admin.checkAxe('off-boarding');
   await admin.click('Off-board');
   await admin.see('Off-boarded leaver');
-  await admin.page.getByRole('heading', { name: 'Ended', exact: true }).waitFor();
+  await admin.page.getByRole('heading', { name: 'Revoked', exact: true }).waitFor();
   await admin.seeRow(`pre-auth key ${preAuthKey.id}`, 'tag:web');
   await admin.confirm('Close');
 }

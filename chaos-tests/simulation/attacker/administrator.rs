@@ -156,7 +156,7 @@ impl World {
     }
 
     /// Off-boards the attacker's user, or revokes its credential as stolen with all nodes.
-    pub(super) async fn end_access(&self) -> Option<Step> {
+    pub(super) async fn revoke_access(&self) -> Option<Step> {
         let mut requests = Vec::new();
         let hands_over = self.attacker.role.is_some() && self.dice.chance(50);
         if let Some(role) = self.attacker.role {

@@ -105,7 +105,7 @@ impl Oracle {
     fn may_undo(&self, decision: &Decision, change: &Change<'_>) -> bool {
         let is_request = matches!(change.kind, Kind::Request { .. });
         let by_scope = |scope| is_request && self.given.administers(scope);
-        // A client may end its own node.
+        // A client may remove its own node.
         let has_left = |id| !is_request && change.after.node(id).is_none();
         match *decision {
             Decision::Suspended(_) | Decision::Ended { .. } => false,
@@ -173,7 +173,7 @@ impl Oracle {
         }
         let mut nodes = change.attacker.nodes(change.after);
         let node = nodes
-            .find(|node| node.has_access(change.now) && self.must_have_ended(node))
+            .find(|node| node.has_access(change.now) && self.must_be_revoked(node))
             .map(|node| node.id);
         require!(node.is_none(), "end: {node:?} has access");
         let identity = self.identities.iter().find(|id| change.after.oauth_client(id).is_some());

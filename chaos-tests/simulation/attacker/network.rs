@@ -142,7 +142,7 @@ impl Oracle {
             let Some(peer) = peer.filter(|peer| !peer.expired) else {
                 continue;
             };
-            require!(!self.must_have_ended(node), "end: node {} is a peer", node.id);
+            require!(!self.must_be_revoked(node), "end: node {} is a peer", node.id);
             let is_stopped = self.is_suspended && node.user_id == self.given.person;
             require!(!is_stopped, "suspension: node {} is a peer", node.id);
             self.check_foreign_addresses(peer, change, network)?;

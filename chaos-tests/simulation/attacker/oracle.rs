@@ -122,7 +122,7 @@ impl Oracle {
     }
 
     /// Returns true if a node of the attacker must have no access.
-    pub(super) const fn must_have_ended(&self, node: &Node) -> bool {
+    pub(super) const fn must_be_revoked(&self, node: &Node) -> bool {
         self.has_ended && !(self.has_handed_over && node.user_id.is_none())
     }
 

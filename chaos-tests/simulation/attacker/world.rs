@@ -90,7 +90,7 @@ impl World {
         self.replica.pass(Duration::from_secs(3)).await;
         let before = self.replica.state();
         let step = match self.dice.roll() % 100 {
-            _ if number == STEPS => Box::pin(self.end_access()).await,
+            _ if number == STEPS => Box::pin(self.revoke_access()).await,
             0..15 if number < STEPS => Box::pin(self.administer()).await,
             15 if number < STEPS => Box::pin(self.ask_as_colleague()).await,
             roll if roll < 50 || !self.has_api_access() => Box::pin(self.use_device()).await,

@@ -29,7 +29,7 @@ pub(crate) fn fix(seed: u64) {
     RANDOM.set(Some(seed));
 }
 
-/// Ends the process after so much time of the processor, so that an endless loop fails its seed.
+/// Stops the process after so much time of the processor, so that an endless loop fails its seed.
 pub(super) fn limit_processor_time(limit: Duration) {
     let limit = libc::rlimit { rlim_cur: limit.as_secs(), rlim_max: limit.as_secs() };
     // SAFETY: the pointer is valid during the call.

@@ -64,7 +64,7 @@ pub(super) struct Host {
 pub(super) enum Order {
     /// Starts the process with this number.
     Start { id: u64, start: u64 },
-    /// Ends the process; the disk keeps part of the unsynced data.
+    /// Stops the process; the disk keeps part of the unsynced data.
     Stop { id: u64, keep: Keep },
 }
 

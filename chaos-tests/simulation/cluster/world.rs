@@ -152,7 +152,7 @@ pub(super) fn counts() -> BTreeMap<String, u64> {
     COUNTS.with_borrow(Clone::clone)
 }
 
-/// Reports a violated invariant, as its name, a colon and the details. It ends the simulation.
+/// Reports a violated invariant, as its name, a colon and the details. It stops the simulation.
 pub(crate) fn violation(what: String) {
     VIOLATIONS.with_borrow_mut(|violations| {
         if violations.len() < VIOLATIONS_MAX {

@@ -1,4 +1,4 @@
-//! Callers, the commands that end what they have created, and reservations of names.
+//! Callers, the commands that revoke what they have created, and reservations of names.
 
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::{self, Interface};

@@ -75,7 +75,7 @@ impl Committed {
     ) -> impl Iterator<Item = Option<Netmap>> {
         let after_next_end = move |state: &Arc<State>| {
             let end = state.next_access_change().filter(|at| *at <= now)?;
-            state.without_ended_access(end).map(Arc::new)
+            state.without_expired_access(end).map(Arc::new)
         };
         let ended = states.iter().flat_map(move |(index, state)| {
             iter::successors(after_next_end(state), after_next_end).map(move |later| {

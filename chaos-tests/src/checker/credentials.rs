@@ -109,8 +109,8 @@ impl Life<'_> {
         }
     }
 
-    /// Returns true if every operation that may have ended the credential before the end of `used`
-    /// was undone before its start.
+    /// Returns true if every operation that may have revoked the credential before the end of
+    /// `used` was undone before its start.
     fn is_valid_during(&self, used: &Operation) -> bool {
         let is_undone = |revoke: &Operation| {
             let mut restorations = self.acknowledged(Effect::Restore);

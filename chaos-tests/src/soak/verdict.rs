@@ -133,7 +133,7 @@ pub(super) struct Observed {
     /// Value of `counts` in the middle of the soak.
     pub(super) first_half: Counts,
     pub(super) series: Vec<Series>,
-    /// Error that ended the soak, such as a replica that exited.
+    /// Error that stopped the soak, such as a replica that exited.
     pub(super) failure: Option<String>,
     pub(super) finished: bool,
 }

@@ -20,7 +20,7 @@ pub(super) async fn follow(context: Context) -> Result<()> {
     hosts.run("laptop", LINK_PROGRAM).await?;
     let mut reader = Reader::open(&context, "deploy/docs/OFFBOARDING.md", hosts)?;
 
-    reader.follow_to("End it or hand it over").await?;
+    reader.follow_to("Revoke it or hand it over").await?;
     expect_last(&reader, &["node:1", "auth-key:2", "client:", "ann@"])?;
     let refusal = run(&mut reader, JOIN_AGAIN).await?;
     ensure!(refusal.contains("suspended"), "{refusal}");

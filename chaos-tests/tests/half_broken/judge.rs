@@ -1,4 +1,4 @@
-//! Checks that all rows share. A missed check does not end a scenario, so that a failure lists all
+//! Checks that all rows share. A missed check does not stop a scenario, so that a failure lists all
 //! symptoms.
 
 use std::cell::RefCell;

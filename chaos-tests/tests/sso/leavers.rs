@@ -1,4 +1,5 @@
-//! What an administrator has created stops with her, and what a stolen key has created ends with it.
+//! What an administrator has created stops with her, and what a stolen key has created is revoked
+//! with it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Provisioning by SCIM, and the time in which it ends open connections.
+//! Provisioning by SCIM, and the time in which it closes open connections.
 
 use std::time::{Duration, Instant};
 

@@ -89,7 +89,7 @@ async fn stop_netmap_caches(tailnet: &mut Tailnet, context: &Context) -> Result<
 }
 
 /// After a switch back to a profile, client 1.102 does not follow a former peer to a new relay,
-/// although its netmap has that relay. A restart ends that.
+/// although its netmap has that relay. A restart fixes that.
 async fn forget_former_relays(laptop: Tailscaled) -> Result<Tailscaled> {
     laptop.restart(Program::Tailscale).await
 }

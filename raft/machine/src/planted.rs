@@ -83,7 +83,7 @@ pub enum Bug {
     ScheduledExpiryCleared,
     /// The suspension of a user does not stop the tagged keys that the user created.
     TaggedKeysOfLeaver,
-    /// The revocation of a stolen credential ends only what it has created itself.
+    /// The revocation of a stolen credential includes only what it has created itself.
     GrandchildrenSurvive,
     /// A name or address is not reserved when its holder loses it.
     FreedNameNotReserved,

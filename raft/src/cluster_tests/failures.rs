@@ -143,7 +143,7 @@ async fn no_call_spins_once_consensus_has_ended() {
     let cluster = TestCluster::single_with(configure).await;
     let replica = cluster.replicas[0].replica();
     let before = replica.metrics();
-    // The state machine halts on this command, which ends consensus.
+    // The state machine halts on this command, which stops consensus.
     assert!(replica.propose("nonsense".into()).await.is_err());
     assert!(replica.read_index().await.is_err());
     let after = replica.metrics();

@@ -244,7 +244,7 @@ async fn a_replica_of_another_cluster_gets_no_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bytes_that_are_no_tls_end_the_connection_and_nothing_else() {
+async fn bytes_that_are_no_tls_close_the_connection_and_nothing_else() {
     let cluster = TestCluster::single().await;
     let first = &cluster.replicas[0];
     let addr = cluster.overrides.resolve(&first.config.advertise_addr);

@@ -3,7 +3,7 @@
 //! A write is an unsynced batch that is visible to readers at once. [`sync::SyncThread`] syncs it
 //! together with all other pending writes and only then completes its callback. Votes go through
 //! the same thread, so that no vote becomes durable before an earlier append. Any error on this
-//! path ends the process (see [`crate::fatal`]); nothing is retried.
+//! path terminates the process (see [`crate::fatal`]); nothing is retried.
 
 pub(crate) mod cache;
 mod reader;
@@ -68,7 +68,7 @@ impl LogStore {
         self.queue.wait_synced().await
     }
 
-    /// Writes a batch. An error ends the process.
+    /// Writes a batch. An error terminates the process.
     fn write(&self, step: &'static str, batch: WriteBatch) -> io::Result<()> {
         if self.fatal.has_failed() {
             return Err(stopped());

@@ -235,7 +235,7 @@ impl Storage {
         Ok(())
     }
 
-    /// Only ends the sync thread, to simulate a killed process.
+    /// Only stops the sync thread, to simulate a killed process.
     #[cfg(test)]
     pub(crate) async fn kill(self) {
         self.sync.stop().await;

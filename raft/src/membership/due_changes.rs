@@ -21,7 +21,7 @@ pub(super) enum MembershipChange {
 /// State of the cluster as observed by its leader.
 #[derive(Debug, Default)]
 pub(super) struct ClusterView {
-    /// Id of the leader. It does not end its own vote; the next leader does.
+    /// Id of the leader. It does not remove its own vote; the next leader does.
     pub(super) own: u64,
     pub(super) members: BTreeSet<u64>,
     pub(super) voters: BTreeSet<u64>,

@@ -51,7 +51,7 @@ const UNCERTIFIED_WINDOW: u32 = 64 << 10;
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
-/// Tokens that end connections.
+/// Tokens that close connections.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionTokens {
     /// Accepts nothing new; calls in progress may finish.

@@ -23,7 +23,8 @@ pub enum GroupsCommand {
     List,
     /// Let users ask for a group of the policy, or change the given settings of such a group
     Set(SetArgs),
-    /// End all access through a group, and accept no further requests; the policy keeps the group
+    /// Revoke all access through a group, and accept no further requests; the policy keeps the
+    /// group
     #[command(visible_alias = "rm")]
     Delete {
         /// Name of the group
@@ -67,7 +68,7 @@ pub(super) async fn run(
         GroupsCommand::Delete { group } => {
             let answer = context.api()?.call(DELETE_REQUESTABLE_GROUP.call([&group])).await?;
             let sentence =
-                format!("{group} is no longer requestable, and all access on request has ended");
+                format!("{group} is no longer requestable, and all access on request was revoked");
             context.out.result(&sentence, &answer)
         }
     }

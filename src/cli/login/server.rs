@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 const RESPONSE_BYTES_MAX: usize = 16 * 1024;
 /// Increase of the polling interval after `slow_down` (RFC 8628, section 3.5).
 const SLOW_DOWN: Duration = Duration::from_secs(5);
-/// Number of failed requests in a row that end the polling; enough for an election.
+/// Number of failed requests in a row that stop the polling; enough for an election.
 const FAILURES_MAX: u32 = 10;
 
 /// Error response of OAuth (RFC 6749, section 5.2).

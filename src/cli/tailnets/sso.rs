@@ -15,7 +15,7 @@ pub enum SsoCommand {
     /// An account must pass each of --domains, --users and --groups that is given. At least one of
     /// them is needed.
     Set(SetArgs),
-    /// End the sign-ins at a provider; users and nodes that exist stay
+    /// Disable sign-in at a provider; users and nodes that exist stay
     Remove(Selection),
 }
 

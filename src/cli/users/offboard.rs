@@ -64,7 +64,7 @@ pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> an
     let call = OFFBOARD_USER.call([&user.id]);
     let answer = context.api()?.send(call, &body).await?;
     context.warn(&answer.warnings);
-    let ended = section("Ended", &answer.ended);
+    let ended = section("Revoked", &answer.ended);
     let kept = section("Kept", &answer.kept);
     let text = format!("User off-boarded\n{ended}\n{kept}");
     context.out.result(&text, &answer)
@@ -98,7 +98,7 @@ fn decision(leftover: &LeftoverJson, all: &[LeftoverJson], request: &OffboardReq
     let client = entities.find(|of| leftover.through.as_ref() == Some(&of.id));
     let kept_client = client.filter(|client| ends(client, request) != Some(true));
     match (kept_client, ends(&leftover.entity, request)) {
-        _ if leftover.personal => "ends in any case".to_owned(),
+        _ if leftover.personal => "always revoked".to_owned(),
         _ if request.end.contains(&leftover.entity.id) => "end".to_owned(),
         (Some(client), _) => format!("stays if {} stays", client.id),
         (None, Some(true)) => "end".to_owned(),

@@ -136,7 +136,7 @@ async fn a_new_leader_approves_routes_left_by_the_last_one() {
 }
 
 #[tokio::test]
-async fn a_policy_that_is_not_understood_approves_nothing_and_ends_nothing() {
+async fn a_policy_that_is_not_understood_approves_nothing_and_revokes_nothing() {
     let mut approver = Approver::new().await;
     let node = approver.router(1, r#"["10.1.0.0/16"]"#).await;
     approver.policy("{ fromTheFuture").await;

@@ -14,7 +14,7 @@ use tracing_subscriber::fmt::writer::MakeWriterExt;
 const QUEUED_LINES_MAX: usize = 16 * 1024;
 /// Time for which a stopping replica waits for the reader.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
-/// Module whose lines are written directly, because it ends the process without a flush.
+/// Module whose lines are written directly, because it stops the process without a flush.
 const EXITING_MODULE: &str = "hydrascale_raft::fatal";
 
 static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();

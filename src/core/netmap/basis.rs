@@ -20,7 +20,7 @@ pub struct Basis {
     /// Raft log index of [`Self::state`].
     pub index: u64,
     /// Number of times that this replica has changed the state without a log entry
-    /// ([`State::with_paths`], [`State::without_ended_access`]).
+    /// ([`State::with_paths`], [`State::without_expired_access`]).
     pub revision: u64,
     /// State of the tailnet.
     pub state: Arc<State>,

@@ -92,7 +92,7 @@ impl fmt::Display for Warnings {
 pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
     check_length(text)?;
     // The tests are about the file, whoever has access on request at the moment.
-    let lasting = state.without_ended_access(Timestamp::from_unix_ms(i64::MAX));
+    let lasting = state.without_expired_access(Timestamp::from_unix_ms(i64::MAX));
     let state = lasting.as_ref().unwrap_or(state);
     let run = |document: &Document, term_entries| match document.has_tests() {
         true => run_tests::run(document, term_entries, &NodeTable::for_tests(state)),

@@ -43,8 +43,12 @@ impl User {
         ends.min().map(Timestamp::from_unix_ms)
     }
 
-    /// Ends the open requests that meet a condition.
-    pub(super) fn end_access(&mut self, at: Timestamp, is_meant: impl Fn(&AccessRequest) -> bool) {
+    /// Revokes the open requests that meet a condition.
+    pub(super) fn revoke_access(
+        &mut self,
+        at: Timestamp,
+        is_meant: impl Fn(&AccessRequest) -> bool,
+    ) {
         for request in &mut self.access {
             if is_open(request) && is_meant(request) {
                 close(request, AccessState::Ended, at);
@@ -93,9 +97,10 @@ impl State {
         self.users.requesters().next().map(|(at, _)| at)
     }
 
-    /// Returns this state without the access that has ended by `now`; `None` if nothing is due. Access
-    /// thus ends on time although no command can be committed. The result is only for readers.
-    pub fn without_ended_access(&self, now: Timestamp) -> Option<Self> {
+    /// Returns this state without the access that has expired by `now`; `None` if nothing is due.
+    /// Access thus ends on time although no command can be committed. The result is only for
+    /// readers.
+    pub fn without_expired_access(&self, now: Timestamp) -> Option<Self> {
         self.next_access_change().filter(|at| *at <= now)?;
         let mut state = self.clone();
         for (_, user) in self.users.requesters().take_while(|(at, _)| *at <= now) {

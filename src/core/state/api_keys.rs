@@ -23,7 +23,7 @@ pub struct ApiKey {
     pub imported_hash: String,
     /// Time at which the key expires; `None` means never.
     pub expires_at: Option<Timestamp>,
-    /// True if an administrator ended the key: it is expired at any time.
+    /// True if an administrator expired the key: no clock makes it valid again.
     pub expired_on_request: bool,
     /// Time at which the key was created.
     pub created_at: Timestamp,

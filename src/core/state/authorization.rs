@@ -169,7 +169,7 @@ impl Node {
     }
 
     /// Removes the routes and attributes that were granted to the node under a former owner.
-    pub(super) fn end_grants(&mut self) {
+    pub(super) fn revoke_grants(&mut self) {
         self.approved_routes.clear();
         self.attributes = self.attributes.reported();
     }

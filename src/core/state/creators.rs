@@ -1,4 +1,4 @@
-//! Rule 2: everything knows who made it, and can be ended from there.
+//! Rule 2: everything knows who made it, and can be revoked from there.
 //!
 //! Each [`Entity`] has a row that names its creator, and the other *contributors* that have given it
 //! rights. These are its parents, and no entity is its own ancestor. The row of a deleted entity
@@ -80,7 +80,8 @@ pub struct Leftover {
     pub entity: Entity,
     /// True if it acts as the person, so that nobody else can take it over.
     pub is_personal: bool,
-    /// Client of the person from which it descends. It needs a decision only if that client ends.
+    /// Client of the person from which it descends. It needs a decision only if that client is
+    /// revoked.
     pub through: Option<Entity>,
 }
 

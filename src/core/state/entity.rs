@@ -177,7 +177,7 @@ impl State {
         })
     }
 
-    /// Returns true if an entity exists and has not ended. A suspension does not end it.
+    /// Returns true if an entity exists and is still valid. A suspension does not change that.
     pub fn is_active(&self, entity: &Entity, now: Timestamp) -> bool {
         match entity {
             Entity::ApiKey(id) => self.api_key(*id).is_some_and(|key| !key.is_expired(now)),

@@ -87,7 +87,7 @@ pub struct Node {
     pub expires_at: Option<Timestamp>,
     /// Expiry that an administrator has set. Until that time, no login extends the key beyond it.
     pub scheduled_expiry: Option<Timestamp>,
-    /// True if an administrator or a logout ended the node key: it is expired at any time.
+    /// True if an administrator or a logout expired the node key: no clock makes it valid again.
     pub expired_on_request: bool,
     /// True if the node key has expired only because the node logged out.
     pub logged_out: bool,

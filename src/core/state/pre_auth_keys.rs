@@ -47,7 +47,7 @@ pub struct PreAuthKey {
     pub encrypted_key: Vec<u8>,
     /// Time at which the key expires; `None` means at once, as in headscale's API.
     pub expires_at: Option<Timestamp>,
-    /// True if an administrator ended the key: it is expired at any time.
+    /// True if an administrator expired the key: no clock makes it valid again.
     pub expired_on_request: bool,
     /// Time at which the key was created.
     pub created_at: Timestamp,

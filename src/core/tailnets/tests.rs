@@ -221,7 +221,7 @@ fn a_caller_without_a_credential_cannot_find_a_tailnet_by_its_id() {
 }
 
 #[test]
-fn a_suspension_ends_all_access_until_it_is_lifted() {
+fn a_suspension_revokes_all_access_until_it_is_lifted() {
     let mut cluster = with_node();
     let key = cluster.ok(ACME, op::api_key(1, None, &[]));
     for is_suspended in [true, false] {

@@ -81,7 +81,7 @@ hydrascale_net::metrics! {
 #[derive(Default)]
 struct Entry {
     known: watch::Sender<Known>,
-    /// Latest fetch. It is a task, so that a caller who disconnects does not end it.
+    /// Latest fetch. It is a task, so that a caller who disconnects does not stop it.
     fetch: JoinSet<()>,
 }
 

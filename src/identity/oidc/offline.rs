@@ -72,8 +72,8 @@ impl<'a> Account<'a> {
         Ok(Offline::Missing)
     }
 
-    /// A revocation can end all tokens of the account's session, so a provider that several tailnets
-    /// use gets none.
+    /// A revocation can invalidate all tokens of the account's session, so a provider that several
+    /// tailnets use gets none.
     async fn revoke(&self, grant: &Grant) {
         if !self.is_shared {
             self.provider.revoke(&grant.token).await;
@@ -81,7 +81,7 @@ impl<'a> Account<'a> {
     }
 
     /// Revokes a refused token before the next one is requested. It can work again, as after an
-    /// account was enabled, and a revocation ends all tokens of a session.
+    /// account was enabled, and a revocation invalidates all tokens of a session.
     pub(super) async fn revoke_refused(&self) {
         if let Some(stored) = self.stored.as_ref().filter(|_| self.is_refused) {
             self.revoke(stored).await;
@@ -99,7 +99,7 @@ impl<'a> Account<'a> {
         }
     }
 
-    /// Revokes a token that will not be stored, unless that could end the stored one.
+    /// Revokes a token that will not be stored, unless that could invalidate the stored one.
     pub(super) async fn discard(&self, unused: &Grant) {
         let is_apart =
             |stored: &Grant| unused.session.is_some() && stored.session != unused.session;

@@ -61,7 +61,7 @@ impl Purpose {
         matches!(self, Self::Check(_))
     }
 
-    /// Returns true if the sign-in gives access that the token refresh must be able to end.
+    /// Returns true if the sign-in gives access that the token refresh must be able to revoke.
     pub(super) const fn gives_lasting_access(&self) -> bool {
         !matches!(self, Self::Check(_))
     }

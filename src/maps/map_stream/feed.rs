@@ -282,7 +282,7 @@ impl Batcher {
         let (index, state) = self.committed.clone();
         let now = self.clock.now();
         let is_same = index == self.basis.index && Arc::ptr_eq(&reports, &self.reports);
-        if is_same && !self.batch.reset && !has_ended_access(&self.basis, now) {
+        if is_same && !self.batch.reset && !has_expired_access(&self.basis, now) {
             return Some(false);
         }
         let reports = [std::mem::replace(&mut self.reports, Arc::clone(&reports)), reports];
@@ -381,10 +381,10 @@ fn compute_delta(
         reset |= state.withdraws_paths(&before.state, &reported);
     }
     // Access ends by this replica's clock, also while the cluster cannot commit that.
-    state = state.without_ended_access(now).map_or(state, Arc::new);
+    state = state.without_expired_access(now).map_or(state, Arc::new);
     let users = state.indexed_users().changed_since(before.state.indexed_users());
     change.users.extend(users);
-    let is_local = reset || !reported.is_empty() || has_ended_access(&before, now);
+    let is_local = reset || !reported.is_empty() || has_expired_access(&before, now);
     let (mut after, change) = match reset {
         true => (Basis::of(index, state), change),
         false => before.follow(index, state, change),
@@ -395,7 +395,7 @@ fn compute_delta(
 }
 
 /// Returns true if a basis has a request for access whose time has passed.
-fn has_ended_access(basis: &Basis, now: Timestamp) -> bool {
+fn has_expired_access(basis: &Basis, now: Timestamp) -> bool {
     basis.state.next_access_change().is_some_and(|at| at <= now)
 }
 

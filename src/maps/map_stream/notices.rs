@@ -22,7 +22,7 @@ const IDS: [&str; 5] = [
     "hydrascale-funnel",
 ];
 const DOWNLOAD_URL: &str = "https://tailscale.com/download";
-/// A key has the warning for at most this part of `node.expiry`, so that a login ends it.
+/// A key has the warning for at most this part of `node.expiry`, so that a login clears it.
 const WARNED_PART_OF_LIFE: u32 = 4;
 
 /// Messages that are due for a client, or that it shows.

@@ -20,7 +20,7 @@ thread_local! {
     static PACE: RefCell<Pace> = RefCell::default();
 }
 
-/// Owner of the threads. Dropping it ends them and their tasks, without waiting.
+/// Owner of the threads. Dropping it stops them and their tasks, without waiting.
 pub(crate) struct ForwardingThreads(Option<Runtime>);
 
 impl ForwardingThreads {
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn dropping_the_threads_inside_a_runtime_ends_their_tasks() {
+    async fn dropping_the_threads_inside_a_runtime_stops_their_tasks() {
         let (threads, handle) = ForwardingThreads::start().unwrap();
         let task = handle.spawn(std::future::pending::<()>());
         drop(threads);

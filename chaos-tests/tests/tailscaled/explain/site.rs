@@ -186,7 +186,8 @@ impl Site {
         Ok(())
     }
 
-    /// Changes what an administrator sets for a node. Other tags end its approvals and attributes.
+    /// Changes what an administrator sets for a node. Other tags remove its approvals and
+    /// attributes.
     async fn administer_node(&mut self, index: usize, old: &Device, new: &Device) -> Result<()> {
         let id = &self.ids[index];
         let is_retagged = new.tags != old.tags;

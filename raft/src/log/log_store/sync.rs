@@ -21,7 +21,7 @@ pub(crate) enum Waiter {
     Append(IOFlushed<TypeConfig>),
     /// Waiting caller: a vote, or an append that must not return early.
     Caller(oneshot::Sender<io::Result<()>>),
-    /// Ends the thread after it has completed all earlier requests.
+    /// Stops the thread after it has completed all earlier requests.
     Stop,
 }
 
@@ -83,7 +83,7 @@ impl SyncThread {
         self.queue.clone()
     }
 
-    /// Completes all requests registered so far and ends the thread. Waits for its last sync.
+    /// Completes all requests registered so far and stops the thread. Waits for its last sync.
     pub(crate) async fn stop(self) {
         let stopped = blocking::run(move || drop(self));
         if stopped.await.is_err() {

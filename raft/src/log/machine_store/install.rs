@@ -34,7 +34,7 @@ pub(crate) enum InstallError {
     Engine(#[from] EngineError),
 }
 
-/// Installs `file`. An error of the engine ends the process.
+/// Installs `file`. An error of the engine terminates the process.
 pub(crate) fn install(
     engine: &dyn Engine,
     snapshots: &SnapshotStore,

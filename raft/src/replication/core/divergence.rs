@@ -67,7 +67,7 @@ impl Core {
         }
     }
 
-    /// Ends consensus for good. The process keeps running, so that it can report the reason.
+    /// Stops consensus for good. The process keeps running, so that it can report the reason.
     async fn halt(&self, index: u64) {
         let id = self.id();
         let reason = format!(

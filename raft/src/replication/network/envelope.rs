@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn the_refusals_that_end_a_replica_are_recognised() {
+    fn the_refusals_that_stop_a_replica_are_recognised() {
         let removed = Refusal::Removed { replica: 3 }.into_status();
         assert!(Refusal::is_removed(&removed) && !Refusal::is_went_back(&removed));
         let went_back = Refusal::WentBack.into_status();

@@ -110,6 +110,6 @@ export function declare(names: string[], old?: Group) {
 
 const remove = ({ name }: Group) => ({
   title: `Stop requests for ${name}`,
-  content: <p>All requests for this group end, and so does the access that they give. The policy keeps the group.</p>,
+  content: <p>This revokes all requests for this group, and the access that they give. The policy keeps the group.</p>,
   action: () => change(path`DELETE /v1/access/group/${name}`),
 });

@@ -66,7 +66,7 @@ function actions(request: Request) {
   const details = <Details id={id} />;
   if (needsDecision(request)) return [button('Approve', 'approve', details), ' ', button('Deny', 'deny', null)];
   if (state === 'waiting') return isOwn && button('Withdraw', 'end', null);
-  return state === 'active' && (isOwn || canDecide) && button('End', 'end', details);
+  return state === 'active' && (isOwn || canDecide) && button('Revoke', 'end', details);
 }
 
 function Details({ id }: { id: string }) {

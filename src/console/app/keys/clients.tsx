@@ -3,7 +3,7 @@
 import { Pencil, RefreshCw, Trash2 } from 'lucide-preact';
 import { ApiError, call, path } from '../api';
 import { DialogButton, type Field, type Values, dialogItem, openDialog, showSecret } from '../form';
-import { endCredential, revokeAsStolen } from './lineage';
+import { revokeAsStolen, revokeCredential } from './lineage';
 import { CREDENTIALS, type Credential, readCredentials } from './list';
 import { shortCaller } from './origin';
 import { chips } from './tables';
@@ -186,5 +186,5 @@ const rotate = (client: Credential) => ({
 const remove = (client: Credential) => ({
   title: `Delete ${nameOf(client)}`,
   content: <p>Its access tokens stop working at once. The nodes and keys that it has created stay.</p>,
-  action: () => endCredential(`DELETE ${CREDENTIALS}/${client.id}`),
+  action: () => revokeCredential(`DELETE ${CREDENTIALS}/${client.id}`),
 });

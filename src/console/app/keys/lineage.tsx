@@ -49,8 +49,8 @@ export function creatorsOf(id: string) {
     .join(', created by ');
 }
 
-/** Ends only the credential itself, and tells what stays. */
-export async function endCredential(request: string, body?: unknown) {
+/** Revokes only the credential itself, and tells what stays. */
+export async function revokeCredential(request: string, body?: unknown) {
   const { warnings } = await change<{ warnings?: string[] }>(request, body);
   showWarnings('What it has created stays', warnings);
 }
@@ -75,7 +75,7 @@ export function revokeAsStolen(id: string, name: string) {
     const result = await change<RevokeStolenCredentialResponse>(path`POST /v1/credential/${id}/revoke`, body);
     const content = (
       <>
-        <Entities title="Ended" entities={result.ended} />
+        <Entities title="Revoked" entities={result.ended} />
         <Entities title="Still in the tailnet" entities={result.remaining} />
       </>
     );
@@ -98,10 +98,10 @@ function Preview({ id }: { id: string }) {
   if (!descendants) return null;
   return (
     <>
-      <p>This ends the credential and every credential that descends from it. You cannot undo it.</p>
+      <p>This revokes the credential and every credential that descends from it. You cannot undo it.</p>
       {descendants.length === 0 && <p>Nothing that still works descends from it.</p>}
       <Entities
-        title="Credentials that end with it"
+        title="Credentials that are revoked with it"
         entities={descendants.filter((descendant) => !isOfMachine(descendant))}
       />
       <Entities title="Its nodes and approvals" entities={descendants.filter(isOfMachine)} />

@@ -10,7 +10,7 @@ import { count } from '../text';
 import type { Machine } from '../types';
 import { Badge, Chip, Time } from '../ui';
 import { readUsers, userLink } from '../users/list';
-import { endCredential, revokeAsStolen } from './lineage';
+import { revokeAsStolen, revokeCredential } from './lineage';
 import { type ApiKey, type AuthKey, hasExpired } from './list';
 import { prefixOf, shortCaller } from './origin';
 
@@ -39,7 +39,7 @@ function revoke(key: Key, name: string, route: string, effect: string) {
   const dialog = () => ({
     title: `Revoke ${name}`,
     content: <p>The key stops working at once. {effect}</p>,
-    action: () => endCredential(`POST ${route}`, { id: key.id }),
+    action: () => revokeCredential(`POST ${route}`, { id: key.id }),
   });
   return !hasExpired(key) && dialogItem('Revoke', dialog, { icon: Ban, isDestructive: true });
 }

@@ -91,7 +91,9 @@ function Suspension({ user }: { user: User }) {
         and join tokens that the user has created, also those with tags.
         {user.id === live.session?.user?.id && ' You are this user, so your session ends.'}
       </p>
-      <p>Nodes with tags, OAuth clients, federated identities and webhooks go on. To end them, off-board the user.</p>
+      <p>
+        Nodes with tags, OAuth clients, federated identities and webhooks go on. To revoke them, off-board the user.
+      </p>
       <Entities title="Created by this user" entities={created} />
     </>
   );

@@ -124,7 +124,7 @@ function AuthKeys({ user }: { user: Person }) {
 function Created({ user }: { user: Person }) {
   const created = createdBy(user);
   return created?.length ? (
-    <Section title="Created by this user" summary="When you off-board the user, you end or hand over each of these.">
+    <Section title="Created by this user" summary="When you off-board the user, you revoke or hand over each of these.">
       <EntityTable entities={created} />
     </Section>
   ) : null;

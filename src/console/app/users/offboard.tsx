@@ -1,4 +1,4 @@
-// What a user leaves behind, and the dialog that ends it or hands it over.
+// What a user leaves behind, and the dialog that revokes it or hands it over.
 
 import { path } from '../api';
 import { type Field, type Values, openDialog } from '../form';
@@ -11,10 +11,10 @@ import { readUsers } from './list';
 
 const CHOICES: [string, string][] = [
   ['handOver', 'Hand over'],
-  ['end', 'End'],
+  ['revoke', 'Revoke'],
 ];
 
-/** Kinds that are handed over unless the administrator ends them, so that servers stay connected. */
+/** Kinds that are handed over unless the administrator revokes them, so that servers stay connected. */
 const KEPT_KINDS = ['node', 'approval'];
 
 const readLeftovers = ({ id }: User) => read<ListLeftoversResponse>(path`/v1/user/${id}/offboard`);
@@ -32,13 +32,13 @@ export const offboard = (user: User) => ({
   readFields: () => readFields(user),
   async action({ successor, ...choices }: Values) {
     const chosen = (choice: string) => Object.keys(choices).filter((id) => choices[id] === choice);
-    const body = { end: chosen('end'), handOver: chosen('handOver'), successor: successor || undefined };
+    const body = { end: chosen('revoke'), handOver: chosen('handOver'), successor: successor || undefined };
     const result = await change<OffboardUserResponse>(path`POST /v1/user/${user.id}/offboard`, body);
     const content = (
       <>
         <p>The user is suspended.</p>
         <Warnings texts={result.warnings} />
-        <Entities title="Ended" entities={result.ended} />
+        <Entities title="Revoked" entities={result.ended} />
         <Entities title="Handed over" entities={result.kept} />
       </>
     );
@@ -53,13 +53,13 @@ function Preview({ user }: { user: User }) {
   return (
     <>
       <p>
-        This suspends the user, and ends the user's own nodes and keys. Restoring the user does not bring back what has
-        ended.{user.id === live.session?.user?.id && ' You are this user, so your session ends.'}
+        This suspends the user, and removes the user's own nodes and keys. Restoring the user does not bring them back.
+        {user.id === live.session?.user?.id && ' You are this user, so your session ends.'}
       </p>
       <Warnings
         texts={mentions.map((place) => `The policy names this user at ${place}. Remove the name afterwards.`)}
       />
-      <Entities title="Ends in any case" entities={personal} />
+      <Entities title="Always revoked" entities={personal} />
     </>
   );
 }

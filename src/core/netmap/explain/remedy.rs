@@ -20,7 +20,7 @@ pub struct Problem {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "camelCase")]
 pub enum Remedy {
-    /// End the suspension of the node's user.
+    /// Lift the suspension of the node's user.
     RestoreUser,
     /// Approve the node.
     ApproveNode,

@@ -161,7 +161,7 @@ impl Txn<'_> {
         }
         self.check_not_suspended(Some(user.id))?;
         let now = self.now();
-        user.end_access(now, |request| {
+        user.revoke_access(now, |request| {
             request.group == group.name && request.state() == AccessState::Active
         });
         for request in user.access.iter_mut().filter(|request| request.id == id) {

@@ -149,15 +149,15 @@ impl Txn<'_> {
         Ok(self.put_registered(node))
     }
 
-    /// Ends what the node had under its former owner. If it has lost its access, it cannot hand its
-    /// addresses and its name to another owner either: policies and certificates refer to them.
+    /// Removes what the node had under its former owner. If it has lost its access, it cannot hand
+    /// its addresses and its name to another owner either: policies and certificates refer to them.
     fn leave_owner(
         &mut self,
         old: &Node,
         node: &mut Node,
         admission: &Admission<'_>,
     ) -> Result<(), Refusal> {
-        node.end_grants();
+        node.revoke_grants();
         node.awaits_approval |= self.state.requires_device_approval();
         let was_cut_off = old.approval_revoked || old.is_expired(self.now()) && !old.logged_out;
         let is_same_user = !old.is_tagged() && old.user_id == admission.credential.user;

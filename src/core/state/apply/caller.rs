@@ -94,7 +94,7 @@ impl Txn<'_> {
         self.state.is_active(&entity, self.now()).then_some(entity)
     }
 
-    /// Notes that the command creates, changes or ends an entity, even if it stays as it is.
+    /// Notes that the command creates, changes or revokes an entity, even if it stays as it is.
     pub(super) fn touch(&mut self, entity: impl FnOnce() -> Entity) {
         if let Some(caller) = &mut self.caller {
             caller.touched.insert(entity());
@@ -129,8 +129,9 @@ impl Caller {
     /// Returns what the caller lacks for the effect of an operation on an entity.
     fn lack(&self, entity: &Entity, op: &Op, states: States<'_>) -> Option<Reason> {
         let (before, after) = states;
-        // Who may remove a person may end what that person has, except the clients of the tailnet.
-        let ends_person = matches!(op, Op::DestroyUser(_) | Op::OffboardUser(_));
+        // Who may remove a person may revoke what that person has, except the clients of the
+        // tailnet.
+        let removes_person = matches!(op, Op::DestroyUser(_) | Op::OffboardUser(_));
         // These keep the rights of each key as they are.
         let keeps_rights = matches!(op, Op::RedeemSignInLink(_) | Op::ResetTime(_));
         // After these, off-boarding would no longer find what the person has created.
@@ -153,7 +154,7 @@ impl Caller {
                 versions.find_map(|user| self.authority.lack_of_role(user.role))
             }
             Entity::Client(_) => self.lack_for_credential(entity, states),
-            _ if ends_person => None,
+            _ if removes_person => None,
             Entity::Node(id) => self.lack_for_node(*id, states),
             Entity::ApiKey(_) if self.entity.as_ref() == Some(entity) => None,
             Entity::ApiKey(_)
@@ -172,13 +173,13 @@ impl Caller {
             || rows.any(|row| [row.seen_by_id, row.person_id].contains(&Some(user.0)))
     }
 
-    /// The caller needs all that a credential has and all that it had, but the scope `all` can end
-    /// every credential.
+    /// The caller needs all that a credential has and all that it had, but the scope `all` can
+    /// revoke every credential.
     fn lack_for_credential(&self, entity: &Entity, (before, after): States<'_>) -> Option<Reason> {
         let [old, new] = [before, after].map(|state| Authority::of_entity(state, entity));
         let has_all = self.authority.rights.covers(Rights::ALL);
         let is_new = old.is_none();
-        // A client is the only credential that can change without ending.
+        // A client is the only credential that can change without being revoked.
         let new = new.filter(|_| is_new || matches!(entity, Entity::Client(_)));
         let area = entity.area(if is_new { after } else { before });
         lack_of_rights(&self.authority, Rights::write(area)).or_else(|| {

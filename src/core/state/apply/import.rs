@@ -171,7 +171,7 @@ impl Txn<'_> {
         }
         match self.state.pre_auth_key_by_prefix(&key.prefix) {
             None => self.claim_id(key.id, |tailnet| &mut tailnet.last_pre_auth_key_id)?,
-            // An import can end a key, but not undo its end.
+            // An import can revoke or expire a key, but not undo that.
             Some(old) if old.id == key.id => {
                 key.reusable &= old.reusable;
                 key.used |= old.used;

@@ -1,4 +1,4 @@
-//! Commands that end what a stolen credential or a person has created.
+//! Commands that revoke what a stolen credential or a person has created.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ impl Txn<'_> {
         entities.retain(|entity| op.with_nodes || entity.is_credential());
         // The rows of the descendants keep that of the credential.
         for entity in std::iter::once(&stolen).chain(&entities) {
-            self.end(entity)?;
+            self.revoke_entity(entity)?;
         }
         Ok(done(0))
     }
@@ -77,7 +77,7 @@ impl Txn<'_> {
             suspended: true,
         })?;
         let mut kept = BTreeSet::new();
-        let mut ended = Vec::new();
+        let mut revoked = Vec::new();
         for leftover in leftovers {
             let entity = leftover.entity;
             let is_covered = leftover.through.is_some_and(|client| kept.contains(&client));
@@ -94,10 +94,10 @@ impl Txn<'_> {
                         reason::leftover_undecided(&entity, self.state.kind_of_leftover(&entity));
                     return Err(refuse(RefusalCode::Precondition, reason));
                 }
-                Some(_) | None => ended.push(entity),
+                Some(_) | None => revoked.push(entity),
             }
         }
-        ended.iter().try_for_each(|entity| self.end(entity))?;
+        revoked.iter().try_for_each(|entity| self.revoke_entity(entity))?;
         Ok(done(user.0))
     }
 
@@ -110,7 +110,7 @@ impl Txn<'_> {
         }
         let personal = |leftover: &Leftover| (leftover.entity.to_string(), leftover.is_personal);
         let known: std::collections::BTreeMap<_, _> = leftovers.iter().map(personal).collect();
-        let ended: BTreeSet<&String> = op.end.iter().collect();
+        let revoked: BTreeSet<&String> = op.end.iter().collect();
         for text in op.end.iter().chain(&op.hand_over) {
             if ![ALL, USER_NODE].contains(&text.as_str())
                 && !Entity::KINDS.contains(&text.as_str())
@@ -119,7 +119,7 @@ impl Txn<'_> {
                 return Err(invalid(reason::leftover_unknown(format_args!("{text:.24}"))));
             }
         }
-        let is_wrong = |text: &&String| ended.contains(text) || known.get(*text) == Some(&true);
+        let is_wrong = |text: &&String| revoked.contains(text) || known.get(*text) == Some(&true);
         match op.hand_over.iter().find(is_wrong) {
             Some(text) => Err(invalid(reason::leftover_must_end(text))),
             None => Ok(()),
@@ -138,13 +138,13 @@ impl Txn<'_> {
         }
     }
 
-    /// Ends an entity for good, unless it is gone. Keys stay in their lists, as revoked.
-    pub(super) fn end(&mut self, entity: &Entity) -> Result<(), Refusal> {
+    /// Revokes an entity for good, unless it is gone. Keys stay in their lists, as revoked.
+    pub(super) fn revoke_entity(&mut self, entity: &Entity) -> Result<(), Refusal> {
         if self.state.name_of(entity).is_none() {
             return Ok(());
         }
         self.touch(|| entity.clone());
-        let ended = match entity.clone() {
+        let revoked = match entity.clone() {
             Entity::ApiKey(key_id) => self.expire_api_key(&ExpireApiKey { key_id }),
             Entity::AuthKey(key_id) => {
                 self.expire_pre_auth_key(&ExpirePreAuthKey { key_id, revoke: true })
@@ -159,7 +159,7 @@ impl Txn<'_> {
             Entity::Approval(id, approval) => self.withdraw(id.0, approval),
             Entity::User(_) => Ok(done(0)),
         };
-        ended.map(drop)
+        revoked.map(drop)
     }
 
     fn withdraw(&mut self, node_id: u64, approval: Approval) -> OpResult {
@@ -190,7 +190,8 @@ impl Txn<'_> {
     }
 }
 
-/// Returns true if the entity is handed over, and false if it ends; `None` without a decision.
+/// Returns true if the entity is handed over, and false if it is revoked; `None` without a
+/// decision.
 ///
 /// A node of another user can be the leaver's own machine, or that user's laptop. If other nodes or
 /// approvals are handed over by their kind, it needs a decision of its own.

@@ -109,13 +109,13 @@ impl Txn<'_> {
     /// Returns a user with another account, and deletes what belongs to the former one.
     pub(super) fn with_account(&mut self, user: User, provider_id: &str) -> Result<User, Refusal> {
         if !user.provider_id.is_empty() {
-            self.end_sign_ins(&user);
+            self.cancel_sign_ins(&user);
         }
         self.delete_refresh_token(user.id);
         self.delete_logins(&user.provider_id);
         // Whoever has one of these would get the role and the groups of the new account.
         for key in self.state.keys_acting_as(user.id, self.now()) {
-            self.end(&key)?;
+            self.revoke_entity(&key)?;
         }
         Ok(User {
             provider: "oidc".to_owned(),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_ends_no_suspension() {
+    fn a_link_lifts_no_suspension() {
         let mut net = Tailnet::builder().user("bob").build();
         let ann = login(&mut net, OLD, "ann", "ann@example.com");
         net.ok(SetUserSuspended { user_id: ann, by: SuspendedBy::Scim.into(), suspended: true });

@@ -139,7 +139,7 @@ impl Txn<'_> {
         if node.machine_key != machine_key {
             return Err(machine_mismatch());
         }
-        self.forget_ended_key(&node);
+        self.forget_expired_key(&node);
         let now = self.now();
         if node.ephemeral {
             self.delete_node_row(&node);

@@ -72,7 +72,7 @@ impl Txn<'_> {
 
     pub(super) fn set_node_expiry(&mut self, op: &SetNodeExpiry) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
-        self.forget_ended_key(&node);
+        self.forget_expired_key(&node);
         let now = self.now();
         let expires_at = match timestamp(op.expires_at_ms) {
             Some(at) if at <= now && node.is_expired(now) => node.expires_at,
@@ -119,7 +119,7 @@ impl Txn<'_> {
         let mut tagged = Node { tags, user_id: None, ..node.clone() };
         let is_limited = self.authority().is_limited();
         if is_limited && !tagged.has_owner_of(&node) {
-            tagged.end_grants();
+            tagged.revoke_grants();
         }
         if !is_limited && !node.is_tagged() && !node.is_expired(self.now()) {
             (tagged.expires_at, tagged.scheduled_expiry) = (None, None);

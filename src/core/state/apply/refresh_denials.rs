@@ -1,4 +1,4 @@
-//! Effects of a provider's refusal to refresh a token: suspension, ended node keys, and the grace
+//! Effects of a provider's refusal to refresh a token: suspension, expired node keys, and the grace
 //! period after many refusals.
 
 use std::time::Duration;
@@ -21,9 +21,9 @@ const GRACE_ACTOR: &str = "grace period";
 impl Txn<'_> {
     /// Stores a user as suspended by the provider.
     pub(super) fn deny_user(&mut self, user: User, denial: RefreshDenial) -> OpResult {
-        self.end_sign_ins(&user);
+        self.cancel_sign_ins(&user);
         if denial == RefreshDenial::Token {
-            self.end_node_keys(user.id);
+            self.expire_node_keys(user.id);
         }
         let user_id = self.put_changed_user(User { denial, ..user });
         self.set_suspended_by_provider(user_id, true)
@@ -50,7 +50,7 @@ impl Txn<'_> {
     }
 
     /// Lets the keys of the user's nodes expire, because only then does a client ask for a login.
-    fn end_node_keys(&mut self, id: UserId) {
+    fn expire_node_keys(&mut self, id: UserId) {
         let Some(mut row) = self.state.refresh_token(id).cloned() else {
             return;
         };
@@ -73,12 +73,12 @@ impl Txn<'_> {
     }
 
     /// Keeps a restoration of the user from undoing the end of this node's key, because an
-    /// administrator or a logout has ended it as well.
-    pub(super) fn forget_ended_key(&mut self, node: &Node) {
+    /// administrator or a logout has expired it as well.
+    pub(super) fn forget_expired_key(&mut self, node: &Node) {
         if !node.expired_on_request {
             return;
         }
-        // The node may have had another owner when its key was ended.
+        // The node may have had another owner when its key was expired.
         for row in self.state.refresh_tokens.clone().values() {
             if row.ended_keys.iter().any(|key| key.node_id == node.id.0) {
                 let mut row = row.clone();
@@ -117,7 +117,7 @@ impl Txn<'_> {
             .users()
             .find_map(|other| other.must_log_in_by().filter(|_| other.issuer() == user.issuer()));
         let end = self.now().saturating_add(length);
-        self.end_sign_ins(&user);
+        self.cancel_sign_ins(&user);
         let grace_until = Some(running.map_or(end, |running| running.min(end)));
         self.put_user(User { grace_until, ..user });
         Ok(done(id.0))

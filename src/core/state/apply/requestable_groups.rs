@@ -44,7 +44,7 @@ impl Txn<'_> {
         self.store_requestable_groups(self.requestable_groups_without(&op.name));
         for (_, old) in self.state.users.clone().requesters() {
             let mut user = User::clone(old);
-            user.end_access(self.now(), |request| request.group == op.name);
+            user.revoke_access(self.now(), |request| request.group == op.name);
             if user != **old {
                 self.put_user_row(user);
             }

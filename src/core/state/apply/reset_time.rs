@@ -155,7 +155,7 @@ impl Txn<'_> {
             self.move_grace_back(from.saturating_since(to));
             self.move_access_back(from.saturating_since(to));
             self.move_webhooks_back(to);
-            self.end_logins_from_the_future(step);
+            self.expire_logins_from_the_future(step);
             self.state.refresh_all_deadlines();
         }
         Ok(done(0))
@@ -241,7 +241,7 @@ impl Txn<'_> {
         }
     }
 
-    fn end_logins_from_the_future(&mut self, step: StepBack) {
+    fn expire_logins_from_the_future(&mut self, step: StepBack) {
         let state = self.state.clone();
         for login in state.pending_logins.values() {
             if login.created_at > step.to {

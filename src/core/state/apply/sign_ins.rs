@@ -175,8 +175,9 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    /// Ends the open sign-ins of a user, whose confirmation would undo a refusal of the provider.
-    pub(super) fn end_sign_ins(&mut self, user: &User) {
+    /// Cancels the open sign-ins of a user, whose confirmation would undo a refusal of the
+    /// provider.
+    pub(super) fn cancel_sign_ins(&mut self, user: &User) {
         let own = self.state.sign_ins().filter(|row| row.provider_id == user.provider_id);
         for row in own.cloned().collect::<Vec<_>>() {
             self.use_sign_in(row);

@@ -145,13 +145,13 @@ impl<'a> Txn<'a> {
         }
     }
 
-    /// Stores a user. A suspension ends the user's requests and their access for good.
+    /// Stores a user. A suspension revokes the user's requests and their access for good.
     pub(super) fn put_user(&mut self, mut user: User) {
         self.touch(|| Entity::User(user.id));
         let old = self.state.user(user.id).cloned();
         self.reserve_names_of_user(old.as_deref(), Some(&user));
         if user.is_suspended() && !is_planted(Bug::AccessOutlastsSuspension) {
-            user.end_access(self.now(), |_| true);
+            user.revoke_access(self.now(), |_| true);
         }
         let rights = |user: &User| Rights::of_role(user.role);
         let id = user.id;

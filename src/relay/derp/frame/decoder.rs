@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_for_relays_end_the_connection() {
+    fn frames_for_relays_close_the_connection() {
         for kind in [0x0a, 0x10, 0x11] {
             let error = decode(&[&frame(kind, &[0; 64])]).unwrap_err();
             assert!(matches!(error, FrameError::RelaysOnly(_)), "{error}");

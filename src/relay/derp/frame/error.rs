@@ -2,7 +2,7 @@
 
 use super::FrameType;
 
-/// Invalid frame, which ends its connection.
+/// Invalid frame, which closes its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
     /// The first frame of a client is not `ClientInfo`.

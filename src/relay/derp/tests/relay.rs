@@ -229,7 +229,7 @@ async fn a_node_removed_while_it_is_being_admitted_does_not_slip_in() {
 }
 
 #[tokio::test]
-async fn garbage_before_admission_ends_one_connection_and_nothing_else() {
+async fn garbage_before_admission_closes_one_connection_and_nothing_else() {
     let relay = TestRelay::start(allow);
     let mut witness = relay.client(1).await;
     let metrics = relay.handle.metrics();
@@ -264,7 +264,7 @@ async fn garbage_before_admission_ends_one_connection_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn garbage_from_an_admitted_client_ends_its_connection_and_nothing_else() {
+async fn garbage_from_an_admitted_client_closes_its_connection_and_nothing_else() {
     let relay = TestRelay::start(allow);
     let mut witness = relay.client(1).await;
     let metrics = relay.handle.metrics();
@@ -372,7 +372,7 @@ async fn the_span_of_a_client_has_its_node_key_and_connection() {
 }
 
 #[tokio::test]
-async fn shutdown_ends_everything_in_bounded_time() {
+async fn shutdown_stops_everything_in_bounded_time() {
     let relay = TestRelay::start(allow);
     let mut a = relay.client(1).await;
     let idle = dial(&relay, &[]).await.unwrap();

@@ -155,7 +155,7 @@ fn a_thief_does_not_escape_by_deleting_the_keys_between() {
 }
 
 #[test]
-fn an_identity_whose_rules_a_thief_has_replaced_ends_with_the_stolen_key() {
+fn an_identity_whose_rules_a_thief_has_replaced_is_revoked_with_the_stolen_key() {
     let mut net = tailnet();
     net.ok(oauth::identity(1, oauth::trust("repo:acme/app")));
     net.ok(op::with_key(1, oauth::identity_update(1, "repo:thief/app")));
@@ -264,7 +264,7 @@ fn a_user_cannot_keep_a_node_by_handing_it_over_or_by_deleting_their_own_user() 
 }
 
 #[test]
-fn what_a_stolen_key_has_given_to_a_client_or_a_node_of_others_ends_with_it() {
+fn what_a_stolen_key_has_given_to_a_client_or_a_node_of_others_is_revoked_with_it() {
     let mut net = tailnet();
     let client = |scope: &str| v1::UpdateOauthClient {
         id: oauth::prefix(1),

@@ -114,7 +114,7 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// Stores a login with its link. A link by subject ends the links of others by name.
+    /// Stores a login with its link. A link by subject removes the links of others by name.
     fn link(
         &mut self,
         provider: &ScimProvider,

@@ -41,7 +41,7 @@ fn a_new_name_escapes_no_deactivation_and_gains_no_groups() {
 }
 
 #[test]
-fn a_subject_ends_links_by_name() {
+fn a_subject_removes_links_by_name() {
     let mut net = Tailnet::new();
     net.ok(user(1, 0, "a", "ann", Active));
     net.ok(user(2, 0, "b", "bob", Active));

@@ -79,7 +79,7 @@ fn import(net: &Tailnet, change: Change) -> Op {
 }
 
 #[test]
-fn an_import_does_not_undo_the_end_of_a_key() {
+fn an_import_does_not_make_a_key_valid_again() {
     let mut net = Tailnet::new();
     let user = net.create_user("alice");
     let key_id = net.auth_key(user).id;

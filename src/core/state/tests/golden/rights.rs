@@ -4,7 +4,7 @@ use hydrascale_proto::state::v1::{self, UserRole};
 
 use crate::testing::{Tailnet, auth_key, oauth, op, refusal};
 
-/// Creates a chain of credentials, and ends it in both ways.
+/// Creates a chain of credentials, and revokes it in both ways.
 pub(super) fn scenario() -> Tailnet {
     let mut net = Tailnet::builder().user("ann").user("bob").nodes(1).build();
     let references = Some(v1::PolicyReferences {

@@ -71,7 +71,7 @@ fn sign_ins_work_once_and_outdated_refreshes_are_refused() {
 }
 
 #[test]
-fn setting_the_time_back_revives_no_node_key_that_a_refused_token_ended() {
+fn setting_the_time_back_revives_no_node_key_that_a_refused_token_expired() {
     let mut net = scenario();
     let time_ms = net.now.unix_ms() - 3_600_000;
     net.ok(v1::ResetTime { time_ms });

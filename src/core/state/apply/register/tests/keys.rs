@@ -17,7 +17,7 @@ fn an_unknown_or_wrong_key_is_refused() {
 }
 
 #[test]
-fn ended_keys_say_how_they_ended() {
+fn invalid_keys_say_why_they_are_invalid() {
     let mut net = Tailnet::new();
     let user = net.create_user("alice");
     let key = net.auth_key(user);

@@ -44,7 +44,7 @@ fn assert_has_no_grants(node: &Node) {
 }
 
 #[test]
-fn a_logout_and_the_key_of_a_person_end_the_tag_and_its_routes() {
+fn a_logout_and_the_key_of_a_person_remove_the_tag_and_its_routes() {
     let (mut net, _, old) = blue_router();
     log_out(&mut net);
     let key = one_time_key(&mut net, UserId(1));
@@ -55,7 +55,7 @@ fn a_logout_and_the_key_of_a_person_end_the_tag_and_its_routes() {
 }
 
 #[test]
-fn a_key_with_another_tag_ends_the_old_tag_with_or_without_a_new_node_key() {
+fn a_key_with_another_tag_removes_the_old_tag_with_or_without_a_new_node_key() {
     for node_key in [1, 2] {
         let (mut net, _, old) = blue_router();
         let green = tagged_key(&mut net, "tag:green");
