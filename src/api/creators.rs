@@ -131,7 +131,7 @@ async fn offboard(
     let own = call.caller().authority.user().filter(|own| *own != user.id);
     let op = OffboardUser {
         user_id: user.id.0,
-        end: body.end,
+        end: body.revoke,
         hand_over: body.hand_over,
         successor_id: successor.transpose()?.or_else(|| own.map(|id| id.0)),
     };

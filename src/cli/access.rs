@@ -47,8 +47,9 @@ pub enum AccessCommand {
     Approve(Selection),
     /// Deny a request
     Deny(Selection),
-    /// End an access now, or withdraw a request
-    End(Selection),
+    /// Revoke access now, or withdraw a request
+    #[command(alias = "end")]
+    Revoke(Selection),
     /// Add another user to a group for a time, without a request
     Grant {
         /// Name, email address or id of the user
@@ -133,7 +134,7 @@ pub async fn run(command: AccessCommand, context: &mut Context<'_, '_>) -> anyho
             let id = which.find(api, &[Waiting]).await?.id;
             api.call(DENY_ACCESS.call([&id])).await?
         }
-        AccessCommand::End(which) => {
+        AccessCommand::Revoke(which) => {
             let id = which.find(api, &[Waiting, Active]).await?.id;
             api.call(REVOKE_ACCESS.call([&id])).await?
         }

@@ -39,8 +39,8 @@ pub enum UsersCommand {
     Suspend(UserArgs),
     /// Undo `users suspend`
     Restore(UserArgs),
-    /// List all that a user leaves behind; with --end or --hand-over, suspend the user and decide
-    /// on each
+    /// List all that a user leaves behind; with --revoke or --hand-over, suspend the user and
+    /// decide on each
     Offboard(OffboardArgs),
     /// Join users to their accounts at a new identity provider; they keep their nodes and access
     Link(LinkArgs),

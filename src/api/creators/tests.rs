@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use hydrascale_api_types::creators::OffboardRequest;
 use serde_json::json;
 
 use crate::testing::TestTailnet;
@@ -40,12 +41,22 @@ async fn offboarding_lists_the_mentions_and_warns_of_a_kept_secret_until_it_is_r
     assert_eq!(preview["leftovers"].as_array().unwrap().len(), 3, "{preview}");
     assert_eq!(preview["mentions"], json!([r#"line 2, column 26: "admin@""#]));
     assert_eq!(tailnet.call("POST", "/user/1/offboard", Some(json!({}))).await.0, 400);
-    let body = json!({"end": ["all"], "handOver": ["client"]});
+    let body = json!({"revoke": ["all"], "handOver": ["client"]});
     let done = tailnet.ok("POST", "/user/1/offboard", body).await;
     assert!(done["warnings"][0].as_str().unwrap().contains("oauth-clients rotate"), "{done}");
     let rotated = tailnet.ok("POST", &format!("/oauth-client/{client}/rotate"), json!({})).await;
     assert!(rotated["key"].as_str().unwrap().starts_with(&format!("hskey-client-{client}-")));
     assert_eq!(tailnet.cluster.state().exposed_secrets(tailnet.control.now()).count(), 0);
+}
+
+#[tokio::test]
+async fn offboarding_sends_and_accepts_the_field_name_of_0_1_0() {
+    let (tailnet, _) = tailnet().await;
+    let request = OffboardRequest { revoke: vec!["all".to_owned()], ..Default::default() };
+    let body = json!(request);
+    assert_eq!(body, json!({"end": ["all"], "handOver": [], "successor": null}));
+    let done = tailnet.ok("POST", "/user/1/offboard", body).await;
+    assert_eq!(done["ended"].as_array().unwrap().len(), 3, "{done}");
 }
 
 #[tokio::test]

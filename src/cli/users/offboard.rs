@@ -16,10 +16,10 @@ use crate::nodes;
 pub struct OffboardArgs {
     #[command(flatten)]
     user: UserArgs,
-    /// End this: one item such as node:laptop, a kind such as auth-key, or all; can be repeated
-    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
-    end: Vec<String>,
-    /// Keep this, and hand it over; written as for --end, and the most specific entry decides
+    /// Revoke an item such as node:laptop, a kind such as auth-key, or all; can be repeated
+    #[arg(long, alias = "end", value_name = "WHAT", value_delimiter = ',')]
+    revoke: Vec<String>,
+    /// Keep this, and hand it over; written as for --revoke, and the most specific entry decides
     #[arg(long, value_name = "WHAT", value_delimiter = ',')]
     hand_over: Vec<String>,
     /// User who takes over (id or name) [default: the user of the caller, or nobody]
@@ -34,20 +34,20 @@ pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> an
         None => None,
     };
     let body = OffboardRequest {
-        end: with_node_ids(context.api()?, &args.end).await?,
+        revoke: with_node_ids(context.api()?, &args.revoke).await?,
         hand_over: with_node_ids(context.api()?, &args.hand_over).await?,
         successor,
     };
-    let only_lists = body.end.is_empty() && body.hand_over.is_empty();
+    let only_lists = body.revoke.is_empty() && body.hand_over.is_empty();
     if only_lists || !context.is_forced() {
         let left = context.api()?.call(LIST_LEFTOVERS.call([&user.id])).await?;
         let preview = preview(&left, &body);
         if only_lists {
             context.out.result(&preview, &left)?;
             context.out.hint(&format!(
-                "Nothing was changed. To go on, run `users offboard -i {}` with --end and \
+                "Nothing was changed. To go on, run `users offboard -i {}` with --revoke and \
                  --hand-over, each with an id, a kind or `all`, such as \
-                 `--end all --hand-over node,approval`.",
+                 `--revoke all --hand-over node,approval`.",
                 user.id
             ));
             return Ok(());
@@ -64,9 +64,9 @@ pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> an
     let call = OFFBOARD_USER.call([&user.id]);
     let answer = context.api()?.send(call, &body).await?;
     context.warn(&answer.warnings);
-    let ended = section("Revoked", &answer.ended);
+    let revoked = section("Revoked", &answer.ended);
     let kept = section("Kept", &answer.kept);
-    let text = format!("User off-boarded\n{ended}\n{kept}");
+    let text = format!("User off-boarded\n{revoked}\n{kept}");
     context.out.result(&text, &answer)
 }
 
@@ -96,19 +96,19 @@ fn preview(left: &LeftoversResponse, request: &OffboardRequest) -> String {
 fn decision(leftover: &LeftoverJson, all: &[LeftoverJson], request: &OffboardRequest) -> String {
     let mut entities = all.iter().map(|other| &other.entity);
     let client = entities.find(|of| leftover.through.as_ref() == Some(&of.id));
-    let kept_client = client.filter(|client| ends(client, request) != Some(true));
-    match (kept_client, ends(&leftover.entity, request)) {
+    let kept_client = client.filter(|client| revokes(client, request) != Some(true));
+    match (kept_client, revokes(&leftover.entity, request)) {
         _ if leftover.personal => "always revoked".to_owned(),
-        _ if request.end.contains(&leftover.entity.id) => "end".to_owned(),
+        _ if request.revoke.contains(&leftover.entity.id) => "revoke".to_owned(),
         (Some(client), _) => format!("stays if {} stays", client.id),
-        (None, Some(true)) => "end".to_owned(),
+        (None, Some(true)) => "revoke".to_owned(),
         (None, Some(false)) => "hand over".to_owned(),
         (None, None) => "needed".to_owned(),
     }
 }
 
-/// Returns true if the most specific entry for an entity ends it; `None` if it has no entry.
-fn ends(entity: &EntityJson, request: &OffboardRequest) -> Option<bool> {
+/// Returns true if the most specific entry for an entity revokes it; `None` if it has no entry.
+fn revokes(entity: &EntityJson, request: &OffboardRequest) -> Option<bool> {
     // The id of a `user-node` starts with a more general kind, whose hand-over does not include it.
     let of_id = entity.id.split(':').next().unwrap_or_default();
     let general = [of_id, "all"];
@@ -118,6 +118,6 @@ fn ends(entity: &EntityJson, request: &OffboardRequest) -> Option<bool> {
         .chain(general.into_iter().filter(|_| !needs_own))
         .find_map(|entry| {
             let has = |list: &[String]| list.iter().any(|listed| listed == entry);
-            (has(&request.end) || has(&request.hand_over)).then(|| has(&request.end))
+            (has(&request.revoke) || has(&request.hand_over)).then(|| has(&request.revoke))
         })
 }

@@ -32,6 +32,7 @@ export const offboard = (user: User) => ({
   readFields: () => readFields(user),
   async action({ successor, ...choices }: Values) {
     const chosen = (choice: string) => Object.keys(choices).filter((id) => choices[id] === choice);
+    // Replicas of 0.1.0 know the field `revoke` only as `end`.
     const body = { end: chosen('revoke'), handOver: chosen('handOver'), successor: successor || undefined };
     const result = await change<OffboardUserResponse>(path`POST /v1/user/${user.id}/offboard`, body);
     const content = (
