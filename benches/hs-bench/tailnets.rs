@@ -39,8 +39,8 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
     fairness::run(bench).await
 }
 
-/// Returns the figures of a cluster with `n` further tailnets, and as [`Side::Floor`] the figures of
-/// the same cluster before it had them.
+/// Returns the figures of a cluster with `n` additional tailnets, and as [`Side::Floor`] the
+/// figures of the same cluster before it had them.
 async fn measure_idle(bench: &Bench, n: usize) -> Result<Vec<Sample>> {
     let cluster = bench.cluster(Side::Current, 3, OPTIONS).await?;
     let rest = as_operator(&cluster, Rest::with_tls(&cluster).await?).await?;

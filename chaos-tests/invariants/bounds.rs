@@ -72,7 +72,7 @@ fn rows_max(state: &State, table: &str) -> usize {
         "webhooks" => WEBHOOKS_MAX + 1,
         "events" => QUEUED_EVENTS_MAX * state.webhooks().iter().count(),
         "scim_groups" => 20_000 * providers,
-        "further_tailnets" => 100_000,
+        "additional_tailnets" => 100_000,
         "scim_users" => 100_000 * providers,
         "scim_members" => 1_000_000 * providers,
         // These have a retention, which the simulated year checks.

@@ -18,7 +18,7 @@ pub struct Rest {
     /// Addresses of the replicas.
     pub servers: Vec<SocketAddr>,
     scheme: &'static str,
-    /// Start of each path: empty, or `/t/NAME` for a further tailnet.
+    /// Start of each path: empty, or `/t/NAME` for an additional tailnet.
     prefix: String,
     http: reqwest::Client,
     turn: Cell<usize>,
@@ -57,7 +57,7 @@ impl Rest {
         })
     }
 
-    /// Returns a client whose requests apply to a further tailnet.
+    /// Returns a client whose requests apply to an additional tailnet.
     #[must_use]
     pub fn in_tailnet(&self, name: &str) -> Self {
         Self { prefix: format!("/t/{name}"), ..self.clone() }

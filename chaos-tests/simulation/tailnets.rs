@@ -145,15 +145,16 @@ impl Run {
         op
     }
 
-    /// Applies the log without the commands of the other further tailnets. The outcomes, the states
-    /// and the changes of this tailnet must stay the same; its netmaps and audit records follow from them.
+    /// Applies the log without the commands of the other additional tailnets. The outcomes, the
+    /// states and the changes of this tailnet must stay the same; its netmaps and audit records
+    /// follow from them.
     fn compare_alone(&mut self, id: TailnetId) -> Result<(), String> {
         let mut alone = Tailnets::default();
         let mut compared = 0;
         let change_of = |applied: &Applied| -> Option<Change> {
             match id {
                 TailnetId::FIRST => Some(applied.changes.first.clone()),
-                _ => applied.changes.further.get(&id).cloned(),
+                _ => applied.changes.additional.get(&id).cloned(),
             }
         };
         for entry in &self.log {

@@ -32,7 +32,7 @@ pub(crate) fn group() -> Group {
             "two tailnets with equal addresses and routes stay apart over a kill and a restore" => isolation::equal_addresses,
             "the settings of an additional tailnet take effect, within the operator's limits" => settings::take_effect,
             "a system policy requires a tailnet" => logins::required_tailnet,
-            "a second database of headscale becomes a further tailnet, and its clients move" => import::second_database,
+            "a second database of headscale becomes an additional tailnet, and its clients move" => import::second_database,
         })
         .ci(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, GO_CLIENT];

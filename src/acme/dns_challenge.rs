@@ -26,4 +26,4 @@ pub use self::name_server::NameServer;
 pub use self::provider::{AddressUpdate, Provider, ProviderError, TxtRecord};
 pub use self::publisher::{PublishError, Publisher};
 pub use self::rfc2136::Rfc2136;
-pub use self::zone::FurtherZones;
+pub use self::zone::AdditionalZones;

@@ -58,8 +58,8 @@ pub struct Route {
     pub is_expensive: bool,
     /// True if it reads the local state by default, because it must work without a leader.
     pub works_without_leader: bool,
-    /// True if it needs the rights of an operator, but concerns one tailnet. A further tailnet has no
-    /// other route that needs these rights.
+    /// True if it needs the rights of an operator, but concerns one tailnet. An additional tailnet
+    /// has no other route that needs these rights.
     pub is_in_every_tailnet: bool,
     pub is_deprecated: bool,
 }

@@ -69,7 +69,7 @@ pub struct ConnectionResponse {
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct NodeConnection {
-    /// Name of the replica; always `server` in a further tailnet.
+    /// Name of the replica; always `server` in an additional tailnet.
     pub replica: String,
     #[schema(value_type = Time)]
     pub since: Timestamp,

@@ -1,4 +1,4 @@
-//! Further tailnets of the cluster, for its operators.
+//! Additional tailnets of the cluster, for its operators.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub const LIST_TAILNETS: Endpoint<NoBody, TailnetList> =
 pub const CREATE_TAILNET: Endpoint<NewTailnet, TailnetJson> =
     Endpoint::v1(Post, "/tailnet", Write(Tailnets), "tailnet.create")
         .sentence("created", "create %")
-        .openapi("createTailnet", "Create a further tailnet");
+        .openapi("createTailnet", "Create an additional tailnet");
 
 pub const GET_TAILNET: Endpoint<NoBody, TailnetJson, 1> =
     Endpoint::v1(Get, "/tailnet/{name}", Read(Tailnets), "tailnet.get")

@@ -17,10 +17,10 @@ use hydrascale_proto::state::v1::Done;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::State;
 
+use super::additional::Operator;
 use super::body::{Params, query_pairs};
 use super::caller::Caller;
 use super::error::ApiResult;
-use super::further::Operator;
 use super::state::ApiState;
 
 /// Request whose caller has the permission of its route.

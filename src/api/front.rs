@@ -25,9 +25,9 @@ use hydrascale_types::TailnetId;
 use tokio::time::timeout;
 use tower::ServiceExt;
 
+use super::additional::Operator;
 use super::credential::{AcceptsOauth, Credential};
 use super::error::ApiError;
-use super::further::Operator;
 use super::limits::ApiLimits;
 use super::state::{Access, ApiState};
 use super::v2::oauth_token::{self, EXCHANGE_PATH, FORM_BYTES_MAX, FORM_WAIT_MAX, TOKEN_PATH};
@@ -37,7 +37,7 @@ use super::{REQUEST_TIMEOUT, identify, recheck, record_use, tailnets, v2};
 const SHARED_PATHS: [&str; 6] =
     ["/key", "/ts2021", "/health", "/health/ready", "/version", "/bootstrap-dns"];
 
-/// Function that returns the routes of a further tailnet; `None` if it does not exist.
+/// Function that returns the routes of an additional tailnet; `None` if it does not exist.
 pub type OpenRoutes = Arc<dyn Fn(TailnetId) -> BoxFuture<'static, Option<Router>> + Send + Sync>;
 
 struct Front {
@@ -49,8 +49,8 @@ struct Front {
     unknown: ApiLimits,
 }
 
-/// Returns routes that pass each request to `first` or to a further tailnet.
-pub fn with_further_tailnets(first: Router, api: ApiState, open: OpenRoutes) -> Router {
+/// Returns routes that pass each request to `first` or to an additional tailnet.
+pub fn with_additional_tailnets(first: Router, api: ApiState, open: OpenRoutes) -> Router {
     let front = Front { api, first, open, unknown: ApiLimits::default() };
     Router::new().fallback(route).with_state(Arc::new(front))
 }
@@ -75,7 +75,7 @@ async fn route(AxumState(front): AxumState<Arc<Front>>, mut request: Request) ->
 }
 
 impl Front {
-    /// A credential of a further tailnet is unknown everywhere else.
+    /// A credential of an additional tailnet is unknown everywhere else.
     async fn route_api(&self, name: Option<&str>, request: Request) -> Response {
         let (mut parts, body) = request.into_parts();
         if parts.uri.path().starts_with(V2) {

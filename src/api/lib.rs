@@ -10,6 +10,7 @@
 //! replica.
 
 mod access;
+mod additional;
 mod apikeys;
 mod attributes;
 mod audit;
@@ -29,7 +30,6 @@ mod dns;
 mod error;
 mod expiry;
 mod front;
-mod further;
 pub mod grpc;
 mod health;
 mod inventory;
@@ -84,12 +84,12 @@ use tracing::Instrument;
 use self::body::Params;
 use self::caller::Caller;
 
+use self::additional::Operator;
 pub use self::caller::LocalUser;
 pub use self::cluster::cluster_report;
 use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
-pub use self::front::{OpenRoutes, with_further_tailnets};
-use self::further::Operator;
+pub use self::front::{OpenRoutes, with_additional_tailnets};
 pub use self::limits::ApiLimits;
 use self::routes::Routes;
 pub use self::state::{Access, ApiState};

@@ -40,7 +40,8 @@ async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {
         time: call.now(),
         permissions: caller.rights().without(without_effect).scopes(),
         tailnet: state.entry().map(|entry| entry.name.clone()),
-        sees_tailnets: call.is_operator() || lists_tailnets && !state.further_tailnets().is_empty(),
+        sees_tailnets: call.is_operator()
+            || lists_tailnets && !state.additional_tailnets().is_empty(),
         actor: caller.name.clone(),
         user: caller.user.as_deref().map(UserJson::new),
         role: caller.user.as_ref().map(|user| role_name(user.role).to_owned()),

@@ -13,8 +13,8 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_webhooks::WebhookOptions;
 use tokio::sync::Mutex;
 
+use super::additional::{Additional, Operator};
 use super::error::{ApiError, ErrorKind};
-use super::further::{Further, Operator};
 use super::inventory::Chunks;
 use super::limits::ApiLimits;
 use super::node_list::NodeList;
@@ -53,7 +53,7 @@ pub struct ApiState {
     pub issuers: Arc<Issuers>,
     pub(super) node_list: NodeList,
     pub(super) inventory: Arc<Mutex<Chunks>>,
-    pub(super) further: Option<Arc<Further>>,
+    pub(super) additional: Option<Arc<Additional>>,
 }
 
 impl ApiState {
@@ -77,7 +77,7 @@ impl ApiState {
             issuers: Arc::new(webhooks.issuers()),
             node_list: NodeList::default(),
             inventory: Arc::default(),
-            further: None,
+            additional: None,
         }
     }
 
@@ -93,7 +93,7 @@ impl ApiState {
 
     /// Returns what a request needs. The first tailnet has authenticated an operator already.
     pub(super) fn access_of(&self, request: &Extensions) -> Access {
-        match request.get::<Operator>().filter(|_| self.further.is_some()) {
+        match request.get::<Operator>().filter(|_| self.additional.is_some()) {
             Some(_) => Access::LocalTrust,
             None => self.access,
         }

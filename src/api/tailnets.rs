@@ -1,4 +1,4 @@
-//! Routes under `/tailnet`, with which operators administer further tailnets.
+//! Routes under `/tailnet`, with which operators administer additional tailnets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -92,7 +92,7 @@ async fn update(mut call: Call, [name]: Path<1>, body: TailnetChange) -> ApiResu
         return Err(ApiError::bad_request(detail).at("body.certificates"));
     }
     let op = pb::UpdateTailnet {
-        id: find_further(&mut call, &name)?.id,
+        id: find_additional(&mut call, &name)?.id,
         quotas: quota_values(&body.quotas)?,
         name: body.name,
         display_name: body.display_name,
@@ -106,7 +106,7 @@ async fn update(mut call: Call, [name]: Path<1>, body: TailnetChange) -> ApiResu
 }
 
 async fn delete(mut call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let id = find_further(&mut call, &name)?.id;
+    let id = find_additional(&mut call, &name)?.id;
     let force = call.params()?.flag("now")?;
     call.propose(pb::DeleteTailnet { id, force }).await?;
     Ok(Empty {})
@@ -117,7 +117,7 @@ async fn set_provider(
     [name, provider]: Path<2>,
     rules: ProviderRules,
 ) -> ApiResult<ProviderResponse> {
-    let entry = find_further(&mut call, &name)?;
+    let entry = find_additional(&mut call, &name)?;
     let oidc = call.oidc();
     let known = Vec::from_iter(oidc.providers.iter().map(|configured| configured.name.as_str()));
     if !known.contains(&provider.as_str()) {
@@ -148,7 +148,7 @@ async fn set_provider(
 }
 
 async fn delete_provider(mut call: Call, [name, provider]: Path<2>, _: NoBody) -> ApiResult<Empty> {
-    let entry = find_further(&mut call, &name)?;
+    let entry = find_additional(&mut call, &name)?;
     if entry.providers.iter().all(|stored| stored.name != provider) {
         return Err(ApiError::not_found(format!(
             "the tailnet has no identity provider {provider:.64}"
@@ -175,8 +175,8 @@ pub(super) fn find(tailnets: &Tailnets, name: &str) -> ApiResult<Arc<State>> {
     })
 }
 
-/// Returns the entry of a further tailnet, and makes it the target of the audit record.
-fn find_further(call: &mut Call, name: &str) -> ApiResult<Arc<TailnetEntry>> {
+/// Returns the entry of an additional tailnet, and makes it the target of the audit record.
+fn find_additional(call: &mut Call, name: &str) -> ApiResult<Arc<TailnetEntry>> {
     let entry = find(&call.tailnets(), name)?.entry().cloned().ok_or_else(first_is_fixed)?;
     call.set_target(format!("tailnet {} ({})", entry.id, entry.name));
     Ok(entry)

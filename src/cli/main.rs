@@ -17,7 +17,7 @@ enum Command {
     /// Manage the cluster and its replicas
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Manage further tailnets in this cluster
+    /// Manage additional tailnets in this cluster
     #[command(subcommand, visible_alias = "tailnet")]
     Tailnets(TailnetsCommand),
     #[command(aliases = [

@@ -1,4 +1,4 @@
-//! The quota `changes_per_second` of a further tailnet, at this replica.
+//! The quota `changes_per_second` of an additional tailnet, at this replica.
 
 use std::time::Duration;
 

@@ -18,13 +18,13 @@ use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::additional::Additional;
 use super::audit_queue::AuditQueues;
 use super::catch_up::CaughtUp;
 use super::change_rate::ChangeRate;
 use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
-use super::further::Further;
 use super::hash_queue::HashQueue;
 use super::history::History;
 use super::join_settings::JoinSettings;
@@ -38,7 +38,7 @@ use super::soft::SoftState;
 use super::view::{Applied, View};
 
 /// Handle to one tailnet of the cluster, from this replica. Cloning is cheap. Only the handle of the
-/// first tailnet can administer the cluster, and open the handles of further tailnets.
+/// first tailnet can administer the cluster, and open the handles of additional tailnets.
 #[derive(Clone)]
 pub struct Cluster {
     pub(super) inner: Arc<Inner>,
@@ -47,8 +47,8 @@ pub struct Cluster {
 pub(super) struct Inner {
     pub(super) consensus: Arc<dyn Consensus>,
     view: Arc<View>,
-    /// `None` in the handle of a further tailnet.
-    pub(super) further: Option<Further>,
+    /// `None` in the handle of an additional tailnet.
+    pub(super) additional: Option<Additional>,
     pub(super) replica: Arc<ThisReplica>,
     pub(super) proposals: Proposals,
     pub(super) audit_queues: AuditQueues,
@@ -129,15 +129,15 @@ impl Cluster {
         });
         tasks.spawn(Arc::clone(&replica).watch_leadership(Arc::clone(&consensus)));
         let view = Arc::clone(&machine.first);
-        let further = Some(Further::new(machine));
-        Self::of_tailnet(consensus, view, further, replica, tasks)
+        let additional = Some(Additional::new(machine));
+        Self::of_tailnet(consensus, view, additional, replica, tasks)
     }
 
     /// Creates the handle that proposes to `consensus` and reads `view`, with queues of its own.
     pub(super) fn of_tailnet(
         consensus: Arc<dyn Consensus>,
         view: Arc<View>,
-        further: Option<Further>,
+        additional: Option<Additional>,
         replica: Arc<ThisReplica>,
         mut tasks: JoinSet<()>,
     ) -> Self {
@@ -147,10 +147,10 @@ impl Cluster {
             soft: SoftState::spawn(proposals.clone(), Arc::clone(&view), replica.id, &mut tasks),
             audit_queues: AuditQueues::spawn(&proposals, &mut tasks),
             key_uses: KeyUses::spawn(proposals.clone(), &mut tasks),
-            cpu: further.as_ref().map_or_else(CpuShare::limited, |_| CpuShare::default()),
+            cpu: additional.as_ref().map_or_else(CpuShare::limited, |_| CpuShare::default()),
             consensus,
             view,
-            further,
+            additional,
             replica,
             proposals,
             change_rate: ChangeRate::default(),
@@ -247,7 +247,7 @@ impl Cluster {
         if let Some(reason) = self.inner.consensus.refusal() {
             return Err(ProposeError::Unavailable { reason });
         }
-        if self.inner.further.is_none() {
+        if self.inner.additional.is_none() {
             self.inner.change_rate.admit(&op, &self.state(), self.metrics()).await?;
         }
         if is_planted(Bug::AddressByProposer) {

@@ -6,6 +6,7 @@
 //! current state reads it with [`Cluster::linearizable`].
 
 mod acme;
+mod additional;
 mod administration;
 mod alarms;
 mod announce;
@@ -23,7 +24,6 @@ mod consensus;
 pub mod encryption;
 mod error;
 mod freshness;
-mod further;
 mod handle;
 mod hash_queue;
 mod health;

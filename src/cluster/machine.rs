@@ -29,9 +29,10 @@ pub struct Machine {
     working: Mutex<WorkingState>,
     published: ArcSwap<Tailnets>,
     pub(super) first: Arc<View>,
-    /// Views of the further tailnets that have a handle. It is locked while states are published.
-    further: Mutex<BTreeMap<TailnetId, Weak<View>>>,
-    further_changes: broadcast::Sender<Arc<Applied>>,
+    /// Views of the additional tailnets that have a handle. It is locked while states are
+    /// published.
+    additional: Mutex<BTreeMap<TailnetId, Weak<View>>>,
+    additional_changes: broadcast::Sender<Arc<Applied>>,
     /// Index of the published states; entries that change nothing advance it, too.
     applied: watch::Sender<u64>,
 }
@@ -57,8 +58,8 @@ impl Machine {
             working: Mutex::default(),
             published: ArcSwap::default(),
             first: Arc::new(View::new(Arc::default(), applied.subscribe())),
-            further: Mutex::default(),
-            further_changes: broadcast::channel(CHANGES_KEPT).0,
+            additional: Mutex::default(),
+            additional_changes: broadcast::channel(CHANGES_KEPT).0,
             applied,
         }
     }
@@ -78,9 +79,9 @@ impl Machine {
         self.first.applied_index()
     }
 
-    /// Returns the view of a further tailnet; `None` if it does not exist.
+    /// Returns the view of an additional tailnet; `None` if it does not exist.
     pub(super) fn view(&self, id: TailnetId) -> Option<Arc<View>> {
-        let mut views = self.further.lock();
+        let mut views = self.additional.lock();
         if let Some(view) = views.get(&id).and_then(Weak::upgrade) {
             return Some(view);
         }
@@ -91,36 +92,36 @@ impl Machine {
         Some(view)
     }
 
-    /// Subscribes to the changes that further tailnets have of their own.
-    pub(super) fn subscribe_further(&self) -> broadcast::Receiver<Arc<Applied>> {
-        self.further_changes.subscribe()
+    /// Subscribes to the changes that additional tailnets have of their own.
+    pub(super) fn subscribe_additional(&self) -> broadcast::Receiver<Arc<Applied>> {
+        self.additional_changes.subscribe()
     }
 
-    /// Publishes the further tailnets. The readers of a removed one get an empty state.
-    fn publish_further(
+    /// Publishes the additional tailnets. The readers of a removed one get an empty state.
+    fn publish_additional(
         &self,
         index: u64,
         working: &WorkingState,
         views: &BTreeMap<TailnetId, Weak<View>>,
     ) {
-        let Changes { further, of_cluster, .. } = &working.changes;
+        let Changes { additional, of_cluster, .. } = &working.changes;
         let concerned: Vec<_> = match working.reset || of_cluster.is_some() {
             true => views.iter().collect(),
-            false => further.keys().filter_map(|id| views.get_key_value(id)).collect(),
+            false => additional.keys().filter_map(|id| views.get_key_value(id)).collect(),
         };
         for (id, view) in concerned {
             let Some(view) = view.upgrade() else { continue };
             let state = working.tailnets.get(*id);
-            let mut change = further.get(id).cloned().unwrap_or_default();
+            let mut change = additional.get(id).cloned().unwrap_or_default();
             change.merge(of_cluster.clone().unwrap_or_default());
             let change = AppliedChange::of(change, working.reset || state.is_none());
             view.publish(index, state.cloned().unwrap_or_default(), change);
         }
-        for (id, change) in further {
+        for (id, change) in additional {
             let state = working.tailnets.get(*id);
             if let Some(change) = AppliedChange::of(change.clone(), state.is_none()) {
                 let state = state.cloned().unwrap_or_default();
-                let _ = self.further_changes.send(Arc::new(Applied { index, change, state }));
+                let _ = self.additional_changes.send(Arc::new(Applied { index, change, state }));
             }
         }
     }
@@ -171,9 +172,9 @@ impl StateMachine for Machine {
 
     fn publish(&self, applied: u64) {
         let mut working = self.working.lock();
-        let views = self.further.lock();
+        let views = self.additional.lock();
         self.published.store(Arc::new(working.tailnets.clone()));
-        self.publish_further(applied, &working, &views);
+        self.publish_additional(applied, &working, &views);
         let change = std::mem::take(&mut working.changes).first;
         let change = AppliedChange::of(change, std::mem::take(&mut working.reset));
         self.first.publish(applied, Arc::clone(working.tailnets.first()), change);

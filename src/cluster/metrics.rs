@@ -22,7 +22,7 @@ pub enum Limit {
     ImportedHashes,
     /// `TOKENS_PER_MINUTE_MAX` of an OAuth client
     OauthTokens,
-    /// The quota `changes_per_second` of a further tailnet
+    /// The quota `changes_per_second` of an additional tailnet
     ChangesPerSecond,
 }
 

@@ -31,8 +31,8 @@ pub fn raw_noise_key(state: &State) -> Result<MachinePrivateKey, NoiseKeyError> 
     Ok(key_of_tailnet(state, bytes))
 }
 
-/// Returns the cluster's Noise key for the first tailnet. A further tailnet gets a key that is derived
-/// from it, so that it cannot decrypt or forge what another one has encrypted.
+/// Returns the cluster's Noise key for the first tailnet. An additional tailnet gets a key that is
+/// derived from it, so that it cannot decrypt or forge what another one has encrypted.
 pub(super) fn key_of_tailnet(state: &State, of_cluster: [u8; 32]) -> MachinePrivateKey {
     let own =
         || blake3::keyed_hash(&of_cluster, format!("key of tailnet {}", state.id()).as_bytes());

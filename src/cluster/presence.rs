@@ -48,7 +48,7 @@ async fn run(cluster: &Cluster, down_after: Duration) {
         if cluster.state().next_deadline().is_some_and(|deadline| deadline <= cluster.now()) {
             log_failure("tick", cluster.propose(Op::Tick(pb::Tick {})).await.map(drop));
         }
-        cluster.tick_further().await;
+        cluster.tick_additional().await;
     }
 }
 

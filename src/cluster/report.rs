@@ -176,7 +176,7 @@ fn moved_regions(state: &State) -> impl Iterator<Item = Finding> {
 
 /// Returns a warning if the configuration has moved the first base domain into or over another one.
 fn nested_domain(state: &State) -> Option<Finding> {
-    let other = state.further_tailnets().overlapping(state.base_domain())?;
+    let other = state.additional_tailnets().overlapping(state.base_domain())?;
     let problem = format!(
         "dns.base_domain overlaps {}, the base domain of the tailnet {}, so one tailnet can get \
          certificates for names of the other",

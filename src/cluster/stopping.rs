@@ -34,7 +34,7 @@ impl Cluster {
 
     async fn announce_stop_and_wait(&self, me: ReplicaId) {
         let mut changes = self.subscribe();
-        let mut further = self.subscribe_further();
+        let mut additional = self.subscribe_additional();
         let op = Op::ReplicaStopping(pb::ReplicaStopping {
             replica_id: me.0,
             incarnation: self.incarnation(),
@@ -46,7 +46,7 @@ impl Cluster {
         while self.home_node_count() > 0 && self.has_other_serving_replica(me) {
             let received = tokio::select! {
                 received = changes.recv() => received,
-                received = further.recv() => received,
+                received = additional.recv() => received,
             };
             match received {
                 Ok(_) | Err(RecvError::Lagged(_)) => {}

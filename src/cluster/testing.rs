@@ -32,7 +32,7 @@ impl Start for Builder {
 }
 
 impl Cluster {
-    /// Creates a further tailnet with the base domain `NAME.test`, and returns its handle.
+    /// Creates an additional tailnet with the base domain `NAME.test`, and returns its handle.
     pub async fn create_tailnet(&self, name: &str) -> Self {
         let op = CreateTailnet {
             name: name.to_owned(),

@@ -51,7 +51,7 @@ pub(super) enum Command {
     /// Manage the cluster and its replicas
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Manage further tailnets in this cluster
+    /// Manage additional tailnets in this cluster
     ///
     /// Each tailnet has its own users, nodes, keys and policy. Other commands apply to the tailnet of
     /// their key, or on a replica to the first tailnet. With --tailnet NAME, an operator applies them

@@ -7,6 +7,7 @@
 //! remedy.
 
 mod acme;
+mod additional;
 mod address;
 mod audit;
 mod backup;
@@ -25,7 +26,6 @@ mod editor;
 mod error;
 mod extra_records;
 mod file;
-mod further;
 mod grpc;
 mod headscale_database;
 mod listeners;
@@ -61,6 +61,7 @@ use hydrascale_netmap::dns::DnsConfig;
 use hydrascale_netmap::{FeatureConfig, NetmapConfig};
 
 pub use self::acme::AcmeConfig;
+pub use self::additional::ServiceConfig;
 pub use self::address::parse_ascii_domain;
 pub use self::address::{
     AuthorityError, DomainError, HostPort, HostPortError, ServerUrl, UrlError,
@@ -80,7 +81,6 @@ pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_dura
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
 pub use self::extra_records::{ExtraRecordsError, ExtraRecordsFile};
 pub use self::file::{Environment, find_config_file};
-pub use self::further::ServiceConfig;
 pub use self::headscale_database::{HeadscaleDatabase, PostgresServer};
 pub use self::listeners::{Listeners, TlsFiles};
 pub use self::migrate::{Migration, MigrationError, migrate};

@@ -21,7 +21,7 @@ pub struct ScimConfig {
 pub enum ScimToken {
     /// `token_path`, which is read at each use.
     File(PathBuf),
-    /// Hash that the cluster stores for a further tailnet.
+    /// Hash that the cluster stores for an additional tailnet.
     Hash(blake3::Hash),
 }
 

@@ -29,7 +29,7 @@ pub struct Control {
     inner: Arc<Inner>,
 }
 
-/// Control plane of a further tailnet. Its background tasks run while this is held.
+/// Control plane of an additional tailnet. Its background tasks run while this is held.
 pub type ControlLease = Arc<dyn AsRef<Control> + Send + Sync>;
 
 type OpenTailnet = Box<dyn Fn(TailnetId) -> BoxFuture<'static, Option<ControlLease>> + Send + Sync>;
@@ -97,7 +97,7 @@ impl Control {
         Self::on(Arc::new(replica), cluster, streams, options)
     }
 
-    /// Creates the context of a further tailnet on the same replica.
+    /// Creates the context of an additional tailnet on the same replica.
     pub fn for_tailnet(
         &self,
         cluster: Cluster,
@@ -133,15 +133,15 @@ impl Control {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Lets sessions reach further tailnets. Only the first call has an effect.
-    pub fn serve_further_tailnets(
+    /// Lets sessions reach additional tailnets. Only the first call has an effect.
+    pub fn serve_additional_tailnets(
         &self,
         open: impl Fn(TailnetId) -> BoxFuture<'static, Option<ControlLease>> + Send + Sync + 'static,
     ) {
         let _ = self.inner.open_tailnet.set(Box::new(open));
     }
 
-    pub(super) fn serves_further_tailnets(&self) -> bool {
+    pub(super) fn serves_additional_tailnets(&self) -> bool {
         self.inner.open_tailnet.get().is_some()
     }
 

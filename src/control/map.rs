@@ -67,12 +67,12 @@ impl Stream {
             H2Sink::new(stream, self.session.progress.clone(), self.session.pings, pacer);
         let streams = self.session.control.streams();
         let kind = self.request.kind;
-        let is_further = !self.found.is_first();
+        let is_additional = !self.found.is_first();
         let is_deleted = self.found.is_deleted();
         let end = tokio::select! {
             biased;
             end = streams.serve(self.request, self.found, &mut sink) => end,
-            () = self.session.control.options().retired.cancelled(), if is_further => StreamEnd::HandedOff,
+            () = self.session.control.options().retired.cancelled(), if is_additional => StreamEnd::HandedOff,
         };
         span.in_scope(|| log_end(end));
         if kind == MapKind::Unlock {

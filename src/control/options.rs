@@ -37,8 +37,8 @@ pub struct ControlOptions {
     /// Trusted load balancers and proxies: their own addresses do not identify a client, but the
     /// addresses that they forward do.
     pub trusted_proxies: Reloadable<Vec<IpNet>>,
-    /// Cancelled when other options replace these, which happens only in a further tailnet. Clients
-    /// with a map stream then reconnect.
+    /// Cancelled when other options replace these, which happens only in an additional tailnet.
+    /// Clients with a map stream then reconnect.
     pub retired: CancellationToken,
 }
 

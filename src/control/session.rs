@@ -123,7 +123,7 @@ impl Session {
         Self { control, _lease: None, shared: Arc::new(shared) }
     }
 
-    /// Returns this session in a further tailnet.
+    /// Returns this session in an additional tailnet.
     pub(super) fn with_lease(&self, lease: ControlLease) -> Self {
         Self {
             control: (*lease).as_ref().clone(),

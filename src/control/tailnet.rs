@@ -96,7 +96,7 @@ impl Session {
     ) -> Result<Option<TailnetId>, ReadError> {
         let cluster = self.control.cluster();
         let found = find(&cluster.tailnets());
-        if found.is_some() || !self.control.serves_further_tailnets() {
+        if found.is_some() || !self.control.serves_additional_tailnets() {
             return Ok(found);
         }
         cluster.linearizable().await?;

@@ -2,7 +2,7 @@
 
 use axum::http::Uri;
 
-/// Returns the URL of a further tailnet.
+/// Returns the URL of an additional tailnet.
 pub fn tailnet_url(server_url: &str, name: &str) -> String {
     format!("{server_url}/t/{name}")
 }

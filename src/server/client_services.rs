@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::acceptors::Acceptors;
 use super::acme::Acme;
+use super::additional::AdditionalTailnets;
 use super::error::ServeError;
-use super::further::FurtherTailnets;
 use super::http_metrics::HttpMetrics;
 use super::listeners::{ClientListeners, cannot_listen};
 use super::local_socket::PeerUserListener;
@@ -31,7 +31,7 @@ use super::{grpc, http, relay, sealing};
 /// Parts that serve clients and administrators.
 pub(super) struct ClientServices {
     pub(super) first: Arc<TailnetServices>,
-    pub(super) further: Arc<FurtherTailnets>,
+    pub(super) additional: Arc<AdditionalTailnets>,
     pub(super) grpc_metrics: GrpcMetrics,
 }
 
@@ -73,8 +73,8 @@ impl ClientServices {
         let never = CancellationToken::new();
         let first = TailnetServices::start(shared, cluster.clone(), config, never, tasks);
         tasks.spawn(first.control.clone().report_overload());
-        let further = FurtherTailnets::spawn(&first, tasks);
-        Self { first, further, grpc_metrics: GrpcMetrics::default() }
+        let additional = AdditionalTailnets::spawn(&first, tasks);
+        Self { first, additional, grpc_metrics: GrpcMetrics::default() }
     }
 
     /// Serves the tailnets on the client port, the DNS port, the gRPC port and the local socket.
@@ -93,7 +93,7 @@ impl ClientServices {
             .map_err(|source| cannot_listen("clients", config.listeners.client, source))?;
         if let Some(server) = listeners.name_server {
             let (cluster, funnel) = self.first.zone();
-            server.spawn(cluster, funnel, self.further.zones(), dns_metrics.clone(), tasks);
+            server.spawn(cluster, funnel, self.additional.zones(), dns_metrics.clone(), tasks);
         }
         let replica_routes = shared.http_metrics.observe(relay.routes().merge(acme.routes()));
         let all_routes = self.route_by_tailnet(routes.clone().merge(replica_routes), api);
@@ -125,7 +125,7 @@ impl ClientServices {
     }
 
     fn route_by_tailnet(&self, first: Router, api: &ApiState) -> Router {
-        hydrascale_api::with_further_tailnets(first, api.clone(), self.further.routes())
+        hydrascale_api::with_additional_tailnets(first, api.clone(), self.additional.routes())
     }
 
     fn with_grpc(&self, rest: Router) -> Router {

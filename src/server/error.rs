@@ -8,8 +8,8 @@ use hydrascale_net::certificate::CertificateError;
 use hydrascale_raft::{Fatal, StartError};
 use hydrascale_relay::derp::{RelayKeyError, TlsError};
 
+use super::additional::NestedDomain;
 use super::boot::BootError;
-use super::further::NestedDomain;
 use super::policy_file::PolicyFileError;
 
 /// Errors that prevent a replica from starting, or stop it.

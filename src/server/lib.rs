@@ -3,6 +3,7 @@
 
 mod acceptors;
 mod acme;
+mod additional;
 mod backups;
 mod boot;
 mod bootstrap_dns;
@@ -18,7 +19,6 @@ mod error;
 mod extra_records;
 mod file_checks;
 mod first_import;
-mod further;
 mod grpc;
 mod headscale_data;
 mod host_metrics;
@@ -55,12 +55,12 @@ use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+pub use self::additional::NestedDomain;
 pub use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
 pub use self::capacity::raise_open_files_limit;
 pub use self::error::ServeError;
 pub use self::file_checks::check_files;
-pub use self::further::NestedDomain;
 pub use self::headscale_data::decline_import;
 use self::listeners::{Listeners, listen};
 pub use self::new_cluster::{check_init, check_move, check_providers, check_start};

@@ -78,12 +78,12 @@ impl NodeAdmission {
     /// Closes the connections of nodes that were removed or have lost their access.
     pub(super) async fn evict(self: Arc<Self>, relay: RelayHandle) {
         let mut first = self.cluster.subscribe();
-        let mut further = self.cluster.subscribe_further();
+        let mut additional = self.cluster.subscribe_additional();
         let mut ticks = ticks(EVICTION_INTERVAL);
         loop {
             let received = tokio::select! {
                 received = first.recv() => received,
-                received = further.recv() => received,
+                received = additional.recv() => received,
                 _ = ticks.tick() => {
                     self.evict_all(&relay);
                     continue;

@@ -11,7 +11,7 @@ use hydrascale_runtime::chain;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
-use super::further::{NestedDomain, check_base_domain};
+use super::additional::{NestedDomain, check_base_domain};
 use super::tls::check_tls;
 
 type Apply<C> = Box<dyn Fn(&C) + Send + Sync>;

@@ -87,7 +87,7 @@ impl RunningReplica {
         let id = replica.id();
         let incarnation = replica.incarnation();
         let cluster = Cluster::new(Arc::new(replica.clone()), machine, id, incarnation);
-        crate::further::check_base_domain(config, &cluster)?;
+        crate::additional::check_base_domain(config, &cluster)?;
         let mut reloader = Reloader::new(config.clone());
         let own_config = cluster.own_config().clone();
         reloader.apply(move |config| own_config.set(config.summary()));
@@ -227,7 +227,7 @@ impl RunningReplica {
         let refresh = async {
             tokio::join!(
                 self.clients.first.sso.stop_refreshing(),
-                self.clients.further.stop_refreshing()
+                self.clients.additional.stop_refreshing()
             )
         };
         let refresh = tokio::time::timeout(CLIENT_DRAIN_TIMEOUT, refresh);

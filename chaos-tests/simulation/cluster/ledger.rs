@@ -157,8 +157,8 @@ impl Ledger {
                 .and_then(|one| one.op)
                 .expect("the state machine has applied it");
             // The tier `tailnets` checks these rows. Here they only have to be equal on all replicas.
-            let further = effects.writes.iter().filter(|write| is_of_further_tailnet(write));
-            self.commit(Entry { ctx, op }, tag, further.cloned().collect());
+            let additional = effects.writes.iter().filter(|write| is_of_additional_tailnet(write));
+            self.commit(Entry { ctx, op }, tag, additional.cloned().collect());
         }
         let is_equal = self.entries.get(&index).is_some_and(|first| {
             (first.entry.ctx, first.tag) == (ctx, tag)
@@ -174,7 +174,7 @@ impl Ledger {
         }
     }
 
-    fn commit(&mut self, entry: Entry, tag: usize, further_writes: Vec<RowWrite>) {
+    fn commit(&mut self, entry: Entry, tag: usize, additional_writes: Vec<RowWrite>) {
         let index = entry.ctx.index;
         note(&[7, index, tag as u64, entry.op.encoded_len() as u64]);
         check_time(&entry);
@@ -211,7 +211,7 @@ impl Ledger {
         let committed = Committed {
             entry,
             tag,
-            writes: [writes, further_writes].concat(),
+            writes: [writes, additional_writes].concat(),
             outcome,
             state: Arc::new(self.run.state().clone()),
             applied_at: passed(),
@@ -283,7 +283,7 @@ fn unbatched(op: &Op) -> Vec<&Op> {
     commands.filter_map(|one| one.op.as_ref()).collect()
 }
 
-fn is_of_further_tailnet(write: &RowWrite) -> bool {
+fn is_of_additional_tailnet(write: &RowWrite) -> bool {
     let (RowWrite::Put(Row { key, .. }) | RowWrite::Delete(key)) = write;
     key.starts_with(&[0xff])
 }

@@ -1,4 +1,4 @@
-//! Commands of operators about further tailnets.
+//! Commands of operators about additional tailnets.
 
 use hydrascale_proto::state::v1;
 use hydrascale_state::QUOTAS;
@@ -47,7 +47,7 @@ impl Draw<'_> {
     }
 
     fn tailnet_id(&self) -> Drawn<u64> {
-        self.id(self.state.further_tailnets().iter().map(|tailnet| tailnet.id), "CreateTailnet")
+        self.id(self.state.additional_tailnets().iter().map(|tailnet| tailnet.id), "CreateTailnet")
     }
 
     fn quotas(&self) -> Vec<v1::QuotaValue> {

@@ -65,7 +65,7 @@ fn check_unique(all: &Tailnets) -> Result<(), String> {
     for node in all.iter().flat_map(|state| state.nodes()) {
         require!(keys.insert(node.node_key), "unique: node {} has the key of another", node.id);
     }
-    let entries = all.first().further_tailnets();
+    let entries = all.first().additional_tailnets();
     for entry in entries.iter() {
         for name in entry.former_names.iter().chain([&entry.name]) {
             require!(names.insert(name), "unique: two tailnets have the name {name}");

@@ -76,7 +76,7 @@ impl Churn {
         Self::with_user(rest, server, server_key, seed).await
     }
 
-    /// Creates a further tailnet, whose quotas make its retention short, and returns its churn.
+    /// Creates an additional tailnet, whose quotas make its retention short, and returns its churn.
     pub(super) async fn create_tailnet(&mut self, name: &str) -> Result<Self> {
         let quotas = json!({"keys": 260, "audit_bytes": 200_000, "policy_bytes": 40_000});
         self.rest.ok("POST", "/tailnet", json!({"name": name, "quotas": quotas})).await?;
@@ -86,7 +86,7 @@ impl Churn {
         Ok(Self { has_logins: false, ..churn })
     }
 
-    /// Removes a further tailnet with all its data.
+    /// Removes an additional tailnet with all its data.
     pub(super) async fn delete_tailnet(&self, name: &str) -> Result<()> {
         let path = format!("/tailnet/{name}?now=true");
         self.rest.ok("DELETE", &path, json!({})).await.map(drop)

@@ -23,8 +23,8 @@ impl Tailnets {
         Ok(Self { first, lasting, temporary: None, rounds: 0, deleted: 0 })
     }
 
-    /// Performs a round in the first tailnet, and returns its latencies. Each further tailnet has a
-    /// round in every fourth call.
+    /// Performs a round in the first tailnet, and returns its latencies. Each additional tailnet
+    /// has a round in every fourth call.
     pub(super) async fn round(&mut self) -> Result<Latencies> {
         let round = self.rounds;
         self.rounds += 1;

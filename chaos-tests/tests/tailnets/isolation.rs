@@ -57,18 +57,18 @@ async fn start_sides(
     laptop: &Tailscaled,
 ) -> Result<[Side; 2]> {
     let first = tailnet.client("default-router");
-    let further = ClientOptions {
+    let additional = ClientOptions {
         auth_key: create_tailnet(&tailnet.cluster, "staging").await?,
         ..tailnet.client("staging-router")
     };
     stop_netmap_caches(tailnet, context).await?;
     let [one, other] = [
-        start_host("10.77.0.7", laptop, &further).await?,
+        start_host("10.77.0.7", laptop, &additional).await?,
         start_host("10.77.0.8", laptop, &first).await?,
     ];
     Ok([
         Side::start(tailnet, "default", "tail.test", first, one, laptop).await?,
-        Side::start(tailnet, "staging", "staging.ts.internal", further, other, laptop).await?,
+        Side::start(tailnet, "staging", "staging.ts.internal", additional, other, laptop).await?,
     ])
 }
 
@@ -152,8 +152,8 @@ impl Side {
 }
 
 /// Switches the laptop to each tailnet, and checks what it reaches there.
-async fn check_both(laptop: &Tailscaled, [first, further]: &[Side; 2]) -> Result<()> {
-    for (own, other) in [(first, further), (further, first)] {
+async fn check_both(laptop: &Tailscaled, [first, additional]: &[Side; 2]) -> Result<()> {
+    for (own, other) in [(first, additional), (additional, first)] {
         laptop.run(&format!("switch {}", own.name)).await?;
         let checked = async {
             own.check_packets(laptop, other).await?;

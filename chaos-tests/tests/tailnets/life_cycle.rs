@@ -19,10 +19,10 @@ use super::commands::{
 
 const CLOSED: &str = "suspended or deleted";
 
-/// Further tailnet with two clients, in a cluster of one replica.
+/// Additional tailnet with two clients, in a cluster of one replica.
 struct Site {
     cluster: Cluster,
-    /// Pre-auth keys of the first tailnet and of the further one.
+    /// Pre-auth keys of the first tailnet and of the additional one.
     first_key: String,
     key: String,
     api_key: String,

@@ -1,4 +1,4 @@
-//! Choice of the tailnet by a system policy, and single sign-on in a further tailnet.
+//! Choice of the tailnet by a system policy, and single sign-on in an additional tailnet.
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::Context;

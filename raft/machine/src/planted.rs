@@ -111,11 +111,11 @@ pub enum Bug {
     MemberNotLimited,
     /// A new tailnet continues with the node IDs of the first.
     IdsShared,
-    /// A further tailnet accepts the commands of the cluster.
+    /// An additional tailnet accepts the commands of the cluster.
     TailnetRunsClusterCommands,
     /// The nodes of a suspended tailnet keep their access.
     ClosedTailnetKeepsNodes,
-    /// A row of a further tailnet is deleted in the first.
+    /// A row of an additional tailnet is deleted in the first.
     DeletionInFirstTailnet,
     /// A command also processes the deadlines of another tailnet.
     DeadlinesOfNeighbour,

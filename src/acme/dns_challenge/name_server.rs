@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::funnel::FunnelNames;
 use super::metrics::{DnsMetrics, Limit};
 use super::tcp;
-use super::zone::{FurtherZones, REQUEST_BYTES_MAX, Transport, Zone};
+use super::zone::{AdditionalZones, REQUEST_BYTES_MAX, Transport, Zone};
 
 /// Maximum number of datagrams in progress; more are dropped. Far below the queue of linearizable
 /// reads, which clients need too.
@@ -53,7 +53,7 @@ impl NameServer {
         self,
         cluster: Cluster,
         funnel: FunnelNames,
-        further: FurtherZones,
+        additional: AdditionalZones,
         metrics: DnsMetrics,
         tasks: &mut JoinSet<()>,
     ) {
@@ -62,7 +62,7 @@ impl NameServer {
             cluster,
             funnel,
             metrics,
-            further: Some(further),
+            additional: Some(additional),
         });
         tasks.spawn(serve_udp(Arc::new(self.udp), Arc::clone(&zone)));
         tasks.spawn(serve_tcp(self.tcp, zone));

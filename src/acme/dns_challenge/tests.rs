@@ -196,7 +196,7 @@ impl TestDns {
         let publisher = Publisher::new(cluster.clone(), "tn.example", Some(shared));
         let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
         let zone = Zone {
-            further: None,
+            additional: None,
             config: BuiltinDnsConfig {
                 listen: "127.0.0.1:0".parse().unwrap(),
                 zone: name("tn.example"),

@@ -42,8 +42,9 @@ pub(super) enum Transport {
     Tcp,
 }
 
-/// Function that returns the further tailnet with certificates whose base domain contains a name.
-pub type FurtherZones =
+/// Function that returns the additional tailnet with certificates whose base domain contains a
+/// name.
+pub type AdditionalZones =
     Arc<dyn Fn(&str) -> BoxFuture<'static, Option<(Cluster, FunnelNames)>> + Send + Sync>;
 
 /// Source of the responses of the name server.
@@ -52,7 +53,7 @@ pub(super) struct Zone {
     pub(super) cluster: Cluster,
     pub(super) funnel: FunnelNames,
     pub(super) metrics: DnsMetrics,
-    pub(super) further: Option<FurtherZones>,
+    pub(super) additional: Option<AdditionalZones>,
 }
 
 impl Zone {
@@ -74,8 +75,8 @@ impl Zone {
         if request.edns.is_some() {
             response.edns.insert(Edns::new()).set_max_payload(DEFAULT_MAX_PAYLOAD_LEN);
         }
-        let further = self.zone_of_further_tailnet(&request).await;
-        match further.as_ref().unwrap_or(self).answers(&request).await {
+        let additional = self.zone_of_additional_tailnet(&request).await;
+        match additional.as_ref().unwrap_or(self).answers(&request).await {
             Ok((zone, answers)) => {
                 response.metadata.authoritative = true;
                 response
@@ -93,17 +94,17 @@ impl Zone {
         Some(encoded)
     }
 
-    /// The base domain of a further tailnet is a zone of its own, with the same name servers.
-    async fn zone_of_further_tailnet(&self, request: &Message) -> Option<Self> {
+    /// The base domain of an additional tailnet is a zone of its own, with the same name servers.
+    async fn zone_of_additional_tailnet(&self, request: &Message) -> Option<Self> {
         let name = to_text(&request.queries.first()?.name);
-        let (cluster, funnel) = self.further.as_ref()?(&name).await?;
+        let (cluster, funnel) = self.additional.as_ref()?(&name).await?;
         let zone = Name::from_ascii(format!("{}.", funnel.base_domain)).ok()?;
         Some(Self {
             config: BuiltinDnsConfig { zone, ..self.config.clone() },
             cluster,
             funnel,
             metrics: self.metrics.clone(),
-            further: None,
+            additional: None,
         })
     }
 

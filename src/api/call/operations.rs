@@ -48,8 +48,8 @@ impl Call {
     /// Deletes the caller's additional tailnet, with a command of the first tailnet.
     pub(crate) async fn delete_own_tailnet(&self) -> ApiResult<()> {
         self.caller.require(Rights::ALL, self.route.action)?;
-        let further = self.api.further.as_ref().ok_or_else(first_is_fixed)?;
-        (further.delete)(self.caller.name.clone()).await?;
+        let additional = self.api.additional.as_ref().ok_or_else(first_is_fixed)?;
+        (additional.delete)(self.caller.name.clone()).await?;
         Ok(())
     }
 }

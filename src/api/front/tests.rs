@@ -73,7 +73,7 @@ impl World {
         let open: OpenRoutes =
             Arc::new(move |id| Box::pin(std::future::ready(routers.get(&id).cloned())));
         let front = |api: ApiState| {
-            with_further_tailnets(crate::router(api.clone()), api, Arc::clone(&open))
+            with_additional_tailnets(crate::router(api.clone()), api, Arc::clone(&open))
         };
         let local = front(api.local());
         let remote = front(api);
@@ -215,7 +215,7 @@ async fn attack(attacker: &str, scopes: &[&str], victim: &str) {
 }
 
 #[tokio::test]
-async fn no_route_lets_an_owner_reach_another_further_tailnet() {
+async fn no_route_lets_an_owner_reach_another_additional_tailnet() {
     attack("evil", &["all", "cluster:secrets"], "acme").await;
 }
 
@@ -225,7 +225,7 @@ async fn no_route_lets_an_owner_reach_the_first_tailnet() {
 }
 
 #[tokio::test]
-async fn no_route_lets_an_administrator_of_the_first_tailnet_reach_a_further_one() {
+async fn no_route_lets_an_administrator_of_the_first_tailnet_reach_an_additional_one() {
     attack("default", &["all"], "acme").await;
 }
 
@@ -242,7 +242,7 @@ async fn a_key_decides_its_tailnet_at_the_plain_url() {
 }
 
 #[tokio::test]
-async fn the_routes_of_operators_do_not_exist_in_a_further_tailnet() {
+async fn the_routes_of_operators_do_not_exist_in_an_additional_tailnet() {
     let world = World::new().await;
     let key = world.key("acme", &["all", "cluster:secrets"]).await;
     let of_operators = SERVED

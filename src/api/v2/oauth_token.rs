@@ -67,8 +67,8 @@ pub(crate) struct TokenRequest {
     scope: String,
     /// Tags, separated by spaces; by default all of the client's.
     tags: String,
-    /// Name or id of a further tailnet, in which the token has all rights; also accepted in the query.
-    /// The client needs the scope `tailnets`.
+    /// Name or id of an additional tailnet, in which the token has all rights; also accepted in the
+    /// query. The client needs the scope `tailnets`.
     tailnet: String,
 }
 

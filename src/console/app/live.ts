@@ -91,7 +91,7 @@ export async function change<T>(request: string, body?: unknown, options: Option
 /** Returns true if the session has a scope, such as `dns` or `dns:read`. */
 export function can(scope: string) {
   const area = scope.replace(/:read$/, '');
-  // A further tailnet has no routes about the cluster.
+  // An additional tailnet has no routes about the cluster.
   if (area === 'cluster' && live.session?.tailnet) return false;
   const areas = ['cluster:secrets', 'tailnets'].includes(area) ? [area, 'cluster:secrets'] : [area, 'all'];
   const enough = area === scope ? areas : areas.flatMap((one) => [one, `${one}:read`]);
@@ -160,4 +160,4 @@ async function load<T>(path: string, entry: Entry, isVolatile: boolean, loader?:
 }
 
 /** Chooses a text by the kind of the tailnet. The configuration file describes only the first one. */
-export const byTailnet = (first: string, further: string) => (live.session?.tailnet ? further : first);
+export const byTailnet = (first: string, additional: string) => (live.session?.tailnet ? additional : first);

@@ -67,8 +67,8 @@ async fn is_admitted(control: &Control, key: &NodeKey) -> Result<bool, ReadError
     };
     let cluster = control.cluster();
     // The relays of `derp.urls` and `derp.paths` ask the first tailnet, and serve all of them.
-    let is_of_further =
+    let is_of_additional =
         || cluster.tailnets().holders(&Locator::Node(*key)).any(|tailnet| admits(tailnet));
-    let admits_any = |state: &hydrascale_state::State| admits(state) || is_of_further();
+    let admits_any = |state: &hydrascale_state::State| admits(state) || is_of_additional();
     Ok(admits_any(&cluster.state()) || admits_any(&*cluster.linearizable().await?))
 }

@@ -10,6 +10,7 @@
 
 mod access;
 mod acme;
+mod additional_tailnets;
 mod address_pools;
 mod addresses;
 mod admit;
@@ -32,7 +33,6 @@ mod events;
 mod extra_records;
 mod follow;
 mod funnel_records;
-mod further_tailnets;
 mod identity;
 mod import;
 mod isolation;
@@ -81,10 +81,10 @@ use hydrascale_proto::state::v1::{
     Audited, Command, Done, Outcome, Refusal, RefusalCode, Tick, outcome,
 };
 
+pub use self::additional_tailnets::tailnet_not_found;
 use self::commands::Phase;
 pub use self::commands::{Queue, required_level};
 pub use self::extra_records::EXTRA_RECORDS_MAX;
-pub use self::further_tailnets::tailnet_not_found;
 pub use self::import::IMPORTED_ID_MAX;
 pub use self::links::LINKS_MAX;
 pub use self::policy::POLICY_BYTES_MAX;

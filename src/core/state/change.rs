@@ -62,7 +62,7 @@ pub struct Change {
     pub alarms: bool,
     /// True if [`super::State::is_duplicated`] changed for a node that still exists.
     pub duplicates: bool,
-    /// Further tailnets whose entry was created, changed or removed.
+    /// Additional tailnets whose entry was created, changed or removed.
     pub tailnets: BTreeSet<TailnetId>,
 }
 

@@ -1,5 +1,5 @@
-//! Rows of the cluster. The first tailnet stores them, and the state of a further tailnet points to
-//! the few that it needs. It has no way to any other row of another tailnet.
+//! Rows of the cluster. The first tailnet stores them, and the state of an additional tailnet
+//! points to the few that it needs. It has no way to any other row of another tailnet.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use hydrascale_types::{NodeId, TailnetId};
 
 use super::State;
 
-/// Part of the first tailnet's rows that a further tailnet has, beside the replicas and the DERP
-/// sources.
+/// Part of the first tailnet's rows that an additional tailnet has, beside the replicas and the
+/// DERP sources.
 #[derive(Clone, PartialEq)]
 pub(super) struct ClusterRows {
     entry: Arc<TailnetEntry>,
@@ -24,8 +24,8 @@ impl std::fmt::Debug for ClusterRows {
 }
 
 impl State {
-    /// Returns the state of a further tailnet before its first row.
-    pub fn of_further_tailnet(first: &Self, entry: &Arc<TailnetEntry>) -> Self {
+    /// Returns the state of an additional tailnet before its first row.
+    pub fn of_additional_tailnet(first: &Self, entry: &Arc<TailnetEntry>) -> Self {
         let mut state = Self::default();
         state.point_to(first, entry);
         state
@@ -56,8 +56,8 @@ impl State {
         self.entry().is_some_and(|entry| entry.deleted_at_ms.is_some())
     }
 
-    /// Returns true if further tailnets point to the same rows in both versions of the first tailnet,
-    /// apart from their entries.
+    /// Returns true if additional tailnets point to the same rows in both versions of the first
+    /// tailnet, apart from their entries.
     pub fn shares_cluster_rows_with(&self, other: &Self) -> bool {
         (self.replicas.ptr_eq(&other.replicas) || self.replicas == other.replicas)
             && Arc::ptr_eq(&self.derp_sources, &other.derp_sources)

@@ -7,6 +7,7 @@
 
 mod access;
 mod acme;
+mod additional_tailnets;
 mod allocate;
 mod api_keys;
 mod apply;
@@ -32,7 +33,6 @@ mod event_types;
 mod extra_records;
 mod funnel_name;
 mod funnel_records;
-mod further_tailnets;
 mod hostinfo;
 mod imported_users;
 mod index;
@@ -96,6 +96,9 @@ mod unique;
 pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy, UserRole};
 
 pub use self::access::is_listed;
+pub use self::additional_tailnets::{
+    AdditionalTailnets, FIRST_TAILNET_NAME, is_in_domain, removal_time,
+};
 pub use self::api_keys::ApiKey;
 pub use self::apply::{
     Applied, ApplyContext, ApplyError, EXTRA_RECORDS_MAX, ExpiryChange, IMPORTED_ID_MAX, KeyKind,
@@ -118,7 +121,6 @@ pub use self::duplicates::Processes;
 pub use self::entity::{Approval, Entity, InvalidEntity};
 pub use self::event_types::{event_name, subscribed_kinds, subscription_names};
 pub use self::extra_records::ExtraRecords;
-pub use self::further_tailnets::{FIRST_TAILNET_NAME, FurtherTailnets, is_in_domain, removal_time};
 pub use self::hostinfo::{HostinfoSummary, MAX_HOSTINFO_BYTES};
 pub use self::learned_routes::{LEARNED_DOMAINS_MAX, LearnedRoutes};
 pub use self::lifetimes::{LifetimeLimit, MaxLifetimes, lifetime_text};

@@ -46,7 +46,7 @@ pub struct Loader {
 }
 
 impl From<State> for Loader {
-    /// Continues with the result of [`State::of_further_tailnet`].
+    /// Continues with the result of [`State::of_additional_tailnet`].
     fn from(state: State) -> Self {
         Self { state }
     }

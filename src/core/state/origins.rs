@@ -67,7 +67,7 @@ impl State {
             acme.is_some_and(|acme| acme.account.is_some() || acme.certificate.is_some());
         [
             (has_own_nodes, "nodes that registered here"),
-            (!self.further_tailnets.is_empty(), "several tailnets"),
+            (!self.additional_tailnets.is_empty(), "several tailnets"),
             (!self.map_streams.is_empty(), "connected nodes"),
             (has_token_key, "a key for identity tokens"),
             (has_acme, "an ACME account"),

@@ -1,4 +1,4 @@
-//! Quotas of a further tailnet. The first tailnet has none.
+//! Quotas of an additional tailnet. The first tailnet has none.
 
 use hydrascale_proto::state::v1::{Quota, TailnetEntry};
 

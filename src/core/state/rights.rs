@@ -41,7 +41,7 @@ pub enum Area {
     Webhooks,
     /// Tailscale Services, and the approval of their hosts.
     Services,
-    /// Further tailnets. Who can change them can also do everything inside them.
+    /// Additional tailnets. Who can change them can also do everything inside them.
     Tailnets,
 }
 
@@ -112,7 +112,7 @@ impl Rights {
     /// The scope `all`, which excludes [`Area::Secrets`] and [`Area::Tailnets`]: also the rights of a key without scopes.
     pub const ALL: Self = Self::UNLIMITED.without(Self::write(Secrets));
 
-    /// Rights of the operators of the cluster. They have no effect in a further tailnet.
+    /// Rights of the operators of the cluster. They have no effect in an additional tailnet.
     pub const OF_OPERATORS: Self = Self::write(Cluster).with(Self::write(Secrets));
     /// Rights that an API key can have if it is limited to users or tags.
     pub const OF_LIMITED_KEYS: Self = Self::write(Devices).with(Self::write(AuthKeys));

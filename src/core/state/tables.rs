@@ -34,9 +34,9 @@ use crate::routers::Primary;
 use crate::services::ServiceRegion;
 use crate::settings::Resolved;
 use crate::{
-    ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords, FurtherTailnets, Lock, MapStream,
-    Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Service, Services, SshApproval,
-    SshCheck, SshLogin, Tailnet, User, Users, Webhooks,
+    AdditionalTailnets, ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords, Lock,
+    MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Service, Services,
+    SshApproval, SshCheck, SshLogin, Tailnet, User, Users, Webhooks,
 };
 
 tables! {
@@ -52,7 +52,7 @@ tables! {
         lock: Lock,
         creators: Creators,
         registry: Registry,
-        further_tailnets: FurtherTailnets,
+        additional_tailnets: AdditionalTailnets,
         /// `None` in the first tailnet.
         cluster_rows: Option<Arc<ClusterRows>>,
         /// Values in effect; `None` before the tailnet exists.
@@ -82,8 +82,8 @@ tables! {
         marks flag(ssh_approvals), index index_ssh_approval, check validate_ssh_approval;
     0xb0 extra_records: ExtraRecords, in Optional,
         marks flag(extra_records), index index_references;
-    0xb3 further_tailnets: v1::TailnetEntry, key TailnetId = |row| TailnetId(row.id),
-        at further_tailnets.rows, marks key_in(tailnets), index index_tailnet_entry;
+    0xb3 additional_tailnets: v1::TailnetEntry, key TailnetId = |row| TailnetId(row.id),
+        at additional_tailnets.rows, marks key_in(tailnets), index index_tailnet_entry;
     0xb4 alarms: v1::AlarmRow, key String = |row| row.subject.clone(), in Map, marks flag(alarms);
     0xb5 overrides: v1::OverridesRow, in Single, marks by(mark_overrides), index index_overrides;
     0xb6 refused_clients: v1::RefusedClientsRow, in Single, marks nothing;

@@ -30,7 +30,7 @@ pub struct Tailnet {
     pub(super) last_pre_auth_key_id: u64,
     pub(super) last_api_key_id: u64,
     pub(super) last_access_request_id: u64,
-    /// Zero until the first tailnet lists a further one.
+    /// Zero until the first tailnet lists an additional one.
     pub(super) last_tailnet_id: u64,
     /// Last round of the token refresh at each identity provider, the oldest first.
     pub(super) refresh_rounds: Vec<RefreshRound>,

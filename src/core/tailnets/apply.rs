@@ -29,10 +29,11 @@ pub struct Applied {
 pub struct Changes {
     /// Change of the first tailnet.
     pub first: Change,
-    /// Change of each further tailnet whose rows or entry may differ, even if its readers see no
+    /// Change of each additional tailnet whose rows or entry may differ, even if its readers see no
     /// difference.
-    pub further: BTreeMap<TailnetId, Change>,
-    /// Change that all further tailnets have beside their own, if the rows of the cluster differ.
+    pub additional: BTreeMap<TailnetId, Change>,
+    /// Change that all additional tailnets have beside their own, if the rows of the cluster
+    /// differ.
     pub of_cluster: Option<Change>,
 }
 
@@ -40,8 +41,8 @@ impl Changes {
     /// Adds the changes of a later command.
     pub fn merge(&mut self, later: Self) {
         self.first.merge(later.first);
-        for (id, change) in later.further {
-            self.further.entry(id).or_default().merge(change);
+        for (id, change) in later.additional {
+            self.additional.entry(id).or_default().merge(change);
         }
         if let Some(change) = later.of_cluster {
             self.of_cluster.get_or_insert_default().merge(change);
@@ -52,7 +53,7 @@ impl Changes {
 impl Applied {
     fn add(&mut self, id: TailnetId, writes: Vec<RowWrite>, change: Change) {
         self.writes.extend(writes.into_iter().map(|write| in_tailnet(id, write)));
-        self.changes.further.entry(id).or_default().merge(change);
+        self.changes.additional.entry(id).or_default().merge(change);
     }
 }
 
@@ -74,20 +75,20 @@ impl Tailnets {
         let neighbour = TailnetId(id.0.saturating_add(1));
         if is_planted(Bug::DeadlinesOfNeighbour) {
             let op = Some(Tick {}.into());
-            self.apply_to_further(ctx, neighbour, &Command { op }, &mut applied)?;
+            self.apply_to_additional(ctx, neighbour, &Command { op }, &mut applied)?;
         }
-        self.apply_to_further(ctx, id, command, &mut applied)?;
+        self.apply_to_additional(ctx, id, command, &mut applied)?;
         Ok(applied)
     }
 
-    fn apply_to_further(
+    fn apply_to_additional(
         &mut self,
         ctx: &ApplyContext,
         id: TailnetId,
         command: &Command,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let Some(mut state) = self.further.get(&id).map(|tailnet| State::clone(tailnet)) else {
+        let Some(mut state) = self.additional.get(&id).map(|tailnet| State::clone(tailnet)) else {
             applied.outcome.result = Some(outcome::Result::Refusal(tailnet_not_found(id)));
             return Ok(());
         };
@@ -120,7 +121,7 @@ impl Tailnets {
         if before.is_some_and(|before| {
             !before.shares_cluster_rows_with(&self.first) || own.set_time.is_some()
         }) {
-            followers.extend(self.further.keys());
+            followers.extend(self.additional.keys());
             applied.changes.of_cluster = Some(Change {
                 replicas: own.change.replicas.clone(),
                 // The map of a tailnet also depends on the home regions of its own nodes.
@@ -136,17 +137,17 @@ impl Tailnets {
         Ok(applied)
     }
 
-    /// Creates, updates or removes a further tailnet, as its entry in the first one says.
+    /// Creates, updates or removes an additional tailnet, as its entry in the first one says.
     fn follow(&mut self, ctx: &ApplyContext, id: TailnetId, applied: &mut Applied) {
-        let old = self.further.get(&id);
-        let Some(entry) = self.first.further_tailnets().get(id) else {
+        let old = self.additional.get(&id);
+        let Some(entry) = self.first.additional_tailnets().get(id) else {
             let rows = old.iter().flat_map(|state| state.rows());
             let deletions = rows.map(|row| RowWrite::Delete(row.key)).collect();
             applied.add(id, deletions, Change::default());
             return self.set(id, None);
         };
         let mut state = old.map_or_else(
-            || State::of_further_tailnet(&self.first, entry),
+            || State::of_additional_tailnet(&self.first, entry),
             |tailnet| State::clone(tailnet),
         );
         let own = state.follow(ctx, &self.first, entry, applied.set_time);
@@ -159,8 +160,8 @@ impl Tailnets {
     pub(super) fn set(&mut self, id: TailnetId, state: Option<State>) {
         let new = state.map(Arc::new);
         let old = match &new {
-            Some(state) => self.further.insert(id, Arc::clone(state)),
-            None => self.further.remove(&id),
+            Some(state) => self.additional.insert(id, Arc::clone(state)),
+            None => self.additional.remove(&id),
         };
         self.index.update(id, &old.unwrap_or_default(), &new.unwrap_or_default());
     }

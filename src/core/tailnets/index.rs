@@ -1,11 +1,11 @@
-//! Indexes over the further tailnets, so that no request and no task passes over all of them.
+//! Indexes over the additional tailnets, so that no request and no task passes over all of them.
 
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_state::{Locator, State};
 use hydrascale_types::{TailnetId, Timestamp};
 use imbl::OrdSet;
 
-/// A pure function of the states of the further tailnets.
+/// A pure function of the states of the additional tailnets.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Index {
     locators: OrdSet<(Locator, TailnetId)>,

@@ -24,8 +24,8 @@ pub use self::rows::{DecodedRow, Loader};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tailnets {
     first: Arc<State>,
-    /// Has a state for each entry of [`State::further_tailnets`] in `first`.
-    further: OrdMap<TailnetId, Arc<State>>,
+    /// Has a state for each entry of [`State::additional_tailnets`] in `first`.
+    additional: OrdMap<TailnetId, Arc<State>>,
     index: Index,
 }
 
@@ -39,18 +39,18 @@ impl Tailnets {
     pub fn get(&self, id: TailnetId) -> Option<&Arc<State>> {
         match id {
             TailnetId::FIRST => Some(&self.first),
-            _ => self.further.get(&id),
+            _ => self.additional.get(&id),
         }
     }
 
     /// Returns the states of all tailnets, in the order of their IDs.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<State>> {
-        [&self.first].into_iter().chain(self.further.values())
+        [&self.first].into_iter().chain(self.additional.values())
     }
 
     /// Returns true if the cluster has only its first tailnet.
     pub fn is_single(&self) -> bool {
-        self.further.is_empty()
+        self.additional.is_empty()
     }
 
     /// Returns the tailnet with this name, former name, base domain or ID, in any case.
@@ -59,7 +59,7 @@ impl Tailnets {
         if !text.is_empty() && of_first.iter().any(|name| name.eq_ignore_ascii_case(text)) {
             return Some(&self.first);
         }
-        self.get(TailnetId(self.first.further_tailnets().find(text)?.id))
+        self.get(TailnetId(self.first.additional_tailnets().find(text)?.id))
     }
 
     /// Like [`Self::find`], for a caller without a credential, who must not list the tailnets by
@@ -71,8 +71,8 @@ impl Tailnets {
     /// Returns the tailnets that have a key or a credential, in the order of their IDs.
     pub fn holders<'a>(&'a self, locator: &'a Locator) -> impl Iterator<Item = &'a Arc<State>> {
         let first = Some(&self.first).filter(|tailnet| tailnet.has(locator));
-        let further = self.index.holders(locator).filter_map(|id| self.get(id));
-        first.into_iter().chain(further)
+        let additional = self.index.holders(locator).filter_map(|id| self.get(id));
+        first.into_iter().chain(additional)
     }
 
     /// Returns the tailnet that can verify a secret. Two imports can have the same public part, and
@@ -85,20 +85,20 @@ impl Tailnets {
         verified.or_else(|| holders.next())
     }
 
-    /// Returns the further tailnets that have a deadline at this time or earlier.
+    /// Returns the additional tailnets that have a deadline at this time or earlier.
     pub fn due(&self, now: Timestamp) -> impl Iterator<Item = TailnetId> {
         let due = self.index.deadlines.iter().take_while(move |(at, _)| *at <= now);
         due.map(|(_, id)| *id)
     }
 
-    /// Returns the further tailnets for which [`State::has_background_work`] is true.
+    /// Returns the additional tailnets for which [`State::has_background_work`] is true.
     pub fn with_background_work(&self) -> impl Iterator<Item = TailnetId> {
         self.index.with_work.iter().copied()
     }
 }
 
 impl From<State> for Tailnets {
-    /// Returns a cluster with only this tailnet, which must not list further ones.
+    /// Returns a cluster with only this tailnet, which must not list additional ones.
     fn from(first: State) -> Self {
         Self { first: Arc::new(first), ..Self::default() }
     }

@@ -10,12 +10,12 @@ use hydrascale_types::TailnetId;
 
 use super::Tailnets;
 
-const FURTHER_TAG: u8 = 0xff;
+const ADDITIONAL_TAG: u8 = 0xff;
 
 fn key_in(id: TailnetId, key: Bytes) -> Bytes {
     match id {
         TailnetId::FIRST => key,
-        _ => [&[FURTHER_TAG][..], &id.0.to_be_bytes(), &key].concat().into(),
+        _ => [&[ADDITIONAL_TAG][..], &id.0.to_be_bytes(), &key].concat().into(),
     }
 }
 
@@ -78,7 +78,7 @@ impl DecodedRow {
     /// Decodes a row. [`Loader::push`] reports an invalid one.
     pub fn of(mut row: Row) -> Self {
         let mut id = TailnetId::FIRST;
-        if let Some([FURTHER_TAG, number @ ..]) = row.key.first_chunk::<9>().copied() {
+        if let Some([ADDITIONAL_TAG, number @ ..]) = row.key.first_chunk::<9>().copied() {
             id = TailnetId(u64::from_be_bytes(number));
             row.key = row.key.slice(1 + number.len()..);
         }
@@ -113,12 +113,12 @@ impl Loader {
         if id != self.id {
             self.finish_tailnet();
             let first = &self.finished.first;
-            let entry = first.further_tailnets().get(id).ok_or_else(|| LoadError::Missing {
-                table: "further tailnet",
+            let entry = first.additional_tailnets().get(id).ok_or_else(|| LoadError::Missing {
+                table: "additional tailnet",
                 key: id.to_string(),
-                field: "further_tailnets",
+                field: "additional_tailnets",
             })?;
-            (self.id, self.current) = (id, State::of_further_tailnet(first, entry).into());
+            (self.id, self.current) = (id, State::of_additional_tailnet(first, entry).into());
         }
         self.current.push(row)
     }

@@ -55,7 +55,7 @@ impl NodeId {
     pub const MAX: Self = Self((1 << 53) - 1);
 }
 
-/// Number of IDs that a further tailnet has for its nodes, and for its users.
+/// Number of IDs that an additional tailnet has for its nodes, and for its users.
 const IDS_PER_TAILNET: u64 = 1_000_000_000;
 
 impl TailnetId {

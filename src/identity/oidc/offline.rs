@@ -35,7 +35,7 @@ impl<'a> Account<'a> {
             provider,
             stored: Grant::of(sso, &provider.config, state, user),
             is_shared: !state.is_first()
-                || state.further_tailnets().iter().any(|tailnet| {
+                || state.additional_tailnets().iter().any(|tailnet| {
                     tailnet.providers.iter().any(|enabled| enabled.name == provider.config.name)
                 }),
             is_refused: user.is_refused_by_provider(),

@@ -35,7 +35,7 @@ pub(super) struct Callback {
     iss: Option<String>,
 }
 
-/// Returns the further tailnet whose ID starts the parameter `state` of a callback. Only that
+/// Returns the additional tailnet whose ID starts the parameter `state` of a callback. Only that
 /// tailnet can decrypt the rest.
 pub fn tailnet_of_callback(uri: &Uri) -> Option<TailnetId> {
     let query = uri.query().filter(|_| uri.path() == "/oidc/callback")?;

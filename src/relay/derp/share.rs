@@ -1,4 +1,5 @@
-//! Share of a further tailnet in a relay. Packets stay within their tailnet, and count towards its quota.
+//! Share of an additional tailnet in a relay. Packets stay within their tailnet, and count towards
+//! its quota.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -14,7 +14,7 @@ import { Loaded, Page, Search, Status, Time } from '../ui';
 
 const FIRST = 'default';
 
-/** The list is at the plain URL, also for the console of a further tailnet. */
+/** The list is at the plain URL, also for the console of an additional tailnet. */
 const readTailnets = () => read<ListTailnetsResponse>('/../../../api/v1/tailnet');
 
 const consoleOf = (name: string) => (name === FIRST ? '/console' : `/t/${name}/console`);

@@ -139,7 +139,7 @@ impl Txn<'_> {
         let replica = self.state.replica(ReplicaId(entry.replica_id));
         let mut replica_name =
             replica.map_or_else(|| entry.replica_id.to_string(), |known| known.name.clone());
-        // The administrators of a further tailnet learn nothing about replicas.
+        // The administrators of an additional tailnet learn nothing about replicas.
         if !self.state.is_first() {
             (entry.replica_id, replica_name) = (0, String::new());
         }

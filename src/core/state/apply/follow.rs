@@ -1,4 +1,4 @@
-//! Effect of the cluster's commands on a further tailnet.
+//! Effect of the cluster's commands on an additional tailnet.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::convert::settings_from_proto;
 use crate::{Settings, State, Tailnet};
 
 impl State {
-    /// Brings a further tailnet in line with the rows of the cluster in `first`, and with the time
-    /// that the cluster's command has set. The first call creates the tailnet's rows.
+    /// Brings an additional tailnet in line with the rows of the cluster in `first`, and with the
+    /// time that the cluster's command has set. The first call creates the tailnet's rows.
     pub fn follow(
         &mut self,
         ctx: &ApplyContext,
@@ -36,7 +36,7 @@ impl State {
 impl Txn<'_> {
     fn follow(&mut self, before: &State, first: &State, set_time: Option<Timestamp>) -> OpResult {
         if let Some(entry) = self.state.entry().filter(|_| self.state.tailnet.is_none()) {
-            self.init_further_tailnet(&Arc::clone(entry), first)?;
+            self.init_additional_tailnet(&Arc::clone(entry), first)?;
         }
         if before.is_closed() != self.state.is_closed() && !is_planted(Bug::ClosedTailnetKeepsNodes)
         {
@@ -57,10 +57,11 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    fn init_further_tailnet(&mut self, entry: &TailnetEntry, first: &State) -> OpResult {
+    fn init_additional_tailnet(&mut self, entry: &TailnetEntry, first: &State) -> OpResult {
         let id = self.state.id();
         let of_first = first.secret_pepper().copied().unwrap_or_default();
         let material = [&of_first[..], &id.0.to_be_bytes()].concat();
+        // Stored hashes depend on the exact text of this context.
         let pepper = blake3::derive_key("hydrascale pepper of a further tailnet", &material);
         let mut tailnet = Tailnet::new(id, settings_of(entry)?, pepper);
         if is_planted(Bug::IdsShared) {
@@ -74,7 +75,8 @@ impl Txn<'_> {
     }
 }
 
-/// Returns the settings of a further tailnet: its prefixes, and the defaults of a configuration file.
+/// Returns the settings of an additional tailnet: its prefixes, and the defaults of a configuration
+/// file.
 pub(super) fn settings_of(entry: &TailnetEntry) -> Result<Settings, Refusal> {
     Ok(settings_from_proto(&v1::Settings {
         ipv4_prefix: entry.ipv4_prefix.clone(),

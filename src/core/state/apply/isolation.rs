@@ -54,8 +54,8 @@ fn inner(op: &Op) -> &Op {
     audited.command.as_ref().and_then(|command| command.op.as_ref()).map_or(op, inner)
 }
 
-/// Refuses the operations that a further tailnet cannot have: those of the cluster, and logins while
-/// it is closed.
+/// Refuses the operations that an additional tailnet cannot have: those of the cluster, and logins
+/// while it is closed.
 pub(super) fn check_operation(state: &State, op: &Op) -> Result<(), Refusal> {
     if state.is_first() {
         return Ok(());

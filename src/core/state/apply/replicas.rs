@@ -71,8 +71,8 @@ impl Txn<'_> {
             ended.push((old.incarnation, old.down_since.unwrap_or(now)));
         }
         let map_streams = || self.state.index.map_streams_by_replica.get(old.id);
-        // The map streams of further tailnets are not known here.
-        let grace = self.state.settings().filter(|_| !self.state.further_tailnets.is_empty());
+        // The map streams of additional tailnets are not known here.
+        let grace = self.state.settings().filter(|_| !self.state.additional_tailnets.is_empty());
         let is_recent = |at: Timestamp| {
             grace.is_some_and(|settings| self.now().saturating_since(at) <= settings.replica_grace)
         };

@@ -53,7 +53,7 @@ pub(crate) fn describe_changes(
         .chain(rows(
             "tailnet",
             change.tailnets.iter().copied(),
-            (&before.further_tailnets.rows, &after.further_tailnets.rows),
+            (&before.additional_tailnets.rows, &after.additional_tailnets.rows),
             tailnet_entry,
         ))
         .chain(rows("node", nodes, (&before.nodes, &after.nodes), node));

@@ -1,4 +1,4 @@
-//! Commands of operators about further tailnets. They change the entries in the first tailnet.
+//! Commands of operators about additional tailnets. They change the entries in the first tailnet.
 
 use std::net::IpAddr;
 
@@ -14,7 +14,7 @@ use super::result::{OpResult, done, invalid, refuse};
 use super::txn::Txn;
 use crate::{FIRST_TAILNET_NAME, is_in_domain, names, quota_name, reason};
 
-/// Maximum number of further tailnets. Every replica has all of them in memory.
+/// Maximum number of additional tailnets. Every replica has all of them in memory.
 const TAILNETS_MAX: usize = 100_000;
 /// Maximum number of former names that a tailnet keeps.
 const FORMER_NAMES_MAX: usize = 8;
@@ -36,7 +36,7 @@ impl Txn<'_> {
             tailnet.last_tailnet_id = tailnet.last_tailnet_id.max(TailnetId::FIRST.0) + 1;
             tailnet.last_tailnet_id
         })?;
-        if self.state.further_tailnets.rows.len() >= TAILNETS_MAX || id > TailnetId::MAX.0 {
+        if self.state.additional_tailnets.rows.len() >= TAILNETS_MAX || id > TailnetId::MAX.0 {
             return Err(refuse(RefusalCode::Precondition, reason::tailnets_too_many()));
         }
         let or =
@@ -104,7 +104,7 @@ impl Txn<'_> {
     }
 
     fn existing_entry(&self, id: u64) -> Result<TailnetEntry, Refusal> {
-        let entry = self.state.further_tailnets.get(TailnetId(id));
+        let entry = self.state.additional_tailnets.get(TailnetId(id));
         entry.map(|entry| (**entry).clone()).ok_or_else(|| tailnet_not_found(TailnetId(id)))
     }
 
@@ -114,7 +114,7 @@ impl Txn<'_> {
             .ok()
             .filter(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()))
             .ok_or_else(|| invalid(reason::tailnet_name_invalid(format_args!("{text:.64}"))))?;
-        let holder = self.state.further_tailnets.find(&name);
+        let holder = self.state.additional_tailnets.find(&name);
         if name == FIRST_TAILNET_NAME || holder.is_some_and(|holder| holder.id != own_id) {
             return Err(refuse(RefusalCode::AlreadyExists, reason::tailnet_name_taken(name)));
         }
@@ -134,8 +134,8 @@ impl Txn<'_> {
         }
         let first = Some(self.state.base_domain())
             .filter(|existing| is_in_domain(existing, &domain) || is_in_domain(&domain, existing));
-        let further = self.state.further_tailnets.overlapping(&domain);
-        match first.or_else(|| further.map(|entry| entry.base_domain.as_str())) {
+        let additional = self.state.additional_tailnets.overlapping(&domain);
+        match first.or_else(|| additional.map(|entry| entry.base_domain.as_str())) {
             Some(other) => Err(refuse(
                 RefusalCode::AlreadyExists,
                 reason::tailnet_domain_overlaps(&domain, other),

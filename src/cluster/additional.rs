@@ -1,4 +1,4 @@
-//! Access of the first tailnet's handle to the further tailnets, and their access to the log.
+//! Access of the first tailnet's handle to the additional tailnets, and their access to the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,19 +19,19 @@ use super::handle::Cluster;
 use super::machine::Machine;
 use super::view::Applied;
 
-/// Maximum number of entries of all further tailnets in flight. Each tailnet has only a few entries
-/// waiting for one of these places, so tailnets take turns.
+/// Maximum number of entries of all additional tailnets in flight. Each tailnet has only a few
+/// entries waiting for one of these places, so tailnets take turns.
 const IN_FLIGHT_MAX: usize = 64;
 /// Maximum number of tailnets whose deadlines one round processes.
 const TICKS_MAX: usize = 1024;
 
 /// Part of the first tailnet's handle.
-pub(super) struct Further {
+pub(super) struct Additional {
     machine: Arc<Machine>,
     turns: Arc<Semaphore>,
 }
 
-impl Further {
+impl Additional {
     pub(super) fn new(machine: Arc<Machine>) -> Self {
         let turns = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         Self { machine, turns }
@@ -41,37 +41,38 @@ impl Further {
 impl Cluster {
     /// Returns true for the handle of the first tailnet.
     pub fn is_first(&self) -> bool {
-        self.inner.further.is_some()
+        self.inner.additional.is_some()
     }
 
-    /// Returns the newest states of all tailnets; in the handle of a further tailnet, an empty cluster.
+    /// Returns the newest states of all tailnets; in the handle of an additional tailnet, an empty
+    /// cluster.
     pub fn tailnets(&self) -> Arc<Tailnets> {
-        let further = self.inner.further.as_ref();
-        further.map(|additional| additional.machine.tailnets()).unwrap_or_default()
+        let additional = self.inner.additional.as_ref();
+        additional.map(|additional| additional.machine.tailnets()).unwrap_or_default()
     }
 
-    /// Returns a new handle of a further tailnet; `None` if there is none with this ID, or if this is
-    /// not the first tailnet's handle. Each handle has queues and limits of its own.
+    /// Returns a new handle of an additional tailnet; `None` if there is none with this ID, or if
+    /// this is not the first tailnet's handle. Each handle has queues and limits of its own.
     pub fn open(&self, id: TailnetId) -> Option<Self> {
-        let view = self.inner.further.as_ref()?.machine.view(id)?;
+        let view = self.inner.additional.as_ref()?.machine.view(id)?;
         let log = Arc::new(self.log_of(id)?);
         let replica = Arc::clone(&self.inner.replica);
         Some(Self::of_tailnet(log, view, None, replica, JoinSet::new()))
     }
 
-    /// Subscribes to the changes of all further tailnets, apart from those of the cluster's rows. A
-    /// snapshot is announced only by [`Self::subscribe`].
-    pub fn subscribe_further(&self) -> broadcast::Receiver<Arc<Applied>> {
-        let further = self.inner.further.as_ref();
-        further.map_or_else(
+    /// Subscribes to the changes of all additional tailnets, apart from those of the cluster's
+    /// rows. A snapshot is announced only by [`Self::subscribe`].
+    pub fn subscribe_additional(&self) -> broadcast::Receiver<Arc<Applied>> {
+        let additional = self.inner.additional.as_ref();
+        additional.map_or_else(
             || broadcast::channel(1).1,
-            |additional| additional.machine.subscribe_further(),
+            |additional| additional.machine.subscribe_additional(),
         )
     }
 
-    /// Proposes a `Tick` in each further tailnet whose deadline has passed. The next call repeats those
-    /// that fail.
-    pub(super) async fn tick_further(&self) {
+    /// Proposes a `Tick` in each additional tailnet whose deadline has passed. The next call
+    /// repeats those that fail.
+    pub(super) async fn tick_additional(&self) {
         let due = Vec::from_iter(self.tailnets().due(self.now()).take(TICKS_MAX));
         let op = Some(pb::Tick {}.into());
         let tick = Bytes::from(pb::Command { op }.encode_to_vec());
@@ -83,12 +84,12 @@ impl Cluster {
         Some(TailnetLog {
             id,
             log: Arc::clone(&self.inner.consensus),
-            turns: Arc::clone(&self.inner.further.as_ref()?.turns),
+            turns: Arc::clone(&self.inner.additional.as_ref()?.turns),
         })
     }
 }
 
-/// The log as a further tailnet has it: every command names that tailnet, and the methods that
+/// The log as an additional tailnet has it: every command names that tailnet, and the methods that
 /// administer the cluster fail.
 struct TailnetLog {
     id: TailnetId,
@@ -189,7 +190,7 @@ mod tests {
         control.advance(Duration::from_hours(1));
         first.ok(op::tick()).await;
         assert!(acme.state().pending_login(&auth_id).is_some());
-        first.tick_further().await;
+        first.tick_additional().await;
         assert!(acme.state().pending_login(&auth_id).is_none());
     }
 

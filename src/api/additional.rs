@@ -1,5 +1,5 @@
-//! Differences of the API in a further tailnet: operators come in from the first tailnet, and the
-//! routes of the cluster do not exist.
+//! Differences of the API in an additional tailnet: operators come in from the first tailnet, and
+//! the routes of the cluster do not exist.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,8 +33,8 @@ pub(super) struct Operator(pub(super) String);
 type Delete =
     Box<dyn Fn(String) -> BoxFuture<'static, Result<pb::Done, ProposeError>> + Send + Sync>;
 
-/// Part of [`ApiState`] that only a further tailnet has.
-pub(super) struct Further {
+/// Part of [`ApiState`] that only an additional tailnet has.
+pub(super) struct Additional {
     /// Deletes this tailnet for the caller with this name. It is the only thing that the tailnet can
     /// do in the first one.
     pub(super) delete: Delete,
@@ -63,13 +63,13 @@ impl ApiState {
                 async move { first.propose_for(pb::Caller::default(), op.into(), &event).await },
             )
         };
-        let further = Further {
+        let additional = Additional {
             delete: Box::new(delete),
             pause_end: Instant::now().into(),
             visits: Mutex::default(),
         };
         Self {
-            further: Some(Arc::new(further)),
+            additional: Some(Arc::new(additional)),
             clock: self.clock.clone(),
             limits: Arc::clone(&self.limits),
             ..own
@@ -103,10 +103,10 @@ impl ApiState {
 
     /// Records the read of an operator in this tailnet's audit log. Changes have records of their own.
     pub(super) async fn record_visit(&self, route: &Route, request: &Extensions) {
-        let (Some(further), Some(Operator(name))) = (&self.further, request.get()) else {
+        let (Some(additional), Some(Operator(name))) = (&self.additional, request.get()) else {
             return;
         };
-        if !route.permission.has_effect() && further.is_new_visit(name, route.action) {
+        if !route.permission.has_effect() && additional.is_new_visit(name, route.action) {
             let event = AuditEvent {
                 actor: name.clone(),
                 source: request.get::<ClientAddress>().map(|address| address.0),
@@ -120,8 +120,8 @@ impl ApiState {
     /// Waits until an expensive request of this tailnet may run. They run one at a time and with
     /// pauses, so that its callers together use only a part of one processor.
     pub(super) async fn wait_for_turn(&self, route: &Route) -> Option<Turn<'_>> {
-        let further = self.further.as_ref().filter(|_| route.is_expensive)?;
-        let pause_end = further.pause_end.lock().await;
+        let additional = self.additional.as_ref().filter(|_| route.is_expensive)?;
+        let pause_end = additional.pause_end.lock().await;
         if *pause_end > Instant::now() {
             sleep_until(*pause_end).await;
         }
@@ -142,7 +142,7 @@ impl Drop for Turn<'_> {
     }
 }
 
-impl Further {
+impl Additional {
     fn is_new_visit(&self, operator: &str, action: &'static str) -> bool {
         let mut visits = self.visits.lock();
         visits.retain(|_, at| at.elapsed() < VISIT_DURATION);

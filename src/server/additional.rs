@@ -1,5 +1,5 @@
-//! Further tailnets on this replica. One has tasks only while it is in use: while it has clients or
-//! requests here, or while this replica leads and the tailnet has work.
+//! Additional tailnets on this replica. One has tasks only while it is in use: while it has clients
+//! or requests here, or while this replica leads and the tailnet has work.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{self, BoxFuture, join_all};
-use hydrascale_acme::dns_challenge::FurtherZones;
+use hydrascale_acme::dns_challenge::AdditionalZones;
 use hydrascale_api::OpenRoutes;
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
 use hydrascale_config::{Config, ServiceConfig};
@@ -36,8 +36,8 @@ const STARTS_MAX: usize = 128;
 
 type Starting = future::Shared<BoxFuture<'static, Option<Arc<TailnetServices>>>>;
 
-/// Running further tailnets.
-pub(super) struct FurtherTailnets {
+/// Running additional tailnets.
+pub(super) struct AdditionalTailnets {
     shared: Arc<Shared>,
     /// Handle of the first tailnet, which opens the others.
     cluster: Cluster,
@@ -71,11 +71,11 @@ impl Running {
         self.config.probes = file.probes;
         is_same
             || old_entry.deleted_at_ms == entry.deleted_at_ms
-                && self.config == file.of_further_tailnet(entry)
+                && self.config == file.of_additional_tailnet(entry)
     }
 }
 
-/// Configuration whose base domain contains that of a further tailnet, or lies inside it.
+/// Configuration whose base domain contains that of an additional tailnet, or lies inside it.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "dns.base_domain overlaps {}, the base domain of the tailnet {}: choose another domain",
@@ -87,11 +87,11 @@ pub struct NestedDomain(Arc<TailnetEntry>);
 /// Checks the base domain of a configuration. A new tailnet's domain is checked when it is created.
 pub(super) fn check_base_domain(config: &Config, cluster: &Cluster) -> Result<(), NestedDomain> {
     let state = cluster.state();
-    let other = state.further_tailnets().overlapping(&config.dns.base_domain);
+    let other = state.additional_tailnets().overlapping(&config.dns.base_domain);
     other.map_or(Ok(()), |domain| Err(NestedDomain(Arc::clone(domain))))
 }
 
-impl FurtherTailnets {
+impl AdditionalTailnets {
     /// Lets the sessions of the first tailnet reach the others, and starts the tasks for all of them.
     pub(super) fn spawn(first: &Arc<TailnetServices>, tasks: &mut JoinSet<()>) -> Arc<Self> {
         let this = Arc::new(Self {
@@ -104,7 +104,7 @@ impl FurtherTailnets {
             failed: Arc::default(),
         });
         let weak = Arc::downgrade(&this);
-        first.control.serve_further_tailnets(move |id| {
+        first.control.serve_additional_tailnets(move |id| {
             open(&weak, id)
                 .map(|services| services.map(|services| -> ControlLease { services }))
                 .boxed()
@@ -122,12 +122,12 @@ impl FurtherTailnets {
     }
 
     /// Returns the source of the tailnets' DNS zones.
-    pub(super) fn zones(self: &Arc<Self>) -> FurtherZones {
+    pub(super) fn zones(self: &Arc<Self>) -> AdditionalZones {
         let weak = Arc::downgrade(self);
         let cluster = self.cluster.clone();
         Arc::new(move |name| {
             let state = cluster.state();
-            let entry = state.further_tailnets().overlapping(name);
+            let entry = state.additional_tailnets().overlapping(name);
             match entry.filter(|entry| entry.certificates && is_in_domain(name, &entry.base_domain))
             {
                 Some(entry) => {
@@ -150,14 +150,14 @@ impl FurtherTailnets {
         let mut running = self.running.lock();
         let file = self.shared.config.get();
         let state = self.cluster.state();
-        let entry = state.further_tailnets().get(id)?;
+        let entry = state.additional_tailnets().get(id)?;
         if let Some(current) = running.get_mut(&id)
             && current.follow(&file, entry)
         {
             current.used_at = Instant::now();
             return Some(current.services.clone());
         }
-        let config = file.of_further_tailnet(entry);
+        let config = file.of_additional_tailnet(entry);
         let retired = CancellationToken::new();
         let services = self.spawn_services(id, config.clone(), retired.clone());
         let new = Running {
@@ -199,7 +199,7 @@ impl FurtherTailnets {
 
     /// Follows the changes and the leadership. Returns only after a fault.
     async fn run(self: Arc<Self>) {
-        let mut changes = self.cluster.subscribe_further();
+        let mut changes = self.cluster.subscribe_additional();
         let mut ticks = ticks(CHECK_INTERVAL);
         loop {
             tokio::select! {
@@ -297,7 +297,7 @@ fn supervise(
 }
 
 fn open(
-    tailnets: &Weak<FurtherTailnets>,
+    tailnets: &Weak<AdditionalTailnets>,
     id: TailnetId,
 ) -> impl Future<Output = Option<Arc<TailnetServices>>> + use<> {
     let starting = tailnets.upgrade().and_then(|strong| strong.start(id));

@@ -39,7 +39,7 @@ impl Config {
     /// Returns the configuration of the tailnet that has this state.
     pub fn of_tailnet(&self, state: &State) -> ServiceConfig {
         match state.entry() {
-            Some(entry) => self.of_further_tailnet(entry),
+            Some(entry) => self.of_additional_tailnet(entry),
             None => ServiceConfig {
                 url: self.server_url.as_str().to_owned(),
                 netmap: self.netmap(),
@@ -52,8 +52,8 @@ impl Config {
         }
     }
 
-    /// Returns the configuration of a further tailnet.
-    pub fn of_further_tailnet(&self, entry: &TailnetEntry) -> ServiceConfig {
+    /// Returns the configuration of an additional tailnet.
+    pub fn of_additional_tailnet(&self, entry: &TailnetEntry) -> ServiceConfig {
         let selected = |provider: &ProviderConfig| {
             let rules = entry.providers.iter().find(|stored| stored.name == provider.name)?;
             Some(with_rules(provider, rules))

@@ -1,4 +1,4 @@
-//! List of the further tailnets, which only the first tailnet has.
+//! List of the additional tailnets, which only the first tailnet has.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +16,9 @@ pub const FIRST_TAILNET_NAME: &str = "default";
 /// Time for which a deleted tailnet can be brought back.
 const DELETION_DELAY: Duration = Duration::from_hours(7 * 24);
 
-/// Entries of the further tailnets, with their indexes.
+/// Entries of the additional tailnets, with their indexes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct FurtherTailnets {
+pub struct AdditionalTailnets {
     pub(super) rows: OrdMap<TailnetId, Arc<TailnetEntry>>,
     /// Also has the former names.
     by_name: OrdMap<String, TailnetId>,
@@ -26,7 +26,7 @@ pub struct FurtherTailnets {
     by_domain: OrdMap<String, TailnetId>,
 }
 
-impl FurtherTailnets {
+impl AdditionalTailnets {
     /// Returns the entries in the order of their IDs, including those of deleted tailnets.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<TailnetEntry>> {
         self.rows.values()
@@ -78,9 +78,9 @@ pub fn removal_time(entry: &TailnetEntry) -> Option<Timestamp> {
 }
 
 impl State {
-    /// Returns the further tailnets; none unless this is the first tailnet.
-    pub const fn further_tailnets(&self) -> &FurtherTailnets {
-        &self.further_tailnets
+    /// Returns the additional tailnets; none unless this is the first tailnet.
+    pub const fn additional_tailnets(&self) -> &AdditionalTailnets {
+        &self.additional_tailnets
     }
 
     pub(crate) fn index_tailnet_entry(
@@ -89,7 +89,7 @@ impl State {
         old: Option<&TailnetEntry>,
         new: Option<&TailnetEntry>,
     ) {
-        let FurtherTailnets { by_name, by_domain, .. } = &mut self.further_tailnets;
+        let AdditionalTailnets { by_name, by_domain, .. } = &mut self.additional_tailnets;
         if let Some(old) = old {
             for name in old.former_names.iter().chain([&old.name]) {
                 by_name.remove(name);
