@@ -218,7 +218,7 @@ struct ExplainedPairs {
     pairs: Vec<ExplainedPair>,
     /// Number of pairs that were left out.
     more_pairs: u64,
-    /// The whole way, in the order in which problems should be mended.
+    /// The whole way, in the order in which problems should be fixed.
     steps: Vec<ExplainedStep>,
     /// Index of the first step with a problem.
     obstacle: Option<u64>,

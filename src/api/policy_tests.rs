@@ -212,7 +212,7 @@ async fn a_connection_is_explained_by_the_policy_in_force() {
 }
 
 #[tokio::test]
-async fn an_explanation_names_the_first_thing_to_mend() {
+async fn an_explanation_names_the_first_thing_to_fix() {
     let mut tailnet = TestTailnet::new().await;
     tailnet.node("alice", "laptop", &[]).await;
     tailnet.node("bob", "router", &[]).await;
@@ -242,7 +242,7 @@ async fn an_explanation_names_the_first_thing_to_mend() {
     }
 }
 
-/// Returns the step of an explanation that is the first to mend.
+/// Returns the step of an explanation that is the first to fix.
 fn obstacle(explained: &Value) -> &Value {
     let answer = &explained["answers"][0];
     let index = answer["obstacle"].as_u64().unwrap();

@@ -68,7 +68,7 @@ pub enum PolicyCommand {
     History,
     /// Show the differences between two versions, or between the current policy and a file
     Diff(DiffArgs),
-    /// Explain why a connection works or fails, and name the first thing to mend
+    /// Explain why a connection works or fails, and name the first thing to fix
     Explain(ExplainArgs),
     /// List who can reach whom under the current policy
     Access,

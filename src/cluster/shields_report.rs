@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use hydrascale_state::{Name, Node, State};
 use hydrascale_types::{Finding, FindingCode};
 
-/// Maximum number of warnings; the next ones appear when these nodes are mended.
+/// Maximum number of warnings; the next ones appear when these nodes are fixed.
 const WARNINGS_MAX: usize = 10;
 
 /// Returns the warnings for the status.

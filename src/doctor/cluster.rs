@@ -34,7 +34,7 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
         report.error(
             Cluster,
             "most replicas run, but changes do not commit",
-            "mend the disks or links that the other findings name",
+            "fix the disks or links that the other findings name",
         );
     } else if !status.quorum {
         report.error(

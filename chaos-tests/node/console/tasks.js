@@ -163,7 +163,7 @@ async function helpDesk(admin) {
   await admin.checkAxe('an explanation');
   await administer('users suspend -i 1');
   await admin.click('Check');
-  await admin.see(/First to mend: .*suspended/);
+  await admin.see(/First to fix: .*suspended/);
   await admin.see('hydrascale users restore -i 1');
   await find('router');
   await admin.see('This node cannot connect. Its user alice is suspended.');

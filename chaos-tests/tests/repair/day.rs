@@ -24,7 +24,7 @@ use crate::faults::checks::{
 
 const SIZE: usize = 4;
 const FAULTS: usize = 30;
-const MEND_LIMIT: Duration = Duration::from_secs(150);
+const REPAIR_LIMIT: Duration = Duration::from_secs(150);
 const WRITE_INTERVAL: Duration = Duration::from_millis(1000);
 const CHECKS: &str = "hydrascale_raft_store_checks_total";
 
@@ -115,7 +115,7 @@ async fn survive(context: &Context, faults: &[(usize, Fault)]) -> Result<usize> 
         let name = cluster.replica(*victim)?.name().to_owned();
         context.step(&format!("fault {}: {fault:?} on replica {name}", number + 1));
         inject(&mut cluster, *victim, *fault).await?;
-        wait_mended(&mut cluster, *victim).await?;
+        wait_repaired(&mut cluster, *victim).await?;
         let id = cluster.id_of(*victim).await?;
         context.step(&format!("sound as replica {id} after {:.1?}", begin.elapsed()));
     }
@@ -191,7 +191,7 @@ async fn inject(cluster: &mut Cluster, victim: usize, fault: Fault) -> Result<()
 /// Waits until the cluster tolerates a failure although `dead` is still dead.
 async fn wait_takeover(cluster: &Cluster, dead: usize) -> Result<()> {
     let other = (dead + 1) % SIZE;
-    wait::until_ok("a spare has taken over", MEND_LIMIT, async || {
+    wait::until_ok("a spare has taken over", REPAIR_LIMIT, async || {
         let shown = member(cluster, other, dead).await?;
         let status = cluster.status(other).await?;
         ensure!(shown["spare"] == true && shown["voter"] == false, "{shown}");
@@ -202,10 +202,10 @@ async fn wait_takeover(cluster: &Cluster, dead: usize) -> Result<()> {
 }
 
 /// Waits until the cluster is sound, and the victim has verified its store since the fault.
-async fn wait_mended(cluster: &mut Cluster, victim: usize) -> Result<()> {
+async fn wait_repaired(cluster: &mut Cluster, victim: usize) -> Result<()> {
     let mut first_seen: Option<(String, f64)> = None;
     let mut refused = false;
-    let mended = wait::until_ok("the cluster is sound again", MEND_LIMIT, async || {
+    let fixed = wait::until_ok("the cluster is sound again", REPAIR_LIMIT, async || {
         if cluster.has_exited(victim)? {
             let exit = cluster.wait_exit(victim, EFFECT_LIMIT).await?;
             refused = exit.code == Some(Exit::NEEDS_OPERATOR);
@@ -227,7 +227,7 @@ async fn wait_mended(cluster: &mut Cluster, victim: usize) -> Result<()> {
         ensure!(replica.metric(DAMAGES).await? == 0.0, "the store is damaged");
         check_sound(cluster).await
     });
-    mended.await?;
+    fixed.await?;
     ensure!(!refused, "the replica asks for an operator");
     cluster.check_alive()
 }

@@ -61,8 +61,8 @@ async fn run(context: &Context, cases: Vec<(u64, Case)>) -> Result<()> {
     for (seed, case) in cases {
         let expected = case.answer(&case.build()).map(|answer| problems(&answer));
         context.step(&format!("seed {seed}, to {}: {expected:?}", case.target()));
-        let mended = mended(&case).context("the case has no remedy")?;
-        for case in [without_faults(&case), case, mended] {
+        let fixed = fixed(&case).context("the case has no remedy")?;
+        for case in [without_faults(&case), case, fixed] {
             site.change_to(&case).await?;
             let checked = site.check().await;
             checked.with_context(|| format!("seed {seed}: {case:?}"))?;
@@ -75,7 +75,7 @@ async fn run(context: &Context, cases: Vec<(u64, Case)>) -> Result<()> {
 fn candidates() -> impl Iterator<Item = (u64, Case, Answer)> {
     (0..SEEDS).filter_map(|seed| {
         let case = Some(Case::generated(seed)).filter(can_run)?;
-        mended(&case).filter(can_run)?;
+        fixed(&case).filter(can_run)?;
         let answer = case.answer(&case.build())?;
         Some((seed, case, answer))
     })
@@ -107,10 +107,10 @@ fn without_faults(case: &Case) -> Case {
 }
 
 /// Returns a case after all remedies, with every node signed.
-fn mended(case: &Case) -> Option<Case> {
+fn fixed(case: &Case) -> Option<Case> {
     let mut case = without_faults(case);
     case.devices.iter_mut().for_each(|device| device.unsigned = false);
-    let (case, answer) = case.mended().pop()?;
+    let (case, answer) = case.fixed().pop()?;
     answer.allowed.then_some(case)
 }
 

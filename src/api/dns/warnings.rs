@@ -6,7 +6,7 @@ use hydrascale_state::{ALIAS, AliasTarget, SERVICE_PREFIX, State};
 use hydrascale_types::tailcfg::DnsRecord;
 use hydrascale_types::{Finding, FindingCode};
 
-/// Maximum number of warnings of one kind; the next ones appear when these are mended.
+/// Maximum number of warnings of one kind; the next ones appear when these are fixed.
 const WARNINGS_MAX: usize = 10;
 
 /// Returns the warnings for the status.

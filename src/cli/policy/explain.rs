@@ -125,7 +125,7 @@ impl Lines {
     }
 
     fn obstacle(&mut self, step: &Step) {
-        self.add(1, &format!("First to mend: {}", step.text));
+        self.add(1, &format!("First to fix: {}", step.text));
         if let Some(problem) = &step.problem {
             self.add(2, &format!("Remedy: {}", problem.advice));
             if let Some(command) = &problem.command {

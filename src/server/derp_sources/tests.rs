@@ -65,8 +65,8 @@ async fn an_unusable_relay_is_left_out_of_a_url_and_refused_in_a_file() {
     assert!(check(&leader.config).await[0].contains(problem));
 
     leader.answer.lock().1 = map(1, &["c"]);
-    leader.write("mended");
-    assert_eq!(leader.step(HOUR).await, ["c", "mended"]);
+    leader.write("fixed");
+    assert_eq!(leader.step(HOUR).await, ["c", "fixed"]);
     assert_eq!(leader.warnings(), "");
 }
 

@@ -1,4 +1,4 @@
-// The way of a connection as the server explains it: the first thing to mend, the rules, and every step.
+// The way of a connection as the server explains it: the first thing to fix, the rules, and every step.
 
 import './way.css';
 import { link } from '../route';
@@ -36,7 +36,7 @@ function Way({ answer }: { answer: Answer }) {
       {obstacle?.problem && (
         <>
           <p>
-            <strong>First to mend:</strong> <Message text={obstacle.text} />
+            <strong>First to fix:</strong> <Message text={obstacle.text} />
           </p>
           <p>
             <strong>Remedy:</strong> <Message text={obstacle.problem.advice} />

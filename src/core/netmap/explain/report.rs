@@ -81,7 +81,7 @@ pub struct Answer {
     pub more_pairs: usize,
     /// The whole way, in the order of [`Stage`].
     pub steps: Vec<Step>,
-    /// Index of the first step with a problem, which is the first thing to mend; null if the
+    /// Index of the first step with a problem, which is the first thing to fix; null if the
     /// connection is allowed.
     pub obstacle: Option<usize>,
     /// Rules that allow the connection, in file order, `acls` first.
@@ -109,7 +109,7 @@ pub struct Answer {
     pub notes: Vec<String>,
 }
 
-/// Part of the way, in the order in which problems should be mended.
+/// Part of the way, in the order in which problems should be fixed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {

@@ -1,4 +1,4 @@
-//! The steps of an answer, in the order in which an administrator should mend them.
+//! The steps of an answer, in the order in which an administrator should fix them.
 
 mod carriers;
 

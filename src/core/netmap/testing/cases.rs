@@ -148,7 +148,7 @@ impl Case {
 
     /// Returns the case with its answer, and then the same after each remedy, up to an answer that
     /// allows the connection. The list ends early if the source becomes the router or host.
-    pub fn mended(mut self) -> Vec<(Self, Answer)> {
+    pub fn fixed(mut self) -> Vec<(Self, Answer)> {
         let mut all = Vec::new();
         while let Some(answer) = self.answer(&self.build()) {
             let steps = &answer.steps;
@@ -160,13 +160,13 @@ impl Case {
             let obstacle = answer.obstacle.map(|index| answer.steps[index].clone());
             all.push((self.clone(), answer));
             let Some(step) = obstacle else { break };
-            self.mend(&step);
+            self.fix(&step);
         }
         all
     }
 
     /// Does what the remedy of a step says.
-    fn mend(&mut self, step: &Step) {
+    fn fix(&mut self, step: &Step) {
         let spare = if self.src == End::Node(2) { 3 } else { 2 };
         let id = step.nodes.first().map(|id| id.parse::<usize>().unwrap());
         let index = id.map_or(spare, |id| id - 1);

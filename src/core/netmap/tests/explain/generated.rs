@@ -65,23 +65,23 @@ fn the_verdict_equals_what_clients_do_with_their_netmaps() {
 fn each_remedy_removes_its_obstacle_until_the_connection_works() {
     let mut reached = BTreeSet::new();
     for seed in seeds() {
-        let all = Case::generated(seed).mended();
+        let all = Case::generated(seed).fixed();
         for (case, answer) in &all {
             let net: Netmaps = case.build();
             check(seed, case, &Clients::of(case, &net), answer);
             reached.insert(obstacle(answer).map_or_else(|| "none".to_owned(), kind));
         }
         for ((case, before), (_, after)) in all.iter().zip(all.iter().skip(1)) {
-            let mended = obstacle(before).unwrap();
+            let fixed = obstacle(before).unwrap();
             let remedy = |step: &Step| step.problem.clone().map(|problem| problem.remedy);
             let key = |step: &Step| (step.stage, step.nodes.clone(), remedy(step));
             // A route can be missing at both ends, where no node tells the two steps apart.
             let count = |answer: &Answer| {
-                answer.steps.iter().filter(|step| key(step) == key(mended)).count()
+                answer.steps.iter().filter(|step| key(step) == key(fixed)).count()
             };
             assert!(
                 count(after) < count(before),
-                "seed {seed}: {mended:?} stays in {case:?}: {after:#?}"
+                "seed {seed}: {fixed:?} stays in {case:?}: {after:#?}"
             );
         }
     }
