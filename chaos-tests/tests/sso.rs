@@ -4,9 +4,9 @@
 mod access;
 mod administrators;
 mod checks;
-mod leavers;
 mod links;
 mod logins;
+mod offboarding;
 mod pages;
 mod providers;
 mod refresh;
@@ -45,7 +45,7 @@ fn short_scenarios() -> Vec<Scenario> {
         LIMIT, NEEDS;
         "an administrator's command line follows the role" => administrators::browser_login,
         "an administrator approves a device on the page" => administrators::approval_page,
-        "keys stop with their creator, and a stolen key is revoked with its nodes" => leavers::suspension_and_theft,
+        "keys stop with their creator, and a stolen key is revoked with its nodes" => offboarding::suspension_and_theft,
         "an SSH check needs a fresh login of the owner" => ssh::check,
         "the token refresh follows the provider across leaders" => refresh::follows,
         "signing out all users starts a grace period that an administrator ends or lifts" => refresh::grace,

@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_that_a_leaver_has_seen_is_named() {
+    fn a_secret_that_an_offboarded_user_has_seen_is_named() {
         let mut tailnet = with_admins();
         tailnet.ok(op::with_key(1, client()));
         tailnet.ok(op::suspend(1, true));

@@ -176,12 +176,12 @@ async function choose(admin, subject, item) {
 
 /** The administrator's key has no user, so the user of the new key counts as its creator. */
 async function offboard(admin) {
-  const { user } = await send(admin, 'POST /v1/user', { name: 'leaver' });
+  const { user } = await send(admin, 'POST /v1/user', { name: 'retiree' });
   const body = { user: user.id, aclTags: ['tag:web'], lifetimeMs: 3600_000, reusable: true };
   const { preAuthKey } = await send(admin, 'POST /v1/preauthkey', body);
   await ask({ register: [preAuthKey.key, ['leftover']] });
   await admin.goTo('Users');
-  await choose(admin, 'leaver', 'Off-board');
+  await choose(admin, 'retiree', 'Off-board');
   const choice = admin.field(`pre-auth key ${preAuthKey.id}`);
   assert.equal(await choice.inputValue(), '', 'nothing is revoked without a choice');
   await choice.selectOption('revoke');
@@ -190,7 +190,7 @@ async function offboard(admin) {
   await machine.selectOption('revoke');
   await admin.checkAxe('off-boarding');
   await admin.click('Off-board');
-  await admin.see('Off-boarded leaver');
+  await admin.see('Off-boarded retiree');
   await admin.page.getByRole('heading', { name: 'Revoked', exact: true }).waitFor();
   await admin.seeRow(`pre-auth key ${preAuthKey.id}`, 'tag:web');
   await admin.confirm('Close');

@@ -82,7 +82,7 @@ pub enum Bug {
     /// A login replaces the expiry that an administrator scheduled.
     ScheduledExpiryCleared,
     /// The suspension of a user does not stop the tagged keys that the user created.
-    TaggedKeysOfLeaver,
+    TaggedKeysOfOffboardedUser,
     /// The revocation of a stolen credential includes only what it has created itself.
     GrandchildrenSurvive,
     /// A name or address is not reserved when its holder loses it.
@@ -100,7 +100,7 @@ pub enum Bug {
     /// Only the last credential that gave rights to a node or a client is recorded.
     EarlierGrantForgotten,
     /// A suspended user can restore herself with a client that she has created.
-    LeaverRestored,
+    OffboardedUserRestored,
     /// The hand-over of nodes includes those that are logged in as other users.
     UserNodeKept,
     /// An approver can approve their own request for access.
@@ -162,7 +162,7 @@ impl Bug {
         Self::LifetimeNotLimited,
         Self::RefusalUndone,
         Self::ScheduledExpiryCleared,
-        Self::TaggedKeysOfLeaver,
+        Self::TaggedKeysOfOffboardedUser,
         Self::GrandchildrenSurvive,
         Self::FreedNameNotReserved,
         Self::NamedAddressAllocated,
@@ -171,7 +171,7 @@ impl Bug {
         Self::WideningForgotten,
         Self::IdentityForgotten,
         Self::EarlierGrantForgotten,
-        Self::LeaverRestored,
+        Self::OffboardedUserRestored,
         Self::UserNodeKept,
         Self::OwnRequestApproved,
         Self::AccessOutlastsSuspension,
@@ -204,7 +204,7 @@ impl Bug {
         Self::LifetimeNotLimited,
         Self::RefusalUndone,
         Self::ScheduledExpiryCleared,
-        Self::TaggedKeysOfLeaver,
+        Self::TaggedKeysOfOffboardedUser,
         Self::GrandchildrenSurvive,
         Self::FreedNameNotReserved,
         Self::NamedAddressAllocated,
@@ -213,7 +213,7 @@ impl Bug {
         Self::WideningForgotten,
         Self::IdentityForgotten,
         Self::EarlierGrantForgotten,
-        Self::LeaverRestored,
+        Self::OffboardedUserRestored,
         Self::UserNodeKept,
         Self::OwnRequestApproved,
         Self::AccessOutlastsSuspension,
@@ -272,7 +272,7 @@ impl Bug {
             Self::LifetimeNotLimited => "lifetime-not-limited",
             Self::RefusalUndone => "refusal-undone",
             Self::ScheduledExpiryCleared => "scheduled-expiry-cleared",
-            Self::TaggedKeysOfLeaver => "tagged-keys-of-leaver",
+            Self::TaggedKeysOfOffboardedUser => "tagged-keys-of-offboarded-user",
             Self::GrandchildrenSurvive => "grandchildren-survive",
             Self::FreedNameNotReserved => "freed-name-not-reserved",
             Self::NamedAddressAllocated => "named-address-allocated",
@@ -281,7 +281,7 @@ impl Bug {
             Self::WideningForgotten => "widening-forgotten",
             Self::IdentityForgotten => "identity-forgotten",
             Self::EarlierGrantForgotten => "earlier-grant-forgotten",
-            Self::LeaverRestored => "leaver-restored",
+            Self::OffboardedUserRestored => "offboarded-user-restored",
             Self::MemberNotLimited => "member-not-limited",
             Self::AccessOutlastsSuspension => "access-outlasts-suspension",
             Self::OwnRequestApproved => "own-request-approved",

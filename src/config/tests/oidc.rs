@@ -81,7 +81,7 @@ fn a_misspelled_list_does_not_admit_every_account() {
 }
 
 #[test]
-fn a_leaver_does_not_keep_access_silently() {
+fn an_offboarded_user_does_not_keep_access_silently() {
     let warnings = |text: String| check(&text).unwrap().summary().warnings.concat();
     assert!(warnings(with("")).contains("keeps access for ever"));
     for keys in ["refresh_interval: 15m", "scim: {token_path: t}", "use_expiry_from_token: true"] {

@@ -212,7 +212,7 @@ impl State {
     pub fn is_key_stopped(&self, key: &PreAuthKey) -> bool {
         let person = self
             .person_of(&Entity::AuthKey(key.id))
-            .filter(|_| !is_planted(Bug::TaggedKeysOfLeaver));
+            .filter(|_| !is_planted(Bug::TaggedKeysOfOffboardedUser));
         let user = key.user_id.filter(|_| !key.is_tagged()).and_then(|id| self.user(id));
         user.is_some_and(|user| !user.is_confirmed())
             || person.into_iter().chain(key.user_id).any(|user_id| self.has_left(user_id))

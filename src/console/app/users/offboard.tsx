@@ -86,9 +86,9 @@ function choiceField({ entity, through }: Leftover, all: Leftover[]): Field {
   };
 }
 
-function successorField(leaver: User, users: User[]): Field {
-  const own = live.session?.user?.id === leaver.id ? undefined : live.session?.user;
-  const others = users.filter((user) => !user.suspendedBy && user.id !== leaver.id && user.id !== own?.id);
+function successorField(offboarded: User, users: User[]): Field {
+  const own = live.session?.user?.id === offboarded.id ? undefined : live.session?.user;
+  const others = users.filter((user) => !user.suspendedBy && user.id !== offboarded.id && user.id !== own?.id);
   return {
     name: 'successor',
     label: 'Successor',

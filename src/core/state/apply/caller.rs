@@ -145,7 +145,7 @@ impl Caller {
             Entity::User(id)
                 if before.has_left(*id)
                     && self.comes_from(*id, before)
-                    && !is_planted(Bug::LeaverRestored) =>
+                    && !is_planted(Bug::OffboardedUserRestored) =>
             {
                 Some(reason::caller_from_leaver(id))
             }

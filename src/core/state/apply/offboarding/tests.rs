@@ -193,7 +193,7 @@ fn offboarding_needs_a_decision_for_all_that_is_not_personal() {
 }
 
 #[test]
-fn a_secret_that_a_leaver_has_seen_is_listed_until_it_is_rotated_or_confirmed() {
+fn a_secret_that_an_offboarded_user_has_seen_is_listed_until_it_is_rotated_or_confirmed() {
     let mut net = tailnet();
     let exposed = |net: &Tailnet| net.state.exposed_secrets(net.now).count();
     net.ok(op::with_key(1, oauth::client(1)));
@@ -337,7 +337,7 @@ fn token_of(net: &mut Tailnet, client: usize) -> v1::caller::Credential {
 }
 
 #[test]
-fn a_later_change_by_another_credential_does_not_hide_that_of_a_thief_or_a_leaver() {
+fn a_later_change_by_another_credential_does_not_hide_that_of_a_thief_or_an_offboarded_user() {
     let ends: [v1::command::Op; 2] =
         [stolen("api-key:1", true).into(), offboard(&["all"], &[]).into()];
     for end in ends {
@@ -407,7 +407,7 @@ fn of_too_many_contributors_the_first_and_the_newest_stay() {
 }
 
 #[test]
-fn a_node_that_the_leaver_has_moved_to_another_user_is_not_kept_with_her_approvals() {
+fn a_node_that_the_offboarded_user_has_moved_to_another_user_is_not_kept_with_her_approvals() {
     let mut net = tailnet();
     net.ok(auth_key("own", 1));
     net.ok(op::with_key(1, tagged_key("prod")));

@@ -193,8 +193,8 @@ impl Txn<'_> {
 /// Returns true if the entity is handed over, and false if it is revoked; `None` without a
 /// decision.
 ///
-/// A node of another user can be the leaver's own machine, or that user's laptop. If other nodes or
-/// approvals are handed over by their kind, it needs a decision of its own.
+/// A node of another user can be the off-boarded user's own machine, or that user's laptop. If
+/// other nodes or approvals are handed over by their kind, it needs a decision of its own.
 fn is_kept(op: &OffboardUser, entity: &Entity, kind: &str) -> Option<bool> {
     let mut texts = vec![entity.to_string(), kind.to_owned()];
     let needs_own = kind == USER_NODE && op.hand_over.iter().any(|listed| listed == entity.kind());
