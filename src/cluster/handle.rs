@@ -22,6 +22,7 @@ use super::additional::Additional;
 use super::audit_queue::AuditQueues;
 use super::catch_up::CaughtUp;
 use super::change_rate::ChangeRate;
+use super::conflicts::Conflicts;
 use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
@@ -33,7 +34,6 @@ use super::machine::Machine;
 use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
-use super::rivals::Rivals;
 use super::soft::SoftState;
 use super::view::{Applied, View};
 
@@ -74,14 +74,14 @@ pub(super) struct ThisReplica {
     pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<Finding>>,
-    pub(super) rivals: Rivals,
+    pub(super) conflicts: Conflicts,
     /// Term in which this replica leads.
     pub(super) leadership: Reloadable<Option<u64>>,
 }
 
 impl ThisReplica {
     pub(super) fn outage(&self, consensus: &dyn Consensus) -> Option<Outage> {
-        let yields = self.rivals.yields().map(|reason| Outage {
+        let yields = self.conflicts.yields().map(|reason| Outage {
             reason,
             duration: Duration::ZERO,
             scope: Scope::Own,
@@ -124,7 +124,7 @@ impl Cluster {
             join_settings: OnceLock::new(),
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
-            rivals: Rivals::default(),
+            conflicts: Conflicts::default(),
             leadership: Reloadable::default(),
         });
         tasks.spawn(Arc::clone(&replica).watch_leadership(Arc::clone(&consensus)));
@@ -225,7 +225,7 @@ impl Cluster {
     /// from the state of a majority, or because another cluster has the better claim to its URL.
     pub fn halted(&self) -> Option<String> {
         let diverged = self.inner.consensus.halted().map(str::to_owned);
-        diverged.or_else(|| self.inner.replica.rivals.yields())
+        diverged.or_else(|| self.inner.replica.conflicts.yields())
     }
 
     /// Proposes a command as the system, and waits until this replica has applied it. Apply checks no

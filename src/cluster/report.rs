@@ -36,7 +36,7 @@ impl Cluster {
         };
         let mut configs = Configs(status.members.iter().filter_map(stored).collect());
         configs.0.insert(self.replica_id(), &own);
-        let mut urgent = self.inner.replica.rivals.warnings();
+        let mut urgent = self.inner.replica.conflicts.warnings();
         if let Some(reason) = self.inner.consensus.not_admitted() {
             let problem = format!("this replica is not a member of the cluster yet: {reason}");
             urgent.push(Finding::of_replicas(

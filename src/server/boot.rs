@@ -18,7 +18,7 @@ use hydrascale_types::{KeyParseError, MachinePrivateKey};
 use rand::RngCore;
 use tokio::net::TcpListener;
 
-use super::rivals::ClusterIsLive;
+use super::conflicts::ClusterIsLive;
 use super::sealing_source::{self, SealingSourceError};
 
 /// Errors of starting as a member of a cluster.

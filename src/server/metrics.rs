@@ -222,7 +222,7 @@ fn collect_tailnet(
     let help = "Failures outside the cluster; `cluster status` lists them";
     scrape.gauge("alarms", help, state.alarms().count())?;
     let help = "Other clusters that run under this cluster's server_url";
-    scrape.gauge("other_clusters", help, cluster.rival_count())?;
+    scrape.gauge("other_clusters", help, cluster.conflict_count())?;
     scrape.gauge("map_streams", "Open map streams", streams.count())?;
     scrape.gauge("nodes", "Nodes of the tailnet", state.node_count())?;
     for (table, count) in state.row_counts() {

@@ -9,7 +9,7 @@ use hydrascale_raft::{Replica, StartError};
 use hydrascale_runtime::chain;
 
 use super::boot::{BootError, NewClusterRefused, has_data, read_join_token};
-use super::rivals::check_no_live_cluster;
+use super::conflicts::check_no_live_cluster;
 use super::storage::Storage;
 use super::{headscale_data, noise_key};
 

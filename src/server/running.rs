@@ -26,7 +26,7 @@ use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
 use super::tls::{self, ClientTls};
 use super::{
-    backups, bootstrap_dns, capacity, derp_sources, extra_records, http, mesh, relay, rivals,
+    backups, bootstrap_dns, capacity, conflicts, derp_sources, extra_records, http, mesh, relay,
     sealing,
 };
 
@@ -118,7 +118,7 @@ impl RunningReplica {
         let (reload_maps, derp_sources) =
             derp_sources::spawn(reloader.config(), &cluster, &mut tasks);
         let backups = backups::spawn(&mut reloader, &cluster, &mut tasks);
-        rivals::start(config, &replica, &cluster, &mut tasks).await;
+        conflicts::start(config, &replica, &cluster, &mut tasks).await;
         let clients = ClientServices::start(
             &mut reloader,
             &cluster,

@@ -9,13 +9,13 @@ use super::commands::{STEP_LIMIT, create_api_key, create_tailnet, get, run, text
 
 pub(super) async fn view(context: Context) -> Result<()> {
     let cluster = Cluster::start(&context, 1).await?;
-    for name in ["acme", "rival"] {
+    for name in ["acme", "globex"] {
         create_tailnet(&cluster, name).await?;
     }
     let operator = create_api_key(&cluster, "--scope all --scope cluster:secrets").await?;
     let administrator = create_api_key(&cluster, "--tailnet acme").await?;
     check_cluster_is_hidden(&cluster, &operator, &administrator).await?;
-    check_rival_is_hidden(&cluster, &administrator).await?;
+    check_other_tailnet_is_hidden(&cluster, &administrator).await?;
     check_operator_is_audited(&cluster, &operator, &administrator).await
 }
 
@@ -30,7 +30,7 @@ async fn check_cluster_is_hidden(
         "/api/v1/cluster/join-token",
         "/api/v1/cluster/backup",
         "/api/v1/tailnet",
-        "/api/v1/tailnet/rival",
+        "/api/v1/tailnet/globex",
         "/api/v2/organizations/-/tailnets",
     ] {
         let answer = get(cluster, path, administrator).await?;
@@ -42,18 +42,18 @@ async fn check_cluster_is_hidden(
 }
 
 /// The answers for another tailnet and for its objects are those for ones that do not exist.
-async fn check_rival_is_hidden(cluster: &Cluster, administrator: &str) -> Result<()> {
+async fn check_other_tailnet_is_hidden(cluster: &Cluster, administrator: &str) -> Result<()> {
     let answer = async |path: &str, name: &str| -> Result<_> {
         let answer = get(cluster, &path.replace("NAME", name), administrator).await?;
         Ok((answer.status, answer.body.replace(name, "NAME")))
     };
     let user_of =
         async |name| text(&run(cluster, &format!("users list --tailnet {name}")).await?[0]["id"]);
-    let (own_user, foreign_user) = (user_of("acme").await?, user_of("rival").await?);
+    let (own_user, foreign_user) = (user_of("acme").await?, user_of("globex").await?);
     for (path, own, foreign, missing) in [
-        ("/t/NAME/api/v1/user", "acme", "rival", "missing"),
+        ("/t/NAME/api/v1/user", "acme", "globex", "missing"),
         ("/t/NAME/api/v1/user", "acme", "default", "missing"),
-        ("/api/v2/tailnet/NAME/devices", "acme", "rival", "missing"),
+        ("/api/v2/tailnet/NAME/devices", "acme", "globex", "missing"),
         ("/api/v2/users/NAME", &own_user, &foreign_user, "987654"),
     ] {
         let own = answer(path, own).await?;
@@ -85,6 +85,6 @@ async fn check_operator_is_audited(
         Ok(log)
     };
     let log = wait::until_ok("the operators are audited", STEP_LIMIT, audited).await?;
-    ensure!(!log.contains("rival"), "{log}");
+    ensure!(!log.contains("globex"), "{log}");
     Ok(())
 }

@@ -15,8 +15,8 @@ pub(super) async fn required_tailnet(context: Context) -> Result<()> {
     let (cluster, _balancer) = start_single(&context).await?;
     let first_key = cluster.create_auth_key("alice").await?;
     let key = create_tailnet(&cluster, "acme").await?;
-    let rival_key = create_tailnet(&cluster, "rival").await?;
-    for (hostname, key) in [("first", first_key), ("rival", rival_key)] {
+    let globex_key = create_tailnet(&cluster, "globex").await?;
+    for (hostname, key) in [("first", first_key), ("globex", globex_key)] {
         let client = start_managed(&context, hostname).await?;
         let login = client.up(&format!("--auth-key={key}")).await;
         check_refused(login, "requires the tailnet acme")?;
@@ -28,7 +28,7 @@ pub(super) async fn required_tailnet(context: Context) -> Result<()> {
     let laptop = start_managed(&context, "laptop").await?;
     approve(&cluster, &laptop.begin_login("").await?, "acme").await?;
     laptop.reach("kiosk").await?;
-    for name in ["default", "rival"] {
+    for name in ["default", "globex"] {
         let nodes = names(&cluster, &format!("nodes list --tailnet {name}")).await?;
         ensure!(nodes.is_empty(), "{name} has {nodes:?}");
     }

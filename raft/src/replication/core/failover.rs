@@ -151,8 +151,8 @@ impl Core {
         let view = self.view();
         let place = |id: u64| (view.reports.get(&id).is_some_and(|report| report.rests), id);
         let is_earlier = |id: &u64| *id != leader && place(*id) < place(self.id());
-        let rivals = stored.voter_ids().filter(is_earlier);
-        let before_me = u32::try_from(rivals.count()).unwrap_or(u32::MAX);
+        let earlier_voters = stored.voter_ids().filter(is_earlier);
+        let before_me = u32::try_from(earlier_voters.count()).unwrap_or(u32::MAX);
         // A distant voter notices the absence later.
         self.timing.failover_turn().saturating_mul(before_me) + self.round_trip_to(leader)
     }

@@ -80,7 +80,7 @@ impl Txn<'_> {
 
     fn import_user(&mut self, user: User) -> OpResult {
         check_texts([&user.name, &user.display_name, &user.email, &user.picture_url])?;
-        let rival = match (user.provider.as_str(), user.provider_id.len()) {
+        let conflicting = match (user.provider.as_str(), user.provider_id.len()) {
             ("", 0) if !user.name.is_empty() => {
                 let mut named = self.state.users_by_name(&user.name);
                 named.find(|other| other.provider.is_empty())
@@ -92,8 +92,8 @@ impl Txn<'_> {
                 return Err(invalid(reason::import_user_unnamed()));
             }
         };
-        if let Some(rival) = rival.filter(|rival| rival.id != user.id) {
-            return Err(taken(reason::import_identity_taken(rival.id)));
+        if let Some(conflicting) = conflicting.filter(|conflicting| conflicting.id != user.id) {
+            return Err(taken(reason::import_identity_taken(conflicting.id)));
         }
         match self.state.user(user.id) {
             None => self.claim_id(user.id.0, |tailnet| &mut tailnet.last_user_id)?,
@@ -147,15 +147,15 @@ impl Txn<'_> {
         names::check_text(&node.hostname)?;
         check_tags(&node.tags)?;
         hostinfo::parse(&node.hostinfo_json)?;
-        let rival =
+        let conflicting =
             |holder: Option<&Arc<Node>>| holder.map(|holder| holder.id).filter(|id| *id != node.id);
-        if let Some(id) = rival(self.state.node_by_node_key(&node.node_key)) {
+        if let Some(id) = conflicting(self.state.node_by_node_key(&node.node_key)) {
             return Err(taken(reason::import_node_key_taken(id)));
         }
-        if let Some(id) = rival(self.state.node_by_given_name(&node.given_name)) {
+        if let Some(id) = conflicting(self.state.node_by_given_name(&node.given_name)) {
             return Err(taken(reason::import_name_taken(id)));
         }
-        if let Some(id) = addresses(node).find_map(|ip| rival(self.state.node_by_ip(ip))) {
+        if let Some(id) = addresses(node).find_map(|ip| conflicting(self.state.node_by_ip(ip))) {
             return Err(taken(reason::import_address_taken(id)));
         }
         self.refuse_service_label(&node.given_name)?;

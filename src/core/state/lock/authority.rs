@@ -73,12 +73,12 @@ impl Authority {
         let position = parent.ok_or(LockError::Outdated)? + 1;
         let parent = &self.links[position - 1];
         let trust = parent.trust.after(&update)?;
-        if let Some(rival) = self.links.get(position).map(|link| &link.update) {
+        if let Some(conflicting) = self.links.get(position).map(|link| &link.update) {
             if !update.signers().any(|key| self.trusts(key)) {
                 return Err(LockError::Untrusted);
             }
-            require(update.content != rival.content, reason::lock_update_applied)?;
-            if parent.trust.rank(&update) < parent.trust.rank(rival) {
+            require(update.content != conflicting.content, reason::lock_update_applied)?;
+            if parent.trust.rank(&update) < parent.trust.rank(conflicting) {
                 return Err(LockError::Outvoted);
             }
         }

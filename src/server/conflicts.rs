@@ -19,8 +19,8 @@ use tokio::time::{Instant, timeout};
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit of the questions before a cluster is created. It allows for two lost SYN packets.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(4);
-/// Interval between rounds after a start and while there is a rival. It doubles after each round
-/// without one.
+/// Interval between rounds after a start and while there is a conflicting cluster. It doubles after
+/// each round without one.
 const INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// Interval in a settled cluster. A new cluster asks by itself, and introduces itself.
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
@@ -118,7 +118,7 @@ impl Search {
         let mut due = Instant::now();
         loop {
             next_tick(INTERVAL_MIN).await;
-            if self.cluster.rival_count() > 0 {
+            if self.cluster.conflict_count() > 0 {
                 (interval, due) = (INTERVAL_MIN, Instant::now());
             }
             let mut places = self.places();
@@ -129,7 +129,7 @@ impl Search {
             }
             let questions = if interval == INTERVAL_MIN { URL_QUESTIONS } else { 1 };
             self.ask(&places, questions).await;
-            self.cluster.forget_old_rivals();
+            self.cluster.forget_old_conflicts();
             interval = INTERVAL_MAX.min(interval * 2);
             due = Instant::now() + interval;
         }

@@ -8,7 +8,8 @@ use hydrascale_proto::introduction::v1::Introduction;
 use hydrascale_types::{Finding, FindingCode};
 use tokio::time::Instant;
 
-/// Time for which a sighting counts. It outlasts some missed questions, and an election of the rival.
+/// Time for which a sighting counts. It outlasts some missed questions, and an election in the
+/// other cluster.
 pub(super) const SIGHTING_LIFETIME: Duration = Duration::from_secs(15);
 /// Maximum number of stored sightings; the least trusted ones are dropped.
 const SIGHTINGS_MAX: usize = 16;
@@ -24,21 +25,21 @@ pub(super) enum Trust {
     Proven,
 }
 
-/// Introduction of a rival.
+/// Introduction of a conflicting cluster.
 pub(super) struct Sighting {
     pub(super) other: Introduction,
     pub(super) trust: Trust,
-    /// Place as a part of a sentence; empty if the rival has called.
+    /// Place as a part of a sentence; empty if the other cluster has called.
     pub(super) at: String,
     pub(super) seen: Instant,
 }
 
-/// Recent sightings, the strongest first. A replica of a rival that lacks the quorum or the proof
-/// does not hide another one that has them.
+/// Recent sightings, the strongest first. A replica of a conflicting cluster that lacks the quorum
+/// or the proof does not hide another one that has them.
 #[derive(Default)]
 pub(super) struct Sightings(Vec<Sighting>);
 
-/// Consequences of the sightings, with one finding for each rival.
+/// Consequences of the sightings, with one finding for each conflicting cluster.
 #[derive(Default)]
 pub(super) struct Verdict {
     /// Reason and remedy if this cluster must not serve.
@@ -91,7 +92,7 @@ impl Sighting {
         (self.trust, self.other.has_quorum)
     }
 
-    /// Returns true if the cluster `own` must leave the clients to this rival.
+    /// Returns true if the cluster `own` must leave the clients to the sighted cluster.
     fn displaces(&self, own: &Introduction) -> bool {
         let is_believed = match self.trust {
             Trust::Proven => true,
@@ -135,8 +136,8 @@ impl Sighting {
 /// Returns true if `one` has the better claim to the URL. Clocks may be wrong, so the time of the
 /// creation decides only if nothing else does.
 fn precedes(one: &Introduction, other: &Introduction) -> bool {
-    let rank = |cluster: &Introduction, rival: &Introduction| {
-        let is_origin = rival.origins.contains(&cluster.cluster_id);
+    let rank = |cluster: &Introduction, compared: &Introduction| {
+        let is_origin = compared.origins.contains(&cluster.cluster_id);
         let age = Reverse((cluster.created_at_ms, cluster.cluster_id.clone()));
         (is_origin, cluster.has_nodes, cluster.voters, age)
     };

@@ -48,8 +48,8 @@ async fn one_meeting_alarms_both_sides_and_stops_one_until_the_other_is_gone() {
     assert!(first.check_serving().is_ok() && second.check_serving().is_err());
     assert!(first.outage().is_none() && second.outage().is_some());
     tokio::time::advance(SIGHTING_LIFETIME).await;
-    second.forget_old_rivals();
-    assert!(second.check_serving().is_ok() && second.rival_count() == 0);
+    second.forget_old_conflicts();
+    assert!(second.check_serving().is_ok() && second.conflict_count() == 0);
 }
 
 #[tokio::test]
@@ -58,9 +58,9 @@ async fn a_drill_under_another_url_is_left_alone_unless_it_answers_at_this_one()
     let (drill, _) = cluster("b", "https://drill.test", 1).await;
     meet(&drill, &former(), &origin).await;
     meet(&origin, &Place::Url, &origin).await;
-    assert_eq!((origin.rival_count(), drill.rival_count()), (0, 0));
+    assert_eq!((origin.conflict_count(), drill.conflict_count()), (0, 0));
     meet(&origin, &Place::Url, &drill).await;
-    assert_eq!((origin.rival_count(), drill.rival_count()), (1, 1));
+    assert_eq!((origin.conflict_count(), drill.conflict_count()), (1, 1));
 }
 
 #[tokio::test]
@@ -69,9 +69,9 @@ async fn a_stranger_counts_only_at_a_configured_place_or_at_the_address_of_a_mem
     let (own, _) = cluster("b", URL, 1).await;
     meet(&own, &former(), &stranger).await;
     meet(&stranger, &Place::Url, &own).await;
-    assert_eq!(own.rival_count(), 0);
+    assert_eq!(own.conflict_count(), 0);
     meet(&own, &Place::Member("r3:7443".to_owned()), &stranger).await;
-    assert!(own.rival_count() == 1 && own.halted().is_none());
+    assert!(own.conflict_count() == 1 && own.halted().is_none());
     meet(&own, &Place::Url, &stranger).await;
     assert!(own.halted().is_some());
 }
@@ -92,7 +92,7 @@ async fn recorded_and_forged_messages_raise_no_alarm() {
     reflected.caller = Some(origin.sign(&origin.introduction().unwrap(), &context));
     control.advance(Duration::from_millis(2 * CALL_VALID_MS));
     copy.introduce(&reflected.encode_to_vec());
-    assert_eq!(copy.rival_count(), 0);
+    assert_eq!(copy.conflict_count(), 0);
 }
 
 #[test]

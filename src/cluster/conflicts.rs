@@ -1,12 +1,12 @@
-//! Rivals: other clusters that run under this cluster's `server_url`, such as a backup that was
-//! restored beside its origin. This module has the exchange by which they meet; `verdict.rs` decides
-//! which of them serves. The caller provides the transport.
+//! Conflicting clusters: other clusters that run under this cluster's `server_url`, such as a
+//! backup that was restored beside its origin. This module has the exchange by which they meet;
+//! `verdict.rs` decides which of them serves. The caller provides the transport.
 //!
 //! ```text
 //! caller                                         callee
 //!   nonce                                  ──►
 //!                                          ◄──   introduction, proof over the nonce
-//!   introduction, proof over callee's time ──►   (only to a rival whose proof was valid)
+//!   introduction, proof over callee's time ──►   (only in a conflict, after a valid proof)
 //! ```
 
 #[cfg(test)]
@@ -49,21 +49,21 @@ pub enum Place {
     FormerMember(String),
 }
 
-/// Knowledge of a replica about rivals.
+/// Knowledge of a replica about conflicting clusters.
 #[derive(Default)]
-pub(super) struct Rivals {
+pub(super) struct Conflicts {
     server_url: OnceLock<ServerUrl>,
     sightings: Mutex<Sightings>,
     verdict: ArcSwap<Verdict>,
 }
 
-impl Rivals {
-    /// Returns the reason if this replica must leave the clients to a rival.
+impl Conflicts {
+    /// Returns the reason if this replica must leave the clients to a conflicting cluster.
     pub(super) fn yields(&self) -> Option<String> {
         self.verdict.load().yields.as_ref().map(ToString::to_string)
     }
 
-    /// Returns a warning for each rival.
+    /// Returns a warning for each conflicting cluster.
     pub(super) fn warnings(&self) -> Vec<Finding> {
         self.verdict.load().findings().cloned().collect()
     }
@@ -83,7 +83,7 @@ impl Cluster {
     /// Makes this replica answer questions with `server_url`. Returns [`Self::introduce`] as a
     /// function that does not keep the cluster alive.
     pub fn introducer(&self, server_url: &ServerUrl) -> Introducer {
-        self.inner.replica.rivals.server_url.get_or_init(|| server_url.clone());
+        self.inner.replica.conflicts.server_url.get_or_init(|| server_url.clone());
         let inner = Arc::downgrade(&self.inner);
         Box::new(move |question| {
             let inner = inner.upgrade()?;
@@ -91,8 +91,8 @@ impl Cluster {
         })
     }
 
-    /// Answers the question of any host, and notes the caller if it proves to be a rival. Returns
-    /// `None` if the question is invalid.
+    /// Answers the question of any host, and notes the caller if it proves to be a conflicting
+    /// cluster. Returns `None` if the question is invalid.
     pub fn introduce(&self, question: &[u8]) -> Option<Vec<u8>> {
         let question = Question::decode(question).ok()?;
         let own = self.introduction()?;
@@ -106,8 +106,8 @@ impl Cluster {
         Some(self.sign(&own, &answer_context(&question)).encode_to_vec())
     }
 
-    /// Asks for an introduction through `ask`, which sends a question to `place`. Notes a rival, and
-    /// introduces this cluster to it.
+    /// Asks for an introduction through `ask`, which sends a question to `place`. Notes a
+    /// conflicting cluster, and introduces this cluster to it.
     pub async fn meet<F>(&self, place: &Place, ask: impl Fn(Vec<u8>) -> F) -> Option<()>
     where
         F: Future<Output = Option<Bytes>>,
@@ -136,14 +136,15 @@ impl Cluster {
         Some(())
     }
 
-    /// Forgets the rivals that have not been seen for a while. Call it after asking at all places.
-    pub fn forget_old_rivals(&self) {
+    /// Forgets the conflicting clusters that have not been seen for a while. Call it after asking
+    /// at all places.
+    pub fn forget_old_conflicts(&self) {
         self.change_sightings(|sightings| sightings.forget_old(Instant::now()));
     }
 
     /// Returns the number of other clusters that run under this cluster's URL.
-    pub fn rival_count(&self) -> usize {
-        self.inner.replica.rivals.verdict.load().findings().count()
+    pub fn conflict_count(&self) -> usize {
+        self.inner.replica.conflicts.verdict.load().findings().count()
     }
 
     /// Succeeds unless this replica must not serve; see [`Self::halted`].
@@ -164,7 +165,7 @@ impl Cluster {
         let lineage = self.lineage();
         let voters = status.members.iter().filter(|member| member.voter);
         Some(Introduction {
-            server_url: self.inner.replica.rivals.server_url.get()?.to_string(),
+            server_url: self.inner.replica.conflicts.server_url.get()?.to_string(),
             origins: lineage.origins,
             created_at_ms: lineage.created_at_ms.unwrap_or(i64::MAX),
             now_ms: self.now().unix_ms(),
@@ -176,29 +177,29 @@ impl Cluster {
         })
     }
 
-    /// Records `other` and returns true if it is a rival: another cluster that has this cluster's
-    /// URL, or that one of the two has reached at its own URL.
+    /// Records `other` and returns true if it conflicts: it is another cluster that has this
+    /// cluster's URL, or that one of the two has reached at its own URL.
     fn note(&self, other: Introduction, trust: Trust, at_url: bool, at: String) -> bool {
         let host_and_port = |url: &ServerUrl| (url.host().to_ascii_lowercase(), url.port());
-        let own_url = self.inner.replica.rivals.server_url.get().map(host_and_port);
+        let own_url = self.inner.replica.conflicts.server_url.get().map(host_and_port);
         let has_url = ServerUrl::parse(&other.server_url)
             .is_ok_and(|url| Some(host_and_port(&url)) == own_url);
-        let is_rival = (at_url || has_url) && other.cluster_id != self.status().cluster_id;
-        if is_rival {
+        let is_conflict = (at_url || has_url) && other.cluster_id != self.status().cluster_id;
+        if is_conflict {
             let sighting = Sighting { other, trust, at, seen: Instant::now() };
             self.change_sightings(|sightings| sightings.add(sighting));
         }
-        is_rival
+        is_conflict
     }
 
     fn change_sightings(&self, change: impl FnOnce(&mut Sightings)) {
         let Some(own) = self.introduction() else {
             return;
         };
-        let mut sightings = self.inner.replica.rivals.sightings.lock();
+        let mut sightings = self.inner.replica.conflicts.sightings.lock();
         change(&mut sightings);
         let verdict = Arc::new(sightings.verdict(&own));
-        let before = self.inner.replica.rivals.verdict.swap(Arc::clone(&verdict));
+        let before = self.inner.replica.conflicts.verdict.swap(Arc::clone(&verdict));
         for warning in verdict.findings() {
             if !before.findings().any(|finding| finding == warning) {
                 tracing::error!(
