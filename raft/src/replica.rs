@@ -254,7 +254,7 @@ impl Replica {
     /// Stores that the data folder went back in time, which the application's state has shown, and
     /// makes [`Self::fatal`] resolve. Blocks for one sync of the disk.
     pub fn refuse_folder(&self) {
-        self.inner.core.lanes.incarnations().refuse_own();
+        self.inner.core.pool.incarnations().refuse_own();
     }
 
     /// Waits until this replica has applied log index `index`.
@@ -502,7 +502,7 @@ impl Replica {
         to: ReplicaId,
         messages: impl Stream<Item = Bytes> + Send + 'static,
     ) -> Result<(), SendMessagesError> {
-        send_messages(&self.inner.core.lanes, to, messages).await
+        send_messages(&self.inner.core.pool, to, messages).await
     }
 
     /// Sets the receiver of the application messages that other replicas send with

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use crate::DialOverrides;
-use crate::replication::network::{CallError, Lane, Lanes};
+use crate::replication::network::{CallError, ConnectionClass, ConnectionPool};
 use crate::timing::Timing;
 
 /// Result of contacting the address of a member.
@@ -45,13 +45,13 @@ impl ContactResult {
 
 /// Contacts the member `replica` at `addr`, with several attempts until a connection is accepted.
 pub(super) async fn contact_member(
-    lanes: &Lanes,
+    pool: &ConnectionPool,
     overrides: &DialOverrides,
     replica: u64,
     addr: &str,
     timing: Timing,
 ) -> ContactResult {
-    lanes.set_address(replica, addr);
+    pool.set_address(replica, addr);
     let addr = overrides.resolve(addr);
     let mut reason = String::new();
     for attempt in 0..ATTEMPTS {
@@ -59,7 +59,7 @@ pub(super) async fn contact_member(
             sleep(timing.probe()).await;
         }
         match check_connection(&addr, timing.connect()).await {
-            Ok(()) => return ask(lanes, replica, timing).await,
+            Ok(()) => return ask(pool, replica, timing).await,
             Err(error) => reason = error.to_string(),
         }
     }
@@ -73,11 +73,11 @@ async fn check_connection(addr: &str, timeout: Duration) -> io::Result<()> {
     connected.map_err(late)?.map(drop)
 }
 
-async fn ask(lanes: &Lanes, replica: u64, timing: Timing) -> ContactResult {
-    let asked = lanes
+async fn ask(pool: &ConnectionPool, replica: u64, timing: Timing) -> ContactResult {
+    let asked = pool
         .call(
             replica,
-            Lane::Control,
+            ConnectionClass::Control,
             timing.reachable_within(),
             IdentifyRequest::default(),
             |mut client, request| async move { client.identify(request).await },

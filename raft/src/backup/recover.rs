@@ -29,7 +29,7 @@ use crate::log::snapshot::SnapshotStore;
 use crate::log::starts::Starts;
 use crate::log::storage::{self, OpenError};
 use crate::log::type_config::Command;
-use crate::replication::network::{AddressBook, Dialer, Incarnations, Lanes};
+use crate::replication::network::{AddressBook, ConnectionPool, Dialer, Incarnations};
 use crate::timing::Timing;
 use crate::trust::identity::{Folder, Identity, IdentityError};
 use crate::trust::tls::{PeerName, Tls};
@@ -103,10 +103,10 @@ pub async fn examine(config: &ReplicaConfig, before: Option<u64>) -> Result<Loss
         looking.await.map_err(|error| RecoverError::failed(&config.data_dir, error))??
     };
     check_needed(&config.data_dir, &loss, before)?;
-    let lanes = lanes(config, &folder, &identity)?;
+    let pool = connection_pool(config, &folder, &identity)?;
     let timing = Timing::new(config.timing_multiplier);
     let contact = loss.others.iter().map(|other| {
-        contact::contact_member(&lanes, &config.dial_overrides, other.id.0, &other.addr, timing)
+        contact::contact_member(&pool, &config.dial_overrides, other.id.0, &other.addr, timing)
     });
     let contact = join_all(contact).await;
     for (other, contact) in loss.others.iter_mut().zip(contact) {
@@ -244,11 +244,11 @@ fn loss_of(engine: &dyn Read, identity: &Identity) -> Result<Loss, NewClusterErr
 }
 
 /// Creates the connections that the replica itself would use.
-fn lanes(
+fn connection_pool(
     config: &ReplicaConfig,
     folder: &Folder,
     identity: &Identity,
-) -> Result<Lanes, RecoverError> {
+) -> Result<ConnectionPool, RecoverError> {
     let credentials = folder.credentials().map_err(RecoverError::identity)?;
     let tls = Tls::new(&credentials, Arc::new(DefaultTimeProvider))
         .map_err(|error| RecoverError::failed(folder.path(), error))?;
@@ -261,7 +261,7 @@ fn lanes(
         config.dial_overrides.clone(),
         Timing::new(config.timing_multiplier).connect(),
     );
-    Ok(Lanes::new(
+    Ok(ConnectionPool::new(
         name,
         config.advertise_addr.clone(),
         Arc::new(dialer),

@@ -130,7 +130,7 @@ impl Core {
         store(self.folder.clone(), Arc::clone(&credentials)).await?;
         self.tls.replace(&tls);
         self.credentials.store(credentials);
-        self.lanes.redial(self.timing.connect()).await;
+        self.pool.redial(self.timing.connect()).await;
         Ok(())
     }
 

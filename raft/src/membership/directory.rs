@@ -104,7 +104,7 @@ impl Core {
         configured.insert(self.id(), self.configured_member());
         let mut wrong = BTreeMap::new();
         for (id, member) in &mut configured {
-            if let Some(change) = self.lanes.pending_move(*id).filter(|change| change.has_failed) {
+            if let Some(change) = self.pool.pending_move(*id).filter(|change| change.has_failed) {
                 let conflict = format!(
                     "cannot be reached at {:.ADDR_CHARS_MAX$}, so its former address stays in use: \
                      check its cluster.peer_advertise_addr and the firewall",
@@ -118,7 +118,7 @@ impl Core {
         directory.conflicts.append(&mut wrong);
         let silent = recorded.iter();
         for (id, member) in silent.filter(|(id, _)| !configured.contains_key(id)) {
-            if let Some(addr) = self.lanes.address(*id).filter(|addr| *addr != member.addr) {
+            if let Some(addr) = self.pool.address(*id).filter(|addr| *addr != member.addr) {
                 let conflict = format!(
                     "does not respond at its new address {addr:.ADDR_CHARS_MAX$}: check its \
                      cluster.peer_advertise_addr and the firewall"

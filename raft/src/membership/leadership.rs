@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use crate::health::{Evidence, Shortfall};
 use crate::log::codec::{LogId, Vote};
 use crate::replication::core::Core;
-use crate::replication::network::Lane;
+use crate::replication::network::ConnectionClass;
 use crate::replication::network::message::transfer_to_proto;
 use crate::timing::now;
 
@@ -94,9 +94,9 @@ impl Core {
             return;
         }
         let request = TransferLeaderRequest::new(metrics.vote, successor, None);
-        let sending = self.lanes.call(
+        let sending = self.pool.call(
             successor,
-            Lane::Control,
+            ConnectionClass::Control,
             self.timing.answer(),
             transfer_to_proto(&request),
             |mut client, request| async move { client.transfer_leader(request).await },

@@ -20,7 +20,7 @@ use crate::replication::core::probe::levels_of;
 use crate::replication::core::propose::Attempts;
 use crate::replication::core::read::ReadIndexResult;
 use crate::replication::core::{AdminDenied, Core, ServerMetrics};
-use crate::replication::network::{CallError, Lane};
+use crate::replication::network::{CallError, ConnectionClass};
 use crate::{AdminError, LevelError, ReplicaId};
 
 /// Result of a request to the leader.
@@ -141,17 +141,21 @@ impl Core {
         timeout: Duration,
     ) -> ManageResult {
         let reply = self
-            .lanes
-            .call(target, Lane::Control, timeout, message, |mut client, request| async move {
-                client.manage(request).await
-            })
+            .pool
+            .call(
+                target,
+                ConnectionClass::Control,
+                timeout,
+                message,
+                |mut client, request| async move { client.manage(request).await },
+            )
             .await;
         match reply.map(|reply| reply.result) {
             Ok(Some(manage_reply::Result::Done(done))) => {
                 ManageResult::Done { leader: done.leader }
             }
             Ok(Some(manage_reply::Result::NotLeader(other))) => {
-                self.lanes.set_address(other.leader, &other.leader_addr);
+                self.pool.set_address(other.leader, &other.leader_addr);
                 ManageResult::NotLeader { leader: Some(other.leader).filter(|id| *id != 0) }
             }
             Ok(Some(manage_reply::Result::Refused(reason))) => ManageResult::Refused(reason),
@@ -291,10 +295,10 @@ impl Core {
     /// Checks that a new replica is reachable and supports the log: an unreachable voter would slow
     /// down every commit, and a replica that cannot decode the log would halt.
     async fn check_learner(&self, replica_id: u64, addr: &str) -> Result<(), ManageResult> {
-        self.lanes.set_address(replica_id, addr);
+        self.pool.set_address(replica_id, addr);
         let timeout = self.timing.connect();
         let asked = IdentifyRequest::default();
-        match self.lanes.identify(replica_id, timeout, asked).await {
+        match self.pool.identify(replica_id, timeout, asked).await {
             Ok(reply) => self.check_levels(&reply).map_err(|error| {
                 ManageResult::Refused(format!("replica {replica_id} is rejected: {error}"))
             }),

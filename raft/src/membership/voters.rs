@@ -166,7 +166,7 @@ impl Core {
     /// Returns true if a replica responds to this one now.
     pub(super) async fn answers(&self, id: u64) -> bool {
         let asked = IdentifyRequest::default();
-        let identified = self.lanes.identify(id, self.timing.probe(), asked).await;
+        let identified = self.pool.identify(id, self.timing.probe(), asked).await;
         identified.is_ok()
     }
 

@@ -50,7 +50,7 @@ impl Replica {
     /// Returns true if the host of a member refuses connections to its port, as it does after the
     /// end of the member's process.
     pub async fn is_refused_by(&self, member: ReplicaId) -> bool {
-        self.inner.core.lanes.is_refused(member.0).await
+        self.inner.core.pool.is_refused(member.0).await
     }
 }
 

@@ -15,7 +15,7 @@ use crate::replication::network::PeerInfo;
 use crate::timing::Timing;
 use crate::trust::tls::Tls;
 
-/// Limits of the peer port: four lanes of each other replica with some reserve, and as many
+/// Limits of the peer port: four connections of each other replica with some reserve, and as many
 /// handshakes and joins.
 const LIMITS: Limits = Limits { connections: 256, anonymous: 128 };
 

@@ -61,10 +61,10 @@ impl Core {
             self.consensus_ended();
         }
         for (id, member) in metrics.membership_config.membership().nodes() {
-            self.lanes.set_address(*id, &member.addr);
+            self.pool.set_address(*id, &member.addr);
         }
         self.removed_replicas.store(Arc::new(self.removed_now(&metrics)));
-        self.lanes.forget(&self.removed_replicas.load());
+        self.pool.forget(&self.removed_replicas.load());
         let contact = self.leader_contact();
         // A leader that steps down has had a leader until now: itself.
         self.contact.renew_at(contact);
@@ -216,7 +216,7 @@ impl Core {
             fault: report.map_or_else(silent, |report| report.fault.clone()),
             sync_ms: report.map(|report| millis(report.usual_sync)),
             broken_links: view.broken_links(id).map(ReplicaId).collect(),
-            went_back: recent.is_none() && self.lanes.incarnations().is_rejected(id),
+            went_back: recent.is_none() && self.pool.incarnations().is_rejected(id),
             ..MemberStatus::default()
         }
     }

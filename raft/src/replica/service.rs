@@ -101,7 +101,7 @@ impl Peer for PeerService {
         let core = Arc::clone(&self.core);
         let answers = self.core.raft.stream_append(requests).map(move |answer| {
             let answer = answer.map_err(|fatal| unavailable(&fatal))?;
-            let incarnations = core.lanes.incarnations();
+            let incarnations = core.pool.incarnations();
             if incarnations.went_back() {
                 return Err(Refusal::WentBack.into_status());
             }

@@ -35,8 +35,8 @@ use crate::replication::core::{
     watch_disk, watch_leader,
 };
 use crate::replication::network::{
-    AddressBook, Dialer, Guard, Inbound, Incarnations, Lanes, LeaderContact, NetworkFactory,
-    RemovedReplicas, Transport,
+    AddressBook, ConnectionPool, Dialer, Guard, Inbound, Incarnations, LeaderContact,
+    NetworkFactory, RemovedReplicas, Transport,
 };
 use crate::timing::{MULTIPLIERS, Timing};
 use crate::trust::identity::{Folder, Identity, IdentityError};
@@ -183,7 +183,7 @@ struct Parts {
 /// Connections to the other replicas, and the check of their requests.
 struct Network {
     tls: Tls,
-    lanes: Lanes,
+    pool: ConnectionPool,
     guard: Guard,
     removed_replicas: RemovedReplicas,
 }
@@ -205,7 +205,7 @@ fn build_network(
     let transport = open(&name, &tls, &addresses);
     let starts = Arc::clone(&storage.published().starts);
     let incarnations = Incarnations::new(identity.replica_id, starts, parts.fatal.clone());
-    let lanes = Lanes::new(
+    let pool = ConnectionPool::new(
         name.clone(),
         config.advertise_addr.clone(),
         transport,
@@ -223,7 +223,7 @@ fn build_network(
         Arc::clone(&parts.counters),
         config.levels,
     );
-    Ok(Network { tls, lanes, guard, removed_replicas })
+    Ok(Network { tls, pool, guard, removed_replicas })
 }
 
 /// Builds everything around consensus, which is not running yet.
@@ -234,13 +234,13 @@ async fn build_core(
     storage: &mut Storage,
 ) -> Result<Core, StartError> {
     let network = build_network(&parts, &credentials, open, storage)?;
-    let Network { tls, lanes, guard, removed_replicas } = network;
+    let Network { tls, pool, guard, removed_replicas } = network;
     let Parts { config, folder, identity, fatal, counters, reads, stopping } = parts;
     let timing = Timing::new(config.timing_multiplier);
     let incarnation = storage.incarnation();
     let snapshot_failed = Arc::default();
     let factory = NetworkFactory::new(
-        lanes.clone(),
+        pool.clone(),
         timing,
         Arc::clone(&counters),
         Arc::clone(&snapshot_failed),
@@ -281,7 +281,7 @@ async fn build_core(
         timing,
         folder,
         raft,
-        lanes,
+        pool,
         removed_replicas,
         counters,
         fatal,
@@ -347,7 +347,7 @@ fn connections(prepared: &Prepared) -> Connections {
     let ends = ConnectionTokens { drain: stops.serving.clone(), close: stops.closing.clone() };
     let peer = PeerService::new(Arc::clone(core));
     let join = JoinService::new(Arc::clone(core));
-    let incarnations = core.lanes.incarnations().clone();
+    let incarnations = core.pool.incarnations().clone();
     let inbound = core.inbound.clone();
     let counters = Arc::clone(&core.counters);
     let services = Services::new(peer, join, incarnations, inbound, counters);

@@ -70,7 +70,7 @@ impl Inner {
 
     async fn step_down(&self) {
         let alone = self.core.effective_membership().voter_ids().count() <= 1;
-        let went_back = self.core.lanes.incarnations().went_back();
+        let went_back = self.core.pool.incarnations().went_back();
         if alone || went_back || self.core.leader() != Some(self.core.id()) {
             return;
         }

@@ -51,7 +51,7 @@ use crate::log::records::ClusterRecords;
 use crate::log::snapshot::SnapshotStore;
 use crate::log::starts::Starts;
 use crate::log::type_config::{Member, TypeConfig};
-use crate::replication::network::{Guard, Inbound, Lanes, LeaderContact, RemovedReplicas};
+use crate::replication::network::{ConnectionPool, Guard, Inbound, LeaderContact, RemovedReplicas};
 use crate::timing::{Timing, now};
 use crate::trust::identity::{Folder, Identity};
 use crate::trust::tls::{Credentials, Tls};
@@ -84,7 +84,7 @@ pub(crate) struct Core {
     /// TLS configuration of new connections, in both directions.
     pub(crate) tls: Tls,
     pub(crate) credentials: ArcSwap<Credentials>,
-    pub(crate) lanes: Lanes,
+    pub(crate) pool: ConnectionPool,
     pub(crate) guard: Guard,
     pub(crate) removed_replicas: RemovedReplicas,
     pub(crate) contact: LeaderContact,

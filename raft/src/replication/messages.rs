@@ -6,7 +6,7 @@ use futures::{Stream, StreamExt};
 use hydrascale_proto::raft::v1::ApplicationMessage;
 
 use crate::ReplicaId;
-use crate::replication::network::{CallError, Lane, Lanes};
+use crate::replication::network::{CallError, ConnectionClass, ConnectionPool};
 
 /// Receiver of the application messages of other replicas.
 pub trait MessageHandler: Send + Sync + 'static {
@@ -43,16 +43,16 @@ pub struct SendMessagesError {
 /// # Errors
 /// The connection cannot be opened or fails, or the receiver rejects the messages.
 pub(crate) async fn send_messages(
-    lanes: &Lanes,
+    pool: &ConnectionPool,
     to: ReplicaId,
     messages: impl Stream<Item = Bytes> + Send + 'static,
 ) -> Result<(), SendMessagesError> {
     let requests = messages.map(|body| ApplicationMessage { body });
-    let request = lanes.request(to.0, requests);
-    let ended = lanes.client(to.0, Lane::Application).carry(request).await;
+    let request = pool.request(to.0, requests);
+    let ended = pool.client(to.0, ConnectionClass::Application).carry(request).await;
     let ended = match ended {
-        Ok(response) => lanes.answer(to.0, response).map(drop),
-        Err(status) => Err(lanes.classify_error(to.0, &status)),
+        Ok(response) => pool.answer(to.0, response).map(drop),
+        Err(status) => Err(pool.classify_error(to.0, &status)),
     };
     ended.map_err(|error: CallError| SendMessagesError { to, reason: error.to_string() })
 }

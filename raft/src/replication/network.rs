@@ -1,6 +1,6 @@
 //! Connections and RPCs between replicas.
 //!
-//! Each ordered pair of replicas has four lanes, each with its own connection, so that neither a
+//! Each ordered pair of replicas has four connections, one for each class, so that neither a
 //! log batch nor a snapshot can delay a heartbeat or a vote (HTTP/2 streams of one connection share
 //! its TCP window):
 //! - control: heartbeats, votes, transfers, read index, probes;
@@ -15,9 +15,9 @@ pub(crate) mod envelope;
 mod guard;
 mod inbound;
 mod incarnations;
-mod lanes;
 mod leader_contact;
 pub(crate) mod message;
+mod pool;
 pub(crate) mod snapshot;
 
 pub(crate) use self::address::{AddressBook, Move};
@@ -27,12 +27,12 @@ pub(crate) use self::envelope::{Envelope, Refusal};
 pub(crate) use self::guard::{Caller, Guard, PeerInfo, RemovedReplicas};
 pub(crate) use self::inbound::Inbound;
 pub(crate) use self::incarnations::Incarnations;
-#[cfg(test)]
-pub(crate) use self::lanes::ChannelError;
-pub(crate) use self::lanes::{CallError, Lane, Lanes, Transport};
-#[cfg(any(test, feature = "testing"))]
-pub(crate) use self::lanes::{PeerChannel, channel};
 pub(crate) use self::leader_contact::LeaderContact;
+#[cfg(test)]
+pub(crate) use self::pool::ChannelError;
+pub(crate) use self::pool::{CallError, ConnectionClass, ConnectionPool, Transport};
+#[cfg(any(test, feature = "testing"))]
+pub(crate) use self::pool::{PeerChannel, channel};
 
 /// Maximum size of a message in either direction. Entries are batched up to about 1 MiB, and a
 /// single entry, which is then sent alone, may have 4 MiB.

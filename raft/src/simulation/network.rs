@@ -13,7 +13,7 @@ use tower::service_fn;
 
 use super::CLUSTER;
 use crate::replica::connection::Connections;
-use crate::replication::network::{Lane, PeerChannel, PeerInfo, Transport, channel};
+use crate::replication::network::{ConnectionClass, PeerChannel, PeerInfo, Transport, channel};
 use crate::trust::tls::PeerName;
 
 /// Stream of bytes in both directions.
@@ -59,13 +59,13 @@ impl Host {
 }
 
 impl Transport for Host {
-    fn open(&self, target: u64, lane: Lane) -> PeerChannel {
+    fn open(&self, target: u64, class: ConnectionClass) -> PeerChannel {
         let host = self.clone();
         let connector = service_fn(move |_: Uri| {
             let host = host.clone();
             async move { host.connect(target).await.map(TokioIo::new) }
         });
-        channel(lane, connector)
+        channel(class, connector)
     }
 
     fn is_refused(&self, target: u64) -> BoxFuture<'_, bool> {

@@ -1,5 +1,5 @@
 //! Tries the steps of a write again and again without writing to the log: a sync of the disk, and a
-//! large message on the log lane to each other replica.
+//! large message on the log connection to each other replica.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use hydrascale_runtime::timers::last_tick;
 
 use super::Core;
 use crate::log::log_store::LogStore;
-use crate::replication::network::Lane;
+use crate::replication::network::ConnectionClass;
 use crate::timing::now;
 
 /// Size of a message that checks a link: more than a packet of Ethernet.
@@ -109,9 +109,9 @@ impl Core {
 
     async fn send_padding(&self, to: u64, bytes: usize) -> bool {
         let padding = Bytes::from_static(&LARGE).slice(..bytes);
-        let sending = self.lanes.call(
+        let sending = self.pool.call(
             to,
-            Lane::Log,
+            ConnectionClass::Log,
             self.timing.patience(),
             CheckLinkRequest { padding },
             |mut client, request| async move { client.check_link(request).await },

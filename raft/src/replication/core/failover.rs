@@ -97,7 +97,7 @@ impl Core {
             let request = IdentifyRequest::default();
             tokio::select! {
                 biased;
-                Ok(_) = self.lanes.identify(leader, timeout, request) => {}
+                Ok(_) = self.pool.identify(leader, timeout, request) => {}
                 () = self.sleep_in_steps(self.timing.silence() + distance) => return,
             }
             sleep(self.timing.probe()).await;
@@ -131,7 +131,7 @@ impl Core {
             && tokio::select! {
                 biased;
                 true = is_silent => true,
-                is_refused = self.lanes.is_refused(suspect) => is_refused,
+                is_refused = self.pool.is_refused(suspect) => is_refused,
             }
     }
 
@@ -182,7 +182,7 @@ impl Core {
     /// Returns the last log index of `voter` if it confirms that `suspect` is not running.
     async fn confirms_stopped(&self, voter: u64, suspect: u64) -> Option<u64> {
         let request = IdentifyRequest { suspect, ..IdentifyRequest::default() };
-        let reply = self.lanes.identify(voter, self.timing.answer(), request).await.ok()?;
+        let reply = self.pool.identify(voter, self.timing.answer(), request).await.ok()?;
         reply.suspect_is_gone.then_some(reply.last_log_index)
     }
 

@@ -194,7 +194,7 @@ impl Core {
                 ..IdentifyRequest::default()
             };
             let asked = now();
-            let reply = self.lanes.identify(replica, timeout, request).await?;
+            let reply = self.pool.identify(replica, timeout, request).await?;
             let round_trip = now().saturating_duration_since(asked);
             // If this process was frozen meanwhile, the time of the reading is unknown.
             match round_trip > timeout {

@@ -17,7 +17,7 @@ use super::Core;
 use crate::error::{AdminError, ProposeError};
 use crate::log::records::{level_needed, refusal_text};
 use crate::log::type_config::{Command, Response};
-use crate::replication::network::{Lane, MESSAGE_BYTES_MAX};
+use crate::replication::network::{ConnectionClass, MESSAGE_BYTES_MAX};
 
 /// Maximum size of a command in bytes: with its metadata and a batch of others it fits into one
 /// message.
@@ -213,10 +213,14 @@ impl Core {
             traceparent: traceparent.to_owned(),
         };
         let reply = self
-            .lanes
-            .call(target, Lane::Log, timeout, message, |mut client, request| async move {
-                client.forward(request).await
-            })
+            .pool
+            .call(
+                target,
+                ConnectionClass::Log,
+                timeout,
+                message,
+                |mut client, request| async move { client.forward(request).await },
+            )
             .await;
         match reply {
             Ok(reply) => self.read_reply(reply),
@@ -231,7 +235,7 @@ impl Core {
                 Appended::Applied { index: applied.index, outcome: applied.outcome }
             }
             Some(forward_reply::Result::NotLeader(other)) => {
-                self.lanes.set_address(other.leader, &other.leader_addr);
+                self.pool.set_address(other.leader, &other.leader_addr);
                 Appended::NotLeader { leader: Some(other.leader).filter(|id| *id != 0) }
             }
             Some(forward_reply::Result::Stale(_)) => Appended::Stale,

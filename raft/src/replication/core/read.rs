@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Core;
 use crate::ReadError;
-use crate::replication::network::Lane;
+use crate::replication::network::ConnectionClass;
 
 /// Maximum number of reads served by one request to the leader; further reads stay in the queue.
 const BATCH_MAX: usize = 4096;
@@ -121,15 +121,19 @@ impl Core {
         let deadline_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let message = ReadIndexRequest { deadline_ms };
         let reply = self
-            .lanes
-            .call(leader, Lane::Control, timeout, message, |mut client, request| async move {
-                client.read_index(request).await
-            })
+            .pool
+            .call(
+                leader,
+                ConnectionClass::Control,
+                timeout,
+                message,
+                |mut client, request| async move { client.read_index(request).await },
+            )
             .await;
         match reply.map(|reply| reply.result) {
             Ok(Some(read_index_reply::Result::Index(index))) => ReadIndexResult::Index(index),
             Ok(Some(read_index_reply::Result::NotLeader(other))) => {
-                self.lanes.set_address(other.leader, &other.leader_addr);
+                self.pool.set_address(other.leader, &other.leader_addr);
                 ReadIndexResult::NotLeader { leader: Some(other.leader).filter(|id| *id != 0) }
             }
             Ok(Some(read_index_reply::Result::Unavailable(reason))) => {

@@ -16,7 +16,7 @@ pub(crate) async fn search_members(core: Arc<Core>) {
         next_tick(core.timing.search()).await;
         // Open connections hide a wrong address until one of them has to be established again.
         let others = core.others().into_iter();
-        join_all(others.map(|id| core.lanes.check_move(id))).await;
+        join_all(others.map(|id| core.pool.check_move(id))).await;
         if core.lacks_leader().is_some() {
             core.search_silent_members().await;
         }
@@ -39,6 +39,6 @@ impl Core {
         for (_, answer) in &responding {
             places.remove(&answer.member.addr);
         }
-        self.lanes.search(&silent, &places).await;
+        self.pool.search(&silent, &places).await;
     }
 }

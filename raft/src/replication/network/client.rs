@@ -20,11 +20,11 @@ use openraft::raft::{
 use tokio::sync::Notify;
 use tonic::{Request, Response, Status};
 
-use super::lanes::{CallError, Lane, Lanes, PeerChannel};
 use super::message::{
     append_reply_from_proto, append_to_proto, transfer_reply_from_proto, transfer_to_proto,
     vote_reply_from_proto, vote_request_to_proto,
 };
+use super::pool::{CallError, ConnectionClass, ConnectionPool, PeerChannel};
 use super::snapshot;
 use crate::counters::Counters;
 use crate::log::codec::{CodecError, Vote, vote_from_proto};
@@ -37,26 +37,26 @@ type C = TypeConfig;
 /// Creates the network clients that openraft requests.
 #[derive(Clone)]
 pub(crate) struct NetworkFactory {
-    lanes: Lanes,
+    pool: ConnectionPool,
     timing: Timing,
     counters: Arc<Counters>,
     snapshot_failed: Arc<Notify>,
 }
 
 impl NetworkFactory {
-    /// Creates a factory of clients on `lanes`. It notifies `snapshot_failed` if the transfer of a
+    /// Creates a factory of clients on `pool`. It notifies `snapshot_failed` if the transfer of a
     /// snapshot fails although the other replica was reached.
     pub(crate) fn new(
-        lanes: Lanes,
+        pool: ConnectionPool,
         timing: Timing,
         counters: Arc<Counters>,
         snapshot_failed: Arc<Notify>,
     ) -> Self {
-        Self { lanes, timing, counters, snapshot_failed }
+        Self { pool, timing, counters, snapshot_failed }
     }
 
     fn client(&self, target: u64, member: &Member, pipelined: bool) -> PeerNetwork {
-        self.lanes.set_address(target, &member.addr);
+        self.pool.set_address(target, &member.addr);
         PeerNetwork { factory: self.clone(), target, pipelined }
     }
 }
@@ -73,7 +73,7 @@ impl RaftNetworkFactory<C> for NetworkFactory {
     }
 }
 
-/// Network client for one replica. Each kind of message uses its own lane.
+/// Network client for one replica. Each kind of message uses its own connection.
 pub(crate) struct PeerNetwork {
     factory: NetworkFactory,
     target: u64,
@@ -83,7 +83,7 @@ pub(crate) struct PeerNetwork {
 impl RaftNetworkV2<C> for PeerNetwork {
     type SnapshotData = SnapshotFile;
 
-    /// Sends a heartbeat on the control lane.
+    /// Sends a heartbeat on the control connection.
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<C>,
@@ -150,7 +150,7 @@ impl RaftNetworkV2<C> for PeerNetwork {
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let file = &snapshot.snapshot;
         let timeout = option.soft_ttl();
-        let sending = snapshot::send(self.lanes(), self.target, vote, file, timeout);
+        let sending = snapshot::send(self.pool(), self.target, vote, file, timeout);
         let sent = tokio::select! {
             biased;
             closed = cancel => return Err(closed.into()),
@@ -184,11 +184,11 @@ impl RaftNetworkV2<C> for PeerNetwork {
 }
 
 impl PeerNetwork {
-    fn lanes(&self) -> &Lanes {
-        &self.factory.lanes
+    fn pool(&self) -> &ConnectionPool {
+        &self.factory.pool
     }
 
-    /// Makes a call on the control lane.
+    /// Makes a call on the control connection.
     async fn ask<Q, R, F>(
         &self,
         kind: RPCTypes,
@@ -200,8 +200,8 @@ impl PeerNetwork {
         F: Future<Output = Result<Response<R>, Status>>,
     {
         let timeout = option.hard_ttl();
-        self.lanes()
-            .call(self.target, Lane::Control, timeout, message, method)
+        self.pool()
+            .call(self.target, ConnectionClass::Control, timeout, message, method)
             .await
             .map_err(|error| self.rpc_error(&error, kind))
     }
@@ -212,7 +212,7 @@ impl PeerNetwork {
         match error {
             CallError::TimedOut { timeout } => RPCError::Timeout(Timeout {
                 action,
-                id: self.lanes().own_id(),
+                id: self.pool().own_id(),
                 target: self.target,
                 timeout: *timeout,
             }),

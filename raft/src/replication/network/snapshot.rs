@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status, Streaming};
 
 use super::SNAPSHOT_CHUNK_BYTES;
-use super::lanes::{CallError, Lane, Lanes};
 use super::message::offer_from_proto;
+use super::pool::{CallError, ConnectionClass, ConnectionPool};
 use crate::blocking;
 use crate::log::codec::{Vote, log_id_to_proto, vote_to_proto};
 use crate::log::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
@@ -24,12 +24,12 @@ use crate::log::snapshot::{SnapshotError, SnapshotFile, SnapshotStore};
 /// Minimum speed of installing a snapshot; a slower replica is considered hung.
 const INSTALL_BYTES_PER_SECOND: u64 = 1 << 20;
 
-/// Sends a snapshot on the bulk lane and waits until it is installed or rejected. `timeout` limits
-/// the time to send each chunk, not the whole transfer, which depends on the size.
+/// Sends a snapshot on the bulk connection and waits until it is installed or rejected. `timeout`
+/// limits the time to send each chunk, not the whole transfer, which depends on the size.
 ///
 /// HTTP/2 flow control provides backpressure; dropping the call cancels the transfer.
 pub(super) async fn send(
-    lanes: &Lanes,
+    pool: &ConnectionPool,
     target: u64,
     vote: Vote,
     snapshot: &SnapshotFile,
@@ -54,11 +54,11 @@ pub(super) async fn send(
     let first = pb::SnapshotChunk { part: Some(pb::snapshot_chunk::Part::Offer(offer)) };
     let progress = Arc::new(Progress::new(size_bytes, timeout));
     let chunks = stream::iter([first]).chain(chunks(file, Arc::clone(&progress)));
-    let request: Request<_> = lanes.request(target, chunks);
-    let mut client = lanes.client(target, Lane::Bulk);
+    let request: Request<_> = pool.request(target, chunks);
+    let mut client = pool.client(target, ConnectionClass::Bulk);
     match progress.watch(client.install_snapshot(request)).await? {
-        Ok(reply) => lanes.answer(target, reply),
-        Err(status) => Err(lanes.classify_error(target, &status)),
+        Ok(reply) => pool.answer(target, reply),
+        Err(status) => Err(pool.classify_error(target, &status)),
     }
 }
 

@@ -17,8 +17,8 @@ export const readHistory = () => read<ClusterHistory>('/v1/cluster/history', tru
 export function Recent({ members }: { members: Member[] }) {
   const show = (history: ClusterHistory) => (
     <>
-      <div class="lanes">
-        {members.map(({ id, name }) => [<span>{name}</span>, <Lane history={history} id={id} />])}
+      <div class="timelines">
+        {members.map(({ id, name }) => [<span>{name}</span>, <ReplicaTimeline history={history} id={id} />])}
         <span>Clients</span>
         <Chart history={history} steps={clientsOf(history)} format={(clients) => count(clients, 'client')} />
         <span>Relayed</span>
@@ -63,7 +63,7 @@ export function Relayed({ member }: { member: Member }) {
   );
 }
 
-function Lane({ history, id }: { history: ClusterHistory; id: number }) {
+function ReplicaTimeline({ history, id }: { history: ClusterHistory; id: number }) {
   const { x } = axisOf(history);
   const show = ({ from, to, value }: Step<string>) => {
     const width = Math.max(x(to) - x(from), value === 'down' ? OUTAGE_WIDTH_MIN : 0);

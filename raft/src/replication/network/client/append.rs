@@ -1,4 +1,5 @@
-//! Append streams to another replica: entries in order on the log lane, many in flight at once.
+//! Append streams to another replica: entries in order on the log connection, many in flight at
+//! once.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,8 +17,8 @@ use tonic::Streaming;
 
 use super::{C, PeerNetwork, malformed};
 use crate::log::starts::Progress;
-use crate::replication::network::lanes::{CallError, Lane};
 use crate::replication::network::message::{append_reply_from_proto, append_to_proto};
+use crate::replication::network::pool::{CallError, ConnectionClass};
 use crate::timing::now;
 
 impl PeerNetwork {
@@ -42,13 +43,13 @@ impl PeerNetwork {
             sent.sent(timing.transfer_time(message.encoded_len()));
             message
         });
-        let request = self.lanes().request(self.target, outbound);
-        let mut client = self.lanes().client(self.target, Lane::Log);
+        let request = self.pool().request(self.target, outbound);
+        let mut client = self.pool().client(self.target, ConnectionClass::Log);
         let opened = tokio::time::timeout(timeout, client.append(request)).await;
         let response = match opened {
             Ok(Ok(response)) => response,
             Ok(Err(status)) => {
-                let error = self.lanes().classify_error(self.target, &status);
+                let error = self.pool().classify_error(self.target, &status);
                 return Err(self.rpc_error(&error, RPCTypes::AppendEntries));
             }
             Err(_) => {
@@ -57,7 +58,7 @@ impl PeerNetwork {
             }
         };
         let start = self
-            .lanes()
+            .pool()
             .start_of(self.target, &response)
             .map_err(|error| self.rpc_error(&error, RPCTypes::AppendEntries))?;
         let answers = AppendResponses {
@@ -125,15 +126,15 @@ impl AppendResponses<'_> {
     async fn receive(&mut self) -> Result<Option<pb::AppendReply>, CallError> {
         loop {
             let rest = self.timeout.saturating_sub(self.pending.longest());
-            let lanes = self.network.lanes();
+            let pool = self.network.pool();
             match tokio::time::timeout(rest, self.replies.message()).await {
                 // A later start of the replica may have been seen since the stream was opened.
                 Ok(Ok(reply)) => {
                     self.start.synced = reply.as_ref().map_or(0, |reply| reply.synced);
-                    lanes.observe_start(self.network.target, self.start)?;
+                    pool.observe_start(self.network.target, self.start)?;
                     return Ok(reply);
                 }
-                Ok(Err(status)) => return Err(lanes.classify_error(self.network.target, &status)),
+                Ok(Err(status)) => return Err(pool.classify_error(self.network.target, &status)),
                 Err(_) if self.pending.longest() >= self.timeout => {
                     return Err(CallError::TimedOut { timeout: self.timeout });
                 }
@@ -159,7 +160,7 @@ mod tests {
     use crate::fatal_slot::FatalSlot;
     use crate::log::type_config::Member;
     use crate::replication::network::client::NetworkFactory;
-    use crate::replication::network::lanes::{Lanes, PeerChannel};
+    use crate::replication::network::pool::{ConnectionPool, PeerChannel};
     use crate::replication::network::{AddressBook, ChannelError, Incarnations, Transport};
     use crate::testing::append_request;
     use crate::timing::Timing;
@@ -173,7 +174,7 @@ mod tests {
 
     impl Other {
         fn network(&self) -> PeerNetwork {
-            let lanes = Lanes::new(
+            let pool = ConnectionPool::new(
                 PeerName::new("cluster", 1),
                 "one:7443".to_owned(),
                 Arc::new(self.clone()),
@@ -182,14 +183,13 @@ mod tests {
                 FatalSlot::new(),
                 Arc::default(),
             );
-            let factory =
-                NetworkFactory::new(lanes, Timing::new(1), Arc::default(), Arc::default());
+            let factory = NetworkFactory::new(pool, Timing::new(1), Arc::default(), Arc::default());
             factory.client(2, &Member::default(), true)
         }
     }
 
     impl Transport for Other {
-        fn open(&self, _: u64, _: Lane) -> PeerChannel {
+        fn open(&self, _: u64, _: ConnectionClass) -> PeerChannel {
             let other = self.clone();
             BoxCloneSyncService::new(service_fn(move |_: http::Request<Body>| {
                 other.calls.fetch_add(1, Ordering::Relaxed);

@@ -29,9 +29,9 @@ use crate::log::records::ClusterRecords;
 use crate::log::starts::Progress;
 use crate::trust::tls::PeerName;
 
-/// Connection that a call uses; there is one of each kind per replica.
+/// Connection that a call uses; there is one of each class per replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lane {
+pub(crate) enum ConnectionClass {
     /// Small and urgent messages.
     Control,
     /// Log entries and forwarded commands.
@@ -53,8 +53,8 @@ pub(crate) struct ChannelError(#[source] pub(crate) StdError);
 
 /// Transport to the other replicas.
 pub(crate) trait Transport: Send + Sync {
-    /// Opens a lane to a replica; the connection is established at its first use.
-    fn open(&self, target: u64, lane: Lane) -> PeerChannel;
+    /// Opens a channel to a replica; its connection is established at its first use.
+    fn open(&self, target: u64, class: ConnectionClass) -> PeerChannel;
 
     /// Returns true if the host of replica `target` refuses connections to its port. A timeout does
     /// not count.
@@ -78,28 +78,28 @@ pub(crate) trait Transport: Send + Sync {
 
 /// Connections to every other replica, established at their first use and re-established when lost.
 #[derive(Clone)]
-pub(crate) struct Lanes(Arc<Inner>);
+pub(crate) struct ConnectionPool(Arc<Inner>);
 
 struct Inner {
     own: PeerName,
     advertised: String,
     transport: Arc<dyn Transport>,
     addresses: AddressBook,
-    channels: Mutex<BTreeMap<u64, PeerLanes>>,
+    channels: Mutex<BTreeMap<u64, PeerChannels>>,
     incarnations: Incarnations,
     fatal: FatalSlot,
     records: Arc<ArcSwap<ClusterRecords>>,
 }
 
-struct PeerLanes {
+struct PeerChannels {
     control: PeerChannel,
     log: PeerChannel,
     bulk: PeerChannel,
     application: PeerChannel,
 }
 
-impl Lanes {
-    /// Creates lanes for the replica `own`, which other replicas reach at `advertised`. Requests
+impl ConnectionPool {
+    /// Creates the pool of the replica `own`, which other replicas reach at `advertised`. Requests
     /// have the feature level in `records`.
     pub(crate) fn new(
         own: PeerName,
@@ -163,15 +163,15 @@ impl Lanes {
         self.0.transport.is_refused(target).await
     }
 
-    /// Returns a client on one lane; it connects at its first use.
-    pub(crate) fn client(&self, target: u64, lane: Lane) -> PeerClient<PeerChannel> {
+    /// Returns a client on the connection of `class`; it connects at its first use.
+    pub(crate) fn client(&self, target: u64, class: ConnectionClass) -> PeerClient<PeerChannel> {
         let mut channels = self.0.channels.lock();
-        let lanes = channels.entry(target).or_insert_with(|| self.lanes_to(target));
-        let channel = match lane {
-            Lane::Control => &lanes.control,
-            Lane::Log => &lanes.log,
-            Lane::Bulk => &lanes.bulk,
-            Lane::Application => &lanes.application,
+        let peer = channels.entry(target).or_insert_with(|| self.channels_to(target));
+        let channel = match class {
+            ConnectionClass::Control => &peer.control,
+            ConnectionClass::Log => &peer.log,
+            ConnectionClass::Bulk => &peer.bulk,
+            ConnectionClass::Application => &peer.application,
         };
         PeerClient::new(channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -195,14 +195,14 @@ impl Lanes {
         request
     }
 
-    /// Calls `target` on a lane and waits at most `timeout` for the response.
+    /// Calls `target` on the connection of `class` and waits at most `timeout` for the response.
     ///
     /// # Errors
     /// See [`CallError`].
     pub(crate) async fn call<Q, R, F>(
         &self,
         target: u64,
-        lane: Lane,
+        class: ConnectionClass,
         timeout: Duration,
         message: Q,
         method: impl FnOnce(PeerClient<PeerChannel>, Request<Q>) -> F,
@@ -212,14 +212,14 @@ impl Lanes {
     {
         let mut request = self.request(target, message);
         request.set_timeout(timeout);
-        match tokio::time::timeout(timeout, method(self.client(target, lane), request)).await {
+        match tokio::time::timeout(timeout, method(self.client(target, class), request)).await {
             Ok(Ok(response)) => self.answer(target, response),
             Ok(Err(status)) => Err(self.classify_error(target, &status)),
             Err(_) => Err(CallError::TimedOut { timeout }),
         }
     }
 
-    /// Requests identity and status of `target` on the control lane.
+    /// Requests identity and status of `target` on the control connection.
     ///
     /// # Errors
     /// See [`CallError`].
@@ -232,7 +232,7 @@ impl Lanes {
         let method = |mut client: PeerClient<PeerChannel>, request| async move {
             client.identify(request).await
         };
-        self.call(target, Lane::Control, timeout, request, method).await
+        self.call(target, ConnectionClass::Control, timeout, request, method).await
     }
 
     /// Returns the message of a response if the latest start of `target` sent it.
@@ -285,8 +285,8 @@ impl Lanes {
     pub(crate) async fn redial(&self, timeout: Duration) {
         let targets: Vec<u64> = self.0.channels.lock().keys().copied().collect();
         for target in targets {
-            let lanes = self.lanes_to(target);
-            for channel in [&lanes.control, &lanes.log] {
+            let peer = self.channels_to(target);
+            for channel in [&peer.control, &peer.log] {
                 let mut request = self.request(target, IdentifyRequest::default());
                 request.set_timeout(timeout);
                 // A replica that does not respond is dialled at the next call.
@@ -294,18 +294,18 @@ impl Lanes {
                 let _ = tokio::time::timeout(timeout, client.identify(request)).await;
             }
             if let Some(before) = self.0.channels.lock().get_mut(&target) {
-                *before = lanes;
+                *before = peer;
             }
         }
     }
 
-    fn lanes_to(&self, target: u64) -> PeerLanes {
-        let open = |lane| self.0.transport.open(target, lane);
-        PeerLanes {
-            control: open(Lane::Control),
-            log: open(Lane::Log),
-            bulk: open(Lane::Bulk),
-            application: open(Lane::Application),
+    fn channels_to(&self, target: u64) -> PeerChannels {
+        let open = |class| self.0.transport.open(target, class);
+        PeerChannels {
+            control: open(ConnectionClass::Control),
+            log: open(ConnectionClass::Log),
+            bulk: open(ConnectionClass::Bulk),
+            application: open(ConnectionClass::Application),
         }
     }
 
@@ -330,13 +330,13 @@ impl Lanes {
 }
 
 impl Transport for Dialer {
-    fn open(&self, target: u64, lane: Lane) -> PeerChannel {
+    fn open(&self, target: u64, class: ConnectionClass) -> PeerChannel {
         let dialer = self.clone();
         let connector = service_fn(move |_: Uri| {
             let dialer = dialer.clone();
             async move { dialer.dial(target).await }
         });
-        channel(lane, connector)
+        channel(class, connector)
     }
 
     fn is_refused(&self, target: u64) -> BoxFuture<'_, bool> {
@@ -352,9 +352,9 @@ impl Transport for Dialer {
     }
 }
 
-/// Creates a lane on connections from `connector`; the first one is opened at its first use. The
+/// Creates a channel on connections from `connector`; the first one is opened at its first use. The
 /// connector chooses the address and verifies the peer; the URI passed to it is only a placeholder.
-pub(crate) fn channel<C>(lane: Lane, connector: C) -> PeerChannel
+pub(crate) fn channel<C>(class: ConnectionClass, connector: C) -> PeerChannel
 where
     C: Service<Uri> + Send + 'static,
     C::Response: rt::Read + rt::Write + Send + Unpin,
@@ -362,8 +362,8 @@ where
     StdError: From<C::Error>,
 {
     let channel = Endpoint::from_static("http://replica")
-        .initial_stream_window_size(stream_window(lane))
-        .initial_connection_window_size(stream_window(lane).saturating_mul(4))
+        .initial_stream_window_size(stream_window(class))
+        .initial_connection_window_size(stream_window(class).saturating_mul(4))
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
         .keep_alive_while_idle(true)
@@ -371,10 +371,10 @@ where
     BoxCloneSyncService::new(channel.map_err(|error| ChannelError(error.into())))
 }
 
-fn stream_window(lane: Lane) -> u32 {
-    match lane {
-        Lane::Control => 64 << 10,
-        Lane::Log | Lane::Bulk | Lane::Application => 1 << 20,
+fn stream_window(class: ConnectionClass) -> u32 {
+    match class {
+        ConnectionClass::Control => 64 << 10,
+        ConnectionClass::Log | ConnectionClass::Bulk | ConnectionClass::Application => 1 << 20,
     }
 }
 
